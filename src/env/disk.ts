@@ -9,16 +9,16 @@ export interface Disk {
   open(path: string, options?: { readonly create?: boolean | "new" }): Promise<DiskFile>;
   /** The whole file. ENOENT when absent. */
   readFile(path: string): Promise<Uint8Array>;
-  /** Replaces `path` atomically and durably: temporary file (mode 0600), sync, rename, sync of the folder. */
+  /** Replaces `path` atomically and durably: temporary file (mode 0600), sync, rename, sync of the directory. */
   writeFileAtomic(path: string, bytes: Uint8Array, options?: { readonly mode?: number }): Promise<void>;
-  /** Names (not paths) in a folder, sorted. ENOENT when absent. */
+  /** Names (not paths) in a directory, sorted. ENOENT when absent. */
   list(directory: string): Promise<string[]>;
-  /** Creates the folder and its parents (mode 0700); no error when it exists. */
+  /** Creates the directory and its parents (mode 0700); no error when it exists. */
   makeDirectory(path: string): Promise<void>;
   rename(from: string, to: string): Promise<void>;
   /** Removes a file; no error when it is absent. */
   remove(path: string): Promise<void>;
-  /** fsync of a folder, so that names created, renamed or removed in it survive a power cut. */
+  /** fsync of a directory, so that names created, renamed or removed in it survive a power cut. */
   syncDirectory(path: string): Promise<void>;
   exists(path: string): Promise<boolean>;
 }

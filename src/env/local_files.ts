@@ -7,7 +7,7 @@ import type { TarHeader } from "../lib/tar.ts";
 export interface LocalFiles {
   /** What is there; a symlink is what it leads to. */
   kindOf(path: string): Promise<"file" | "directory" | undefined>;
-  /** The file, or the folder and all below it, each folder before what is in it. Links are not followed; other things are left out. */
+  /** The file, or the directory and all below it, each directory before what is in it. Links are not followed; other things are left out. */
   walk(path: string): AsyncIterable<LocalEntry>;
   /** Replaces the file. */
   write(path: string, content: AsyncIterable<Uint8Array>, mode: number): Promise<void>;

@@ -4,10 +4,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { realDiffTool } from "./diff_tool.ts";
 
-test("the program sees both folders, its code is told, and no copy of what may be a Secret is left", async () => {
+test("the program sees both directories, its code is told, and no copy of what may be a Secret is left", async () => {
   const before = process.env.TMPDIR;
-  const folder = mkdtempSync(join(tmpdir(), "wherry-comparer-"));
-  process.env.TMPDIR = folder;
+  const directory = mkdtempSync(join(tmpdir(), "wherry-comparer-"));
+  process.env.TMPDIR = directory;
   try {
     const [live, merged] = [
       new Map([["a", "old\n"]]),
@@ -16,15 +16,15 @@ test("the program sees both folders, its code is told, and no copy of what may b
         ["b", "fresh\n"],
       ]),
     ];
-    const out = join(folder, "out");
+    const out = join(directory, "out");
     const show = `sh -c 'cat "$0"/* "$1"/* > ${out}; exit 1'`;
     expect(await realDiffTool.compare(show, live, merged)).toBe(1);
     expect(readFileSync(out, "utf8")).toBe("old\nnew\nfresh\n");
     expect(await realDiffTool.compare("diff -rq >/dev/null", live, live)).toBe(0);
-    expect(readdirSync(folder)).toEqual(["out"]);
+    expect(readdirSync(directory)).toEqual(["out"]);
   } finally {
     if (before === undefined) delete process.env.TMPDIR;
     else process.env.TMPDIR = before;
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 });

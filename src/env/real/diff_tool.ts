@@ -6,27 +6,27 @@ import type { DiffTool, FileTexts } from "../diff_tool.ts";
 
 export const realDiffTool: DiffTool = {
   async compare(command, live, merged) {
-    const folders: string[] = [];
+    const directories: string[] = [];
     try {
       for (const [name, texts] of [
         ["LIVE-", live],
         ["MERGED-", merged],
       ] as const)
-        folders.push(await writeDirectory(name, texts));
+        directories.push(await writeDirectory(name, texts));
       return await new Promise((resolve, reject) => {
-        const program = spawn("/bin/sh", ["-c", `${command} "$1" "$2"`, "sh", ...folders], { stdio: "inherit" });
+        const program = spawn("/bin/sh", ["-c", `${command} "$1" "$2"`, "sh", ...directories], { stdio: "inherit" });
         program.on("error", reject);
         program.on("exit", (code) => resolve(code ?? 2));
       });
     } finally {
-      for (const folder of folders) await rm(folder, { recursive: true, force: true });
+      for (const directory of directories) await rm(directory, { recursive: true, force: true });
     }
   },
 };
 
 /** Writes the files with owner-only permissions, because they may contain a Secret. */
 async function writeDirectory(name: string, texts: FileTexts): Promise<string> {
-  const folder = await mkdtemp(join(tmpdir(), name));
-  for (const [file, text] of texts) await writeFile(join(folder, file), text, { mode: 0o600 });
-  return folder;
+  const directory = await mkdtemp(join(tmpdir(), name));
+  for (const [file, text] of texts) await writeFile(join(directory, file), text, { mode: 0o600 });
+  return directory;
 }

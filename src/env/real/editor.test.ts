@@ -5,26 +5,26 @@ import { join } from "node:path";
 import { realEditor } from "./editor.ts";
 
 const before = process.env.TMPDIR;
-let folder = "";
+let directory = "";
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "wherry-editor-"));
-  process.env.TMPDIR = folder;
+  directory = mkdtempSync(join(tmpdir(), "wherry-editor-"));
+  process.env.TMPDIR = directory;
 });
 afterEach(() => {
   if (before === undefined) delete process.env.TMPDIR;
   else process.env.TMPDIR = before;
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 test("the text comes back as the editor leaves it, in a file for its owner alone", async () => {
   const { text, path, remove } = await realEditor.edit("sed -i s/blue/green/", "colour: blue\n");
-  expect([text, statSync(path).mode & 0o077, path.startsWith(folder)]).toEqual(["colour: green\n", 0, true]);
+  expect([text, statSync(path).mode & 0o077, path.startsWith(directory)]).toEqual(["colour: green\n", 0, true]);
   await remove();
-  expect(readdirSync(folder)).toEqual([]);
+  expect(readdirSync(directory)).toEqual([]);
 });
 
 test("an editor that fails, or takes the file away, leaves no copy of what may be a Secret", async () => {
   await expect(realEditor.edit("false", "a")).rejects.toThrow('there was a problem with the editor "false"');
   await expect(realEditor.edit("rm", "a")).rejects.toThrow("no such file");
-  expect(readdirSync(folder)).toEqual([]);
+  expect(readdirSync(directory)).toEqual([]);
 });

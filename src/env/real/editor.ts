@@ -6,10 +6,10 @@ import type { Editor } from "../editor.ts";
 
 export const realEditor: Editor = {
   async edit(command, text) {
-    // Its folder is for its owner alone: the text may be a Secret.
-    const folder = await mkdtemp(join(tmpdir(), "wherry-edit-"));
-    const path = join(folder, "object.yaml");
-    const remove = () => rm(folder, { recursive: true, force: true });
+    // Its directory is for its owner alone: the text may be a Secret.
+    const directory = await mkdtemp(join(tmpdir(), "wherry-edit-"));
+    const path = join(directory, "object.yaml");
+    const remove = () => rm(directory, { recursive: true, force: true });
     await writeFile(path, text, { mode: 0o600 });
     try {
       const code = await new Promise<number | null>((resolve, reject) => {

@@ -27,17 +27,21 @@ export interface DirectoryFile {
 const current = "..data";
 
 /**
- * Makes `folder` hold these files and no others, all at once: who reads sees the old ones or the new ones. They lie in a folder of their
+ * Makes `directory` hold these files and no others, all at once: who reads sees the old ones or the new ones. They lie in a directory of their
  * own, the link `..data` leads there, and each name leads through it. Nothing is touched when all of it is there already.
  */
-export async function writeDirectory(folder: string, files: readonly DirectoryFile[], group?: number): Promise<void> {
+export async function writeDirectory(
+  directory: string,
+  files: readonly DirectoryFile[],
+  group?: number,
+): Promise<void> {
   const wanted = new Map(files.map((file) => [file.path, file]));
-  const link = join(folder, current);
+  const link = join(directory, current);
   let shown = await readlink(link).catch(() => undefined);
-  if (shown === undefined || !(await holds(join(folder, shown), wanted))) {
+  if (shown === undefined || !(await holds(join(directory, shown), wanted))) {
     // Named by the time, as Kubernetes' kubelet does: "..2026_11_23_22_05_00.x4f9Qz".
     const stamp = new Date(Date.now()).toISOString().slice(0, 19).replace(/[-T:]/g, "_");
-    const made = await mkdtemp(join(folder, `..${stamp}.`));
+    const made = await mkdtemp(join(directory, `..${stamp}.`));
     try {
       await fill(made, wanted.values(), group);
     } catch (error) {
@@ -45,8 +49,8 @@ export async function writeDirectory(folder: string, files: readonly DirectoryFi
       await rm(made, { recursive: true, force: true });
       throw error;
     }
-    shown = relative(folder, made);
-    const next = join(folder, "..next");
+    shown = relative(directory, made);
+    const next = join(directory, "..next");
     await rm(next, { force: true });
     await symlink(shown, next);
     await rename(next, link);
@@ -55,26 +59,26 @@ export async function writeDirectory(folder: string, files: readonly DirectoryFi
   // Also where the files were there: a crash may have come before their names.
   const names = new Set([...wanted.keys()].map((path) => path.split("/")[0] ?? path));
   for (const name of names) {
-    const place = join(folder, name);
+    const place = join(directory, name);
     const target = join(current, name);
     if ((await readlink(place).catch(() => undefined)) === target) continue;
     await rm(place, { recursive: true, force: true });
     await symlink(target, place);
   }
-  for (const name of await readdir(folder))
+  for (const name of await readdir(directory))
     if (name !== current && name !== shown && !names.has(name))
-      await rm(join(folder, name), { recursive: true, force: true });
+      await rm(join(directory, name), { recursive: true, force: true });
 }
 
-async function fill(folder: string, files: Iterable<DirectoryFile>, group: number | undefined): Promise<void> {
+async function fill(directory: string, files: Iterable<DirectoryFile>, group: number | undefined): Promise<void> {
   const own = async (path: string, mode: number, owner = -1) => {
     if (group !== undefined || owner !== -1) await chown(path, owner, group ?? -1);
     await chmod(path, mode);
   };
-  await own(folder, 0o755);
+  await own(directory, 0o755);
   for (const { path, content, mode, owner } of files) {
-    const target = join(folder, path);
-    for (const above of foldersBetween(folder, target)) {
+    const target = join(directory, path);
+    for (const above of directoriesBetween(directory, target)) {
       await mkdir(above, { recursive: true });
       await own(above, 0o755);
     }
@@ -83,18 +87,18 @@ async function fill(folder: string, files: Iterable<DirectoryFile>, group: numbe
   }
 }
 
-function foldersBetween(top: string, path: string): string[] {
-  const folders: string[] = [];
-  for (let folder = dirname(path); folder !== top; folder = dirname(folder)) folders.unshift(folder);
-  return folders;
+function directoriesBetween(top: string, path: string): string[] {
+  const directories: string[] = [];
+  for (let directory = dirname(path); directory !== top; directory = dirname(directory)) directories.unshift(directory);
+  return directories;
 }
 
-async function holds(folder: string, wanted: ReadonlyMap<string, DirectoryFile>): Promise<boolean> {
+async function holds(directory: string, wanted: ReadonlyMap<string, DirectoryFile>): Promise<boolean> {
   try {
-    const entries = await readdir(folder, { recursive: true, withFileTypes: true });
+    const entries = await readdir(directory, { recursive: true, withFileTypes: true });
     if (entries.filter((entry) => entry.isFile()).length !== wanted.size) return false;
     for (const { path, content, mode, owner } of wanted.values()) {
-      const place = join(folder, path);
+      const place = join(directory, path);
       const found = await stat(place);
       if ((found.mode & 0o7777) !== mode || found.size !== content.length) return false;
       if (owner !== undefined && found.uid !== owner) return false;

@@ -41,7 +41,7 @@ function inTime<T>(answer: Promise<T>): Promise<T | undefined> {
   return Promise.race([answer, late]).finally(() => clearTimeout(timer));
 }
 
-/** `du` in a process of its own, with the lowest priority: a folder may have a million files. */
+/** `du` in a process of its own, with the lowest priority: a directory may have a million files. */
 function taken(paths: readonly string[]): Promise<ReadonlyMap<string, number>> {
   if (paths.length === 0) return Promise.resolve(new Map());
   return new Promise((resolve) => {

@@ -2,7 +2,7 @@ import { closeSync, openSync, unlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 
 /** A memory-backed directory comes first, so that a node can start on a full disk. */
-const folders = ["/dev/shm", "/run", tmpdir()];
+const directories = ["/dev/shm", "/run", tmpdir()];
 let made = 0;
 
 /**
@@ -20,8 +20,8 @@ export function withInputFile<T>(text: string, start: (input: number) => T): T {
 
 function openInput(text: string): number {
   const failures: unknown[] = [];
-  for (const folder of folders) {
-    const path = `${folder}/.wherry-input-${process.pid}-${made++}`;
+  for (const directory of directories) {
+    const path = `${directory}/.wherry-input-${process.pid}-${made++}`;
     try {
       writeFileSync(path, text, { flag: "wx", mode: 0o600 });
       try {
@@ -33,5 +33,5 @@ function openInput(text: string): number {
       failures.push(error);
     }
   }
-  throw new AggregateError(failures, `Cannot write a command's input file to any of ${folders.join(", ")}`);
+  throw new AggregateError(failures, `Cannot write a command's input file to any of ${directories.join(", ")}`);
 }

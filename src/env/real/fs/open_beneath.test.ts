@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { openBeneath } from "./open_beneath.ts";
 
-const folders = { mode: 0o777 };
+const directories = { mode: 0o777 };
 let root = "";
 let volume = "";
 
@@ -19,7 +19,7 @@ beforeAll(async () => {
 afterAll(() => rm(root, { recursive: true, force: true }));
 
 async function found(path: string): Promise<string> {
-  const handle = await openBeneath(volume, path, folders);
+  const handle = await openBeneath(volume, path, directories);
   try {
     return (await readlink(`/proc/self/fd/${handle.fd}`)).slice(volume.length);
   } finally {
@@ -41,13 +41,13 @@ test("links that lead out are refused, wherever they stand", async () => {
   await symlink("../host", join(volume, "up"));
   await symlink("loop", join(volume, "loop"));
   for (const path of ["etc", "etc/passwd", "up", "up/secret", "..", "data/../../host", "loop"])
-    expect(openBeneath(volume, path, folders)).rejects.toThrow("leaves the volume");
+    expect(openBeneath(volume, path, directories)).rejects.toThrow("leaves the volume");
   // And nothing is made behind them.
-  expect(openBeneath(volume, "up/new", folders)).rejects.toThrow("leaves the volume");
+  expect(openBeneath(volume, "up/new", directories)).rejects.toThrow("leaves the volume");
   expect(stat(join(root, "host", "new"))).rejects.toThrow();
 });
 
-test("missing folders are made, open to whom the volume is open to", async () => {
+test("missing directories are made, open to whom the volume is open to", async () => {
   expect(await found("new/below")).toBe("/new/below");
   for (const path of ["new", "new/below"]) expect((await stat(join(volume, path))).mode & 0o777).toBe(0o777);
 });
@@ -55,7 +55,7 @@ test("missing folders are made, open to whom the volume is open to", async () =>
 test("what was opened stays what it was when a link takes its place", async () => {
   await mkdir(join(volume, "swapped"));
   await writeFile(join(volume, "swapped", "secret"), "inside");
-  const handle = await openBeneath(volume, "swapped", folders);
+  const handle = await openBeneath(volume, "swapped", directories);
   await rm(join(volume, "swapped"), { recursive: true });
   await symlink("../host", join(volume, "swapped"));
   expect(readFile(`/proc/self/fd/${handle.fd}/secret`, "utf8")).rejects.toThrow();

@@ -11,17 +11,17 @@ const mostLinks = 40;
 
 const placeOf = ({ fd }: FileHandle) => `/proc/self/fd/${fd}`;
 
-/** For folders that are missing on the way. */
+/** For directories that are missing on the way. */
 export interface NewDirectoryOptions {
   readonly mode: number;
   readonly group?: number | undefined;
 }
 
 /**
- * Opens `path` below `base`; folders that are missing are made. Each step starts at the folder that the last one has opened, so that
+ * Opens `path` below `base`; directories that are missing are made. Each step starts at the directory that the last one has opened, so that
  * nobody can put a link in its place after it was looked at. Links that stay below `base` are followed; rejects for one that leads out.
  */
-export async function openBeneath(base: string, path: string, folders: NewDirectoryOptions): Promise<FileHandle> {
+export async function openBeneath(base: string, path: string, directories: NewDirectoryOptions): Promise<FileHandle> {
   const opened: FileHandle[] = [await open(base, pathOnlyFlags)];
   const leaves = () => new Error(`the path ${JSON.stringify(path)} leaves the volume`);
   const parts = path.split("/");
@@ -37,7 +37,7 @@ export async function openBeneath(base: string, path: string, folders: NewDirect
       const [parent] = opened.slice(-1);
       if (parent === undefined) throw leaves();
       const place = `${placeOf(parent)}/${part}`;
-      const found = await openOrMake(place, folders);
+      const found = await openOrMake(place, directories);
       if (!(await found.stat()).isSymbolicLink()) {
         opened.push(found);
         continue;
@@ -64,7 +64,7 @@ async function openOrMake(place: string, { mode, group }: NewDirectoryOptions): 
   }
   await mkdir(place, { mode: 0o700 });
   const made = await open(place, pathOnlyFlags);
-  // What stands at the place may be another's by now: only the folder that is open here gets the rights.
+  // What stands at the place may be another's by now: only the directory that is open here gets the rights.
   if (!(await made.stat()).isDirectory()) return made;
   if (group !== undefined) await chown(placeOf(made), -1, group);
   // The umask may have taken bits away.

@@ -23,29 +23,29 @@ const mountsAt = (path: string) =>
     .split("\n")
     .filter((line) => line.split(" ")[4] === path);
 
-test("mounts in a shared folder are handed on, once it was asked for and not twice (needs root)", async () => {
+test("mounts in a shared directory are handed on, once it was asked for and not twice (needs root)", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
-  const folder = join(top, "kubelet");
-  mkdirSync(join(folder, "pods"), { recursive: true });
+  const directory = join(top, "kubelet");
+  mkdirSync(join(directory, "pods"), { recursive: true });
   // A machine whose root is private.
   expect(spawnSync("mount", ["--bind", top, top]).status).toBe(0);
   expect(spawnSync("mount", ["--make-private", top]).status).toBe(0);
   try {
-    await realPodFiles.shareMounts(folder);
-    await realPodFiles.shareMounts(folder);
-    await realPodFiles.shareMounts(join(folder, "pods"));
+    await realPodFiles.shareMounts(directory);
+    await realPodFiles.shareMounts(directory);
+    await realPodFiles.shareMounts(join(directory, "pods"));
     // As at every later start.
-    await realPodFiles.moveDirectory(join(top, "none"), join(folder, "pods"));
-    expect(mountsAt(folder)).toHaveLength(1);
-    expect(mountsAt(folder)[0]).toContain(" shared:");
-    expect(mountsAt(join(folder, "pods"))).toEqual([]);
+    await realPodFiles.moveDirectory(join(top, "none"), join(directory, "pods"));
+    expect(mountsAt(directory)).toHaveLength(1);
+    expect(mountsAt(directory)[0]).toContain(" shared:");
+    expect(mountsAt(join(directory, "pods"))).toEqual([]);
   } finally {
-    for (const path of [folder, top]) spawnSync("umount", [path]);
+    for (const path of [directory, top]) spawnSync("umount", [path]);
     rmSync(top, { recursive: true });
   }
 });
 
-test("a folder that would hide what is mounted in it is not shared (needs root)", async () => {
+test("a directory that would hide what is mounted in it is not shared (needs root)", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   const inner = join(top, "kubelet", "volume");
   mkdirSync(inner, { recursive: true });
@@ -62,7 +62,7 @@ test("a folder that would hide what is mounted in it is not shared (needs root)"
   }
 });
 
-test("a folder moves with what is mounted in it (needs root)", async () => {
+test("a directory moves with what is mounted in it (needs root)", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   const [from, to] = [join(top, "pods"), join(top, "kubelet")];
   mkdirSync(join(from, "memory"), { recursive: true });
@@ -80,19 +80,19 @@ test("a folder moves with what is mounted in it (needs root)", async () => {
 
 test("what was mounted is unmounted and its empty place removed, but nothing that holds something (needs root)", async () => {
   const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
-  const [storage, folder, device, full] = ["storage", "folder", "device", "full"].map((name) => join(top, name));
+  const [storage, directory, device, full] = ["storage", "directory", "device", "full"].map((name) => join(top, name));
   try {
-    for (const path of [storage, folder, full]) mkdirSync(path ?? "");
+    for (const path of [storage, directory, full]) mkdirSync(path ?? "");
     for (const path of [`${storage}/file`, `${full}/file`]) writeFileSync(path, "kept");
     writeFileSync(device ?? "", "");
-    expect(spawnSync("mount", ["--bind", storage ?? "", folder ?? ""]).status).toBe(0);
+    expect(spawnSync("mount", ["--bind", storage ?? "", directory ?? ""]).status).toBe(0);
     expect(spawnSync("mount", ["--bind", "/dev/null", device ?? ""]).status).toBe(0);
-    for (const path of [folder, device, join(top, "none")]) await realPodFiles.unmount(path ?? "");
+    for (const path of [directory, device, join(top, "none")]) await realPodFiles.unmount(path ?? "");
     await expect(realPodFiles.unmount(full ?? "")).rejects.toThrow("ENOTEMPTY");
     expect(readdirSync(top).sort()).toEqual(["full", "storage"]);
     expect(readFileSync(`${storage}/file`, "utf8")).toBe("kept");
   } finally {
-    for (const path of [folder, device]) spawnSync("umount", [path ?? ""], { stdio: "ignore" });
+    for (const path of [directory, device]) spawnSync("umount", [path ?? ""], { stdio: "ignore" });
     rmSync(top, { recursive: true });
   }
 });

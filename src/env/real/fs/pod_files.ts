@@ -29,13 +29,13 @@ function isMissing(error: unknown): boolean {
 
 /** mount(8) looks for the programs of file systems there. */
 async function isInstalled(program: string): Promise<boolean> {
-  for (const folder of ["/sbin", "/usr/sbin", "/bin", "/usr/bin", "/usr/local/sbin"])
-    if ((await stat(join(folder, program)).catch(() => undefined)) !== undefined) return true;
+  for (const directory of ["/sbin", "/usr/sbin", "/bin", "/usr/bin", "/usr/local/sbin"])
+    if ((await stat(join(directory, program)).catch(() => undefined)) !== undefined) return true;
   return false;
 }
 
-/** Makes the folder; those above get mode 0755 where they are new. */
-async function makeFolder(path: string): Promise<void> {
+/** Makes the directory; those above get mode 0755 where they are new. */
+async function makeDirectory(path: string): Promise<void> {
   await mkdir(path, { recursive: true, mode: 0o755 });
 }
 
@@ -53,20 +53,20 @@ export const realPodFiles = {
       await write();
     } catch (error) {
       if (!isMissing(error)) throw error;
-      await makeFolder(dirname(path));
+      await makeDirectory(dirname(path));
       await write();
     }
   },
 
   async link(path: string, target: string): Promise<void> {
     const temporary = join(dirname(path), `.new.${process.pid}.${path.slice(path.lastIndexOf("/") + 1)}`);
-    await makeFolder(dirname(path));
+    await makeDirectory(dirname(path));
     await symlink(target, temporary);
     await rename(temporary, path);
   },
 
   async makeDirectory(path: string, mode: number, group?: number): Promise<void> {
-    await makeFolder(path);
+    await makeDirectory(path);
     if (group !== undefined) await chown(path, -1, group);
     await chmod(path, mode);
   },
@@ -127,7 +127,7 @@ export const realPodFiles = {
 
   async mountNetwork(type: "nfs", source: string, target: string, options: readonly string[]): Promise<void> {
     if (await isMountPoint(target)) return;
-    await makeFolder(target);
+    await makeDirectory(target);
     const program = `mount.${type}`;
     if (!(await isInstalled(program)))
       throw new Error(
@@ -143,7 +143,7 @@ export const realPodFiles = {
       if (wanted.dev === mounted.dev && wanted.ino === mounted.ino) return;
       await unmountAll(target, true);
     }
-    await makeFolder(target);
+    await makeDirectory(target);
     try {
       await mount(["--make-private", "-o", ["bind", ...options].join(","), source], target);
     } catch (error) {
@@ -156,7 +156,7 @@ export const realPodFiles = {
   async unmount(path: string): Promise<void> {
     await unmountAll(path);
     const left = await lstat(path).catch(() => undefined);
-    // The kernel refuses a folder while something is mounted there, and when it is not empty. On a file a device was mounted.
+    // The kernel refuses a directory while something is mounted there, and when it is not empty. On a file a device was mounted.
     if (left?.isDirectory()) await rmdir(path);
     else if (left?.isFile() && left.size === 0) await unlink(path);
   },
@@ -167,9 +167,9 @@ export const realPodFiles = {
     try {
       await unmountAll(target, true);
       await removeUnlessMounted(target);
-      if ((await place.stat()).isDirectory()) await makeFolder(target);
+      if ((await place.stat()).isDirectory()) await makeDirectory(target);
       else {
-        await makeFolder(dirname(target));
+        await makeDirectory(dirname(target));
         await writeFile(target, "");
       }
       // Not by its name, which may mean something else by now.

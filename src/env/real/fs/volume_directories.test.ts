@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdir, mkdtemp, readdir, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { realVolumeDirectories as folders } from "./volume_directories.ts";
+import { realVolumeDirectories as directories } from "./volume_directories.ts";
 
 let root = "";
 beforeEach(async () => {
@@ -12,37 +12,36 @@ afterEach(() => rm(root, { recursive: true, force: true }));
 
 const modeOf = async (path: string) => (await stat(join(root, path))).mode & 0o7777;
 
-test("a volume's folder is open to all, those above it to nobody else, and what is there stays as it is", async () => {
+test("a volume's directory is open to all, those above it to nobody else, and what is there stays as it is", async () => {
   const path = join(root, "srv", "volumes", "pvc-1");
-  await folders.make(path);
+  await directories.make(path);
   expect([await modeOf("srv"), await modeOf("srv/volumes"), await modeOf("srv/volumes/pvc-1")]).toEqual([
     0o700, 0o700, 0o777,
   ]);
   await writeFile(join(path, "file"), "data");
-  await folders.make(path);
-  expect(await folders.list(path)).toEqual(["file"]);
-  expect(await folders.freeBytes(join(path, "not", "there"))).toBeGreaterThan(0);
+  await directories.make(path);
+  expect(await directories.list(path)).toEqual(["file"]);
+  expect(await directories.freeBytes(join(path, "not", "there"))).toBeGreaterThan(0);
 });
 
-test("a folder goes with all that is in it, but not with what links in it lead to; an empty one only when it is", async () => {
+test("a directory goes with all that is in it, but not with what links in it lead to; an empty one only when it is", async () => {
   const path = join(root, "volumes", "pvc-1");
-  await folders.make(path);
+  await directories.make(path);
   await mkdir(join(root, "dear"));
   await writeFile(join(root, "dear", "file"), "data");
   await symlink(join(root, "dear"), join(path, "link"));
-  expect(await folders.removeEmpty(path)).toBe(false);
-  await folders.remove(path);
-  await folders.remove(path);
-  expect(await folders.list(join(root, "volumes"))).toEqual([]);
+  expect(await directories.removeEmpty(path)).toBe(false);
+  await directories.remove(path);
+  await directories.remove(path);
+  expect(await directories.list(join(root, "volumes"))).toEqual([]);
   expect(await readdir(join(root, "dear"))).toEqual(["file"]);
-  expect(await folders.removeEmpty(join(root, "volumes"))).toBe(true);
-  expect([await folders.removeEmpty(join(root, "volumes")), await folders.list(join(root, "volumes"))]).toEqual([
-    true,
-    [],
-  ]);
+  expect(await directories.removeEmpty(join(root, "volumes"))).toBe(true);
+  expect([await directories.removeEmpty(join(root, "volumes")), await directories.list(join(root, "volumes"))]).toEqual(
+    [true, []],
+  );
 });
 
 test("without project quotas nothing is bounded, and that is said", async () => {
-  await folders.make(join(root, "pvc-1"));
-  expect(await folders.limit(join(root, "pvc-1"), 2 ** 30)).toBe(false);
+  await directories.make(join(root, "pvc-1"));
+  expect(await directories.limit(join(root, "pvc-1"), 2 ** 30)).toBe(false);
 });

@@ -6,12 +6,12 @@ import { mountPoints, mountsBelow, runCommand } from "./mounts.ts";
 
 const codeOf = (error: unknown) => (error instanceof Error && "code" in error ? error.code : undefined);
 
-async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path, "r");
+async function syncDirectory(path: string): Promise<void> {
+  const directory = await open(path, "r");
   try {
-    await folder.sync();
+    await directory.sync();
   } finally {
-    await folder.close();
+    await directory.close();
   }
 }
 
@@ -26,20 +26,20 @@ export const realVolumeDirectories = {
     } catch (error) {
       if (codeOf(error) !== "EEXIST") throw error;
     }
-    // From the new folder up to the first one that was there before.
+    // From the new directory up to the first one that was there before.
     const top = first === undefined ? above : dirname(first);
-    for (let folder = above; folder.length >= top.length; folder = dirname(folder)) {
-      await syncFolder(folder);
-      if (folder === "/") break;
+    for (let directory = above; directory.length >= top.length; directory = dirname(directory)) {
+      await syncDirectory(directory);
+      if (directory === "/") break;
     }
   },
 
   async remove(path: string): Promise<void> {
     const [mounted] = await mountsBelow(path);
     if (mounted !== undefined) throw new Error(`Cannot remove ${path}: something is mounted at ${mounted}`);
-    // In a process of its own: a large folder would keep this one's threads from the store's writes.
+    // In a process of its own: a large directory would keep this one's threads from the store's writes.
     await runCommand("rm", ["-rf", "--one-file-system", "--", path]);
-    await syncFolder(dirname(path)).catch((error: unknown) => {
+    await syncDirectory(dirname(path)).catch((error: unknown) => {
       if (codeOf(error) !== "ENOENT") throw error;
     });
   },
@@ -71,7 +71,7 @@ export const realVolumeDirectories = {
     const point = found.at(-1);
     if (point === undefined || !point.options.some((option) => option === "prjquota" || option === "pquota"))
       return false;
-    // No two folders of a file system have the same.
+    // No two directories of a file system have the same.
     const { ino } = await stat(path, { bigint: true });
     const project = String(BigInt.asUintN(32, ino));
     await runCommand("chattr", ["+P", "-p", project, path]);
@@ -80,12 +80,12 @@ export const realVolumeDirectories = {
   },
 
   async freeBytes(path: string): Promise<number> {
-    for (let folder = path; ; folder = dirname(folder))
+    for (let directory = path; ; directory = dirname(directory))
       try {
-        const { bavail, bsize } = await statfs(folder);
+        const { bavail, bsize } = await statfs(directory);
         return bavail * bsize;
       } catch (error) {
-        if (codeOf(error) !== "ENOENT" || folder === "/") throw error;
+        if (codeOf(error) !== "ENOENT" || directory === "/") throw error;
       }
   },
 };

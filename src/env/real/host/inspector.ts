@@ -93,7 +93,7 @@ const dockerTimeoutMs = 5000;
 async function inspectDisk(paths: readonly string[]): Promise<DiskDiagnostics[]> {
   const found: DiskDiagnostics[] = [];
   for (const wanted of paths) {
-    // Before the installation the folder is not there yet: the disk is that of what will hold it.
+    // Before the installation the directory is not there yet: the disk is that of what will hold it.
     let path = wanted;
     while (path !== "/" && !existsSync(path)) path = path.slice(0, path.lastIndexOf("/")) || "/";
     const figures = await realDiskStats.fileSystem(path);
@@ -130,8 +130,8 @@ function inspectUnits(): HostDiagnostics["units"] {
   if (!existsSync("/run/systemd/system")) return undefined;
   const state = (name: string) => {
     if (existsSync(`/etc/systemd/system/multi-user.target.wants/${name}.service`)) return "enabled";
-    const folders = ["/etc/systemd/system", "/lib/systemd/system", "/usr/lib/systemd/system"];
-    return folders.some((folder) => existsSync(`${folder}/${name}.service`)) ? "disabled" : "absent";
+    const directories = ["/etc/systemd/system", "/lib/systemd/system", "/usr/lib/systemd/system"];
+    return directories.some((directory) => existsSync(`${directory}/${name}.service`)) ? "disabled" : "absent";
   };
   return { wherry: state("wherry"), docker: state("docker") };
 }
@@ -179,11 +179,11 @@ async function inspectSockets(): Promise<Pick<HostDiagnostics, "listening" | "in
 }
 
 async function missing(programs: readonly string[]): Promise<string[]> {
-  const folders = [...new Set([...(process.env.PATH ?? "").split(":"), "/usr/sbin", "/sbin"])];
+  const directories = [...new Set([...(process.env.PATH ?? "").split(":"), "/usr/sbin", "/sbin"])];
   const isThere = async (program: string) => {
-    for (const folder of folders)
+    for (const directory of directories)
       if (
-        await access(`${folder}/${program}`, constants.X_OK).then(
+        await access(`${directory}/${program}`, constants.X_OK).then(
           () => true,
           () => false,
         )

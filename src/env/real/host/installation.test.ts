@@ -16,14 +16,14 @@ import { dirname, join } from "node:path";
 import { installedFiles, removeInstallation } from "./installation.ts";
 
 const script = join(import.meta.dirname, "../../../../packaging/install.sh");
-let folder = "";
+let directory = "";
 let root = "";
 
 /** What an archive holds, with a program that finds nothing wrong with the machine, or what it is told to find. */
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), "wherry-install-"));
-  root = join(folder, "root");
-  const tree = join(folder, "wherry-1-linux-amd64");
+  directory = mkdtempSync(join(tmpdir(), "wherry-install-"));
+  root = join(directory, "root");
+  const tree = join(directory, "wherry-1-linux-amd64");
   for (const name of ["wherry.service", "wherry.1", "completion/bash", "completion/zsh", "completion/fish"]) {
     mkdirSync(dirname(join(tree, name)), { recursive: true });
     writeFileSync(join(tree, name), name);
@@ -32,9 +32,9 @@ beforeAll(() => {
   writeFileSync(join(tree, "wherry"), program);
   chmodSync(join(tree, "wherry"), 0o755);
   cpSync(script, join(tree, "install.sh"));
-  execFileSync("tar", ["-C", folder, "-cJf", join(folder, "wherry.tar.xz"), "wherry-1-linux-amd64"]);
+  execFileSync("tar", ["-C", directory, "-cJf", join(directory, "wherry.tar.xz"), "wherry-1-linux-amd64"]);
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 function install(args: readonly string[], environment: Readonly<Record<string, string>> = {}) {
   const env = { ...process.env, ...environment };
@@ -43,14 +43,14 @@ function install(args: readonly string[], environment: Readonly<Record<string, s
 }
 
 test("install.sh says what it will change, asks, and puts all of an archive in its place; what it made is taken away again", async () => {
-  const archive = join(folder, "wherry.tar.xz");
+  const archive = join(directory, "wherry.tar.xz");
   const dry = install(["--dry-run", "--root", root, archive]);
   expect(dry.status).toBe(0);
   expect(dry.out).toContain(`  new        ${root}/usr/local/bin/wherry\n`);
   expect(install(["--root", root, archive])).toMatchObject({ status: 2, err: expect.stringContaining("use --yes") });
   expect(existsSync(root)).toBe(false);
 
-  // Of somebody else's, in the same folder.
+  // Of somebody else's, in the same directory.
   mkdirSync(join(root, "usr/local/share/man/man1"), { recursive: true });
   writeFileSync(join(root, "usr/local/share/man/man1/other.1"), "");
   expect(install(["--yes", "--root", root, archive]).status).toBe(0);
@@ -69,8 +69,8 @@ test("install.sh says what it will change, asks, and puts all of an archive in i
 });
 
 test("install.sh stops at what would keep Wherry from running, and at words that it does not know", () => {
-  const archive = join(folder, "wherry.tar.xz");
-  const other = join(folder, "other");
+  const archive = join(directory, "wherry.tar.xz");
+  const other = join(directory, "other");
   const refused = install(["--yes", "--root", other, archive], { FOUND: "1" });
   expect(refused).toMatchObject({ status: 1, err: expect.stringContaining("use --force") });
   expect(existsSync(other)).toBe(false);
@@ -79,5 +79,5 @@ test("install.sh stops at what would keep Wherry from running, and at words that
     status: 2,
     err: expect.stringContaining("unknown flag --rooot"),
   });
-  expect(install([join(folder, "none.tar.xz")]).err).toContain("file not found");
+  expect(install([join(directory, "none.tar.xz")]).err).toContain("file not found");
 });

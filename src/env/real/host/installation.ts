@@ -8,7 +8,7 @@ const record = "/usr/local/share/wherry/installed";
 /** Where `wherry doctor --fix` raises limits of the kernel. */
 const kernelLimits = "/etc/sysctl.d/60-wherry.conf";
 
-/** Files of the installation that are there; none when Wherry came in another way. `root`: the folder that stands for "/". */
+/** Files of the installation that are there; none when Wherry came in another way. `root`: the directory that stands for "/". */
 export async function installedFiles(root = "/"): Promise<string[]> {
   const listed = (await readFile(join(root, record), "utf8").catch(() => "")).split("\n").filter((path) => path !== "");
   return listed.length === 0 ? [] : [...listed, kernelLimits].filter((path) => existsSync(join(root, path)));
@@ -19,15 +19,15 @@ export async function stopService(): Promise<void> {
   if (existsSync("/run/systemd/system")) await run("systemctl", ["disable", "--now", "wherry"]);
 }
 
-/** Removes the files, and the folders that were made for them alone. A program that runs goes on: only its name is gone. */
+/** Removes the files, and the directories that were made for them alone. A program that runs goes on: only its name is gone. */
 export async function removeInstallation(root = "/"): Promise<void> {
   const files = await installedFiles(root);
   for (const path of [...files, record]) {
     await rm(join(root, path), { force: true });
-    // Folders of the machine are not empty, or are wanted though they are: only those below share may go.
-    for (let folder = dirname(path); folder.startsWith("/usr/local/share/"); folder = dirname(folder))
+    // Directories of the machine are not empty, or are wanted though they are: only those below share may go.
+    for (let directory = dirname(path); directory.startsWith("/usr/local/share/"); directory = dirname(directory))
       if (
-        !(await rmdir(join(root, folder)).then(
+        !(await rmdir(join(root, directory)).then(
           () => true,
           () => false,
         ))

@@ -12,7 +12,7 @@ export interface ToolResult {
 const limitMs = 30_000;
 const longestShown = 2000;
 
-/** After `su`, and under cron, the PATH lacks the sbin folders. What tools print is read by programs. */
+/** After `su`, and under cron, the PATH lacks the sbin directories. What tools print is read by programs. */
 export const toolEnvironment = () => ({
   ...process.env,
   PATH: `${process.env.PATH ?? "/usr/bin:/bin"}:/usr/local/sbin:/usr/sbin:/sbin`,

@@ -5,48 +5,48 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { logindSettings } from "./shutdown_inhibitor.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "wherry-power-"));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const directory = mkdtempSync(join(tmpdir(), "wherry-power-"));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
 /** A machine whose logind is three scripts: they answer in its tools' words, and write down what they are asked. */
 function tool(name: string, script: string): void {
-  writeFileSync(join(folder, name), `#!/bin/sh\n${script}\n`);
-  chmodSync(join(folder, name), 0o755);
+  writeFileSync(join(directory, name), `#!/bin/sh\n${script}\n`);
+  chmodSync(join(directory, name), 0o755);
 }
 
 test("the machine's end is heard of, and waits until it is let go", async () => {
   tool(
     "busctl",
     `case $1 in
-get-property) echo "t $(cat ${folder}/conf.d/* 2>/dev/null | sed -n 's/InhibitDelayMaxSec=//p' | tail -1)000000";;
+get-property) echo "t $(cat ${directory}/conf.d/* 2>/dev/null | sed -n 's/InhibitDelayMaxSec=//p' | tail -1)000000";;
 monitor) printf '  MESSAGE "b" {\\n          BOOLEAN true;\\n  };\\n'; exec sleep 60;;
 esac`,
   );
-  tool("systemctl", `echo "$*" >>${folder}/told`);
-  tool("systemd-inhibit", `echo "$1 $2" >${folder}/held; cat; echo released >>${folder}/held`);
+  tool("systemctl", `echo "$*" >>${directory}/told`);
+  tool("systemd-inhibit", `echo "$1 $2" >${directory}/held; cat; echo released >>${directory}/held`);
   // Like logind, the script above takes the value of the last file.
-  mkdirSync(join(folder, "conf.d"));
-  writeFileSync(join(folder, "conf.d", "unattended-upgrades-logind-maxdelay.conf"), "InhibitDelayMaxSec=20\n");
-  const settingsPath = join(folder, "conf.d", basename(logindSettings));
+  mkdirSync(join(directory, "conf.d"));
+  writeFileSync(join(directory, "conf.d", "unattended-upgrades-logind-maxdelay.conf"), "InhibitDelayMaxSec=20\n");
+  const settingsPath = join(directory, "conf.d", basename(logindSettings));
   const program = `
     import { createShutdownInhibitor } from ${JSON.stringify(join(import.meta.dir, "shutdown_inhibitor.ts"))};
     import { realClock } from ${JSON.stringify(join(import.meta.dir, "../clock.ts"))};
     const quiet = () => {};
     const log = { debug: quiet, info: quiet, warn: console.log, error: quiet, with: () => log };
-    const paths = { bootedPath: ${JSON.stringify(folder)}, settingsPath: ${JSON.stringify(settingsPath)} };
+    const paths = { bootedPath: ${JSON.stringify(directory)}, settingsPath: ${JSON.stringify(settingsPath)} };
     const ending = await createShutdownInhibitor({ clock: realClock, log, ...paths }).shutdown(30, new AbortController().signal);
     console.log("heard " + ending.seconds);
     ending.release();
   `;
-  writeFileSync(join(folder, "program.ts"), program);
-  const env = { ...process.env, PATH: `${folder}:${process.env.PATH}` };
-  const ran = spawnSync(process.execPath, [join(folder, "program.ts")], { encoding: "utf8", env });
+  writeFileSync(join(directory, "program.ts"), program);
+  const env = { ...process.env, PATH: `${directory}:${process.env.PATH}` };
+  const ran = spawnSync(process.execPath, [join(directory, "program.ts")], { encoding: "utf8", env });
   expect(ran.stdout, ran.stderr).toBe("heard 30\n");
-  const held = () => readFileSync(join(folder, "held"), "utf8");
+  const held = () => readFileSync(join(directory, "held"), "utf8");
   // The holder ends by itself, after who held it.
   for (let tries = 0; tries < 500 && !held().includes("released"); tries++) await Bun.sleep(10);
   expect(held()).toBe("--what=shutdown --mode=delay\nreleased\n");
   expect(readFileSync(settingsPath, "utf8")).toContain("InhibitDelayMaxSec=30");
-  expect(readFileSync(join(folder, "told"), "utf8")).toBe("kill --signal=HUP systemd-logind\n");
+  expect(readFileSync(join(directory, "told"), "utf8")).toBe("kill --signal=HUP systemd-logind\n");
   expect(existsSync(logindSettings)).toBe(false);
 });

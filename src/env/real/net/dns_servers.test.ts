@@ -5,14 +5,14 @@ import { join } from "node:path";
 import { VirtualClock } from "../../../sim/clock.ts";
 import { hostDnsServers } from "./dns_servers.ts";
 
-let folder = "";
+let directory = "";
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "wherry-resolv-"));
+  directory = mkdtempSync(join(tmpdir(), "wherry-resolv-"));
 });
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
+afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 test("the machine's servers are those of its file as it is now, and those behind systemd-resolved's stub", async () => {
-  const [own, behind] = [join(folder, "own"), join(folder, "behind")];
+  const [own, behind] = [join(directory, "own"), join(directory, "behind")];
   const clock = new VirtualClock();
   const servers = hostDnsServers(clock, [own, behind]);
   expect(servers()).toEqual([]);

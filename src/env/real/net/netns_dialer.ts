@@ -60,8 +60,8 @@ export class NetnsDialer {
   }
 
   async #open(namespace: string, pid: number): Promise<string> {
-    const folder = await mkdtemp(join(tmpdir(), "wherry-door-"));
-    const path = join(folder, "socket");
+    const directory = await mkdtemp(join(tmpdir(), "wherry-door-"));
+    const path = join(directory, "socket");
     const { executable, args } = this.#command;
     const child = spawn("nsenter", ["-t", String(pid), "-n", executable, ...args, path], {
       stdio: ["pipe", "pipe", "ignore"],
@@ -69,7 +69,7 @@ export class NetnsDialer {
     const closed = new Promise<never>((_, reject) => {
       const over = (why: string) => {
         this.#helpers.delete(namespace);
-        void rm(folder, { recursive: true, force: true });
+        void rm(directory, { recursive: true, force: true });
         reject(new Error(`Cannot enter the network namespace of process ${pid}: ${why}`));
       };
       child.once("error", (error) => over(`nsenter: ${error.message}`));

@@ -2,43 +2,43 @@ import { expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { silentLog } from "../../../store/log.test_support.ts";
 import type { UnaryMethod } from "../../../protocols/grpc/grpc.ts";
 import { serveGrpc } from "../../../protocols/grpc/server.ts";
+import { silentLog } from "../../../store/log.test_support.ts";
 import { realClock } from "../clock.ts";
-import { createPluginSockets } from "./plugin_sockets.ts";
 import { until } from "../real.test_support.ts";
+import { createPluginSockets } from "./plugin_sockets.ts";
 
 test("sockets are found, heard of when they come and go, and told apart when they are made anew", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "wherry-plugins-"));
+  const directory = mkdtempSync(join(tmpdir(), "wherry-plugins-"));
   const common = { clock: realClock, log: silentLog };
   const plugins = createPluginSockets(common);
   let changes = 0;
-  const stopWatching = plugins.watch(folder, () => changes++);
-  const path = join(folder, "a.sock");
+  const stopWatching = plugins.watch(directory, () => changes++);
+  const path = join(directory, "a.sock");
   const echo: UnaryMethod = { kind: "unary", handle: (request) => request };
   const serve = () =>
     serveGrpc({ listen: { path }, tls: undefined, methods: new Map([["/t.T/Echo", echo]]), ...common });
   let server = await serve();
   try {
-    writeFileSync(join(folder, "file"), "");
-    mkdirSync(join(folder, "inner"));
-    await until(() => changes > 0, "news of the folder");
-    const first = await plugins.sockets(folder);
+    writeFileSync(join(directory, "file"), "");
+    mkdirSync(join(directory, "inner"));
+    await until(() => changes > 0, "news of the directory");
+    const first = await plugins.sockets(directory);
     expect(first.map((socket) => socket.path)).toEqual([path]);
     const channel = plugins.connect(path);
     expect(await channel.unary("/t.T/Echo", new Uint8Array([7]))).toEqual(new Uint8Array([7]));
     channel.close();
     await server.close(0);
     rmSync(path, { force: true });
-    expect(await plugins.sockets(folder)).toEqual([]);
+    expect(await plugins.sockets(directory)).toEqual([]);
     server = await serve();
-    const [second] = await plugins.sockets(folder);
+    const [second] = await plugins.sockets(directory);
     expect(second?.id).not.toBe(first[0]?.id);
-    expect(await plugins.sockets(join(folder, "none"))).toEqual([]);
+    expect(await plugins.sockets(join(directory, "none"))).toEqual([]);
   } finally {
     stopWatching();
     await server.close(0);
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 });

@@ -2,19 +2,19 @@
 import { watch } from "node:fs";
 import { lstat, readdir } from "node:fs/promises";
 import { join } from "node:path";
-import type { Clock } from "../../clock.ts";
 import { openChannel } from "../../../protocols/grpc/channel.ts";
 import type { GrpcChannel } from "../../../protocols/grpc/grpc.ts";
+import type { Clock } from "../../clock.ts";
 import type { Log } from "../../log.ts";
 
 /** A driver's answers are short. */
 const maxAnswerBytes = 16 << 20;
 
-async function socketsBelow(folder: string): Promise<{ path: string; id: string }[]> {
-  const entries = await readdir(folder, { withFileTypes: true }).catch(() => []);
+async function socketsBelow(directory: string): Promise<{ path: string; id: string }[]> {
+  const entries = await readdir(directory, { withFileTypes: true }).catch(() => []);
   const found = await Promise.all(
     entries.map(async (entry) => {
-      const path = join(folder, entry.name);
+      const path = join(directory, entry.name);
       if (entry.isDirectory()) return socketsBelow(path);
       // A name that begins with a dot is one in the making.
       if (!entry.isSocket() || entry.name.startsWith(".")) return [];
@@ -28,11 +28,11 @@ async function socketsBelow(folder: string): Promise<{ path: string; id: string 
 export function createPluginSockets({ clock, log }: { readonly clock: Clock; readonly log: Log }) {
   return {
     sockets: socketsBelow,
-    watch(folder: string, changed: () => void): () => void {
+    watch(directory: string, changed: () => void): () => void {
       try {
-        const watcher = watch(folder, changed);
-        // The folder is looked through now and then in any case.
-        watcher.on("error", (error) => log.debug("cannot watch a directory", { folder, error: error.message }));
+        const watcher = watch(directory, changed);
+        // The directory is looked through now and then in any case.
+        watcher.on("error", (error) => log.debug("cannot watch a directory", { directory, error: error.message }));
         return () => watcher.close();
       } catch {
         return () => undefined;
