@@ -77,7 +77,7 @@ describe("tidy", () => {
   test("the simulator and real effects stay out of what must run simulated", () => {
     const rules = rulesOf(
       ["src/main.ts", `import "./server/server.ts";`],
-      ["src/server/server.ts", `import "../node/docker.ts"; import "../node/a.ts";`],
+      ["src/server/server.ts", `import "../node/docker/real/runtime.ts"; import "../node/a.ts";`],
       ["src/node/docker/real/runtime.ts", `import "dockerode";`],
       ["src/node/a.ts", `import "node:fs"; import "../sim/clock.ts";`],
       ["src/sim/clock.ts", ""],

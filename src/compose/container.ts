@@ -61,7 +61,7 @@ export async function containerOf(
   };
 }
 
-/** What is built has a name of its own, as compose gives it. */
+/** A built image gets the name that Compose would give it. */
 export function imageOf({ project }: Pick<Context, "project">, service: string, { image, build }: ServiceSpec): string {
   if (image !== undefined) return image;
   if (build === undefined) throw new ComposeError(`services.${service} has neither image nor build`);

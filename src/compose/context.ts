@@ -21,7 +21,7 @@ export interface LocalFile {
   readonly bytes: Uint8Array;
 }
 
-/** What lies on this machine, as an effect. */
+/** Reads files on the host where the command runs. */
 export interface LocalDirectories {
   /** undefined: there is nothing. "large": more than an object can carry. */
   read(
@@ -31,7 +31,7 @@ export interface LocalDirectories {
   node(): Promise<string | undefined>;
 }
 
-/** What the parts of the conversion share. */
+/** State shared by the parts of the conversion. */
 export interface Context {
   readonly project: Project;
   readonly directories: LocalDirectories;
@@ -45,7 +45,7 @@ export interface Context {
 }
 
 export const projectLabel = composeProjectLabel;
-/** On a workload: what its service depends on, {"db":"service_healthy"}. */
+/** On a workload: the service's dependencies, such as {"db":"service_healthy"}. */
 export const dependsOnAnnotation = "compose.wherry.io/depends-on";
-/** On pods: they are made anew when the files that they were given change. */
+/** On pods, so that they are re-created when the files copied for them change. */
 export const filesAnnotation = "compose.wherry.io/files";

@@ -12,7 +12,7 @@ export interface FileVolume {
   readonly digest: string;
 }
 
-/** Files of this machine in a ConfigMap, or, where others than their owner may not read them, in a Secret. */
+/** Copies local files into a ConfigMap, or into a Secret if only their owner may read them. */
 export function filesToObject(
   context: Context,
   name: string,

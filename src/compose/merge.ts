@@ -13,13 +13,13 @@ const identity: Readonly<Record<string, (entry: Tree) => string>> = {
   env_file: ({ path }) => String(path),
 };
 
-/** A place in the later file that says of itself how it is to be merged: !reset takes it away, !override puts it in place of all that was there. */
+/** A merge tag in the later file: !reset removes the value, and !override replaces it entirely. */
 export interface Directive {
   readonly path: readonly string[];
   readonly kind: "reset" | "override";
 }
 
-/** What both say, the later file's word where they differ. */
+/** Merges two Compose files. If they conflict, the later file wins. */
 export function merged(earlier: Tree, later: Tree, directives: readonly Directive[] = []): Tree {
   const out: Record<string, unknown> = { ...earlier };
   const inner = (key: string) =>

@@ -13,7 +13,7 @@ export function objectName(name: string): string {
   return found;
 }
 
-/** Of each service, as the objects are called. Two that would have the same one are refused. */
+/** The object name of each service. Throws ComposeError if two services would get the same name. */
 export function objectNames(services: readonly string[]): ReadonlyMap<string, string> {
   const names = new Map<string, string>();
   for (const service of services) {
@@ -27,8 +27,8 @@ export function objectNames(services: readonly string[]): ReadonlyMap<string, st
 }
 
 /**
- * Settings name other services as hosts. Where one is called otherwise here, that is changed too: before a port, in a URL, and (`isHost`) where the
- * name is all there is. What else is called so, as a database may be, stays.
+ * Updates a setting that refers to a renamed service as a host: before a port, in a URL, or (`isHost`) as the entire
+ * value. Other uses of the name, such as a database name, are not changed.
  */
 export function replaceServiceHosts(text: string, names: ReadonlyMap<string, string>, isHost = false): string {
   let out = text;

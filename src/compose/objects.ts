@@ -19,7 +19,7 @@ export interface Composed {
   readonly builds: readonly { readonly image: string; readonly build: NonNullable<ServiceSpec["build"]> }[];
 }
 
-/** A project as ordinary objects of Kubernetes. Rejects with ComposeError. */
+/** Converts a project to ordinary Kubernetes objects. Rejects with ComposeError. */
 export async function composedObjects(
   project: Project,
   effects: { readonly files: ProjectFiles; readonly directories: LocalDirectories },

@@ -24,7 +24,7 @@ export interface ProjectOptions {
   readonly files: ProjectFiles;
 }
 
-/** All files in one, in long form, without what its profiles leave out. */
+/** All files merged, in the long syntax, without the services of inactive profiles. */
 export interface Project {
   readonly name: string;
   /** The file's `name`, if COMPOSE_PROJECT_NAME in .env overrides it. Earlier releases used this name. */
@@ -45,7 +45,7 @@ export interface Project {
 
 const parts = ["services", "volumes", "configs", "secrets", "networks"] as const;
 
-/** Reads what a person names by -f, several files over each other. Rejects with ComposeError. */
+/** Reads and merges the files that were given with -f. Rejects with ComposeError. */
 export async function readProject(sources: readonly Source[], options: ProjectOptions): Promise<Project> {
   const [first] = sources;
   if (first === undefined) throw new ComposeError("no Compose file was given");
@@ -135,7 +135,7 @@ function active(services: Readonly<Record<string, Tree>>, profiles: readonly str
 
 const folderOf = (path: string) => path.slice(0, Math.max(1, path.lastIndexOf("/")));
 
-/** "../a/./b" from a folder, without the detours. */
+/** Resolves a path such as "../a/./b" against a directory, and normalises it. */
 export function resolvePath(directory: string, path: string, home: string | undefined): string {
   const whole = path.startsWith("~")
     ? `${home ?? ""}${path.slice(1)}`

@@ -124,7 +124,10 @@ const fields = {
 const ServiceSpec = z.object(fields);
 export type ServiceSpec = z.infer<typeof ServiceSpec>;
 
-/** `note` is told of each key that has no meaning here, with the reason. Throws ComposeError for what the specification does not have. */
+/**
+ * Calls `note` for each unsupported key, with the reason. Throws ComposeError for a key that is not in the Compose
+ * specification.
+ */
 export function readService(name: string, service: Tree, note: (text: string) => void): ServiceSpec {
   for (const key of Object.keys(service)) {
     if (key in fields || key.startsWith("x-") || service[key] === null) continue;

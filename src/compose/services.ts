@@ -22,9 +22,9 @@ interface ExposedPort {
 }
 
 /**
- * In a network of compose every port of a service is open to the others, whether or not the file tells of it. A Service has a list: the ports that are
- * told, those that the other services' settings name, and the usual ones of databases. Where nothing is known its name leads to the pods themselves,
- * at any port.
+ * In a Compose network, other services can reach every port of a service, declared or not. A Kubernetes Service needs a
+ * list, so it gets the declared ports, the ports that other services' settings refer to, and the default ports of
+ * databases. If no port is known, the Service is headless and all ports are reachable.
  */
 export function servicesOf(context: Context, service: string, spec: ServiceSpec, words: string): ComposedObject[] {
   const { names, labels, note } = context;

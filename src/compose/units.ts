@@ -22,7 +22,7 @@ const unitBytes: readonly (readonly [RegExp, string])[] = [
   [/^t(i?b)?$/, "Ti"],
 ];
 
-/** "512m" is 512Mi here: compose counts in 1024s. */
+/** Converts "512m" to 512Mi, because Compose uses powers of 1024. */
 export function bytes(text: string | number, where: string): string {
   const [, amount, unit = ""] = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(String(text).trim()) ?? [];
   const ours = unitBytes.find(([pattern]) => pattern.test(unit.toLowerCase()))?.[1];
@@ -31,7 +31,7 @@ export function bytes(text: string | number, where: string): string {
   return `${amount}${ours}`;
 }
 
-/** "0.5" of a processor is 500m. */
+/** Converts "0.5" CPUs to 500m. */
 export function cpuQuantity(text: string | number, where: string): string {
   const amount = Number(text);
   if (!(amount > 0)) throw new ComposeError(`${where}: "${text}" is not a number of CPUs such as 0.5`);

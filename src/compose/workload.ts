@@ -13,7 +13,7 @@ export function selectorOf(context: Context, service: string): Readonly<Record<s
   return { ...context.labels, "app.kubernetes.io/name": context.names.get(service) ?? service };
 }
 
-/** A Deployment; a Job for what ends when it is done; a DaemonSet for what is on every node. */
+/** A Deployment; a Job for a service that runs to completion; a DaemonSet for one that runs on every node. */
 export async function workloadOf(
   context: Context,
   files: ProjectFiles,
@@ -85,7 +85,7 @@ function textsOf(labels: Readonly<Record<string, string | null>> | undefined): R
   );
 }
 
-/** Others wait for its end, or it says that nobody is to start it again. */
+/** True if another service waits for it to complete, or if it specifies that it is never restarted. */
 export function runsToCompletion({ specs }: Context, service: string, { restart, deploy }: ServiceSpec): boolean {
   if (deploy?.mode?.endsWith("-job") === true || deploy?.restart_policy?.condition === "none") return true;
   if (restart === "no" || restart === "false") return true;
@@ -145,7 +145,10 @@ function podSettings({ note }: Context, service: string, spec: ServiceSpec): Fie
   };
 }
 
-/** Words in which a service may name another one's port: all but its image, whose tag would look like one. */
+/**
+ * The text in which a service may refer to another service's port. The image is excluded, because its tag would look
+ * like a port.
+ */
 export function searchableTextOf(object: ComposedObject): string {
   const pod = isRecord(object.spec) && isRecord(object.spec.template) ? object.spec.template.spec : undefined;
   return isRecord(pod) ? JSON.stringify(pod.containers, (key, value) => (key === "image" ? undefined : value)) : "";

@@ -1,7 +1,7 @@
 import { defaultEvictionSettings, type EvictionSettings } from "./eviction/settings.ts";
 import type { ShutdownSettings } from "./graceful_shutdown.ts";
 
-/** What an administrator decides about the pods of one node, by flags of `wherry up` that the kubelet has too. */
+/** Pod settings of one node, from the flags of `wherry up` that the Kubernetes kubelet also has. */
 export interface NodeSettings {
   /** Pods may set these beside the safe ones; "net.core.*" stands for all that begin so. */
   readonly allowedUnsafeSysctls: readonly string[];

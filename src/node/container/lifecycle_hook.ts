@@ -3,7 +3,7 @@ import type { PodContext } from "../pod/worker_context.ts";
 import { runHandler } from "../probes/handlers.ts";
 import type { AnyContainer } from "./environment.ts";
 
-/** Hooks have no time-out of their own; one that hangs must not hold its pod for ever. */
+/** Hooks have no timeout field, but a hung hook must not block its pod for ever. */
 export const hookTimeoutMs = 600_000;
 
 /** Runs a postStart or preStop hook of a container; `message` says why it is not `ok`. */

@@ -14,12 +14,12 @@ function asFailure(error: unknown): DockerFailure {
   return statusCode === undefined ? { message } : { message, statusCode };
 }
 
-/** The Engine's HTTP status, undefined when it did not answer. */
+/** Docker's HTTP status, or undefined if it did not respond. */
 export function statusOf(error: unknown): number | undefined {
   return asFailure(error).statusCode;
 }
 
-/** A failed request as the error that the kubelet knows. `action` says what was tried: "create the container web". */
+/** Converts a failed request to a RuntimeError. `action` is what was attempted: "create the container web". */
 export function dockerError(action: string, error: unknown, phase: "start" | "other" = "other"): RuntimeError {
   if (error instanceof RuntimeError) return error;
   const { message, statusCode } = asFailure(error);
@@ -39,7 +39,7 @@ export function dockerError(action: string, error: unknown, phase: "start" | "ot
 
 export const isRateLimited = (text: string) => /toomanyrequests|too many requests|rate limit/i.test(text);
 
-/** The text of a failed pull: does the registry not have the image, or does it not answer? */
+/** Classifies a failed pull by its text: the image does not exist, or the registry is unreachable. */
 export function pullError(image: string, text: string, cause?: unknown): RuntimeError {
   const away =
     /dial tcp|no such host|i\/o timeout|connection refused|connection reset|network is unreachable|no route to host/i.test(

@@ -15,7 +15,7 @@ interface Line {
   length: number;
 }
 
-/** Of a stream with timestamps: one a line, also where the Engine kept a long line in pieces with one each. */
+/** Docker stores a long line in parts, each with a timestamp. This leaves one timestamp for each line. */
 export async function* withOneTimestampPerLine(chunks: AsyncIterable<LogChunk>): AsyncGenerator<LogChunk> {
   const begun = (isInner: boolean): Line => ({ stampLeft: stampBytes, isInner, length: 0 });
   const lines = { stdout: begun(false), stderr: begun(false) };

@@ -1,8 +1,8 @@
 import type { LogChunk } from "../container/runtime.ts";
 
 /**
- * Takes Docker's multiplexed stream apart: frames of one byte stream type, three zero bytes, four bytes length, payload.
- * Nothing is read before the consumer asks, and a payload goes on in the pieces in which it came.
+ * Splits Docker's multiplexed stream. A frame is one byte of stream type, three zero bytes, a four-byte length and the
+ * payload. Input is read only on demand, and a payload is passed on in the chunks in which it arrived.
  */
 export async function* demultiplex(source: AsyncIterable<Uint8Array>): AsyncGenerator<LogChunk> {
   let header = new Uint8Array(8);
@@ -37,7 +37,7 @@ export async function* asStdout(source: AsyncIterable<Uint8Array>): AsyncGenerat
   for await (const bytes of source) yield { stream: "stdout", bytes };
 }
 
-/** The values of a stream of JSON texts, one a line (events, pull progress). A torn last line is dropped. */
+/** Parses a stream of JSON lines (events, pull progress). A truncated last line is dropped. */
 export async function* jsonLines(source: AsyncIterable<Uint8Array>): AsyncGenerator<unknown> {
   const decoder = new TextDecoder();
   let rest = "";

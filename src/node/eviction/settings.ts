@@ -11,7 +11,7 @@ export interface EvictionSettings {
   readonly images: ImageSettings;
 }
 
-/** The kubelet's. */
+/** The Kubernetes kubelet's defaults. */
 export const defaultThresholdFlags: ThresholdFlags = {
   hard: "memory.available<100Mi,nodefs.available<10%,nodefs.inodesFree<5%,imagefs.available<15%,imagefs.inodesFree<5%",
   soft: "",
@@ -26,7 +26,7 @@ export const defaultEvictionSettings: EvictionSettings = {
   images: { highPercent: 85, lowPercent: 80, leastAgeMs: 120_000, mostAgeMs: 0 },
 };
 
-/** Go's durations; undefined for what is none, or lies in the past. */
+/** Parses a Go duration. Returns undefined if it is invalid or negative. */
 export function periodMs(text: string): number | undefined {
   const ms = durationMs(text);
   return ms === undefined || ms < 0 ? undefined : ms;

@@ -53,9 +53,9 @@ const inUseRetryMs = 500;
 const directoryParameter = "nodePath";
 
 /**
- * Makes and removes this node's local volumes. The folder is there before its PersistentVolume is, and the object goes after the folder: a volume
- * always means a folder, and what is cut off at any point is done again or, while it is empty, cleared away at the next start. Data is removed
- * for one reason only: the volume is released, its policy says Delete at that moment, and no pod has it.
+ * Creates and deletes this node's local volumes. The directory is created before its PersistentVolume, and deleted
+ * before it. An interrupted step is repeated, and an empty orphaned directory is removed at the next start. Data is
+ * deleted only if the volume is released, its reclaim policy is Delete at that moment, and no pod uses it.
  */
 export async function runLocalPathProvisioner(options: LocalPathOptions, signal: AbortSignal): Promise<void> {
   const { client, clock, directories, nodeName, baseDirectory } = options;

@@ -9,7 +9,7 @@ const namespace = "kube-system";
 const newsShare = 0.1;
 const mebibyte = 2 ** 20;
 
-/** Says in the API how much is free for volumes of a class on this node, where provisioners of storage drivers say it too. */
+/** Publishes the free space for a storage class on this node in the API, as CSI provisioners do. */
 export async function reportStorageCapacity(
   client: Client,
   {

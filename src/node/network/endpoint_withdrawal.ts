@@ -2,7 +2,10 @@ import type { PodContext } from "../pod/worker_context.ts";
 
 const longestMs = 10_000;
 
-/** No container gets SIGTERM while the proxy may still send it new connections; bounded, so that a pod can always end. */
+/**
+ * Delays SIGTERM while the proxy may still send new connections to the pod. The wait is bounded, so a pod can always
+ * terminate.
+ */
 export async function withdraw(
   { context, identity }: PodContext,
   address: string,

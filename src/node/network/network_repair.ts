@@ -17,8 +17,9 @@ export interface NetworkRepairOptions {
 const everyMs = 5000;
 
 /**
- * Looks after what the node has put into the machine's kernel: firewalls are loaded anew, links go down and up, people tidy. What is missing is put
- * back within seconds and told once; what cannot be put back is in `problems` for as long as it is so.
+ * Repairs the node's network configuration after a firewall reload, a link flap or a manual clean-up. Anything missing
+ * is restored within seconds and logged once. Anything that cannot be restored is listed in `problems` until it is
+ * fixed.
  */
 export class NetworkRepair {
   readonly #options: NetworkRepairOptions;

@@ -31,7 +31,7 @@ const lookAgainMs = 600_000;
 const modeAnnotation = "wherry.io/pod-network";
 const keyAnnotation = "wherry.io/wireguard-key";
 
-/** The ways to the pods of all nodes but `own`, which wishes for `ownMode`; sorted by network. */
+/** The routes to the pods of all nodes except `own`, whose configured mode is `ownMode`. Sorted by pod CIDR. */
 export function routesOf(nodes: readonly Observed<Node>[], own: string, ownMode: PodNetworkMode): NodeRoute[] {
   return nodes
     .flatMap(({ metadata: { name, annotations }, spec, status }) => {
@@ -45,7 +45,7 @@ export function routesOf(nodes: readonly Observed<Node>[], own: string, ownMode:
     .sort((a, b) => (a.podCidr < b.podCidr ? -1 : 1));
 }
 
-/** Keeps the ways to other nodes' pods as the Nodes say. One that cannot be set is tried again, and told of once. */
+/** Reconciles the routes to other nodes' pods with the Node objects. A failure is retried, and logged once. */
 export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSignal): Promise<void> {
   const { networkClient, podNetwork, clock, random, log, nodeName, own, mode, prepared } = options;
   const nodes = new Informer(nodeKind, { client: networkClient, clock, random, log });

@@ -1,8 +1,8 @@
 import type { PodNetworkMode } from "./pod_network_mode.ts";
 
 /**
- * The wiring of pods as an effect: our own bridge, veth pairs and routes; never the engine's networks. Real in
- * pod_network.ts, simulated in sim/. Address management is pure and the kubelet's (ip_pool.ts).
+ * The pod network: Wherry's own bridge, veth pairs and routes, never Docker's networks. The real implementation is in
+ * real/pod_network.ts, and the simulated one is in sim/. The kubelet allocates the IPs (ip_pool.ts).
  */
 export interface PodNetwork {
   /**
@@ -38,7 +38,7 @@ export interface NodeNetworkConfig {
   readonly mtu?: number;
 }
 
-/** This node's end of the ways. */
+/** This node's end of the routes and tunnels. */
 export interface LocalEndpoint {
   readonly nodeIp: string;
   readonly podCidr: string;

@@ -2,7 +2,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { NetworkRepairResult } from "./pod_network_link.ts";
 
-/** What the kubelet asks of those who carry out NetworkPolicies. */
+/** What the kubelet needs from NetworkPolicy enforcement. */
 export interface PolicyGate {
   /**
    * Resolves when what NetworkPolicies say of the pod holds for `address` ("10.42.0.7"): not before may it be wired. At once while there are none. Never rejects, and
@@ -15,7 +15,7 @@ export interface PolicyGate {
   restore(look: boolean): Promise<NetworkRepairResult>;
 }
 
-/** For a node on which nobody carries them out. */
+/** For a node that does not enforce NetworkPolicies. */
 export const noPolicyGate: PolicyGate = {
   guarded: () => Promise.resolve(),
   released: () => undefined,

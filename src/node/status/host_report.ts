@@ -42,8 +42,8 @@ const inOrder = (ports: Iterable<string>) =>
   [...ports].sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10) || (a < b ? -1 : 1));
 
 /**
- * Tells the cluster on which networks this machine is, and where its programs listen, above all its SSH server: no load balancer is to take their
- * callers. Writes only what is new.
+ * Reports the host's networks and listening ports, above all SSH's, so that no load balancer takes over their traffic.
+ * Writes only on a change.
  */
 export async function runHostReport(options: HostReportOptions, signal: AbortSignal): Promise<void> {
   const { client, machinePorts, machineNetworks, clock, log, nodeName, nodeIp } = options;

@@ -3,7 +3,7 @@ import type { StoragePlugin } from "./storage_plugin.ts";
 
 const directory = (root: string) => `${root}/volumes/kubernetes.io~nfs`;
 
-/** Exports of NFS servers, mounted once for each pod. */
+/** NFS exports, mounted once for each pod. */
 export function nfsStorage(files: PodFiles): StoragePlugin {
   return {
     source: "nfs",

@@ -30,7 +30,7 @@ interface Call {
 
 const accepted = { 101: true, 200: true, 201: true, 204: true, 304: true };
 
-/** Requests to a Docker Engine, each within its time. They reject with dockerode's errors (errors.ts reads them). */
+/** Sends requests to Docker, with timeouts. They reject with dockerode's errors, which ../errors.ts converts. */
 export class DockerConnection {
   readonly #host: string;
   readonly #clock: Clock;

@@ -24,7 +24,7 @@ export interface DockerProcessesOptions {
   readonly inspect: (containerId: string) => Promise<Inspected | undefined>;
 }
 
-/** What containers' processes say, and are told: logs, exec and attach, as ContainerRuntime has them. */
+/** Implements ContainerRuntime's logs, exec and attach on Docker. */
 export class DockerProcesses {
   readonly #options: DockerProcessesOptions;
   readonly #connection: DockerConnection;
