@@ -49,7 +49,7 @@ const parts = ["services", "volumes", "configs", "secrets", "networks"] as const
 export async function readProject(sources: readonly Source[], options: ProjectOptions): Promise<Project> {
   const [first] = sources;
   if (first === undefined) throw new ComposeError("no Compose file was given");
-  const directory = folderOf(first.path);
+  const directory = directoryOf(first.path);
   const dotEnv = await options.files.readText(`${directory}/.env`);
   const notes = new Set<string>();
   const unset = (variable: string) => void notes.add(`the variable ${variable} is not set, so an empty string is used`);
@@ -133,7 +133,7 @@ function active(services: Readonly<Record<string, Tree>>, profiles: readonly str
   return found;
 }
 
-const folderOf = (path: string) => path.slice(0, Math.max(1, path.lastIndexOf("/")));
+const directoryOf = (path: string) => path.slice(0, Math.max(1, path.lastIndexOf("/")));
 
 /** Resolves a path such as "../a/./b" against a directory, and normalises it. */
 export function resolvePath(directory: string, path: string, home: string | undefined): string {
@@ -214,7 +214,7 @@ class Reader {
     const { path, project_directory: other, env_file: envFiles }: Tree = isRecord(entry) ? entry : { path: entry };
     const resolve = (one: unknown) => resolvePath(directory, String(one), this.#home);
     const paths = [path].flat().map(resolve);
-    const base = other === undefined ? folderOf(paths[0] ?? directory) : resolve(other);
+    const base = other === undefined ? directoryOf(paths[0] ?? directory) : resolve(other);
     const { values: outer } = this.#variables;
     const own: Record<string, string> = {};
     for (const file of envFiles === undefined ? [`${base}/.env`] : [envFiles].flat().map(resolve)) {
@@ -243,7 +243,7 @@ class Reader {
     let origin = directory;
     if (typeof other === "string") {
       const source = await this.#source(resolvePath(directory, other, this.#home), `referenced by ${where}`);
-      origin = folderOf(source.path);
+      origin = directoryOf(source.path);
       tree = interpolateAll((await parse(source.path, source.text)).value, this.#variables, "") as Tree;
     } else if (base === name) throw new ComposeError(`${where}: it extends itself`);
     const found = isRecord(tree.services) ? tree.services[String(base)] : undefined;

@@ -264,7 +264,7 @@ class NodeKubelet implements Kubelet {
       profileRoot: `${options.dataDir}/seccomp`,
       networkReady: () => this.#network,
     };
-    this.#logLinks = new LogLinks(options.files, () => this.#stats.engineDir(), log);
+    this.#logLinks = new LogLinks(options.files, () => this.#stats.dockerRootDir(), log);
     const pods = () => [...this.#workers.values()].flatMap(({ pod }) => (pod === undefined ? [] : [pod]));
     this.#stats = new KubeletStats({
       ...options,
@@ -288,7 +288,7 @@ class NodeKubelet implements Kubelet {
       runtime,
       images: new ImageGc({ runtime, own: ownImages, settings: eviction.images, clock, log }),
       meters,
-      engineDir: this.#stats.engineDir,
+      dockerRootDir: this.#stats.dockerRootDir,
       pods,
       finish: (uid, verdict) => this.#workers.get(uid)?.finish(verdict),
       changed: () => this.#registration.trigger(),
@@ -461,7 +461,10 @@ class NodeKubelet implements Kubelet {
     if (!this.#open || this.#signal.aborted) return;
     const orphan = this.#observed.pods().find((pod) => pod.uid === uid);
     if (orphan === undefined) return;
-    this.#log.info("terminating an orphaned pod that no longer exists in the API", { pod: `${orphan.namespace}/${orphan.name}`, uid });
+    this.#log.info("terminating an orphaned pod that no longer exists in the API", {
+      pod: `${orphan.namespace}/${orphan.name}`,
+      uid,
+    });
     this.#begin(orphan, undefined);
   }
 
@@ -472,7 +475,8 @@ class NodeKubelet implements Kubelet {
       // An engine that was started anew may have closed FORWARD, and its containers may be gone.
       this.#prepareNetwork();
       for (const worker of this.#workers.values()) worker.retry();
-    } else this.#log.warn("the container runtime is unreachable; assuming that its containers are still running", { why });
+    } else
+      this.#log.warn("the container runtime is unreachable; assuming that its containers are still running", { why });
     this.#registration.trigger();
   }
 

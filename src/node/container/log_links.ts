@@ -12,13 +12,13 @@ const containersDir = "/var/log/containers";
 
 type LinkFiles = Pick<PodFiles, "link" | "list" | "kindOf" | "removeTree">;
 
-/** Links by their path, to what they lead to. `engineDir`: where the engine keeps its containers. */
-export function logLinks(containers: readonly ObservedContainer[], engineDir: string): Map<string, string> {
+/** Links by their path, to what they lead to. `dockerRootDir`: where the engine keeps its containers. */
+export function logLinks(containers: readonly ObservedContainer[], dockerRootDir: string): Map<string, string> {
   const links = new Map<string, string>();
   for (const { id, name, attempt, pod, state } of containers) {
     if (state === "created") continue;
     const log = `${podsDir}/${directoryOf(pod)}/${name}/${attempt}.log`;
-    links.set(log, `${engineDir}/containers/${id}/${id}-json.log`);
+    links.set(log, `${dockerRootDir}/containers/${id}/${id}-json.log`);
     links.set(`${containersDir}/${pod.name}_${pod.namespace}_${name}-${id}.log`, log);
   }
   return links;
@@ -29,14 +29,14 @@ const directoryOf = ({ namespace, name, uid }: ObservedContainer["pod"]) => `${n
 export class LogLinks {
   readonly #files: LinkFiles;
   readonly #log: Log;
-  readonly #engineDir: () => Promise<string | undefined>;
+  readonly #dockerRootDir: () => Promise<string | undefined>;
   /** By the pod's uid: what was linked. */
   readonly #made = new Map<string, ReadonlyMap<string, string>>();
   #last: Promise<void> = Promise.resolve();
 
-  constructor(files: LinkFiles, engineDir: () => Promise<string | undefined>, log: Log) {
+  constructor(files: LinkFiles, dockerRootDir: () => Promise<string | undefined>, log: Log) {
     this.#files = files;
-    this.#engineDir = engineDir;
+    this.#dockerRootDir = dockerRootDir;
     this.#log = log;
   }
 
@@ -51,10 +51,10 @@ export class LogLinks {
   }
 
   async #settle(podUid: string, containers: readonly ObservedContainer[]): Promise<void> {
-    const engineDir = await this.#engineDir();
-    if (engineDir === undefined) return;
+    const dockerRootDir = await this.#dockerRootDir();
+    if (dockerRootDir === undefined) return;
     const before = this.#made.get(podUid) ?? new Map<string, string>();
-    const wanted = logLinks(containers, engineDir);
+    const wanted = logLinks(containers, dockerRootDir);
     for (const [path, target] of wanted) if (before.get(path) !== target) await this.#files.link(path, target);
     for (const path of before.keys()) if (!wanted.has(path)) await this.#files.removeTree(path);
     if (wanted.size > 0) this.#made.set(podUid, wanted);

@@ -37,7 +37,7 @@ export class ContainerResizes {
   }
 
   /** Milliseconds after which to try again what the engine refused. */
-  async carryOut(pod: Observed<Pod>, resizes: readonly ContainerResize[]): Promise<number | undefined> {
+  async apply(pod: Observed<Pod>, resizes: readonly ContainerResize[]): Promise<number | undefined> {
     const { runtime, hostInfo } = this.#podContext.context;
     let refusal: string | undefined;
     for (const { id, container } of resizes)

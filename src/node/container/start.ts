@@ -101,7 +101,7 @@ export class ContainerStarts {
     const beganMs = clock.monotonicMs();
     // A server of storage that does not answer holds up the start, not the end.
     const volumes = Promise.race([this.#directory.prepare(pod, podIp), this.#podContext.givenUp]);
-    const [outcome, { places, sources: prepared, readAtMs }] = await Promise.all([
+    const [outcome, { volumeStorage, sources: prepared, readAtMs }] = await Promise.all([
       puller.ensure(identity.uid, container, event, starting, (image) => readPullCredentials(client, pod, image)),
       volumes,
     ]);
@@ -118,14 +118,14 @@ export class ContainerStarts {
     const isCurrent = readAtMs >= beganMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
     const sources = isCurrent ? prepared : await this.#directory.reload(pod, podIp);
     const env = environmentOf(container, sources);
-    const mounts = await this.#directory.mounts(pod, container, attempt, places, env, canRecurse);
+    const mounts = await this.#directory.mounts(pod, container, attempt, volumeStorage, env, canRecurse);
     const config = containerConfig({
       pod,
       container,
       attempt,
       env,
       mounts,
-      devices: volumeDevices(container, places),
+      devices: volumeDevices(container, volumeStorage),
       nodeMemoryBytes: hostInfo.memoryBytes,
       profileRoot,
       seccompDefault: settings.seccompDefault,

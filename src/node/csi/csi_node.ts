@@ -9,7 +9,7 @@ import type { NodeInfo } from "./csi_driver.ts";
 
 const nodeIdAnnotation = "csi.volume.kubernetes.io/nodeid";
 /** What int32 holds. */
-const mostVolumes = 2 ** 31 - 1;
+const maxVolumes = 2 ** 31 - 1;
 const tries = 8;
 
 export class CsiNodeRecord {
@@ -53,7 +53,7 @@ export class CsiNodeRecord {
       return { ids: { ...ids, [driver]: info.nodeId }, labels: info.topology };
     });
     const topologyKeys = Object.keys(info.topology).sort();
-    const count = Math.min(info.maxVolumes, mostVolumes);
+    const count = Math.min(info.maxVolumes, maxVolumes);
     const entry: CSINodeDriver = {
       name: driver,
       nodeID: info.nodeId,

@@ -80,7 +80,7 @@ export class CsiStorage implements StoragePlugin {
 
   async tearDown(pod: PodLocation): Promise<void> {
     for (const note of await this.#options.notes.list(pod.root))
-      await this.#locks.take(attachedVolumeName(note.driverName, note.volumeHandle), () => this.#giveBack(pod, note));
+      await this.#locks.take(attachedVolumeName(note.driverName, note.volumeHandle), () => this.#release(pod, note));
   }
 
   async #setUp(wanted: VolumeRequest, volume: CsiVolume): Promise<string> {
@@ -243,7 +243,7 @@ export class CsiStorage implements StoragePlugin {
     await this.#options.files.applyFsGroup(target, group, isLazy);
   }
 
-  async #giveBack(pod: PodLocation, note: VolumeData): Promise<void> {
+  async #release(pod: PodLocation, note: VolumeData): Promise<void> {
     const { files, directory, attachments, notes } = this.#options;
     const { driverName, volumeHandle: handle, stagingPath: staging, targetPath: target } = note;
     const others = await this.#others(pod, note);

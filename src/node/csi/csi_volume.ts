@@ -80,10 +80,10 @@ export function csiVolumeOf({ pod, volume, name, persistent }: VolumeRequest): C
 }
 
 /** `tellsWriters`: the driver knows modes for one writer and several on a node. */
-export function driverAccessMode(mode: string, tellsWriters: boolean): keyof typeof csiAccessModes {
+export function driverAccessMode(mode: string, supportsWriterModes: boolean): keyof typeof csiAccessModes {
   if (mode === "ReadOnlyMany") return "multiNodeReaderOnly";
   if (mode === "ReadWriteMany") return "multiNodeMultiWriter";
-  if (!tellsWriters) return "singleNodeWriter";
+  if (!supportsWriterModes) return "singleNodeWriter";
   return mode === "ReadWriteOncePod" ? "singleNodeSingleWriter" : "singleNodeMultiWriter";
 }
 

@@ -20,7 +20,7 @@ const noteSchema = z.looseObject({
 });
 export type VolumeData = z.infer<typeof noteSchema>;
 
-const mostBytes = 64 << 10;
+const maxBytes = 64 << 10;
 const directoryOf = (root: string) => `${root}/volumes/kubernetes.io~csi`;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -42,7 +42,7 @@ export class VolumeDataFiles {
     const notes: VolumeData[] = [];
     for (const name of await this.#files.list(directoryOf(root))) {
       const path = `${directoryOf(root)}/${name}/vol_data.json`;
-      const content = await this.#files.readFile(path, mostBytes);
+      const content = await this.#files.readFile(path, maxBytes);
       // The note is not written yet or already removed, or the machine went down before it was on the disk: then nothing is mounted.
       if (content === undefined || content.length === 0) continue;
       try {

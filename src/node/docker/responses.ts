@@ -169,14 +169,14 @@ export function observedContainer(inspected: Inspected): ObservedContainer {
 }
 
 /** `tellsOrigins`: an image of which the Engine says nothing came from no registry: it was loaded from a file, say. */
-export function observedImage(inspected: z.infer<typeof InspectedImage>, tellsOrigins: boolean): ObservedImage {
+export function observedImage(inspected: z.infer<typeof InspectedImage>, reportsOrigins: boolean): ObservedImage {
   const pulled = inspected.Identity?.Pull ?? [];
   const isOfContainerd = inspected.Identity || inspected.Descriptor;
   return {
     id: inspected.Id,
     tags: inspected.RepoTags,
     sizeBytes: inspected.Size,
-    hasRegistryDigest: tellsOrigins && isOfContainerd ? pulled.length > 0 : inspected.RepoDigests.length > 0,
+    hasRegistryDigest: reportsOrigins && isOfContainerd ? pulled.length > 0 : inspected.RepoDigests.length > 0,
     user: inspected.Config?.User ?? "",
   };
 }

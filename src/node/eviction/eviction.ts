@@ -43,7 +43,7 @@ export interface EvictionOptions {
   readonly nodeName: string;
   readonly dataDir: string;
   /** Where the engine keeps images and containers. */
-  engineDir(): Promise<string | undefined>;
+  dockerRootDir(): Promise<string | undefined>;
   pods(): readonly Observed<Pod>[];
   /** Ends the pod for good. */
   finish(uid: string, verdict: Verdict): void;
@@ -65,7 +65,7 @@ export class Eviction {
   #state: PressureState = noPressure;
   #conditions: readonly PressureCondition[] = [];
   /** Nothing could be done about the last shortage. */
-  #isHelpless = false;
+  #hasNoCandidate = false;
 
   constructor(options: EvictionOptions) {
     this.#options = options;
@@ -87,7 +87,7 @@ export class Eviction {
       try {
         const observations = await this.#observe();
         const ended = await this.#look(observations);
-        if (this.#isNearlyShort(observations) && !this.#isHelpless) pauseMs = hurriedPaceMs;
+        if (this.#isNearlyShort(observations) && !this.#hasNoCandidate) pauseMs = hurriedPaceMs;
         if (ended.length > 0) {
           await this.#cleanedUp(ended, signal);
           pauseMs = 0;
@@ -100,12 +100,12 @@ export class Eviction {
   }
 
   async #observe(): Promise<Observations> {
-    const { files, hostInfo, disks, dataDir, engineDir } = this.#options;
+    const { files, hostInfo, disks, dataDir, dockerRootDir } = this.#options;
     const used = hostWorkingSetBytes(files);
     const processes = hostProcesses(files);
     const [node, images] = await Promise.all([
       disks.fileSystem(dataDir),
-      engineDir().then((path) => (path === undefined ? undefined : disks.fileSystem(path))),
+      dockerRootDir().then((path) => (path === undefined ? undefined : disks.fileSystem(path))),
     ]);
     return {
       ...(used === undefined
@@ -160,11 +160,11 @@ export class Eviction {
     const candidates = ranked(await this.#candidates(), resource);
     const [first] = candidates;
     if (first === undefined) {
-      if (!this.#isHelpless) log.warn("the node is low on a resource, but no pod can be evicted", { resource });
-      this.#isHelpless = true;
+      if (!this.#hasNoCandidate) log.warn("the node is low on a resource, but no pod can be evicted", { resource });
+      this.#hasNoCandidate = true;
       return [];
     }
-    this.#isHelpless = false;
+    this.#hasNoCandidate = false;
     const message = evictionMessage(first, threshold, starved.observation);
     const graceSeconds = threshold.graceMs === 0 ? promptGraceSeconds : settings.longestGraceSeconds;
     this.#evict(first.pod, threshold.signal, { message, isDisruption: true, graceSeconds });
@@ -218,9 +218,7 @@ export class Eviction {
     return this.#running().map((pod) => {
       const { uid } = pod.metadata;
       const containers = observed.of(uid).containers.filter(({ state }) => state === "running");
-      const used = containers.map(
-        ({ id, name }) => [name, cgroups.processorAndMemory(id)?.workingSetBytes ?? 0] as const,
-      );
+      const used = containers.map(({ id, name }) => [name, cgroups.cpuAndMemory(id)?.workingSetBytes ?? 0] as const);
       const disk = usage.get(uid);
       const processes = containers.map(({ id }) => Number(cgroups.readOf(id, "pids", "pids.current")) || 0);
       return {
@@ -242,10 +240,10 @@ export class Eviction {
   }
 
   async #collectImages(signal: AbortSignal): Promise<void> {
-    const { clock, images, disks, engineDir, events, log } = this.#options;
+    const { clock, images, disks, dockerRootDir, events, log } = this.#options;
     while (!signal.aborted) {
       try {
-        const path = await engineDir();
+        const path = await dockerRootDir();
         const { wanted, freed } = await images.collect(path === undefined ? undefined : await disks.fileSystem(path));
         if (freed < wanted) {
           const short = `Attempted to free ${wanted} bytes, but only found ${freed} bytes eligible to free.`;

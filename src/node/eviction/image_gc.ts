@@ -13,9 +13,9 @@ export interface ImageSettings {
   readonly highPercent: number;
   readonly lowPercent: number;
   /** None goes sooner after it came. */
-  readonly leastAgeMs: number;
+  readonly minAgeMs: number;
   /** Unused for so long it goes in any case; 0: never for that. */
-  readonly mostAgeMs: number;
+  readonly maxAgeMs: number;
 }
 
 export interface KnownImage {
@@ -28,7 +28,7 @@ export interface KnownImage {
 /** What is to go, in order. `freeBytes`: how much room is wanted; more goes only for its age. Pure. */
 export function imagesToRemove(
   unused: readonly KnownImage[],
-  { leastAgeMs, mostAgeMs }: Pick<ImageSettings, "leastAgeMs" | "mostAgeMs">,
+  { minAgeMs, maxAgeMs }: Pick<ImageSettings, "minAgeMs" | "maxAgeMs">,
   freeBytes: number,
   nowMs: number,
 ): KnownImage[] {
@@ -36,8 +36,8 @@ export function imagesToRemove(
   return unused
     .toSorted((a, b) => a.usedAtMs - b.usedAtMs || a.seenAtMs - b.seenAtMs)
     .filter((image) => {
-      const isOld = mostAgeMs > 0 && nowMs - image.usedAtMs > mostAgeMs;
-      if (!isOld && (wanted <= 0 || nowMs - image.seenAtMs < leastAgeMs)) return false;
+      const isOld = maxAgeMs > 0 && nowMs - image.usedAtMs > maxAgeMs;
+      if (!isOld && (wanted <= 0 || nowMs - image.seenAtMs < minAgeMs)) return false;
       wanted -= image.sizeBytes;
       return true;
     });

@@ -6,7 +6,7 @@ import { SeededRandom } from "../../sim/random.ts";
 import { bytesToFree, imagesToRemove } from "./image_gc.ts";
 import { PulledImages } from "./pulled_images.ts";
 
-const settings = { highPercent: 85, lowPercent: 80, leastAgeMs: 120_000, mostAgeMs: 0 };
+const settings = { highPercent: 85, lowPercent: 80, minAgeMs: 120_000, maxAgeMs: 0 };
 const disk = (usedPercent: number) => {
   const availableBytes = 1000 - 10 * usedPercent;
   return { sizeBytes: 1000, freeBytes: availableBytes, availableBytes, inodes: 0, freeInodes: 0 };
@@ -20,8 +20,8 @@ test("a disk above the high mark is to be brought down to the low one", () => {
 
 test("the longest unused goes first, a new one stays, and more than is needed goes only for its age", () => {
   const images = [image("new", 950_000, 0), image("late", 0, 500_000), image("early", 0, 100_000)];
-  const ids = (freeBytes: number, mostAgeMs = 0) =>
-    imagesToRemove(images, { leastAgeMs: 120_000, mostAgeMs }, freeBytes, 1_000_000).map(({ id }) => id);
+  const ids = (freeBytes: number, maxAgeMs = 0) =>
+    imagesToRemove(images, { minAgeMs: 120_000, maxAgeMs }, freeBytes, 1_000_000).map(({ id }) => id);
   expect(ids(0)).toEqual([]);
   expect(ids(1)).toEqual(["early"]);
   expect(ids(1000)).toEqual(["early", "late"]);

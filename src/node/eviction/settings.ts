@@ -23,7 +23,7 @@ export const defaultEvictionSettings: EvictionSettings = {
   thresholds: parseThresholds(defaultThresholdFlags),
   transitionMs: 300_000,
   longestGraceSeconds: 0,
-  images: { highPercent: 85, lowPercent: 80, leastAgeMs: 120_000, mostAgeMs: 0 },
+  images: { highPercent: 85, lowPercent: 80, minAgeMs: 120_000, maxAgeMs: 0 },
 };
 
 /** Parses a Go duration. Returns undefined if it is invalid or negative. */

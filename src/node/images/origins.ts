@@ -8,7 +8,7 @@ import type { PodFiles } from "../host.ts";
 /** Version 1. A later one must go on reading it. */
 const Stored = z.object({ version: z.literal(1), images: z.record(z.string(), z.string()) });
 /** Far more than a node has images; who deploys every hour gets a new name each time. */
-const mostNames = 2000;
+const maxNames = 2000;
 const longestFile = 4 << 20;
 
 export class ImageOrigins {
@@ -33,7 +33,7 @@ export class ImageOrigins {
     if (all.get(name) === id) return;
     all.delete(name);
     all.set(name, id);
-    for (const oldest of [...all.keys()].slice(0, -mostNames)) all.delete(oldest);
+    for (const oldest of [...all.keys()].slice(0, -maxNames)) all.delete(oldest);
     const write = this.#written.then(() => {
       const text = JSON.stringify({ version: 1, images: Object.fromEntries(all) });
       return this.#files.writeFile(this.#path, new TextEncoder().encode(text), 0o600);

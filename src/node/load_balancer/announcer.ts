@@ -39,7 +39,7 @@ const cutOffMs = { cluster: 1600, network: 1000 };
 /** A question that hangs is asked anew after so long. */
 const retryMs = 1000;
 /** Neighbours are told of an address again after so many ticks: one may have missed it. */
-const tellAgainAt: ReadonlySet<number> = new Set([1, 5, 25]);
+const announceAgainAt: ReadonlySet<number> = new Set([1, 5, 25]);
 
 export interface AnnouncerState {
   readonly role: "holder" | "standby";
@@ -137,7 +137,7 @@ class AddressWatch {
     });
     await this.hold(wanted);
     for (const [address, looks] of this.#held) {
-      if (tellAgainAt.has(looks)) link.announce(address);
+      if (announceAgainAt.has(looks)) link.announce(address);
       this.#held.set(address, looks + 1);
     }
   }

@@ -67,21 +67,21 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
   const events = new EventRecorder({ client, clock, log, component: `${localPathProvisioner}_${nodeName}` });
   // A key of a claim has a namespace, one of a volume has none.
   const queue = new WorkQueue(clock);
-  const lookAtClaim = (claim: Claim) => {
+  const enqueueClaim = (claim: Claim) => {
     if (isAskedFor(claim, nodeName) || claim.spec.volumeName) queue.add(keyOf(claim));
   };
-  const lookAtVolume = (volume: Volume) => {
+  const enqueueVolume = (volume: Volume) => {
     if (localPathLocation(volume)?.nodeName !== nodeName && deletableHostPath(volume) === undefined) return;
     queue.add(volume.metadata.name);
     const { namespace, name } = volume.spec.claimRef ?? {};
     queue.add(`${namespace}/${name}`);
   };
-  claims.on({ add: lookAtClaim, update: lookAtClaim });
-  volumes.on({ add: lookAtVolume, update: lookAtVolume });
+  claims.on({ add: enqueueClaim, update: enqueueClaim });
+  volumes.on({ add: enqueueVolume, update: enqueueVolume });
   classes.on({
     add: (storageClass) => {
       if (isOurs(storageClass)) queue.add(space);
-      for (const claim of claims.list()) lookAtClaim(claim);
+      for (const claim of claims.list()) enqueueClaim(claim);
     },
   });
 
@@ -285,7 +285,8 @@ function refusalOf({ spec }: Claim, { parameters = {} }: Observed<StorageClass>)
   if (spec.selector !== undefined) return "claim Selector is not supported";
   if (spec.dataSourceRef !== undefined) return `a ${spec.dataSourceRef.kind} is not supported as a data source`;
   const stranger = Object.keys(parameters).find((name) => name !== directoryParameter);
-  if (stranger !== undefined) return `the class has an unknown parameter "${stranger}"; the only supported parameter is ${directoryParameter}`;
+  if (stranger !== undefined)
+    return `the class has an unknown parameter "${stranger}"; the only supported parameter is ${directoryParameter}`;
   const directory = parameters[directoryParameter];
   if (directory !== undefined && (!directory.startsWith("/") || directory.split("/").includes("..")))
     return `the class's parameter ${directoryParameter} is "${directory}": it must be an absolute path`;

@@ -53,7 +53,7 @@ describe("processor and memory of a container are found", () => {
       const own = Object.entries({ "cgroup.procs": "1\n", ...version2 });
       const files = Object.fromEntries(own.map(([name, text]) => [`${layout}/${name}`, text]));
       return cgroupsOf({ "cgroup.controllers": "cpu memory\n", ...files }, (cgroups) => {
-        expect(cgroups.processorAndMemory(id)).toEqual({ cpuMicros: 2_500_000, workingSetBytes: 4_000_000 });
+        expect(cgroups.cpuAndMemory(id)).toEqual({ cpuMicros: 2_500_000, workingSetBytes: 4_000_000 });
       });
     });
 
@@ -61,7 +61,7 @@ describe("processor and memory of a container are found", () => {
       const own = Object.entries({ "memory/PATH/cgroup.procs": "1\n", ...version1 });
       const files = Object.fromEntries(own.map(([name, text]) => [name.replace("PATH", layout), text]));
       return cgroupsOf(files, (cgroups) => {
-        expect(cgroups.processorAndMemory(id)).toEqual({ cpuMicros: 2_500_000, workingSetBytes: 4_000_000 });
+        expect(cgroups.cpuAndMemory(id)).toEqual({ cpuMicros: 2_500_000, workingSetBytes: 4_000_000 });
       });
     });
   }
@@ -69,6 +69,6 @@ describe("processor and memory of a container are found", () => {
 
 test("a container that has ended uses nothing, and is no fault", () =>
   cgroupsOf({ "cgroup.controllers": "cpu memory\n" }, (cgroups) => {
-    expect(cgroups.processorAndMemory(id)).toBeUndefined();
-    expect(cgroups.processorMicros(id)).toBeUndefined();
+    expect(cgroups.cpuAndMemory(id)).toBeUndefined();
+    expect(cgroups.cpuUsageMicros(id)).toBeUndefined();
   }));

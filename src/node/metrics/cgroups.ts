@@ -48,15 +48,15 @@ export class Cgroups {
   }
 
   /** undefined: it does not run. */
-  processorMicros(id: string): number | undefined {
+  cpuUsageMicros(id: string): number | undefined {
     if (this.version === 2) return flatKeyed(this.readOf(id, "", "cpu.stat")).usage_usec;
     const nanos = this.readOf(id, "cpuacct", "cpuacct.usage");
     return nanos === undefined ? undefined : Number(nanos) / 1000;
   }
 
   /** undefined: it does not run. */
-  processorAndMemory(id: string): CpuAndMemory | undefined {
-    const cpuMicros = this.processorMicros(id);
+  cpuAndMemory(id: string): CpuAndMemory | undefined {
+    const cpuMicros = this.cpuUsageMicros(id);
     const usage = this.readOf(id, "memory", this.version === 2 ? "memory.current" : "memory.usage_in_bytes");
     if (cpuMicros === undefined || usage === undefined) return undefined;
     const idle = this.version === 2 ? "inactive_file" : "total_inactive_file";

@@ -175,7 +175,7 @@ const linkRows: readonly (readonly [name: string, help: string, value: (link: Li
   ["transmit_errors_total", "Cumulative count of errors encountered while transmitting", ({ sent }) => sent.errors],
 ];
 
-const machineLabels = { container: "", id: "/", image: "", name: "", namespace: "", pod: "" };
+const hostLabels = { container: "", id: "/", image: "", name: "", namespace: "", pod: "" };
 
 export function* containerMetrics(sources: MetricsSources): Generator<Family> {
   const { files, cgroups, observed, clock } = sources;
@@ -199,9 +199,9 @@ export function* containerMetrics(sources: MetricsSources): Generator<Family> {
       return [{ labels, stats: { ...stats, disks }, startedAtMs }];
     });
 
-  const ofMachine = new Map<string, Sample>();
+  const ofHost = new Map<string, Sample>();
   const machine = (name: string, value: number | undefined, extra: Labels = {}) => {
-    if (value !== undefined) ofMachine.set(name, { labels: { ...machineLabels, ...extra }, value });
+    if (value !== undefined) ofHost.set(name, { labels: { ...hostLabels, ...extra }, value });
   };
   const memory = hostMemory(files);
   const cpuMicros = hostCpuMicros(files);
@@ -215,7 +215,7 @@ export function* containerMetrics(sources: MetricsSources): Generator<Family> {
     const samples = running.flatMap(({ labels, stats }) =>
       samplesOf(stats).map(([extra, value]) => ({ labels: { ...labels, ...extra }, value })),
     );
-    const own = ofMachine.get(name);
+    const own = ofHost.get(name);
     yield { name, type, help, samples: own === undefined ? samples : [own, ...samples] };
   }
   yield {
@@ -223,7 +223,7 @@ export function* containerMetrics(sources: MetricsSources): Generator<Family> {
     type: "gauge",
     help: "Start time of the container since unix epoch in seconds.",
     samples: [
-      { labels: machineLabels, value: hostStartedAtMs(files) / 1000 },
+      { labels: hostLabels, value: hostStartedAtMs(files) / 1000 },
       ...running.map(({ labels, startedAtMs }) => ({ labels, value: startedAtMs / 1000 })),
     ],
   };
@@ -280,7 +280,7 @@ function* networkMetrics({ files, cgroups, observed }: MetricsSources): Generato
   const links = hostLinks(files);
   const found = [...links]
     .filter(([name]) => isHostLink(name))
-    .map(([name, link]) => ({ labels: { ...machineLabels, interface: name }, link }));
+    .map(([name, link]) => ({ labels: { ...hostLabels, interface: name }, link }));
   for (const pod of observed.pods()) {
     const link = links.get(vethOf(pod.uid));
     const sandbox = observed.of(pod.uid).sandboxes.find(({ state }) => state === "running");

@@ -42,7 +42,7 @@ export interface ContainerStats {
 
 /** undefined: it does not run. */
 export function containerStats(cgroups: Cgroups, id: string): ContainerStats | undefined {
-  const used = cgroups.processorAndMemory(id);
+  const used = cgroups.cpuAndMemory(id);
   if (used === undefined) return undefined;
   const read = (controller: string, file: string) => cgroups.readOf(id, controller, file);
   const number = (controller: string, file: string) => Number(read(controller, file)) || 0;

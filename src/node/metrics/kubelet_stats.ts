@@ -37,13 +37,13 @@ export class KubeletStats {
   readonly usage: UsageTracker;
   readonly podDisks: PodDisks;
   /** Where the engine keeps images and containers; undefined until it has said so. */
-  readonly engineDir: () => Promise<string | undefined>;
+  readonly dockerRootDir: () => Promise<string | undefined>;
   readonly #sources: MetricsRoutesSources;
 
   constructor(options: KubeletStatsOptions) {
     const { clock, runtime, observed, kernelFiles } = options;
     let known: string | undefined;
-    const engineDir = async () => {
+    const dockerRootDir = async () => {
       known ??= await runtime.version().then(
         ({ dataDir }) => dataDir,
         () => undefined,
@@ -52,8 +52,8 @@ export class KubeletStats {
     };
     const usage = new UsageTracker({ files: kernelFiles, clock, containers: () => observed.containers() });
     this.usage = usage;
-    this.engineDir = engineDir;
-    this.podDisks = new PodDisks({ ...options, engineDir });
+    this.dockerRootDir = dockerRootDir;
+    this.podDisks = new PodDisks({ ...options, dockerRootDir });
     this.#sources = {
       ...options,
       pods: () => options.pods(),
@@ -64,7 +64,7 @@ export class KubeletStats {
       past: (minutes) => usage.past(minutes),
       course: (...what) => usage.course(...what),
       podDisks: this.podDisks,
-      engineDir,
+      dockerRootDir,
     };
   }
 

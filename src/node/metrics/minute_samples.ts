@@ -44,14 +44,14 @@ export class MinuteSamples {
   }
 
   #put(minute: number, cpuMillis: number, kibibytes: number): void {
-    const place = minute % this.#cpu.length;
-    if (this.#cpu.length < maxMinutes && this.#cpu[place] !== absent) {
+    const index = minute % this.#cpu.length;
+    if (this.#cpu.length < maxMinutes && this.#cpu[index] !== absent) {
       this.#grow();
       this.#put(minute, cpuMillis, kibibytes);
       return;
     }
-    this.#cpu[place] = cpuMillis;
-    this.#kibibytes[place] = kibibytes;
+    this.#cpu[index] = cpuMillis;
+    this.#kibibytes[index] = kibibytes;
   }
 
   #grow(): void {

@@ -16,7 +16,7 @@ export interface PodDisksOptions {
   readonly observed: RuntimeCache;
   readonly podsDir: string;
   /** Where the engine keeps its files; undefined until it has said so. */
-  engineDir(): Promise<string | undefined>;
+  dockerRootDir(): Promise<string | undefined>;
   pods(): readonly Observed<Pod>[];
 }
 
@@ -49,14 +49,14 @@ export class PodDisks {
   }
 
   async #look(): Promise<ReadonlyMap<string, PodDisk>> {
-    const { observed, disks, podsDir, engineDir, pods } = this.#options;
+    const { observed, disks, podsDir, dockerRootDir, pods } = this.#options;
     const places: {
       readonly uid: string;
       readonly part: keyof PodDisk;
       readonly name: string;
       readonly path: string;
     }[] = [];
-    const root = await engineDir();
+    const root = await dockerRootDir();
     const containers = observed.containers();
     for (const { id, name, pod } of root === undefined ? [] : containers) {
       const { uid } = pod;

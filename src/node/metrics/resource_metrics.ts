@@ -8,7 +8,7 @@ export function* resourceMetrics({ files, cgroups, observed, clock }: MetricsSou
     .containers()
     .filter(({ state }) => state === "running")
     .flatMap((container) => {
-      const used = cgroups.processorAndMemory(container.id);
+      const used = cgroups.cpuAndMemory(container.id);
       const { name, pod, startedAtMs = container.createdAtMs } = container;
       const { namespace, name: podName } = pod;
       const labels = { container: name, namespace, pod: podName };

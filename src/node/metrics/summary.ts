@@ -23,7 +23,7 @@ export interface SummarySources extends MetricsSources {
   readonly podDisks: PodDisks;
   readonly storage: MeteredStorage;
   readonly dataDir: string;
-  engineDir(): Promise<string | undefined>;
+  dockerRootDir(): Promise<string | undefined>;
   usage(): UsageReport;
 }
 
@@ -32,7 +32,8 @@ const diskAgeMs = 60_000;
 
 /** `onlyUsage`: processor and memory alone, which costs less. */
 export async function summary(sources: SummarySources, onlyUsage: boolean): Promise<object> {
-  const { files, cgroups, observed, clock, nodeName, disks, podDisks, storage, dataDir, engineDir, hostInfo } = sources;
+  const { files, cgroups, observed, clock, nodeName, disks, podDisks, storage, dataDir, dockerRootDir, hostInfo } =
+    sources;
   const time = rfc3339(clock.now());
   const usage = sources.usage();
   const rates = new Map(
@@ -48,7 +49,7 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
     ? [undefined, undefined, undefined]
     : await Promise.all([
         disks.fileSystem(dataDir),
-        engineDir().then((path) => disks.fileSystem(path ?? dataDir)),
+        dockerRootDir().then((path) => disks.fileSystem(path ?? dataDir)),
         podDisks.usage(diskAgeMs),
       ]);
   const fs = (stats: FileSystemStats | undefined, usedBytes?: number) =>

@@ -9,7 +9,7 @@ export interface ContainerMinute extends MinuteSample {
 }
 
 /** A job that runs each minute leaves so many a day; beyond that the oldest go. */
-const mostContainers = 3000;
+const maxContainers = 3000;
 
 export class UsageHistory {
   readonly #node = new MinuteSamples(0);
@@ -27,7 +27,7 @@ export class UsageHistory {
       this.#containers.set(key, minutes);
     }
     for (const [key, { end }] of this.#containers) {
-      if (end > minute - maxMinutes && this.#containers.size <= mostContainers) break;
+      if (end > minute - maxMinutes && this.#containers.size <= maxContainers) break;
       this.#containers.delete(key);
     }
   }
@@ -39,8 +39,8 @@ export class UsageHistory {
     const from = minute - stepMinutes * parts;
     const pods = new Map<string, MinuteSamples[]>();
     for (const [key, minutes] of this.#containers) {
-      const [place, pod = ""] = key.split("/");
-      if (place !== namespace || minutes.end <= from) continue;
+      const [podNamespace, pod = ""] = key.split("/");
+      if (podNamespace !== namespace || minutes.end <= from) continue;
       pods.set(pod, [...(pods.get(pod) ?? []), minutes]);
     }
     const course = (all: readonly MinuteSamples[]) => courseOf(all, minute, stepMinutes * parts, parts);

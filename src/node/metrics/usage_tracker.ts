@@ -73,7 +73,7 @@ export class UsageTracker {
     if (this.#last !== undefined && atMs - this.#last.atMs < freshMs) return this.#last.report;
     const pods = new Map<string, UsageReport["pods"][number]>();
     for (const container of this.#running()) {
-      const used = this.cgroups.processorAndMemory(container.id);
+      const used = this.cgroups.cpuAndMemory(container.id);
       const rate = used && this.#rate(container.id, used.cpuMicros, container.startedAtMs);
       if (used === undefined || rate === undefined) continue;
       const { namespace, name, uid } = container.pod;
@@ -115,10 +115,10 @@ export class UsageTracker {
       return rate && rate.cpuNanoCores / 1e6;
     };
     const [cpuMicros = 0, memoryBytes = 0] = [hostCpuMicros(files), hostWorkingSetBytes(files)];
-    const ofMachine = millisOf(machine, cpuMicros);
-    const node = ofMachine === undefined || memoryBytes === 0 ? undefined : { cpuMillis: ofMachine, memoryBytes };
+    const ofHost = millisOf(machine, cpuMicros);
+    const node = ofHost === undefined || memoryBytes === 0 ? undefined : { cpuMillis: ofHost, memoryBytes };
     const containers = this.#running().flatMap(({ id, name: container, pod, startedAtMs }) => {
-      const used = this.cgroups.processorAndMemory(id);
+      const used = this.cgroups.cpuAndMemory(id);
       const cpuMillis = used && millisOf(id, used.cpuMicros, startedAtMs);
       if (used === undefined || cpuMillis === undefined) return [];
       const { namespace, name } = pod;
@@ -145,7 +145,7 @@ export class UsageTracker {
     const ids = new Set(running.map(({ id }) => id));
     this.cgroups.keep(ids);
     for (const id of this.#points.keys()) if (id !== machine && !ids.has(id)) this.#points.delete(id);
-    for (const { id } of running) this.#note(id, this.cgroups.processorMicros(id));
+    for (const { id } of running) this.#note(id, this.cgroups.cpuUsageMicros(id));
     this.#note(machine, hostCpuMicros(this.#options.files));
   }
 

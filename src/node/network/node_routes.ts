@@ -26,7 +26,7 @@ export interface NodeRoutesOptions {
 
 const tryAgainMs = 5000;
 /** Networks between nodes change without a word. */
-const lookAgainMs = 600_000;
+const resyncMs = 600_000;
 /** On a Node: how it wishes to reach the others' pods, unless it leaves that to them; and its public key for WireGuard. */
 const modeAnnotation = "wherry.io/pod-network";
 const keyAnnotation = "wherry.io/wireguard-key";
@@ -56,7 +56,7 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
   const running = nodes.run(signal);
   await Promise.race([Promise.all([nodes.synced, prepared()]), running]);
   let set = "none yet";
-  let lookAgain: Timer | undefined;
+  let resync: Timer | undefined;
   let complaint = "";
   while (!signal.aborted) {
     const woken = new Promise<void>((resolve) => {
@@ -69,12 +69,12 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
       continue;
     }
     try {
-      await tellOthers(options, routes, nodes.get(undefined, nodeName));
+      await publishSettings(options, routes, nodes.get(undefined, nodeName));
       await podNetwork.setRoutes(routes, own);
       set = wanted;
-      lookAgain?.cancel();
+      resync?.cancel();
       if (routes.length > 0)
-        lookAgain = clock.schedule(lookAgainMs, () => {
+        resync = clock.schedule(resyncMs, () => {
           set = "needs resync";
           wake();
         });
@@ -86,12 +86,12 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
       await Promise.race([woken, sleep(clock, tryAgainMs, signal)]);
     }
   }
-  lookAgain?.cancel();
+  resync?.cancel();
   await running;
 }
 
 /** What they need to know to do the same at their end. */
-async function tellOthers(
+async function publishSettings(
   { client, podNetwork, nodeName, mode }: NodeRoutesOptions,
   routes: readonly NodeRoute[],
   node: Observed<Node> | undefined,

@@ -25,7 +25,7 @@ import type { PodContext } from "./worker_context.ts";
 
 export interface PreparedVolumes {
   /** Where each volume lies. */
-  readonly places: ReadonlyMap<string, MountedStorage>;
+  readonly volumeStorage: ReadonlyMap<string, MountedStorage>;
   readonly sources: EnvironmentSources;
   /** Monotonic: when `sources` was read. */
   readonly readAtMs: number;
@@ -96,7 +96,7 @@ export class PodDirectory {
     this.#madeOf = [];
     const sources = await readSources(context, pod, podIp, (of) => this.#tokens.fetch(of));
     const readAtMs = context.clock.monotonicMs();
-    const places = new Map<string, MountedStorage>();
+    const volumeStorage = new Map<string, MountedStorage>();
     const resolver = resolvConf(pod, dns, await context.nodeResolvConf());
     for (const complaint of resolver.complaints) this.#podContext.event("Warning", "DNSConfigForming", complaint);
     const hosts = hostsFile(pod, podIp, hostInfo.hosts, dns.clusterDomain);
@@ -104,13 +104,13 @@ export class PodDirectory {
       files.writeFile(`${root}/etc-hosts`, encoder.encode(hosts), 0o644),
       files.writeFile(`${root}/resolv.conf`, encoder.encode(resolver.text), 0o644),
       ...mountedVolumes(pod).map(async (volume) => {
-        const place = storage.holds(volume)
+        const mounted = storage.holds(volume)
           ? await storage.setUp(pod, volume, root, this.#podContext.starting)
           : { path: await setUpVolume(context, root, volume, sources), readOnly: false };
-        places.set(volume.name, place);
+        volumeStorage.set(volume.name, mounted);
       }),
     ]);
-    return { places, sources, readAtMs };
+    return { volumeStorage, sources, readAtMs };
   }
 
   /**
@@ -155,14 +155,14 @@ export class PodDirectory {
     pod: Observed<Pod>,
     container: AnyContainer,
     attempt: number,
-    places: ReadonlyMap<string, MountedStorage>,
+    volumeStorage: ReadonlyMap<string, MountedStorage>,
     env: readonly { readonly name: string; readonly value: string }[],
     supportsRecursiveReadOnly: boolean,
   ): Promise<Mount[]> {
     const { context, root } = this.#podContext;
     const { files } = context;
     const mounts = await Promise.all(
-      volumeMounts(pod, container, places, env, supportsRecursiveReadOnly).map(
+      volumeMounts(pod, container, volumeStorage, env, supportsRecursiveReadOnly).map(
         async ({ subPath, ...wanted }, index): Promise<Mount> => {
           const { propagation, ...rest } = wanted;
           // An engine refuses to follow mounts where there are none to follow, as below the root of a machine without systemd.

@@ -32,8 +32,8 @@ function parseResolvConf(text: string): Resolver {
 }
 
 /** What resolvers take: more servers are not asked, and a longer list of domains makes some of them end the program. */
-const mostNameservers = 3;
-const mostSearches = 32;
+const maxNameservers = 3;
+const maxSearches = 32;
 const longestSearch = 253;
 const longestSearchLine = 2048;
 
@@ -66,7 +66,7 @@ export function resolvConf(pod: Observed<Pod>, settings: DnsSettings, nodeResolv
   for (const { name, value } of dnsConfig?.options ?? [])
     if (name) options.set(name, value ? `${name}:${value}` : name);
   const allServers = unique([...resolver.nameservers, ...(dnsConfig?.nameservers ?? [])]);
-  const nameservers = allServers.slice(0, mostNameservers);
+  const nameservers = allServers.slice(0, maxNameservers);
   const allSearches = unique([...resolver.searches, ...(dnsConfig?.searches ?? [])]);
   const searches = fittingSearches(allSearches);
   const complaints: string[] = [];
@@ -87,7 +87,7 @@ export function resolvConf(pod: Observed<Pod>, settings: DnsSettings, nodeResolv
 }
 
 function fittingSearches(all: readonly string[]): string[] {
-  const searches = all.slice(0, mostSearches).filter((domain) => domain.length <= longestSearch);
+  const searches = all.slice(0, maxSearches).filter((domain) => domain.length <= longestSearch);
   while (searches.join(" ").length > longestSearchLine) searches.pop();
   return searches;
 }

@@ -39,7 +39,7 @@ export class PodSandboxes {
       return { id, podIp, ready: this.#startAndWire(id, address) };
     } catch (error) {
       addresses.free(identity.uid);
-      this.#sayFailed(error);
+      this.#reportFailure(error);
       throw error;
     }
   }
@@ -66,7 +66,7 @@ export class PodSandboxes {
       ]);
       await this.wire(id, pid, address);
     } catch (error) {
-      this.#sayFailed(error);
+      this.#reportFailure(error);
       throw error;
     }
   }
@@ -98,7 +98,7 @@ export class PodSandboxes {
     context.addresses.free(identity.uid);
   }
 
-  #sayFailed(error: unknown): void {
+  #reportFailure(error: unknown): void {
     const text = `Failed to create pod sandbox: ${describeError(error)}`;
     this.#podContext.event("Warning", "FailedCreatePodSandBox", text);
   }

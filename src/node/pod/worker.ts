@@ -61,7 +61,7 @@ export class PodWorker {
   /** When the time of what is being ended is over, monotonic. */
   #endsByMs = 0;
   /** No pass begins while a pod ends, and its readiness may change. */
-  #tellWhileEnding: () => void = () => {};
+  #reportWhileTerminating: () => void = () => {};
   #verdict: Verdict | undefined;
   /** The node has taken the pod in. */
   #isAdmitted: boolean;
@@ -70,7 +70,7 @@ export class PodWorker {
   /** Something is wanted of the pod that the last pass did not know, or what stood in its way may be gone. */
   #isUrgent = false;
   /** After a pass that failed: what it has stirred up on the engine itself does not begin the next one. */
-  #isResting = false;
+  #isBackingOff = false;
   /** After so long the pod's volumes are due to be brought up to date; undefined: never. */
   #refreshMs: number | undefined;
   #wake: () => void = () => undefined;
@@ -106,7 +106,7 @@ export class PodWorker {
       changed: () => {
         // A try that fails does not stir this up, and neither an unready pod nor a hung container can wait for its pause.
         this.retry();
-        this.#tellWhileEnding();
+        this.#reportWhileTerminating();
       },
       warning: (container, message) => podContext.event("Warning", "ProbeWarning", message, container),
       unhealthy: (container, message) => podContext.event("Warning", "Unhealthy", message, container),
@@ -126,7 +126,7 @@ export class PodWorker {
   /** Something may be different: look again, after a failure not before its pause is over. */
   trigger(): void {
     this.#dirty = true;
-    if (!this.#isResting) this.#wake();
+    if (!this.#isBackingOff) this.#wake();
   }
 
   /** Look again at once, also after a failure. */
@@ -199,9 +199,9 @@ export class PodWorker {
           againMs,
         });
       }
-      this.#isResting = failures > 0;
+      this.#isBackingOff = failures > 0;
       if (!this.#done) await this.#rest(againMs, signal);
-      this.#isResting = false;
+      this.#isBackingOff = false;
     }
     this.#prober.stop();
   }
@@ -225,7 +225,7 @@ export class PodWorker {
     const over = new AbortController();
     const stop = () => over.abort();
     this.#wake = stop;
-    if (signal.aborted || this.#isUrgent || (this.#dirty && !this.#isResting)) return Promise.resolve();
+    if (signal.aborted || this.#isUrgent || (this.#dirty && !this.#isBackingOff)) return Promise.resolve();
     signal.addEventListener("abort", stop, { once: true });
     return sleep(this.#context.clock, ms ?? 24 * 3_600_000, over.signal).finally(() => {
       signal.removeEventListener("abort", stop);
@@ -298,7 +298,7 @@ export class PodWorker {
       this.#resizes.forget(id);
       this.#podContext.forget(id);
     }
-    againMs = soonest(againMs, await this.#resizes.carryOut(pod, plan.resize));
+    againMs = soonest(againMs, await this.#resizes.apply(pod, plan.resize));
     await this.#look(
       signal,
       plan.kill.length + plan.start.length + plan.removeContainers.length + plan.removeSandboxes.length > 0,
@@ -476,7 +476,7 @@ export class PodWorker {
   ): Promise<void> {
     this.#endingBegun = true;
     this.#endsByMs = this.#inMs(graceSeconds);
-    this.#tellWhileEnding = () => this.#publish(signal);
+    this.#reportWhileTerminating = () => this.#publish(signal);
     const sandboxes = this.#podContext.observation().sandboxes.filter(({ state }) => state !== "exited");
     await stopContainers(this.#podContext, pod, graceSeconds);
     this.#prober.stop();

@@ -103,7 +103,7 @@ function probe(path: string, name: string): Handling[] {
     ...(isReadiness
       ? [...each(at, passing, { successThreshold: 3 }), elsewhere(`${at}.failureThreshold`, "node/probes/prober.ts")]
       : each(at, failing, { failureThreshold: 1, terminationGracePeriodSeconds: 1 })),
-    elsewhere(`${at}.${isReadiness ? "terminationGracePeriodSeconds" : "successThreshold"}`, "kinds/core"),
+    elsewhere(`${at}.${isReadiness ? "terminationGracePeriodSeconds" : "successThreshold"}`, "kinds/core/pod"),
   ];
 }
 

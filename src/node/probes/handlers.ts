@@ -33,9 +33,9 @@ export interface ProbeResult {
   readonly isWarning?: boolean;
 }
 
-const mostRedirects = 10;
+const maxRedirects = 10;
 /** Output beyond this is not kept. */
-const mostOutput = 10 * 1024;
+const maxOutput = 10 * 1024;
 
 export function portOf(container: AnyContainer, port: number | string): number {
   if (typeof port === "number") return port;
@@ -87,14 +87,14 @@ async function tryExec(
     (error: unknown) => ({ value: undefined, error }),
   );
   for await (const { bytes } of stream.output)
-    if (output.length < mostOutput) output += decoder.decode(bytes, { stream: true });
+    if (output.length < maxOutput) output += decoder.decode(bytes, { stream: true });
   const { value, error } = await code;
   if (error instanceof RuntimeError && error.code === "Timeout") {
     const shown = command.join(" ");
     return { ok: false, message: `command timed out: "${shown}" timed out after ${timeoutMs / 1000}s` };
   }
   if (error !== undefined) throw error;
-  return { ok: value === 0, message: output.slice(0, mostOutput) };
+  return { ok: value === 0, message: output.slice(0, maxOutput) };
 }
 
 async function tryHttp(
@@ -112,7 +112,7 @@ async function tryHttp(
   const limit = abortAfter(clock, timeoutMs);
   try {
     let asked = new URL(url);
-    for (let redirects = 0; redirects < mostRedirects; redirects++) {
+    for (let redirects = 0; redirects < maxRedirects; redirects++) {
       const response = await http.fetch(redirects === 0 ? url : asked.href, {
         headers,
         redirect: "manual",
@@ -130,7 +130,7 @@ async function tryHttp(
         return { ok: true, message: "Probe terminated redirects", isWarning: true };
       asked = next;
     }
-    return { ok: false, message: `Get "${asked.href}": stopped after ${mostRedirects} redirects` };
+    return { ok: false, message: `Get "${asked.href}": stopped after ${maxRedirects} redirects` };
   } catch (error) {
     const why = limit.signal.aborted
       ? "context deadline exceeded (Client.Timeout exceeded while awaiting headers)"

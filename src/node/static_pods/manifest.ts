@@ -42,7 +42,7 @@ export async function readManifest(text: string, path: string, nodeName: string,
 }
 
 /** Throws an error that says what is wrong. `place` makes equal pods of two files differ. */
-function staticPod(value: unknown, place: string, nodeName: string, nowMs: number): Observed<Pod> {
+function staticPod(value: unknown, origin: string, nodeName: string, nowMs: number): Observed<Pod> {
   const { object, problems } = checkObject(podKind, value);
   const [problem] = problems;
   if (problem !== undefined) throw new Error(String(problem));
@@ -67,7 +67,7 @@ function staticPod(value: unknown, place: string, nodeName: string, nowMs: numbe
       `it refers to ${needed[0] === undefined ? "a service account" : `"${needed[0]}"`}, but static pods cannot refer to API objects`,
     );
   const uid = createHash("md5")
-    .update(`${place} ${JSON.stringify([metadata, spec])}`)
+    .update(`${origin} ${JSON.stringify([metadata, spec])}`)
     .digest("hex");
   const annotations = {
     ...metadata.annotations,

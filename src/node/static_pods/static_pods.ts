@@ -64,7 +64,7 @@ export class StaticPods {
   /** Mirror pods of this node by their own uid. */
   readonly #mirrors = new Map<string, Observed<Pod>>();
   /** What is wrong with files, for events. */
-  readonly #untold: string[] = [];
+  readonly #unreported: string[] = [];
   #isKnown = false;
   #directoryProblem = "";
 
@@ -120,7 +120,10 @@ export class StaticPods {
     } catch (error) {
       const problem = describeError(error);
       if (problem !== this.#directoryProblem)
-        this.#options.log.warn("cannot read the static pod directory; running pods are not affected", { directory, problem });
+        this.#options.log.warn("cannot read the static pod directory; running pods are not affected", {
+          directory,
+          problem,
+        });
       this.#directoryProblem = problem;
       return;
     }
@@ -155,7 +158,7 @@ export class StaticPods {
       if (before?.text === text && before.isRead) read.set(path, before);
       else if (before?.text === text || !this.#isKnown) {
         const { pods, problems } = await readManifest(text, path, nodeName, clock.now());
-        for (const problem of problems) this.#sayBroken(path, problem);
+        for (const problem of problems) this.#reportInvalid(path, problem);
         read.set(path, { text, isRead: true, pods: problems.length > 0 && old.length > 0 ? old : pods });
       } else read.set(path, { text, isRead: false, pods: old });
     }
@@ -170,7 +173,8 @@ export class StaticPods {
       for (const pod of pods) {
         const name = fullName(pod);
         const other = sources.get(name);
-        if (other !== undefined) this.#sayBroken(path, `the pod "${name}" is also defined in ${other}, which takes precedence`);
+        if (other !== undefined)
+          this.#reportInvalid(path, `the pod "${name}" is also defined in ${other}, which takes precedence`);
         else {
           wanted.set(name, pod);
           sources.set(name, path);
@@ -213,18 +217,18 @@ export class StaticPods {
     });
   }
 
-  #sayBroken(path: string, problem: string): void {
+  #reportInvalid(path: string, problem: string): void {
     this.#options.log.warn("cannot use a static pod manifest", { path, problem });
-    this.#untold.push(`Could not process manifest file ${path}: ${problem}`);
+    this.#unreported.push(`Could not process manifest file ${path}: ${problem}`);
   }
 
   /** Events of the node, as soon as there is one. */
   async #tell(): Promise<void> {
-    if (this.#untold.length === 0) return;
+    if (this.#unreported.length === 0) return;
     const { client, events, nodeName } = this.#options;
     const node = await client.get(nodeKind, { name: nodeName }).catch(() => undefined);
     if (node === undefined) return;
-    for (const text of this.#untold.splice(0)) events.report(node, "Warning", "InvalidStaticPod", text);
+    for (const text of this.#unreported.splice(0)) events.report(node, "Warning", "InvalidStaticPod", text);
   }
 }
 

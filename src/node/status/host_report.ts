@@ -24,7 +24,7 @@ export interface HostReportOptions {
 }
 
 /** The kernel walks its whole table of connections for each look. */
-const lookEveryMs = 30_000;
+const pollIntervalMs = 30_000;
 /** The Node may not be there yet. */
 const tryAgainMs = 1000;
 /** A program that is updated finds its port as it was. */
@@ -67,7 +67,7 @@ export async function runHostReport(options: HostReportOptions, signal: AbortSig
         await client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);
         told = JSON.stringify(report);
       }
-      await nextAlignedTick(clock, lookEveryMs, signal);
+      await nextAlignedTick(clock, pollIntervalMs, signal);
     } catch (error) {
       log.debug("cannot report the host's networks and ports; retrying", { error: describeError(error) });
       await sleep(clock, tryAgainMs, signal);

@@ -101,7 +101,7 @@ export class NodeRegistration {
           const { node, before, wrote } = await this.#reportOnce(force);
           isFailing = false;
           if (wrote) reportedMs = clock.monotonicMs();
-          this.#tellChanges(node, before);
+          this.#reportChanges(node, before);
           readySinceMs = isReady(node) ? (readySinceMs ?? clock.monotonicMs()) : undefined;
           if (readySinceMs !== undefined) {
             const tainted = node.spec.taints?.some(({ key }) => key === notReadyTaint) ?? false;
@@ -126,7 +126,7 @@ export class NodeRegistration {
   }
 
   /** What `kubectl describe node` shows of its past. */
-  #tellChanges(node: Observed<Node>, before: Observed<Node> | undefined): void {
+  #reportChanges(node: Observed<Node>, before: Observed<Node> | undefined): void {
     const tell = (reason: string) =>
       this.#options.events.report(node, "Normal", reason, `Node ${node.metadata.name} status is now: ${reason}`);
     const ready = isReady(node);

@@ -30,7 +30,7 @@ export interface NodeStatusInput {
 /** A condition of our own, there only while it holds. */
 export const networkProblem = "NetworkProblem";
 export const maxPods = 110;
-const mostImages = 50;
+const maxImages = 50;
 
 export interface Allocatable {
   readonly cpuMillis: number;
@@ -65,7 +65,7 @@ export function nodeLabels(nodeName: string, hostInfo: HostInfo): Record<string,
 }
 
 type Words = readonly [reason: string, message: string];
-const pressureWords: readonly (readonly [PressureCondition, short: Words, enough: Words])[] = [
+const pressureTexts: readonly (readonly [PressureCondition, short: Words, enough: Words])[] = [
   [
     "MemoryPressure",
     ["KubeletHasInsufficientMemory", "kubelet has insufficient memory available"],
@@ -103,7 +103,7 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
   };
   const ready = input.problems.length === 0;
   const own = [
-    ...pressureWords.map(([type, short, enough]) => {
+    ...pressureTexts.map(([type, short, enough]) => {
       const holds = input.pressures.includes(type);
       return condition(type, holds, ...(holds ? short : enough));
     }),
@@ -149,7 +149,7 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
     images: [...input.images]
       .filter(({ tags }) => tags.length > 0)
       .sort((a, b) => b.sizeBytes - a.sizeBytes)
-      .slice(0, mostImages)
+      .slice(0, maxImages)
       .map(({ tags, sizeBytes }) => ({ names: [...tags], sizeBytes })),
     nodeInfo: {
       machineID: hostInfo.machineId,

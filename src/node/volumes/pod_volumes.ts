@@ -300,17 +300,17 @@ function isRecursivelyReadOnly(mount: WantedMount, isSupported: boolean): boolea
 export function volumeMounts(
   pod: Observed<Pod>,
   container: AnyContainer,
-  places: ReadonlyMap<string, MountedStorage>,
+  volumeStorage: ReadonlyMap<string, MountedStorage>,
   env: readonly { readonly name: string; readonly value: string }[],
   supportsRecursiveReadOnly = false,
 ): VolumeMount[] {
   const variables = new Map(env.map(({ name, value }) => [name, value]));
   return (container.volumeMounts ?? []).map((mount) => {
-    const place = places.get(mount.name);
+    const mounted = volumeStorage.get(mount.name);
     const volume = (pod.spec.volumes ?? []).find(({ name }) => name === mount.name);
-    if (place === undefined || volume === undefined)
+    if (mounted === undefined || volume === undefined)
       throw new ConfigError(`cannot find volume "${mount.name}" to mount into container "${container.name}"`);
-    const base = place.path;
+    const base = mounted.path;
     const subPath = mount.subPathExpr === undefined ? mount.subPath : expandStrict(mount.subPathExpr, variables);
     if (subPath?.split("/").includes("..") || subPath?.startsWith("/"))
       throw new ConfigError(`subPath "${subPath}" of the volume "${mount.name}" is outside the volume`);
@@ -325,7 +325,7 @@ export function volumeMounts(
       ...(subPath && !fromApi ? { hostPath: base, subPath } : { hostPath: subPath ? `${base}/${subPath}` : base }),
       containerPath: mount.mountPath.startsWith("/") ? mount.mountPath : `/${mount.mountPath}`,
       // What the API says is the API's to change.
-      readOnly: (mount.readOnly ?? false) || place.readOnly || fromApi,
+      readOnly: (mount.readOnly ?? false) || mounted.readOnly || fromApi,
       ...(isRecursivelyReadOnly(mount, supportsRecursiveReadOnly) ? { recursiveReadOnly: true } : {}),
       ...(propagation === undefined ? {} : { propagation }),
     };
@@ -335,12 +335,12 @@ export function volumeMounts(
 /** A container's devices: volumes of mode Block. Throws ConfigError. */
 export function volumeDevices(
   container: AnyContainer,
-  places: ReadonlyMap<string, MountedStorage>,
+  volumeStorage: ReadonlyMap<string, MountedStorage>,
 ): { readonly hostPath: string; readonly containerPath: string }[] {
   return (container.volumeDevices ?? []).map(({ name, devicePath }) => {
-    const place = places.get(name);
-    if (place === undefined)
+    const mounted = volumeStorage.get(name);
+    if (mounted === undefined)
       throw new ConfigError(`cannot find volume "${name}" to map into container "${container.name}"`);
-    return { hostPath: place.path, containerPath: devicePath };
+    return { hostPath: mounted.path, containerPath: devicePath };
   });
 }

@@ -98,8 +98,8 @@ export function evictionSettingsOf(values: z.infer<typeof Values>): EvictionSett
     images: {
       highPercent,
       lowPercent,
-      leastAgeMs: values["minimum-image-ttl-duration"],
-      mostAgeMs: values["image-maximum-gc-age"],
+      minAgeMs: values["minimum-image-ttl-duration"],
+      maxAgeMs: values["image-maximum-gc-age"],
     },
   };
 }

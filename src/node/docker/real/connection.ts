@@ -51,7 +51,7 @@ export class DockerConnection {
   }
 
   /** The Engine tells where an image came from, if it knows. */
-  get tellsOrigins(): boolean {
+  get reportsOrigins(): boolean {
     return this.#minor >= 53;
   }
 

@@ -56,11 +56,11 @@ export async function limitPod(pid: number, parent: string, limits: PodLimits): 
     if (old) await writeFile(`${old}/cpu.cfs_quota_us`, String(cpuQuotaMicros));
     else await writeFile(`${unified}/cpu.max`, `${cpuQuotaMicros} ${periodMicros}`);
   }
-  if (parent.endsWith(".slice")) await tellSystemd(parent, limits);
+  if (parent.endsWith(".slice")) await setSliceLimits(parent, limits);
 }
 
 /** Or it would set its own values again when it is reloaded. */
-async function tellSystemd(slice: string, { cpuQuotaMicros, memoryBytes }: PodLimits): Promise<void> {
+async function setSliceLimits(slice: string, { cpuQuotaMicros, memoryBytes }: PodLimits): Promise<void> {
   const properties = [
     ...(memoryBytes === undefined ? [] : [`MemoryMax=${memoryBytes}`]),
     ...(cpuQuotaMicros === undefined ? [] : [`CPUQuota=${(cpuQuotaMicros * 100) / periodMicros}%`]),

@@ -192,7 +192,7 @@ class DockerRuntime implements ContainerRuntime {
   async #create(
     name: string,
     body: Record<string, unknown>,
-    place: Readonly<Record<string, string | undefined>>,
+    expectedLabels: Readonly<Record<string, string | undefined>>,
   ): Promise<string> {
     const create = async () => {
       const call = { query: { name }, body, timeoutMs: longMs };
@@ -207,8 +207,11 @@ class DockerRuntime implements ContainerRuntime {
       const existing = await this.#inspect(name);
       const own = existing?.Config.Labels ?? {};
       if (existing === undefined || own[labels.cluster] !== this.#options.clusterUid)
-        throw dockerError(`create the container ${name}, whose name is in use by a container that this cluster does not manage`, error);
-      if (Object.entries(place).every(([label, value]) => own[label] === value)) return existing.Id;
+        throw dockerError(
+          `create the container ${name}, whose name is in use by a container that this cluster does not manage`,
+          error,
+        );
+      if (Object.entries(expectedLabels).every(([label, value]) => own[label] === value)) return existing.Id;
       await this.removeContainer(existing.Id);
       return await create().catch((again: unknown) => {
         throw dockerError(`create the container ${name} in place of an older one`, again);
@@ -490,7 +493,7 @@ class DockerRuntime implements ContainerRuntime {
   async imageStatus(image: string): Promise<ObservedImage | undefined> {
     try {
       const inspected = InspectedImage.parse(await this.#connection.request("GET", `/images/${image}/json`));
-      return observedImage(inspected, this.#connection.tellsOrigins);
+      return observedImage(inspected, this.#connection.reportsOrigins);
     } catch (error) {
       if (statusOf(error) === 404) return undefined;
       throw dockerError(`inspect the image ${image}`, error);

@@ -76,14 +76,15 @@ export async function openForTunnels(
     );
     const missing = rules.filter((rule) => !shown.includes(rule));
     if (missing.length === 0) continue;
-    const place = `${family} ${table} ${name}`;
+    const chainName = `${family} ${table} ${name}`;
     if ((await run("nft", ["-f", "-"], insertRules(chain, missing))).code === 0)
-      opened.push(`accept rules for tunnels in ${place}`);
+      opened.push(`accept rules for tunnels in ${chainName}`);
     else if (await admitsAll(chain, entries)) continue;
-    else if (table === firewalldTable && (await admitUdp(entries))) opened.push("accept rules for tunnels in firewalld");
+    else if (table === firewalldTable && (await admitUdp(entries)))
+      opened.push("accept rules for tunnels in firewalld");
     else
       problems.push(
-        `the firewall (nft ${place}) may cut this node's pods off from pods on other nodes, and cannot be changed by Wherry. Add to that chain: ${missing.join("; ")}`,
+        `the firewall (nft ${chainName}) may cut this node's pods off from pods on other nodes, and cannot be changed by Wherry. Add to that chain: ${missing.join("; ")}`,
       );
   }
   for (const tool of await iptablesTools())
