@@ -133,10 +133,10 @@ export type AlertSettings = z.infer<typeof AlertSettings>;
 
 /** Names the invalid key, but never its value, which may be secret. */
 export class InvalidSettingsError extends Error {
-  override readonly name = "WrongSettings";
+  override readonly name = "InvalidSettingsError";
 }
 
-/** Of the Secret's data, in base64. Throws WrongSettings. */
+/** Of the Secret's data, in base64. Throws InvalidSettingsError. */
 export function readSettings(data: Readonly<Record<string, string>> | undefined): AlertSettings {
   const encoded = data?.[settingsKey];
   if (encoded === undefined) throw new InvalidSettingsError(`the Secret has no key ${settingsKey}`);

@@ -34,7 +34,7 @@ export function withConsole(options: ConsoleOptions): HttpHandler {
   const { api } = options;
   const cookie = sessionCookie(options);
   const codes = new SignInCodes(options.clock, options.random);
-  const desk = new Desk(options, cookie, codes);
+  const routes = new ConsoleRoutes(options, cookie, codes);
   const signed = (request: Request, isOwn: boolean) => {
     if (!isOwn || request.headers.has("authorization")) return;
     const token = cookie.read(request)?.token;
@@ -43,7 +43,7 @@ export function withConsole(options: ConsoleOptions): HttpHandler {
   return {
     fetch(request, peer) {
       const path = pathOf(request.url);
-      if (path === "/console" || path.startsWith("/console/")) return desk.answer(request, path, peer);
+      if (path === "/console" || path.startsWith("/console/")) return routes.answer(request, path, peer);
       if (request.headers.has("cookie")) signed(request, request.headers.has(ownHeader));
       return api.fetch(request, peer);
     },
@@ -67,7 +67,7 @@ function isFromHere({ headers, url }: Request): boolean {
   return origin !== null && URL.parse(origin)?.host === (headers.get("host") ?? new URL(url).host);
 }
 
-class Desk {
+class ConsoleRoutes {
   readonly #options: ConsoleOptions;
   readonly #cookie: SessionCookie;
   readonly #codes: SignInCodes;
@@ -98,7 +98,7 @@ class Desk {
       case `GET ${callbackPath}`:
         return this.#oidc?.finish(request) ?? missing(path);
       case "DELETE /console/session":
-        return said(200, "Signed out.", { "set-cookie": this.#cookie.ended });
+        return messageResponse(200, "Signed out.", { "set-cookie": this.#cookie.ended });
       default:
         return request.method === "GET" && /\.(js|css)$/.test(path) ? this.#file(path, request.headers) : missing(path);
     }
@@ -120,7 +120,7 @@ class Desk {
     try {
       return (await this.#files.answer(path.slice("/console/".length), asked)) ?? missing(path);
     } catch (error) {
-      return said(501, error instanceof Error ? error.message : String(error));
+      return messageResponse(501, error instanceof Error ? error.message : String(error));
     }
   }
 
@@ -128,37 +128,41 @@ class Desk {
   async #giveCode(request: Request): Promise<Response> {
     const token = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "")?.[1];
     if (token === undefined)
-      return said(
+      return messageResponse(
         400,
         "The console needs a token, and this kubeconfig has none. Create one with `wherry create token NAME`.",
       );
-    if (!(await this.#options.isKnown(token))) return said(401, "The cluster rejected this token.");
+    if (!(await this.#options.isKnown(token))) return messageResponse(401, "The cluster rejected this token.");
     return Response.json({ code: this.#codes.make(token), address: this.#options.address });
   }
 
   async #signIn(request: Request): Promise<Response> {
-    if (!isFromHere(request)) return said(403, "Cross-origin sign-in is not allowed. Sign in on the console's page.");
+    if (!isFromHere(request))
+      return messageResponse(403, "Cross-origin sign-in is not allowed. Sign in on the console's page.");
     const text = await request.text();
     const asked = SignIn.safeParse(text.length > longestBody ? undefined : jsonOf(text));
-    if (!asked.success) return said(400, "Signing in requires a token or a code from `wherry console`.");
+    if (!asked.success) return messageResponse(400, "Signing in requires a token or a code from `wherry console`.");
     const token = "code" in asked.data ? this.#codes.take(asked.data.code, asked.data.page) : asked.data.token;
     if (token === undefined)
-      return said(401, "This link was already used or has expired. Run `wherry console` to get a new one.");
+      return messageResponse(401, "This link was already used or has expired. Run `wherry console` to get a new one.");
     if (!(await this.#options.isKnown(token)))
-      return said(401, "The cluster rejected this token. It is mistyped, has expired, or belongs to another cluster.");
+      return messageResponse(
+        401,
+        "The cluster rejected this token. It is mistyped, has expired, or belongs to another cluster.",
+      );
     const cookie = this.#cookie.make({ token });
     if (!fitsBrowsers(cookie))
-      return said(
+      return messageResponse(
         400,
         `This token has ${token.length} characters, which is too long for a browser cookie. Use a token of fewer than 2900 characters.`,
       );
-    return said(200, "Signed in.", { "set-cookie": cookie });
+    return messageResponse(200, "Signed in.", { "set-cookie": cookie });
   }
 }
 
-const missing = (path: string) => said(404, `Not found in the console: ${path}`);
+const missing = (path: string) => messageResponse(404, `Not found in the console: ${path}`);
 
-function said(status: number, message: string, headers: Readonly<Record<string, string>> = {}): Response {
+function messageResponse(status: number, message: string, headers: Readonly<Record<string, string>> = {}): Response {
   return Response.json({ message }, { status, headers: { ...headers, "cache-control": "no-store" } });
 }
 

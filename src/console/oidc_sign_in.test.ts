@@ -14,14 +14,14 @@ const cookiesOf = (answer: Response) =>
     .map((cookie) => cookie.split(";")[0])
     .join("; ");
 
-function desk(discovery: object = {}) {
-  const seal = { caKeyPem: "key", clock: new VirtualClock(), random: new SeededRandom(1) };
-  const session = sessionCookie(seal);
+function setUp(discovery: object = {}) {
+  const keyOptions = { caKeyPem: "key", clock: new VirtualClock(), random: new SeededRandom(1) };
+  const session = sessionCookie(keyOptions);
   const issuer = { claims: {} as object | undefined, redeemed: [] as URLSearchParams[], warnings: [] as unknown[] };
   let nonce: string | null;
   const endpoints = { authorization_endpoint: `${issuerUrl}/auth?tenant=1`, token_endpoint: `${issuerUrl}/token` };
   const oidc = new OidcSignIn({
-    ...seal,
+    ...keyOptions,
     session,
     isKnown: async (token) => !Buffer.from(token.split(".")[1] ?? "", "base64url").includes("stranger"),
     issuer: {
@@ -51,11 +51,11 @@ function desk(discovery: object = {}) {
   };
   const tokenIn = (answer: Response) =>
     session.read(new Request(issuerUrl, { headers: { cookie: cookiesOf(answer) } }))?.token;
-  return { ...seal, issuer, begin, tokenIn };
+  return { ...keyOptions, issuer, begin, tokenIn };
 }
 
 test("the code is redeemed with the verifier of its challenge, and the token goes into the cookie alone", async () => {
-  const { begin, issuer, tokenIn } = desk();
+  const { begin, issuer, tokenIn } = setUp();
   const { query, finish } = await begin();
   expect(Object.fromEntries(query)).toMatchObject({
     tenant: "1",
@@ -74,7 +74,7 @@ test("the code is redeemed with the verifier of its challenge, and the token goe
 });
 
 test("nobody is signed in by an answer that this browser did not ask for, or too long ago", async () => {
-  const { begin, issuer, clock } = desk();
+  const { begin, issuer, clock } = setUp();
   const [own, other] = [await begin(), await begin()];
   const answers = [
     await own.finish(`code=c&state=${other.query.get("state")}`),
@@ -93,7 +93,7 @@ test.each([
   ["long", { groups: "g".repeat(3000) }],
   ["refused", undefined],
 ])("a token that is of no use is told as %s", async (why, claims) => {
-  const { begin, issuer, tokenIn } = desk();
+  const { begin, issuer, tokenIn } = setUp();
   issuer.claims = claims;
   const answer = await (await begin()).finish();
   expect([answer.headers.get("location"), tokenIn(answer)]).toEqual([`/console/#failed=${why}`, undefined]);
@@ -102,7 +102,7 @@ test.each([
 test.each([{ issuer: "https://other.example.com" }, { authorization_endpoint: "http://id.example.com/auth" }])(
   "no browser is sent to an issuer that says %j",
   async (discovery) => {
-    const { begin, issuer } = desk(discovery);
+    const { begin, issuer } = setUp(discovery);
     expect((await begin()).location).toBe("/console/#failed=unreachable");
     expect(issuer.warnings.length).toBe(1);
   },

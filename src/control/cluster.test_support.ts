@@ -233,7 +233,7 @@ export function injectFaults(
   };
 }
 
-/** Not of the node that playNode plays. */
+/** Not of the node that runFakeNode plays. */
 function isOfController({ verb, resource, subresource, body }: ApiCall): boolean {
   if (verb === "get" || verb === "list") return false;
   if (resource.plural !== "pods") return true;

@@ -262,7 +262,7 @@ test("the timeline has what was changed, in order, and says once what happened o
     ["revision 1 was created with shop:1", 1],
     ["revision 2 changed the image of app from shop:1 to shop:2", 1],
     ["the Secret login was changed", 1],
-    ["the container app ended: exit code 1", 4],
+    ["the container app exited: exit code 1", 4],
   ]);
   expect(found.causes[0]?.remedy.command).toBe("wherry rollout undo deployment/shop -n default");
 });
@@ -276,7 +276,7 @@ test("a crash that an earlier release recorded in other words appears once in th
   };
   const found = diagnose(shop({ containerStatus: crashing({ exitCode: 143 }), observation: { past: [recorded] } }));
   expect(found.timeline.map(({ text }) => text)).toEqual([
-    "the container app ended: exit code 143, it received SIGTERM",
+    "the container app exited: exit code 143, it received SIGTERM",
   ]);
 });
 
@@ -285,13 +285,13 @@ test("an application that runs again tells what happened days ago, and what it w
     metadata: { name, uid: name, creationTimestamp: at(3000), annotations: { "wherry.io/last-lines": "no database" } },
     involvedObject: { kind: "Pod", name, fieldPath: "spec.containers{app}" },
     reason,
-    message: `the container app ended: exit code ${name.length}`,
+    message: `the container app exited: exit code ${name.length}`,
     lastTimestamp: at(3000),
   });
   const past = [crash("shop-7d8c7dc949-lcp6p"), crash("shop-front-7d8c7dc949-lcp6p"), crash("shop-window")];
   const found = diagnose(shop({ observation: { past } }));
   expect(found.healthy).toBe(true);
-  expect(found.timeline.map(({ text }) => text)).toEqual(["the container app ended: exit code 21"]);
+  expect(found.timeline.map(({ text }) => text)).toEqual(["the container app exited: exit code 21"]);
   expect(found.lastLogLines).toEqual([
     { pod: "shop-7d8c7dc949-lcp6p", container: "app", lines: ["no database"], endedMs: nowMs - 3000 * 60_000 },
   ]);

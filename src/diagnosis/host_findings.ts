@@ -4,16 +4,16 @@ import { parseCidr } from "../lib/ip.ts";
 import type { Finding, Severity } from "./finding.ts";
 
 /** Checks one host. `sharedPorts` are the host ports that Services and pods use. */
-export function hostFindings(facts: HostDiagnostics, sharedPorts: readonly number[] = []): Finding[] {
+export function hostFindings(hostInfo: HostDiagnostics, sharedPorts: readonly number[] = []): Finding[] {
   return [
-    ...facts.disks.flatMap(diskFindings),
-    ...memoryFindings(facts),
-    ...clockFindings(facts),
-    ...dockerFindings(facts),
-    ...bootFindings(facts),
-    ...inotifyFindings(facts),
-    ...portFindings(facts, sharedPorts),
-    ...facts.missingPrograms.map(missingProgram),
+    ...hostInfo.disks.flatMap(diskFindings),
+    ...memoryFindings(hostInfo),
+    ...clockFindings(hostInfo),
+    ...dockerFindings(hostInfo),
+    ...bootFindings(hostInfo),
+    ...inotifyFindings(hostInfo),
+    ...portFindings(hostInfo, sharedPorts),
+    ...hostInfo.missingPrograms.map(missingProgram),
   ];
 }
 
@@ -24,9 +24,9 @@ const ranges = [
 ] as const;
 
 /** What else matters before there is a node on the machine. */
-export function beforeInstallFindings(facts: HostDiagnostics): Finding[] {
+export function beforeInstallFindings(hostInfo: HostDiagnostics): Finding[] {
   const taken = ranges.flatMap(([range, flag, other, what]): Finding[] => {
-    const route = facts.routes.find((one) => overlap(one, range));
+    const route = hostInfo.routes.find((one) => overlap(one, range));
     if (route === undefined) return [];
     return [
       {
@@ -39,14 +39,14 @@ export function beforeInstallFindings(facts: HostDiagnostics): Finding[] {
       },
     ];
   });
-  if (facts.firewall === undefined) return taken;
-  const open = { firewalld: "firewall-cmd --permanent --add-port=", ufw: "ufw allow " }[facts.firewall];
+  if (hostInfo.firewall === undefined) return taken;
+  const open = { firewalld: "firewall-cmd --permanent --add-port=", ufw: "ufw allow " }[hostInfo.firewall];
   return [
     ...taken,
     {
       id: "FirewallActive",
       severity: "low",
-      finding: `${facts.firewall} is active on this host`,
+      finding: `${hostInfo.firewall} is active on this host`,
       risk: "the firewall may block other servers and clients; Wherry allows pod traffic automatically",
       command: ["6443/tcp", "2380/tcp"].map((port) => open + port).join(" && "),
       autoFixable: false,

@@ -92,7 +92,7 @@ function endings(pod: Observation["pods"][number]): Step[] {
     // An init container ends, and all is well.
     if (ending.exitCode === 0 && restartCount === 0) return [];
     const count = Math.max(1, restartCount + (now !== undefined && lastState?.terminated !== undefined ? 1 : 0));
-    return [{ atMs, text: `the container ${name} ended: ${terminationText(ending)}`, count }];
+    return [{ atMs, text: `the container ${name} exited: ${terminationText(ending)}`, count }];
   });
 }
 
@@ -127,8 +127,9 @@ function told(observation: Observation): Step[] {
     }));
 }
 
-/** The history may hold crashes that an earlier release recorded with other words for exit code 143. */
-const inCurrentWording = (message: string) => message.replace(/(?<=exit code 143), .*/, ", it received SIGTERM");
+/** The history may hold crashes that an earlier release recorded with "ended", and other words for exit code 143. */
+const inCurrentWording = (message: string) =>
+  message.replace(" ended: ", " exited: ").replace(/(?<=exit code 143), .*/, ", it received SIGTERM");
 
 const longest = 160;
 

@@ -1,4 +1,4 @@
-/** Messages by a library that is not ours: what it reads, clients read. */
+/** Encodes and decodes messages with an independent library, so that tests see what clients see. */
 import { type Answer, decode, encode, type OptAnswer, RECURSION_DESIRED, type RecordType } from "dns-packet";
 
 export interface QueryOptions {

@@ -7,7 +7,7 @@ import { SeededRandom } from "../sim/random.ts";
 import { History } from "./history.ts";
 import type { HistoryEvent } from "./history_event.ts";
 
-const folder = "/data/history";
+const directory = "/data/history";
 const hourMs = 3_600_000;
 
 /** A store that forgets events after an hour, as Kubernetes has it. */
@@ -30,7 +30,7 @@ class World {
       clock: this.clock,
       disk: this.disk,
       log: silentLog,
-      folder,
+      directory,
       maxDays: this.limits.maxDays ?? 7,
       maxBytes: this.limits.maxBytes ?? 1e6,
       recent: async (after) => ({ revision: this.revision, events: this.#after(after) }),
@@ -110,8 +110,8 @@ test("an event that repeats ten thousand times costs one line, told by one objec
   // A day that is over is one file, as soon as something is written after it.
   world.say("later");
   await world.clock.advance(hourMs);
-  const [first = ""] = await world.disk.list(folder);
-  const lines = gunzipSync(await world.disk.readFile(`${folder}/${first}`)).toString();
+  const [first = ""] = await world.disk.list(directory);
+  const lines = gunzipSync(await world.disk.readFile(`${directory}/${first}`)).toString();
   expect(lines.trim().split("\n")).toHaveLength(2);
 });
 
@@ -145,14 +145,14 @@ test("a cluster at rest writes nothing, and a busy one twice an hour", async () 
   const world = new World();
   world.keep();
   await world.clock.advance(24 * hourMs);
-  expect(await world.disk.exists(folder)).toBe(false);
+  expect(await world.disk.exists(directory)).toBe(false);
   const before = world.disk.operations;
   let syncs = 0;
   for (let minute = 0; minute < 600; minute++) {
-    const files = (await world.disk.exists(folder)) ? await world.disk.list(folder) : [];
+    const files = (await world.disk.exists(directory)) ? await world.disk.list(directory) : [];
     world.say(`probe ${"abcdefghij"[minute % 10]}`);
     await world.clock.advance(60_000);
-    if ((await world.disk.exists(folder)) && (await world.disk.list(folder)).join() !== files.join()) syncs++;
+    if ((await world.disk.exists(directory)) && (await world.disk.list(directory)).join() !== files.join()) syncs++;
   }
   expect(world.disk.operations).toBeGreaterThan(before);
   expect(syncs).toBeLessThanOrEqual(20);
@@ -186,8 +186,8 @@ test("a damaged piece costs what is in it, and nothing else", async () => {
   await world.clock.advance(24 * hourMs);
   world.say("Tuesday");
   await world.clock.advance(hourMs);
-  const [first = ""] = await world.disk.list(folder);
-  await world.disk.writeFileAtomic(`${folder}/${first}`, new Uint8Array([31, 139, 8, 0, 1]));
+  const [first = ""] = await world.disk.list(directory);
+  await world.disk.writeFileAtomic(`${directory}/${first}`, new Uint8Array([31, 139, 8, 0, 1]));
   expect(await world.read()).toEqual(["Tuesday 1"]);
 });
 

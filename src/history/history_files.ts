@@ -7,7 +7,7 @@ import { addTo, HistoryEvent } from "./history_event.ts";
 export interface HistoryFilesOptions {
   readonly disk: Disk;
   readonly log: Log;
-  readonly folder: string;
+  readonly directory: string;
   readonly maxDays: number;
   readonly maxBytes: number;
 }
@@ -57,12 +57,12 @@ export class HistoryFiles {
 
   /** On the disk when it resolves. A power cut before that leaves what was there. */
   async write(events: readonly HistoryEvent[], revision: number, nowMs: number): Promise<void> {
-    const { disk, folder } = this.#options;
-    await disk.makeDirectory(folder);
-    const placeAt = (ms: number) => ({ from: stampOf(ms), to: stampOf(ms), revision });
+    const { disk, directory } = this.#options;
+    await disk.makeDirectory(directory);
+    const rangeAt = (ms: number) => ({ from: stampOf(ms), to: stampOf(ms), revision });
     let ms = nowMs;
-    while (await disk.exists(`${folder}/${fileOf(placeAt(ms))}`)) ms += 1000;
-    await this.#save(placeAt(ms), events);
+    while (await disk.exists(`${directory}/${fileOf(rangeAt(ms))}`)) ms += 1000;
+    await this.#save(rangeAt(ms), events);
     await this.#join(stampOf(ms));
     await this.#drop(nowMs);
   }
@@ -77,9 +77,9 @@ export class HistoryFiles {
   }
 
   async #all(): Promise<Piece[]> {
-    const { disk, folder } = this.#options;
-    if (!(await disk.exists(folder))) return [];
-    return (await disk.list(folder)).flatMap((file) => pieceOf(file) ?? []);
+    const { disk, directory } = this.#options;
+    if (!(await disk.exists(directory))) return [];
+    return (await disk.list(directory)).flatMap((file) => pieceOf(file) ?? []);
   }
 
   /** Oldest first, without those that a joined one holds too: it was interrupted before it could remove them. */
@@ -89,16 +89,16 @@ export class HistoryFiles {
     return whole.sort((a, b) => (a.to < b.to ? -1 : a.to > b.to ? 1 : a.revision - b.revision));
   }
 
-  async #save(place: Omit<Piece, "file">, events: readonly HistoryEvent[]): Promise<void> {
-    const { disk, folder } = this.#options;
+  async #save(range: Omit<Piece, "file">, events: readonly HistoryEvent[]): Promise<void> {
+    const { disk, directory } = this.#options;
     const text = events.map((event) => `${JSON.stringify(event)}\n`).join("");
-    await disk.writeFileAtomic(`${folder}/${fileOf(place)}`, gzipSync(text, { level: 9 }));
+    await disk.writeFileAtomic(`${directory}/${fileOf(range)}`, gzipSync(text, { level: 9 }));
   }
 
   async #load({ file }: Piece): Promise<HistoryEvent[]> {
-    const { disk, folder, log } = this.#options;
+    const { disk, directory, log } = this.#options;
     try {
-      const packed = await disk.readFile(`${folder}/${file}`);
+      const packed = await disk.readFile(`${directory}/${file}`);
       const text = new TextDecoder().decode(gunzipSync(packed, { maxOutputLength: unpackedBytes }));
       return text.split("\n").flatMap((line) => (line === "" ? [] : [HistoryEvent.parse(JSON.parse(line))]));
     } catch (error) {
@@ -109,7 +109,7 @@ export class HistoryFiles {
 
   /** A day that is over is one piece, in which each thing that happened has one line. */
   async #join(now: string): Promise<void> {
-    const { disk, folder } = this.#options;
+    const { disk, directory } = this.#options;
     const days = Map.groupBy(await this.#pieces(), ({ to }) => dayOf(to));
     for (const [day, pieces] of days) {
       const sizes = await Promise.all(pieces.map(({ file }) => this.#size(file)));
@@ -122,13 +122,13 @@ export class HistoryFiles {
       const known = new Map<string, HistoryEvent>();
       for (const piece of small) for (const event of await this.#load(piece)) addTo(known, event);
       await this.#save({ from: first.from, to: last.to, revision: last.revision }, [...known.values()]);
-      for (const { file } of small) await disk.remove(`${folder}/${file}`);
+      for (const { file } of small) await disk.remove(`${directory}/${file}`);
     }
   }
 
   async #size(file: string): Promise<number> {
-    const { disk, folder } = this.#options;
-    const opened = await disk.open(`${folder}/${file}`);
+    const { disk, directory } = this.#options;
+    const opened = await disk.open(`${directory}/${file}`);
     try {
       return await opened.size();
     } finally {
@@ -138,7 +138,7 @@ export class HistoryFiles {
 
   /** What is too old, and the oldest of what is too much. */
   async #drop(nowMs: number): Promise<void> {
-    const { disk, folder, maxDays, maxBytes } = this.#options;
+    const { disk, directory, maxDays, maxBytes } = this.#options;
     const oldest = stampOf(nowMs - maxDays * dayMs);
     const kept = new Set<string>();
     let bytes = 0;
@@ -146,8 +146,8 @@ export class HistoryFiles {
       bytes += await this.#size(file);
       if (to >= oldest && bytes <= maxBytes) kept.add(file);
     }
-    for (const file of await disk.list(folder))
+    for (const file of await disk.list(directory))
       if (!kept.has(file) && (pieceOf(file) !== undefined || file.endsWith(".tmp")))
-        await disk.remove(`${folder}/${file}`);
+        await disk.remove(`${directory}/${file}`);
   }
 }

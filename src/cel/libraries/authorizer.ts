@@ -17,7 +17,7 @@ export interface AccessCheck {
   readonly labelSelector?: string;
 }
 
-/** The value of the variable `authorizer`. An answer that comes later suspends the evaluation: see `evaluate` in evaluator.ts. */
+/** The value of the variable `authorizer`. An asynchronous result suspends the evaluation (see ../DESIGN.md). */
 export type Authorizer = (question: AccessCheck) => AccessDecision | Promise<AccessDecision>;
 
 const prefix = "kubernetes.authorization.";

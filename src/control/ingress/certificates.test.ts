@@ -20,7 +20,7 @@ async function setUp({ hasNode = true } = {}) {
     startTestCa(async (name, token) => (failing.has(name) ? "" : cluster.responseTo(name, challengePath + token)));
   const ca = await startCa();
   if (hasNode) await cluster.addNode();
-  cluster.lead({ directoryUrl: ca.directoryUrl });
+  cluster.startLeader({ directoryUrl: ca.directoryUrl });
   return {
     cluster,
     ca,
@@ -82,7 +82,7 @@ test.concurrent("a back-off follows the host, survives a change of leader, and e
   expect((await cluster.issued("web")).names).toEqual([other]);
 
   failing.clear();
-  cluster.lead({ directoryUrl: ca.directoryUrl });
+  cluster.startLeader({ directoryUrl: ca.directoryUrl });
   await cluster.addIngress("renamed", [host]);
   await cluster.event("renamed CertificateRefused");
   expect(world.orders()).toEqual([host, other]);
@@ -157,7 +157,7 @@ test.concurrent("certificates are reissued when the CA changes", async () => {
   await using production = await world.startCa();
   await world.cluster.addIngress("web", [host]);
   const staging = await world.cluster.issued("web");
-  world.cluster.lead({ directoryUrl: production.directoryUrl });
+  world.cluster.startLeader({ directoryUrl: production.directoryUrl });
   const { pem } = await world.cluster.issued("web", staging.pem);
   expect(await pki.isIssuedBy(pem, production.authorityPem)).toBe(true);
 });

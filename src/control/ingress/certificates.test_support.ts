@@ -83,7 +83,7 @@ export class CertificateCluster implements Disposable {
   }
 
   /** Starts a leader in place of the previous one. */
-  lead(settings: Pick<CertificateOptions, "directoryUrl"> & Partial<CertificateOptions>): void {
+  startLeader(settings: Pick<CertificateOptions, "directoryUrl"> & Partial<CertificateOptions>): void {
     this.#stopLeader.abort();
     this.#stopLeader = new AbortController();
     const certificates: CertificateOptions = {

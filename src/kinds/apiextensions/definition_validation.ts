@@ -96,7 +96,7 @@ function validateVersions(
     return (index: number) =>
       same ? `spec.${part === "schema" ? "validation" : part}` : `spec.versions[${index}].${part}`;
   };
-  const places = {
+  const versionPaths = {
     schema: versionPath("schema"),
     subresources: versionPath("subresources"),
     additionalPrinterColumns: versionPath("additionalPrinterColumns"),
@@ -120,16 +120,20 @@ function validateVersions(
     if (schema === undefined) errors.push(requiredValue(`${at}.schema.openAPIV3Schema`, "schemas are required"));
     // What was let in before is not refused by a server that has become stricter, or whose cost estimates changed.
     else if (before === undefined || !sameValue(before, version.schema))
-      once(`${places.schema(index)}.openAPIV3Schema`, () =>
-        schemaProblems(schema, `${places.schema(index)}.openAPIV3Schema`, { status, engine }),
+      once(`${versionPaths.schema(index)}.openAPIV3Schema`, () =>
+        schemaProblems(schema, `${versionPaths.schema(index)}.openAPIV3Schema`, { status, engine }),
       );
-    once(places.subresources(index), () => validateSubresources(version.subresources, places.subresources(index)));
-    once(places.additionalPrinterColumns(index), () =>
+    once(versionPaths.subresources(index), () =>
+      validateSubresources(version.subresources, versionPaths.subresources(index)),
+    );
+    once(versionPaths.additionalPrinterColumns(index), () =>
       (version.additionalPrinterColumns ?? []).flatMap((column, number) =>
-        validateColumn(column, `${places.additionalPrinterColumns(index)}[${number}]`),
+        validateColumn(column, `${versionPaths.additionalPrinterColumns(index)}[${number}]`),
       ),
     );
-    once(places.selectableFields(index), () => validateSelectable(version, schema, places.selectableFields(index)));
+    once(versionPaths.selectableFields(index), () =>
+      validateSelectable(version, schema, versionPaths.selectableFields(index)),
+    );
   }
   if (new Set(versions.map(({ name }) => name)).size < versions.length)
     errors.push(invalidValue("spec.versions", versions, "must contain unique version names"));

@@ -83,7 +83,7 @@ export const replicaSetKind = defineKind<typeof ReplicaSet>({
     {
       name: "Current",
       type: "integer",
-      description: "How many pods there are.",
+      description: "The current number of pods.",
       cell: ({ status }) => status.replicas ?? 0,
     },
     {

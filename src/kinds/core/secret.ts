@@ -85,7 +85,7 @@ export const secretKind = defineKind<typeof Secret>({
     {
       name: "Data",
       type: "integer",
-      description: "How many keys there are.",
+      description: "The number of keys.",
       cell: ({ data = {} }) => Object.keys(data).length,
     },
     ageColumn,

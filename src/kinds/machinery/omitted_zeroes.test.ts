@@ -27,11 +27,11 @@ function pad(schema: Message, object: Record<string, unknown>): number {
   return written;
 }
 
-const folder = join(import.meta.dirname, "../examples");
-for (const name of readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((path) =>
+const directory = join(import.meta.dirname, "../examples");
+for (const name of readdirSync(directory, { recursive: true, encoding: "utf8" }).filter((path) =>
   path.endsWith(".yaml"),
 )) {
-  const document = parseAllDocuments(readFileSync(join(folder, name), "utf8")).at(-1);
+  const document = parseAllDocuments(readFileSync(join(directory, name), "utf8")).at(-1);
   const kind = allKinds.find(
     ({ kind, apiVersion }) => kind === document?.get("kind") && apiVersion === document.get("apiVersion"),
   );

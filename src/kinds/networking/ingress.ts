@@ -240,7 +240,7 @@ export const ingressKind = defineKind<typeof Ingress>({
     {
       name: "Ports",
       type: "string",
-      description: "80, and 443 where there is TLS.",
+      description: "80, and 443 if TLS is configured.",
       cell: ({ spec }) => ((spec.tls ?? []).length > 0 ? "80, 443" : "80"),
     },
     ageColumn,

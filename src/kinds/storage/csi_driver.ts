@@ -101,7 +101,7 @@ export const csiDriverKind = defineKind<typeof CSIDriver>({
     {
       name: "PodInfoOnMount",
       type: "boolean",
-      description: "Whether the driver is told which pod a volume is for.",
+      description: "Whether pod information is passed to the driver on mount.",
       cell: ({ spec }) => spec.podInfoOnMount ?? false,
     },
     {

@@ -25,7 +25,7 @@ export function inlineVolumeHandle(podUid: string, volume: string): string {
   return `csi-${sha256(`${podUid}${volume}`)}`;
 }
 
-/** The folder for a volume before pods get it, below that of its driver. */
+/** The directory for a volume before pods get it, below that of its driver. */
 export function stagingDirectory(volumeHandle: string): string {
   return sha256(volumeHandle);
 }

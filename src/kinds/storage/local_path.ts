@@ -17,7 +17,7 @@ export const localPathClass: StorageClass = {
   allowVolumeExpansion: true,
 };
 
-/** Keeps a volume's object until its folder is gone, or was given up. */
+/** Keeps a volume's object until its directory is gone, or was given up. */
 export const localPathFinalizer = "wherry.io/local-path";
 
 /**
@@ -33,7 +33,7 @@ export function deletableHostPath({ metadata, spec }: Observed<PersistentVolume>
 
 const hostName = "kubernetes.io/hostname";
 
-/** The volume for a claim, in a folder of its own below `baseDirectory`. One claim has one name: two nodes can never both make it. */
+/** The volume for a claim, in a directory of its own below `baseDirectory`. One claim has one name: two nodes can never both make it. */
 export function localPathVolume(
   claim: Observed<PersistentVolumeClaim>,
   storageClass: DeepReadonly<StorageClass>,
@@ -64,7 +64,7 @@ export function localPathVolume(
 
 const directoryName = (volume: string, namespace: string, claim: string) => `${volume}_${namespace}_${claim}`;
 
-/** Node and folder of a volume that `localPathVolume` made; undefined for any other, also one that only says so. */
+/** Node and directory of a volume that `localPathVolume` made; undefined for any other, also one that only says so. */
 export function localPathLocation({
   metadata,
   spec,
@@ -73,7 +73,7 @@ export function localPathLocation({
   if (metadata.annotations?.[volumeAnnotations.provisionedBy] !== localPathProvisioner) return undefined;
   const [term] = nodeAffinity?.required?.nodeSelectorTerms ?? [];
   const nodeName = term?.matchExpressions?.find(({ key }) => key === hostName)?.values?.[0];
-  const folder = directoryName(metadata.name, claimRef?.namespace ?? "", claimRef?.name ?? "");
-  if (nodeName === undefined || !local?.path.endsWith(`/${folder}`)) return undefined;
+  const directory = directoryName(metadata.name, claimRef?.namespace ?? "", claimRef?.name ?? "");
+  if (nodeName === undefined || !local?.path.endsWith(`/${directory}`)) return undefined;
   return { nodeName, path: local.path };
 }

@@ -31,7 +31,7 @@ export const volumeAttributesClassKind = defineKind<typeof VolumeAttributesClass
     {
       name: "DriverName",
       type: "string",
-      description: "The CSI driver that knows the parameters.",
+      description: "The CSI driver that the parameters apply to.",
       cell: ({ driverName }) => driverName,
     },
     ageColumn,

@@ -1,4 +1,4 @@
-/** What pods reach, in network namespaces of its own: nothing of the machine is touched. */
+/** Tests what pods can reach. It runs in separate network namespaces, so the host's network is not changed. */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";

@@ -82,7 +82,7 @@ async function tell(
     part: `spec.containers{${status.name}}`,
     type: "Warning",
     reason: crashReason,
-    message: `the container ${status.name} ended: ${terminationText(ending)}`,
+    message: `the container ${status.name} exited: ${terminationText(ending)}`,
     by: `kubelet/${nodeName}`,
     firstMs: told?.firstMs ?? endedMs,
     lastMs: endedMs,

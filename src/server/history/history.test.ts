@@ -48,7 +48,7 @@ test(
       await clock.advance(5000);
       for (const node of [n1, n2]) {
         const { crash, lines } = await history(sim, node);
-        expect(crash?.message).toBe("the container main ended: exit code 3");
+        expect(crash?.message).toBe("the container main exited: exit code 3");
         expect(crash?.source?.host).toBe("n3");
         expect(lines).toBe("no database");
       }

@@ -20,7 +20,7 @@ export function keepHistory(
   const history = new History({
     ...env,
     log: env.log.with({ area: "history" }),
-    folder: `${dataDir}/history`,
+    directory: `${dataDir}/history`,
     maxDays: limits.maxDays,
     maxBytes: limits.maxSizeMb * 1_000_000,
     recent: (afterRevision) => recentEvents(api.admin, store, afterRevision),

@@ -47,7 +47,7 @@ const past = {
       involvedObject: { kind: "Pod", name: "till-7d8c7dc949-lcp6p", fieldPath: "spec.containers{app}" },
       type: "Warning",
       reason: "ContainerCrashed",
-      message: "the container app ended: exit code 2",
+      message: "the container app exited: exit code 2",
       count: 9,
       lastTimestamp: "2026-11-21T12:00:00Z",
     },
@@ -129,7 +129,7 @@ test("why tells of an application that is gone what is remembered of it", async 
   const { code, out } = await wherry(["why", "till"], { answer });
   expect(code).toBe(0);
   expect(out).toStartWith("till in default: no longer exists");
-  expect(out).toContain("2d ago  the container app ended: exit code 2 (9 times)");
+  expect(out).toContain("2d ago  the container app exited: exit code 2 (9 times)");
   expect(out).toContain("which exited 2d ago\n  panic: no database\n");
   expect(out).not.toContain("another application's");
 });

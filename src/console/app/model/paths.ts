@@ -1,4 +1,4 @@
-/** `group`: "apps/v1", "v1". `namespace` undefined: all, or none. */
+/** `group` is "apps/v1" or "v1". Omit `namespace` for all namespaces, or for a cluster-scoped resource. */
 export function pathOf(group: string, plural: string, namespace: string | undefined, name?: string): string {
   const start = group === "v1" ? "/api/v1" : `/apis/${group.split("/").map(encodeURIComponent).join("/")}`;
   const place = namespace === undefined ? "" : `/namespaces/${encodeURIComponent(namespace)}`;

@@ -97,7 +97,7 @@ pebbleTest(
     using cluster = new CertificateCluster();
     using first = await startPebble(cluster);
     await cluster.addNode();
-    cluster.lead(first.settings);
+    cluster.startLeader(first.settings);
     await cluster.addIngress("web", ["a.example.com", "b.example.com", "blocked.example.com"]);
     await cluster.addIngress("long", [`${"l".repeat(60)}.example.com`]);
     const issued = await cluster.issued("web");
@@ -108,13 +108,13 @@ pebbleTest(
     const suggestedWindow = { start: "2020-01-01T00:00:00Z", end: "2020-01-02T00:00:00Z" };
     const advice = { Certificate: issued.pem, ARIResponse: JSON.stringify({ suggestedWindow }) };
     expect((await first.manage("/set-renewal-info/", advice)).status).toBe(200);
-    cluster.lead(first.settings);
+    cluster.startLeader(first.settings);
     const renewed = await cluster.issued("web", issued.pem);
     expect(first.log()).toContain("is a replacement of");
     expect((await cluster.issued("long")).pem).toBe(long.pem);
 
     using second = await startPebble(cluster);
-    cluster.lead(second.settings);
+    cluster.startLeader(second.settings);
     const moved = await cluster.issued("web", renewed.pem);
     expect(new X509Certificate(moved.pem).issuer).not.toBe(new X509Certificate(renewed.pem).issuer);
   },
@@ -131,12 +131,12 @@ pebbleTest(
       profiles: { default: { description: "short", validityPeriod: 20 } },
     });
     await cluster.addNode();
-    cluster.lead(pebble.settings);
+    cluster.startLeader(pebble.settings);
     await cluster.addIngress("web", ["shop.example.com"]);
     expect(await cluster.event("web CertificateRefused")).toContain("--acme-eab-kid");
-    cluster.lead({ ...pebble.settings, email: "ops@example.com", externalAccount: { keyId: "kid-1", hmacKey } });
+    cluster.startLeader({ ...pebble.settings, email: "ops@example.com", externalAccount: { keyId: "kid-1", hmacKey } });
     const issued = await cluster.issued("web");
-    cluster.lead({ ...pebble.settings, email: "new@example.com", externalAccount: { keyId: "kid-1", hmacKey } });
+    cluster.startLeader({ ...pebble.settings, email: "new@example.com", externalAccount: { keyId: "kid-1", hmacKey } });
     const renewed = await cluster.issued("web", issued.pem);
     const [before, after] = [await pki.inspect(issued.pem), await pki.inspect(renewed.pem)];
     expect(after.notBefore).toBeLessThan(before.notAfter);

@@ -177,14 +177,14 @@ test("with lost requests, lost answers and changing leaders every minute has one
       api.afterCommit = () => {
         for (const { metadata } of api.stored(jobKind)) made.set(metadata.uid, metadata.name);
       };
-      const lead = () => {
+      const startLeader = () => {
         const resign = flakyLeader(cluster, runCronJobController);
         clock.schedule(sim.random.between(1000, 50_000), () => {
           resign();
-          if (!sim.signal.aborted) lead();
+          if (!sim.signal.aborted) startLeader();
         });
       };
-      lead();
+      startLeader();
       await clock.advance(15 * minuteMs + 30_000);
       const names = Array.from({ length: 15 }, (_, minute) => nameAt(minute + 1));
       expect({ seed, names: [...made.values()] }).toEqual({ seed, names });

@@ -48,21 +48,21 @@ interface Steps {
 
 export function planDaemonSet(view: DaemonSetView): DaemonSetPlan {
   const { set, pods, nowMs } = view;
-  const places = nodeStatesOf(view);
+  const nodeStates = nodeStatesOf(view);
   const steps: Steps = { create: [], remove: [], replace: [] };
   if (set.metadata.deletionTimestamp === undefined) {
-    const bounds = boundsOf(set, places.filter(({ shouldRun }) => shouldRun).length);
-    for (const place of places) keepPlace(view, place, bounds.maxSurge > 0, steps);
+    const bounds = boundsOf(set, nodeStates.filter(({ shouldRun }) => shouldRun).length);
+    for (const nodeState of nodeStates) planNode(view, nodeState, bounds.maxSurge > 0, steps);
     steps.remove.push(...madeForNoNode(view));
     if (set.spec.updateStrategy?.type !== "OnDelete") {
-      if (bounds.maxSurge > 0) updateWithSurge(view, places, bounds.maxSurge, steps);
-      else updateInPlace(view, places, bounds.maxUnavailable, steps);
+      if (bounds.maxSurge > 0) updateWithSurge(view, nodeStates, bounds.maxSurge, steps);
+      else updateInPlace(view, nodeStates, bounds.maxUnavailable, steps);
     }
   }
   const waits = pods.flatMap((pod) => untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, nowMs) || []);
   return {
     ...steps,
-    status: daemonSetStatus(view, places),
+    status: daemonSetStatus(view, nodeStates),
     ...(waits.length > 0 ? { requeueAfterMs: Math.min(...waits) } : {}),
   };
 }
@@ -100,8 +100,8 @@ function boundsOf(set: ObservedDaemonSet, desired: number): { maxSurge: number; 
 }
 
 /** One pod where one belongs, none elsewhere. With surge a new one may stand beside an old one until it is available. */
-function keepPlace(view: DaemonSetView, place: NodeState, surges: boolean, steps: Steps): void {
-  const { name, shouldRun, mayStay, pods, live } = place;
+function planNode(view: DaemonSetView, nodeState: NodeState, surges: boolean, steps: Steps): void {
+  const { name, shouldRun, mayStay, pods, live } = nodeState;
   if (!mayStay) {
     steps.remove.push(...pods.filter((pod) => !view.isLeaving(pod)));
     return;
@@ -139,12 +139,17 @@ function isAvailable({ set, nowMs }: DaemonSetView, pod: ObservedPod): boolean {
 }
 
 /** Old pods go, as many as may be unavailable; those that are unavailable anyway go at once. Their nodes get new ones when they are gone. */
-function updateInPlace(view: DaemonSetView, places: readonly NodeState[], maxUnavailable: number, steps: Steps): void {
-  const wanted = places.filter(({ shouldRun }) => shouldRun);
+function updateInPlace(
+  view: DaemonSetView,
+  nodeStates: readonly NodeState[],
+  maxUnavailable: number,
+  steps: Steps,
+): void {
+  const wanted = nodeStates.filter(({ shouldRun }) => shouldRun);
   const working = wanted.filter(({ live }) => live.some((pod) => isAvailable(view, pod)));
   let room = maxUnavailable - (wanted.length - working.length);
-  for (const place of places) {
-    const [pod] = place.live;
+  for (const nodeState of nodeStates) {
+    const [pod] = nodeState.live;
     if (pod === undefined || isUpdated(view, pod) || steps.remove.includes(pod)) continue;
     if (isAvailable(view, pod)) {
       if (room <= 0) continue;
@@ -155,13 +160,13 @@ function updateInPlace(view: DaemonSetView, places: readonly NodeState[], maxUna
 }
 
 /** New pods come beside old ones, as many as the surge allows; beside one that is unavailable anyway at once. */
-function updateWithSurge(view: DaemonSetView, places: readonly NodeState[], maxSurge: number, steps: Steps): void {
-  const surging = places.filter(
+function updateWithSurge(view: DaemonSetView, nodeStates: readonly NodeState[], maxSurge: number, steps: Steps): void {
+  const surging = nodeStates.filter(
     ({ live }) =>
       live.some((pod) => !isUpdated(view, pod)) && live.some((pod) => isUpdated(view, pod) && !isAvailable(view, pod)),
   );
   let room = maxSurge - surging.length;
-  for (const { name, shouldRun, live } of places) {
+  for (const { name, shouldRun, live } of nodeStates) {
     const [old] = live;
     if (!shouldRun || old === undefined || live.some((pod) => isUpdated(view, pod))) continue;
     if (isAvailable(view, old)) {
@@ -172,14 +177,14 @@ function updateWithSurge(view: DaemonSetView, places: readonly NodeState[], maxS
   }
 }
 
-function daemonSetStatus(view: DaemonSetView, places: readonly NodeState[]): DaemonSetStatus {
-  const wanted = places.filter(({ shouldRun }) => shouldRun);
+function daemonSetStatus(view: DaemonSetView, nodeStates: readonly NodeState[]): DaemonSetStatus {
+  const wanted = nodeStates.filter(({ shouldRun }) => shouldRun);
   const oldest = wanted.flatMap(({ pods }) => pods.slice(0, 1));
   const ready = oldest.filter(isPodReady);
   const available = ready.filter((pod) => isAvailable(view, pod)).length;
   return {
     currentNumberScheduled: oldest.length,
-    numberMisscheduled: places.filter(({ shouldRun, pods }) => !shouldRun && pods.length > 0).length,
+    numberMisscheduled: nodeStates.filter(({ shouldRun, pods }) => !shouldRun && pods.length > 0).length,
     desiredNumberScheduled: wanted.length,
     numberReady: ready.length,
     observedGeneration: view.set.metadata.generation,

@@ -269,14 +269,14 @@ test("with failing requests, broken watches and changing leaders no index succee
       const spec = { completions: 12, parallelism: 5, backoffLimit: 1000 };
       await client.create(jobKind, isIndexed ? indexed(12, spec) : jobOf(spec));
 
-      const lead = () => flakyLeader(cluster, runJobController, runJobOrphans);
-      let resign = lead();
+      const startLeader = () => flakyLeader(cluster, runJobController, runJobOrphans);
+      let resign = startLeader();
       const disturb = () => {
         if (random.chance(0.5)) api.dropWatches();
         if (random.chance(0.2)) api.compact();
         if (random.chance(0.3)) {
           resign();
-          resign = lead();
+          resign = startLeader();
         }
         clock.schedule(random.between(100, 4000), disturb);
       };
