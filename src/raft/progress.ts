@@ -1,8 +1,8 @@
 /**
- * What a leader knows of another member's log (§3.5), and how fast it may send:
- * - probe: one message at a time, until an answer says where the logs agree;
- * - replicate: messages follow each other without waiting, within the limits in flight (pipelining, §10.2.2);
- * - snapshot: nothing, until the snapshot has arrived or failed (§5).
+ * The leader's view of a follower's log (§3.5), and its flow control:
+ * - probe: one message at a time, until a response shows where the logs match;
+ * - replicate: messages are pipelined, within the in-flight limits (§10.2.2);
+ * - snapshot: nothing is sent until the snapshot has arrived or failed (§5).
  */
 export class Progress {
   match = 0;

@@ -1,4 +1,7 @@
-/** The words of the Raft paper (Ongaro, "Consensus: Bridging Theory and Practice"); sections below are the thesis'. */
+/**
+ * Raft's types, named as in Ongaro's thesis, "Consensus: Bridging Theory and Practice". Section numbers refer to that
+ * thesis.
+ */
 
 /** A member's number, unique for ever; never reused for a machine that lost its log. */
 export type MemberId = bigint;

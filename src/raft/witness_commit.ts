@@ -1,4 +1,4 @@
-/** When a leader uses the witness, and how far (DESIGN.md, "The witness"). */
+/** When the leader needs the witness, and how far it may set the witness's mark (DESIGN.md, "The witness"). */
 import type { RaftLog } from "./log.ts";
 import { majority, quorumValue, votersOf } from "./quorum.ts";
 import type { ConfState, Entry, MemberId } from "./types.ts";

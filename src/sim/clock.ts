@@ -81,8 +81,8 @@ export class VirtualClock implements Clock {
     const startMs = this.#elapsedMs;
     const outcome = await this.#run(startMs + limitMs, condition, true);
     if (outcome === "met") return;
-    const why = outcome === "idle" ? "nothing is left to happen" : `${limitMs} ms of virtual time have passed`;
-    throw new Error(`Waited in vain for ${what}: ${why} (since ${startMs} ms, now ${this.#elapsedMs} ms)`);
+    const why = outcome === "idle" ? "no timer is pending" : `${limitMs} ms of virtual time have passed`;
+    throw new Error(`Timed out waiting for ${what}: ${why} (since ${startMs} ms, now ${this.#elapsedMs} ms)`);
   }
 
   /** Waits for a promise that needs virtual time to pass. Not inside Bun's `expect().rejects`, which stalls it where any socket is open. */

@@ -96,7 +96,8 @@ export class FakeApi implements Transport {
       case "update":
         return this.#update(call, this.#find(call), bodyOf(call));
       case "patch": {
-        if (call.patchType === "application/json-patch+json") throw badRequest("The fake knows merge patches only");
+        if (call.patchType === "application/json-patch+json")
+          throw badRequest("The fake API supports only merge patches");
         const old = this.#find(call);
         const body =
           call.subresource === "scale" ? { spec: { replicas: replicasIn(call.body) } } : (call.body as JsonObject);

@@ -1,4 +1,4 @@
-/** Several servers of one cluster, each a whole node on a machine of its own, in one network. */
+/** A simulated cluster of several servers, each a complete node on a separate host. */
 import { ClusterMembers } from "../api/cluster_service.ts";
 import { bootstrapTokenSecret, caHash, formatJoinToken } from "../kinds/core/bootstrap_token.ts";
 import { secretKind } from "../kinds/core/secret.ts";

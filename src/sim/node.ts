@@ -1,4 +1,4 @@
-/** A whole node, `startServer` unchanged, on a simulated machine. */
+/** A complete node, running the unmodified `startServer` on a simulated host. */
 
 import { Client } from "../client/client.ts";
 import { httpTransport } from "../client/http_transport.ts";
@@ -148,7 +148,7 @@ export class SimulatedNode {
 
   /** The running server with its in-process client; it serves one life only. */
   get server(): Server {
-    if (this.#server === undefined) throw new Error(`The node ${this.name} does not run`);
+    if (this.#server === undefined) throw new Error(`The node ${this.name} is not running`);
     return this.#server;
   }
 
@@ -163,7 +163,7 @@ export class SimulatedNode {
 
   /** Starts the process; resolves when its API answers. Rejects as startServer does, and when it is killed meanwhile. */
   async start(): Promise<void> {
-    if (this.#lifetime !== undefined) throw new Error(`The node ${this.name} runs already`);
+    if (this.#lifetime !== undefined) throw new Error(`The node ${this.name} is already running`);
     if (this.disk.isDown) this.disk.restore();
     this.isPowered = true;
     const { clock, log, trace } = this.#sim;

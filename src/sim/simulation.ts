@@ -84,12 +84,12 @@ function forbidEffects(): () => void {
   };
   const forbid = (holder: object, key: string, name: string) =>
     replace(holder, key, () => {
-      throw new Error(`${name} was called in the simulator: ask env for the effect`);
+      throw new Error(`${name} was called in the simulator: use env instead`);
     });
 
   const RealDate = Date;
   const forbiddenDate = () => {
-    throw new Error("The present was asked of Date in the simulator: ask env.clock");
+    throw new Error("Date was used to read the current time in the simulator: use env.clock instead");
   };
   replace(
     globalThis,
@@ -111,7 +111,7 @@ function forbidEffects(): () => void {
     {},
     {
       get: (_target, key) => () => {
-        throw new Error(`crypto.subtle.${String(key)} was called in the simulator: ask env for the effect`);
+        throw new Error(`crypto.subtle.${String(key)} was called in the simulator: use env instead`);
       },
     },
   );

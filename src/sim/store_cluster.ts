@@ -1,4 +1,4 @@
-/** Members of one store in virtual time: real drivers, consensus, logs and states on simulated disks and links. */
+/** A store cluster in virtual time: the real driver, Raft, WAL and state machine, on simulated disks and links. */
 import type { Clock, Timer } from "../env/clock.ts";
 import type { Disk } from "../env/disk.ts";
 import type { Log } from "../env/log.ts";
@@ -135,7 +135,7 @@ export abstract class MemberMachine<Process extends { close(): Promise<void> }> 
   }
 
   protected get process(): Process {
-    if (this.#process === undefined) throw new Error(`${this.name} does not run`);
+    if (this.#process === undefined) throw new Error(`${this.name} is not running`);
     return this.#process;
   }
 
@@ -379,7 +379,7 @@ export class StoreCluster {
 
   async #requestSlot(machine: StoreMachine | WitnessMachine, role: "learner" | "witness"): Promise<MemberSlot> {
     const via = this.machines.find((other) => other !== machine && other.isUp);
-    if (via === undefined) throw new Error("Nobody is there to join");
+    if (via === undefined) throw new Error("There is no member to join");
     const { clusterId } = via.store.status();
     const { store } = via;
     const { id: memberId } = await store.memberAdd({

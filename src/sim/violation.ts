@@ -1,4 +1,4 @@
-/** What a checker found: a promise that was broken ("correctness") or one that was not kept in time ("liveness"). */
+/** A violation that a checker found: of an invariant ("correctness") or of a deadline ("liveness"). */
 export class Violation extends Error {
   override readonly name = "Violation";
   readonly kind: "correctness" | "liveness";

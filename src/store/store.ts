@@ -1,15 +1,16 @@
 /**
- * etcd's contract, in bytes and without any knowledge of Kubernetes. The embedded store and the one that talks to an
- * external etcd implement this interface and pass the same contract suite (store_contract.ts).
+ * etcd's semantics, in bytes and independent of Kubernetes. The embedded store and the client for an external etcd both
+ * implement this interface and pass the same contract suite (store_contract.ts).
  *
  * Guarantees:
- * - Strictly serialisable: a txn or a range that starts after another ended sees its effect.
- * - A promise of `txn` resolves only after the change is durable (fdatasync done, by a quorum when there are several
- *   members) and applied. Rejected with `Unavailable` or a timeout the outcome is unknown; any other rejection
- *   means that nothing changed.
- * - A revision is a safe integer. It grows by one with each transaction that changed something; all changes of one
- *   transaction share it. A fresh store is at revision 1 (as etcd).
- * - A watcher sees every change of its range exactly once, in revision order, all changes of a revision in one batch.
+ * - Strict serialisability: a txn or range that starts after another has finished sees its effect.
+ * - `txn` resolves only after the change is durable (fdatasync has finished, on a quorum if there are several members)
+ *   and applied. If it rejects with `Unavailable` or a timeout, the outcome is unknown. Any other rejection means that
+ *   nothing changed.
+ * - A revision is a safe integer. Each transaction that changes something increments it by one, and all changes of that
+ *   transaction share it. A new store is at revision 1, as in etcd.
+ * - A watcher sees every change in its range exactly once, in revision order, with all changes of a revision in one
+ *   batch.
  */
 export interface Store {
   range(request: RangeRequest): Promise<RangeResponse>;

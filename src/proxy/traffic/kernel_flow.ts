@@ -1,4 +1,4 @@
-/** Connections as the kernel's connection tracking counts them (<linux/netfilter/nfnetlink_conntrack.h>). Pure; there may be a hundred thousand. */
+/** Parses conntrack entries (<linux/netfilter/nfnetlink_conntrack.h>), of which there may be 100,000. Pure. */
 
 export interface KernelFlow {
   /** The kernel's number for it. */

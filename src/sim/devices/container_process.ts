@@ -1,4 +1,4 @@
-/** A process of the simulated engine: runs the words that runtime.ts describes. */
+/** A process in a simulated container. It executes the instructions that runtime.ts describes. */
 import { type Clock, sleep } from "../../env/clock.ts";
 import type { LogChunk } from "../../node/container/runtime.ts";
 
@@ -65,7 +65,7 @@ export class SimProcess {
           this.#finish(Number(words[++at]));
           break;
         default:
-          throw new Error(`The simulated program has no word "${words[at]}"`);
+          throw new Error(`The simulated script has an unknown instruction "${words[at]}"`);
       }
     }
   }

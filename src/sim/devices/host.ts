@@ -1,4 +1,7 @@
-/** The rest of a simulated machine: pods' files in memory, connections that tests decide about, facts. */
+/**
+ * The remaining parts of a simulated host: pod files in memory, shutdown, connections that a test controls, and host
+ * information.
+ */
 import type {
   Connection,
   Dialer,

@@ -18,7 +18,7 @@ export class SimulatedHttp implements HttpServer {
 
   async listen(options: ListenOptions, handler: HttpHandler): Promise<Listening> {
     const port = options.port === 0 ? this.#nextPort++ : options.port;
-    if (this.#handlers.has(port)) throw new Error(`Cannot listen on port ${port}: it is taken`);
+    if (this.#handlers.has(port)) throw new Error(`Cannot listen on port ${port}: it is in use`);
     this.#handlers.set(port, handler);
     return {
       port,
@@ -38,7 +38,7 @@ export class SimulatedHttp implements HttpServer {
   /** What a client on the wire would get. Rejects when nobody listens, and when the server goes before it has answered. */
   async fetch(port: number, request: Request, peer: Peer = { address: "127.0.0.1" }): Promise<Response> {
     const handler = this.#handlers.get(port);
-    if (handler === undefined) throw new Error(`Connection refused: nobody listens on port ${port}`);
+    if (handler === undefined) throw new Error(`Connection refused: no server listens on port ${port}`);
     const { promise: broken, reject } = Promise.withResolvers<never>();
     broken.catch(() => undefined);
     const abort = () => reject(request.signal.reason);

@@ -1,4 +1,4 @@
-/** What a simulated kernel counts: cgroups of version 2 for the engine's containers, which use what a test says. */
+/** Simulated cgroup v2 statistics for containers. A test sets their resource usage. */
 import type { Clock } from "../../env/clock.ts";
 import type { DiskStats, FileSystemStats } from "../../node/metrics/disk_stats.ts";
 import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
@@ -69,7 +69,7 @@ export class SimKernelFiles implements KernelFiles {
 
 /** A disk that is as full as a test says. */
 export class SimDiskStats implements DiskStats {
-  figures: FileSystemStats = {
+  stats: FileSystemStats = {
     sizeBytes: 2 ** 36,
     freeBytes: 2 ** 35,
     availableBytes: 2 ** 35,
@@ -80,7 +80,7 @@ export class SimDiskStats implements DiskStats {
   readonly bytes = new Map<string, number>();
 
   async fileSystem(): Promise<FileSystemStats> {
-    return this.figures;
+    return this.stats;
   }
 
   async taken(paths: readonly string[]): Promise<ReadonlyMap<string, number>> {

@@ -1,4 +1,4 @@
-/** One network that all machines share, as load balancers' addresses see it: who answers for which. */
+/** A network segment that all hosts share. It records which host announces each load balancer address. */
 import type { AddressLink, ArpObservations, HeldAddress } from "../../node/load_balancer/address_link.ts";
 
 export interface Neighbour {

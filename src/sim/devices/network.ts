@@ -1,4 +1,4 @@
-/** The network between simulated machines: who reaches whom, how late, and what goes wrong. */
+/** The network between simulated hosts: reachability, latency and faults. */
 import type { Clock } from "../../env/clock.ts";
 import type { PeerLink } from "../../env/peer_link.ts";
 import type { SeededRandom } from "../random.ts";
@@ -39,7 +39,7 @@ export class SimulatedNetwork implements PeerWires {
 
   /** A machine with the addresses, without ports, at which others find it. */
   host(name: string, ...addresses: readonly string[]): SimulatedHost {
-    if (this.#hosts.has(name)) throw new Error(`A machine named ${name} is there already`);
+    if (this.#hosts.has(name)) throw new Error(`A host named ${name} already exists`);
     const host = new SimulatedHost(this, name, addresses);
     this.#hosts.set(name, host);
     return host;
@@ -115,7 +115,7 @@ export class SimulatedNetwork implements PeerWires {
 
   #pause(name: string, isPaused: boolean): void {
     const host = this.#hosts.get(name);
-    if (host === undefined) throw new Error(`There is no machine named ${name}`);
+    if (host === undefined) throw new Error(`There is no host named ${name}`);
     host.isPaused = isPaused;
     this.note(`network: ${name} ${isPaused ? "is paused" : "goes on"}`);
     this.#review();

@@ -71,7 +71,7 @@ export class PeerEnd {
   }
 
   get other(): PeerEnd {
-    if (this.#other === undefined) throw new Error("An end without another");
+    if (this.#other === undefined) throw new Error("A connection's end has no peer");
     return this.#other;
   }
 

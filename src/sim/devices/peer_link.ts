@@ -217,7 +217,8 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     if (!peer.#holdsKey || !this.#holdsKey) return "the key is not proved";
     if (!this.#handler.admits(peer.publicKey) || !peer.#handler.admits(this.publicKey)) return notAdmitted;
     const [ours, theirs] = [this.#options.clusterId(), peer.#options.clusterId()];
-    if (ours !== undefined && theirs !== undefined && ours !== theirs) return `it is of cluster ${theirs}, not ${ours}`;
+    if (ours !== undefined && theirs !== undefined && ours !== theirs)
+      return `it belongs to cluster ${theirs}, not ${ours}`;
     return undefined;
   }
 
@@ -226,7 +227,7 @@ export class SimulatedPeerNetwork implements PeerNetwork, EndOwner {
     for (const [network, key] of [[this, peer.publicKey] as const, [peer, this.publicKey] as const]) {
       const stale = network.#ends.get(key)?.end;
       stale?.close("silence");
-      if (stale !== undefined) network.lost(stale, "the peer has connected anew");
+      if (stale !== undefined) network.lost(stale, "the peer has reconnected");
     }
     const [ours, theirs] = PeerEnd.pair(this.#wires, this, peer);
     this.#ends.set(peer.publicKey, { end: ours, peer, address });

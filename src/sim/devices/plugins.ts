@@ -1,4 +1,4 @@
-/** Programs behind sockets of a simulated machine: calls reach their methods without a wire, in virtual time. */
+/** Simulated plugins behind Unix sockets. A gRPC call invokes the method directly, in virtual time. */
 import type { Clock } from "../../env/clock.ts";
 import type { PluginLink, PluginSocket } from "../../node/csi/plugin_link.ts";
 import {

@@ -1,4 +1,4 @@
-/** The wiring of pods as it is remembered: who has which address, and that nobody has another's. */
+/** A simulated pod network. It records each pod's IP, and checks that no two pods share one. */
 import { type Clock, sleep } from "../../env/clock.ts";
 import type {
   NetworkRepairResult,

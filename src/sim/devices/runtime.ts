@@ -1,10 +1,11 @@
 /**
- * A container engine in memory and virtual time. Containers run tiny programs; latencies and faults come from the seed. Passes
- * runtime_contract.ts, as Docker does.
+ * A container runtime in memory and virtual time. Containers run small scripts, and latencies and faults come from the
+ * seed. It passes the same contract suite as Docker.
  *
- * A program is a list of words: `print TEXT`, `print-error TEXT`, `sleep MS`, `copy` (standard input to output until its end), `deaf`
- * (from here on SIGTERM is ignored), `polite` (it ends with 0 at SIGTERM), `exit CODE`. After the last word it runs until it is told to end. A
- * command that does not begin with "sim" runs for ever, so that any image works; "/no/such/program" cannot be started.
+ * A script is a list of instructions: `print TEXT`, `print-error TEXT`, `sleep MS`, `copy` (standard input to standard
+ * output, until EOF), `deaf` (ignore SIGTERM from now on), `polite` (exit with 0 on SIGTERM) and `exit CODE`. After the
+ * last instruction, the process runs until it is stopped. A command that does not start with "sim" runs indefinitely,
+ * so any image works. "/no/such/program" fails to start.
  */
 import type { Clock } from "../../env/clock.ts";
 import { sleep } from "../../env/clock.ts";
@@ -191,13 +192,13 @@ export class SimDocker {
 
   async begin(verb: Verb, fromMs: number, toMs: number): Promise<void> {
     const latency = (fromMs + this.#random.fraction() * (toMs - fromMs)) * this.#slowness;
-    if (!this.#available) throw new RuntimeError("Unavailable", "the simulated engine is away");
+    if (!this.#available) throw new RuntimeError("Unavailable", "the simulated runtime is unavailable");
     await sleep(this.#clock, latency);
-    if (!this.#available) throw new RuntimeError("Unavailable", "the simulated engine went away");
+    if (!this.#available) throw new RuntimeError("Unavailable", "the simulated runtime became unavailable");
     const fault = this.#faults.get(verb);
     if (fault === undefined || this.#random.fraction() >= fault.share) return;
     await sleep(this.#clock, fault.hangMs);
-    throw new RuntimeError(fault.code, `the simulated engine fails to ${verb}`);
+    throw new RuntimeError(fault.code, `the simulated runtime failed to ${verb}`);
   }
 
   newId(): string {
@@ -288,7 +289,7 @@ export class SimDocker {
   }
 
   tell(event: RuntimeEvent): void {
-    this.#note(`engine: of the pod ${event.podUid} something ${event.type}`);
+    this.#note(`runtime: event ${event.type} for pod ${event.podUid}`);
     if (!this.#available) return;
     for (const listener of [...this.#listeners]) listener(event);
   }
@@ -365,7 +366,7 @@ class SimRuntime implements ContainerRuntime {
   async startPodSandbox(sandboxId: string): Promise<{ readonly pid: number }> {
     await this.#engine.begin("start", 160, 190);
     const sandbox = this.#sandbox(sandboxId);
-    if (sandbox.state === "exited") throw new RuntimeError("StartFailed", `the sandbox ${sandboxId} has ended`);
+    if (sandbox.state === "exited") throw new RuntimeError("StartFailed", `the sandbox ${sandboxId} has exited`);
     if (sandbox.state === "created") {
       sandbox.state = "running";
       sandbox.pid = this.#engine.newPid();
@@ -420,9 +421,9 @@ class SimRuntime implements ContainerRuntime {
     await this.#engine.begin("start", 65, 95);
     const container = this.#container(containerId);
     if (container.state === "running") return;
-    if (container.state === "exited") throw new RuntimeError("StartFailed", `the container ${containerId} has ended`);
+    if (container.state === "exited") throw new RuntimeError("StartFailed", `the container ${containerId} has exited`);
     if (this.#engine.sandboxes.get(container.sandboxId)?.state !== "running")
-      throw new RuntimeError("StartFailed", `cannot join the sandbox ${container.sandboxId}: it does not run`);
+      throw new RuntimeError("StartFailed", `cannot join the sandbox ${container.sandboxId}: it is not running`);
     this.#engine.run(container);
   }
 

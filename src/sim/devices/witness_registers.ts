@@ -1,4 +1,7 @@
-/** A place with compare and swap that all members reach, where a witness without a process keeps its record: slow, and at times away. */
+/**
+ * Compare-and-swap registers that all members can reach, for a witness without a process. They can be slow or
+ * unavailable.
+ */
 import { type Clock, sleep } from "../../env/clock.ts";
 import { emptyWitnessRecord, type WitnessRecord, type WitnessRegister } from "../../raft/raft.ts";
 import type { MemberId } from "../../raft/types.ts";
@@ -31,7 +34,7 @@ export class SimulatedWitnessRegisters {
   async #way(): Promise<void> {
     const [from, to] = this.latencyMs;
     await sleep(this.#clock, from + this.#random.fraction() * (to - from));
-    if (this.#random.chance(this.lost)) throw new Error("the place does not answer");
+    if (this.#random.chance(this.lost)) throw new Error("the register is not responding");
   }
 
   #registerOf(id: MemberId): WitnessRegister<number> {

@@ -1,4 +1,4 @@
-/** What storage drivers say of nodes, as the real scheduler and controllers heed it. */
+/** Tests how the real scheduler and controllers use what CSI drivers report about nodes. */
 import { expect, test } from "bun:test";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";

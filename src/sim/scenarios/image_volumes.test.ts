@@ -1,4 +1,4 @@
-/** Image volumes of Compose services, on whole nodes in virtual time with Docker's volumes in memory. */
+/** Tests image volumes of Compose services, on simulated nodes with Docker volumes in memory. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { type Deployment, deploymentKind } from "../../kinds/apps/deployment.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";

@@ -1,4 +1,4 @@
-/** Volumes on a node's own disk, by a whole node in virtual time. */
+/** Tests local volumes on a simulated node. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { eventKind } from "../../kinds/core/event.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";

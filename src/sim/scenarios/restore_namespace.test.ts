@@ -1,4 +1,4 @@
-/** `wherry restore --namespace` against a whole node in virtual time: which volume each claim gets. */
+/** Tests `wherry restore --namespace` on a simulated node: which volume each claim is bound to. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { readArchive } from "../../backup/archive.ts";
 import { restoreNamespace } from "../../cli/backup/restore_namespace.ts";

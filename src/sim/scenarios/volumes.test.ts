@@ -1,4 +1,4 @@
-/** Claims, PersistentVolumes and pods that wait for them, by the real API, controllers and scheduler. */
+/** Tests claims, PersistentVolumes and pods that wait for them, with the real API, controllers and scheduler. */
 import { describe, expect, test } from "bun:test";
 import { eventKind } from "../../kinds/core/event.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";

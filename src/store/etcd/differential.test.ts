@@ -1,4 +1,4 @@
-/** The embedded store beside a real etcd: the same random requests to both, and the same answers from both. */
+/** Sends the same random requests to the embedded store and to a real etcd, and compares the responses. */
 import { afterAll, afterEach, expect, setDefaultTimeout, test } from "bun:test";
 import { realClock } from "../../env/real/clock.ts";
 import { SimulatedDisk } from "../../sim/devices/disk.ts";

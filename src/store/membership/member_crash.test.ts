@@ -1,4 +1,7 @@
-/** As crash.test.ts and corruption.test.ts, for what a member of several has on its disk besides: who the others are, its place, a peer's snapshot. */
+/**
+ * Crash and corruption tests, like those in recovery/, for the additional files of a member of a multi-member cluster:
+ * the member list, the rejoin marker and a snapshot from a peer.
+ */
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { StoreCluster, StoreMachine } from "../../sim/store_cluster.ts";
 import { containsStore } from "../recovery/recovery.ts";

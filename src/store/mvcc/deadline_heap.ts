@@ -1,4 +1,4 @@
-/** Things by the time when they are due: a binary heap, the earliest first. */
+/** A binary heap of items by deadline, earliest first. */
 export class DeadlineHeap<T> {
   readonly #items: { readonly atMs: number; readonly item: T }[] = [];
 

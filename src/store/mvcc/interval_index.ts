@@ -1,4 +1,4 @@
-/** A range of names: from `low` on, before `high`. */
+/** A range of keys, from `low` (inclusive) to `high` (exclusive). */
 export interface Interval {
   readonly low: string;
   readonly high: string;

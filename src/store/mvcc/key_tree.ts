@@ -1,4 +1,4 @@
-/** A node holds at most this many names. */
+/** The maximum number of keys in a tree node. */
 const order = 64;
 /** A node with fewer joins a neighbour when the two together hold no more than `comfortable`. */
 const sparse = 16;

@@ -1,4 +1,4 @@
-/** A cluster of one member that goes on with the state of another: of a backup, or of one that has lost its majority for good. */
+/** Creates a single-member cluster from existing state: a backup, or a member that has permanently lost quorum. */
 
 import { noConf } from "../../raft/types.ts";
 import type { Member, MemberDetails } from "../cluster.ts";

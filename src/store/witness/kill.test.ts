@@ -1,4 +1,4 @@
-/** Two members with data and a witness, each a process of its own, on loopback: either of the two may be killed, one after the other. */
+/** Runs two data members and a witness as separate processes on loopback, and kills each data member in turn. */
 
 import { afterEach, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, statSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** An engine with real sockets on free ports, and back ends for it. */
+/** An ingress proxy with real sockets on free ports, and backends for it. */
 
 import type http2 from "node:http2";
 import { tmpdir } from "node:os";

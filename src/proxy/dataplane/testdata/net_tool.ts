@@ -1,11 +1,12 @@
 /**
  * Small clients and servers that tests start inside network namespaces:
- *   listen tcp|udp ADDRESS PORT NAME   answers each message with "NAME message"; prints "listening"
- *   ask tcp|udp ADDRESS PORT TEXT MS   prints the answer, or the error's code
- *   lookup SERVER NAME                 asks a DNS server for a name; prints how many addresses it has, and the first
- *   keep ADDRESS PORT                  one TCP connection: each line of standard input is sent, each answer printed
- *   keep-udp ADDRESS PORT              the same with one UDP socket
- *   control DIRECTORY VERSION STATE EXECUTABLE ARGS...   a control plane: connects, applies STATE, prints the proxy's pid, stays
+ * - `listen tcp|udp ADDRESS PORT NAME` prints "listening", and responds to each message with "NAME message".
+ * - `ask tcp|udp ADDRESS PORT TEXT MS` prints the response, or the error's code.
+ * - `lookup SERVER NAME` queries a DNS server, and prints the number of addresses and the first one.
+ * - `keep ADDRESS PORT` sends each line of standard input over one TCP connection, and prints each response.
+ * - `keep-udp ADDRESS PORT` does the same with one UDP socket.
+ * - `control DIRECTORY VERSION STATE EXECUTABLE ARGS...` acts as a control plane: it connects, applies STATE, prints
+ *   the proxy's PID and keeps running.
  */
 import dgram from "node:dgram";
 import { Resolver } from "node:dns/promises";

@@ -1,4 +1,4 @@
-/** The hidden command `data-plane --directory DIR` as src/main.ts runs it, with shorter times: what tests start as the proxy process. */
+/** The proxy process for tests: `data-plane --directory DIR` as src/main.ts runs it, but with shorter timeouts. */
 import { join } from "node:path";
 import { describeError } from "../../../env/log.ts";
 import { realClock } from "../../../env/real/clock.ts";

@@ -93,7 +93,9 @@ export class FleetChecker {
       for (const { config: other, state } of there.engine.containers.values()) {
         if (state !== "running") continue;
         if (other.pod.name === name && (other.pod.uid !== uid || there !== node))
-          this.#found(`The pod ${name} lives twice: ${other.pod.uid} on ${there.name} and ${uid} on ${node.name}`);
+          this.#found(
+            `Two pods named ${name} are running: ${other.pod.uid} on ${there.name} and ${uid} on ${node.name}`,
+          );
         for (const volume of there === node ? [] : volumes)
           if (volumesOf(other).includes(volume))
             this.#found(`The volume ${volume} is used on ${there.name} and ${node.name}`);
@@ -157,7 +159,9 @@ export class FleetChecker {
       if (bounds.length === 0) return;
       const fewest = Math.min(...bounds.map(({ wanted, missing }) => wanted - (isEvicted ? 1 : missing)));
       if (others + unheard < fewest)
-        this.#found(`${metadata.name} was ended while ${others} others of ${workload} worked: ${fewest} must`);
+        this.#found(
+          `${metadata.name} was terminated while ${others} other pods of ${workload} were available, but ${fewest} are required`,
+        );
     });
   }
 
@@ -169,7 +173,7 @@ export class FleetChecker {
     const nowMs = this.#clock.monotonicMs();
     const succeededMs = this.#succeeded.get(key);
     if (type === "ADDED" && succeededMs !== undefined && succeededMs < nowMs - settleMs)
-      this.#found(`Index ${index} of ${job.name} runs again as ${metadata.name}, though it has succeeded`);
+      this.#found(`Index ${index} of ${job.name} runs again as ${metadata.name}, although it has succeeded`);
     if (status.phase === "Succeeded" && succeededMs === undefined) this.#succeeded.set(key, nowMs);
   }
 }

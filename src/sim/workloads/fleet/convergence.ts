@@ -11,7 +11,7 @@ import { namespace, workloadLabel } from "./objects.ts";
 
 /** What is not yet as the API says that it shall be, on any server; nothing when the fleet is at rest. CronJobs never rest: their Jobs may run. */
 export async function fleetDifferences(nodes: readonly SimulatedNode[], via: SimulatedNode): Promise<string[]> {
-  if (!via.isUp) return [`${via.name} does not serve`];
+  if (!via.isUp) return [`${via.name} is not serving`];
   const { client } = via.server;
   const of = { namespace };
   const found: string[] = [];
@@ -66,10 +66,10 @@ export async function fleetDifferences(nodes: readonly SimulatedNode[], via: Sim
       const pod = known.get(config.pod.uid);
       if (state !== "running" || config.pod.name.startsWith("cronjob")) continue;
       running.add(config.pod.uid);
-      if (pod === undefined) found.push(`the pod ${config.pod.name}, which is gone, still runs on ${name}`);
+      if (pod === undefined) found.push(`the pod ${config.pod.name} was deleted but still runs on ${name}`);
       else if (pod.spec.nodeName !== name) found.push(`the pod ${config.pod.name} runs on ${name}`);
     }
   for (const [uid, pod] of known)
-    if (isPodReady(pod) && !running.has(uid)) found.push(`the pod ${pod.metadata.name} does not run`);
+    if (isPodReady(pod) && !running.has(uid)) found.push(`the pod ${pod.metadata.name} is not running`);
   return found;
 }

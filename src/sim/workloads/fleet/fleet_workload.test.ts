@@ -76,7 +76,7 @@ test(
       await clock.complete(client.delete(podKind, lost, { gracePeriodSeconds: 0 }), 20_000);
       await clock.advance(20_000);
       expect(await uidNow()).not.toBe(lost.uid);
-      expect(() => checker.check()).toThrow(`The pod ${lost.name} lives twice`);
+      expect(() => checker.check()).toThrow(`Two pods named ${lost.name} are running`);
     }),
   120_000,
 );

@@ -1,6 +1,6 @@
 /**
- * Three whole servers with many workloads of all kinds, users who change them, and faults, all of it from the seed. What must hold stands in
- * checker.ts; when the faults end everything becomes what the API says.
+ * Runs three complete servers with many workloads of all kinds, users who change them, and faults, all derived from the
+ * seed. checker.ts has the invariants. After the faults stop, the cluster must converge to the state in the API.
  */
 import { sleep } from "../../../env/clock.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
@@ -62,7 +62,7 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
     await converge(sim, nodes, first);
     const { items } = await first.client.list(podKind, { namespace });
     const convergedMs = clock.monotonicMs() - healedMs;
-    trace.note(`everything is as it shall be after ${convergedMs} ms`);
+    trace.note(`converged after ${convergedMs} ms`);
     return {
       changes: user.changes,
       evictions: user.evictions,
@@ -97,7 +97,7 @@ async function converge({ clock }: Simulation, nodes: readonly SimulatedNode[], 
       left = await fleetDifferences(nodes, via);
     } catch (error) {
       if (!(error instanceof StatusError)) throw error;
-      left = [`the API does not answer: ${error.message}`];
+      left = [`the API is not responding: ${error.message}`];
     }
     if (left.length === 0) return;
     if (clock.monotonicMs() - startedMs > convergeLimitMs)

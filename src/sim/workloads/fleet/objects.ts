@@ -1,4 +1,4 @@
-/** Workloads of every kind, drawn by chance: what users bring, and how they change it. */
+/** Random workloads of every kind, and the changes that users make to them. */
 
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";

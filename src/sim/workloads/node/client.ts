@@ -239,7 +239,7 @@ export class WorkloadClient {
     } catch (error) {
       if (error instanceof Violation) throw error;
       if (error instanceof StatusError && error.code < 500 && !refusals.includes(error.code))
-        broken(`write ${key} (${mark ?? "delete"}) was refused with ${error.code}: ${error.message}`);
+        broken(`write ${key} (${mark ?? "delete"}) was rejected with ${error.code}: ${error.message}`);
       const outcome = outcomeOf(error);
       if (outcome === "unknown") model.unanswered(key, mark);
       this.#context.trace.note(`${outcome}: write ${key} (${mark ?? "delete"}): ${String(error)}`);
@@ -252,7 +252,7 @@ export class WorkloadClient {
     const { clock } = this.#context;
     const answered = new AbortController();
     const late = sleep(clock, answerLimitMs, answered.signal).then((): never => {
-      throw new Violation("liveness", `${what} got no answer in ${answerLimitMs} ms`);
+      throw new Violation("liveness", `${what} got no response within ${answerLimitMs} ms`);
     });
     late.catch(() => undefined);
     try {

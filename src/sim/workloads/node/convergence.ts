@@ -34,7 +34,7 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
   for (const { metadata } of replicaSets.items)
     if (!metadata.ownerReferences?.some(({ uid }) => uids.has(uid)))
       found.push(`replica set ${metadata.name} is an orphan`);
-  if (pods.items.length !== wanted) found.push(`${pods.items.length} pods are there, wanted are ${wanted}`);
+  if (pods.items.length !== wanted) found.push(`${pods.items.length} pods exist, expected ${wanted}`);
   for (const pod of pods.items)
     if (!isPodReady(pod)) found.push(`pod ${pod.metadata.name} is not ready: ${JSON.stringify(pod.status)}`);
 
@@ -43,22 +43,21 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
   const running = new Map<string, number>();
   for (const { config, state } of engine.containers.values()) {
     const pod = known.get(config.pod.uid);
-    if (!pod) found.push(`container ${config.name} of the pod ${config.pod.name}, which is gone, is still there`);
+    if (!pod) found.push(`container ${config.name} of the deleted pod ${config.pod.name} still exists`);
     if (state === "running") running.set(config.pod.uid, (running.get(config.pod.uid) ?? 0) + 1);
   }
   for (const { config } of engine.sandboxes.values())
-    if (!known.has(config.pod.uid))
-      found.push(`the sandbox of the pod ${config.pod.name}, which is gone, is still there`);
+    if (!known.has(config.pod.uid)) found.push(`the sandbox of the deleted pod ${config.pod.name} still exists`);
   for (const [uid, { metadata, spec }] of known) {
     const live = running.get(uid) ?? 0;
-    if (live !== spec.containers.length) found.push(`of the pod ${metadata.name} ${live} containers run`);
+    if (live !== spec.containers.length) found.push(`pod ${metadata.name} has ${live} running containers`);
     const sandboxes = [...engine.sandboxes.values()].filter(
       ({ config, state }) => config.pod.uid === uid && state === "running",
     );
     if (sandboxes.length !== 1) found.push(`the pod ${metadata.name} has ${sandboxes.length} running sandboxes`);
   }
   for (const uid of network.wired().keys())
-    if (!known.has(uid)) found.push(`the network of the pod ${uid}, which is gone, is still there`);
+    if (!known.has(uid)) found.push(`the network of the deleted pod ${uid} still exists`);
 
   // The proxy leads to the ready pods, and to nothing else.
   for (const { metadata, spec } of services.items) {
@@ -71,9 +70,10 @@ export async function nodeDifferences(node: SimulatedNode): Promise<string[]> {
     const listener = proxy.listener(spec.clusterIP ?? "", spec.ports?.[0]?.port ?? 0);
     const offered = listener?.endpoints.map(({ address }) => address).sort();
     if (String(offered) !== String(ready))
-      found.push(`service ${metadata.name} leads to ${offered}, its pods are ${ready}`);
+      found.push(`service ${metadata.name} forwards to ${offered}, but its ready pods are ${ready}`);
     for (const address of offered ?? [])
-      if (!node.answers(address)) found.push(`service ${metadata.name} leads to ${address}, where nobody listens`);
+      if (!node.answers(address))
+        found.push(`service ${metadata.name} forwards to ${address}, where no process listens`);
   }
   const addresses = new Set(services.items.map(({ spec }) => spec.clusterIP));
   for (const { key, frontend } of proxy.state?.listeners ?? [])

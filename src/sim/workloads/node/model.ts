@@ -56,7 +56,7 @@ export class Model {
   acknowledged(key: string, mark: Mark, version: string | undefined, after: bigint): void {
     const given = version === undefined ? undefined : BigInt(version);
     if (given !== undefined && given <= after)
-      broken(`${key} was written at version ${given}, though version ${after} was known before it was asked for`);
+      broken(`${key} was written at version ${given}, although version ${after} was known before the request`);
     this.#known.set(key, { possible: [mark], version: given ?? this.#of(key).version });
     if (version !== undefined) this.saw(version);
   }

@@ -91,11 +91,11 @@ export class WatchChecker<T extends KubeObject> {
     const { metadata } = anyObserved(object);
     const { resourceVersion } = metadata;
     const name = `${metadata.namespace ?? ""}/${metadata.name}`;
-    const what = `A watch of ${this.#kind.plural} said ${type} of ${name} at version ${resourceVersion}`;
+    const what = `A watch of ${this.#kind.plural} reported ${type} of ${name} at version ${resourceVersion}`;
     if (BigInt(resourceVersion) <= this.#last) broken(`${what}, after version ${this.#last}`);
     const known = this.state.get(name);
-    if (type === "ADDED" && known !== undefined) broken(`${what}, which was there already at ${known}`);
-    if (type !== "ADDED" && known === undefined) broken(`${what}, which was not there`);
+    if (type === "ADDED" && known !== undefined) broken(`${what}, which already existed at ${known}`);
+    if (type !== "ADDED" && known === undefined) broken(`${what}, which did not exist`);
     this.#last = BigInt(resourceVersion);
     this.versions.add(resourceVersion);
     if (type === "DELETED") this.state.delete(name);

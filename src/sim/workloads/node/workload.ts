@@ -1,7 +1,7 @@
 /**
- * A whole node under load and faults, all of it from the seed, and what must hold: nothing acknowledged is lost, versions grow,
- * watches neither miss nor repeat, a Deployment keeps to its strategy, no container runs twice, and when the faults end
- * everything becomes what the API says.
+ * Runs a complete node under load and faults, all derived from the seed. It checks that no acknowledged write is lost,
+ * resource versions increase, watches neither miss nor repeat events, Deployments follow their strategy, and no
+ * container runs twice. After the faults stop, the node must converge to the state in the API.
  */
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
@@ -64,7 +64,7 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
         } catch (error) {
           const text = describeError(error);
           trace.note(`supervisor: ${text}`);
-          if (/corrupt|damaged|checksum/i.test(text)) broken(`The node refuses its own disk: ${text}`);
+          if (/corrupt|damaged|checksum/i.test(text)) broken(`The node reports that its disk is corrupt: ${text}`);
           await sleep(clock, 1000);
         }
       }
@@ -78,7 +78,7 @@ export async function runWorkload(sim: Simulation, { minutes, prepare }: Workloa
     const healedMs = clock.monotonicMs();
     await converge(node, () => clock.monotonicMs() - healedMs > convergeLimitMs, sim);
     const convergedMs = clock.monotonicMs() - healedMs;
-    trace.note(`everything is as it shall be after ${convergedMs} ms`);
+    trace.note(`converged after ${convergedMs} ms`);
     for (const client of clients) await client.verify();
     await compare(configMaps, clients, node, sim);
     const sum = (what: keyof WorkloadClient["counts"]) => clients.reduce((all, { counts }) => all + counts[what], 0);
@@ -125,7 +125,7 @@ async function converge(node: SimulatedNode, isLate: () => boolean, { clock }: S
       left = await nodeDifferences(node);
     } catch (error) {
       if (!(error instanceof StatusError)) throw error;
-      left = [`the API does not answer: ${error.message}`];
+      left = [`the API is not responding: ${error.message}`];
     }
     if (left.length === 0) return;
     if (isLate())
@@ -151,5 +151,5 @@ async function compare(
   if (listed !== watched) broken(`ConfigMaps by list and by watch differ: ${listed} and ${watched}`);
   for (const version of clients.flatMap(({ configMapVersions }) => configMapVersions))
     if (BigInt(version) > checker.wholeFrom && !checker.versions.has(version))
-      broken(`No watch told of the ConfigMap's write at version ${version}`);
+      broken(`No watch delivered the ConfigMap's write at version ${version}`);
 }

@@ -1,4 +1,4 @@
-/** What a client of a store does in a workload, in virtual time and in real time alike. */
+/** The operations of a store client in a workload. It runs in both virtual and real time. */
 import type { Store, Operation as StoreOperation, WatchEvent } from "../../../store/store.ts";
 import { StoreError } from "../../../store/store.ts";
 import type { SeededRandom } from "../../random.ts";

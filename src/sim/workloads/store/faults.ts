@@ -1,4 +1,4 @@
-/** Breaks a store's machines, disks and links in every way that they know, and mends them. */
+/** Injects faults into a store's hosts, disks and links, and then clears them. */
 import { sleep } from "../../../env/clock.ts";
 import { secondCopyOffset, witnessFilePath } from "../../../store/witness/record_file.ts";
 import type { SimulatedDisk } from "../../devices/disk.ts";
@@ -260,7 +260,7 @@ export class StoreFaults {
         },
       },
       {
-        name: "hand over the lead",
+        name: "leadership transfer",
         lasts: [0, 0],
         begin: (random) => {
           const asked = this.#one(random);
@@ -287,7 +287,7 @@ export class StoreFaults {
       { name: "the leader stalls", lasts: [1500, 6000], begin: away((machine) => machine.pause()) },
       { name: "the leader's machine sleeps", lasts: [1500, 6000], begin: away((machine) => machine.suspend()) },
       {
-        name: "the leader is cut off, with a word",
+        name: "the leader is cut off, after its connections are reset",
         lasts: [1000, 4000],
         begin: () => {
           const alone = leader()?.name;

@@ -27,10 +27,10 @@ test("a revision is refused only when somebody wanted it compacted, or a member 
   const refused = (error: unknown, serializable = false) =>
     checkRejectedRead(error, { ...all, revision: 7, serializable }, 9);
   refused(compacted(8));
-  expect(() => refused(compacted(7))).toThrow("refused as compacted to 7");
-  expect(() => refused(compacted(10))).toThrow("nobody has asked for more than 9");
+  expect(() => refused(compacted(7))).toThrow("rejected as compacted to 7");
+  expect(() => refused(compacted(10))).toThrow("the highest requested compaction is 9");
   const ahead = new StoreError("FutureRevision", "");
   refused(ahead, true);
-  expect(() => refused(ahead)).toThrow("refused as one of the future");
+  expect(() => refused(ahead)).toThrow("rejected as a future revision");
   expect(() => refused(new TypeError("a bug"))).toThrow("a bug");
 });

@@ -1,4 +1,4 @@
-/** What a store's past must look like: for clients that read at an old revision while history is being compacted. */
+/** Generates and checks reads at old revisions while the history is being compacted. */
 import { type KeyValue, type RangeRequest, StoreError } from "../../../store/store.ts";
 import type { SeededRandom } from "../../random.ts";
 import { broken } from "../../violation.ts";
@@ -86,11 +86,11 @@ export function checkRejectedRead(error: unknown, request: RangeRequest, compact
   if (!(error instanceof StoreError)) throw error;
   const { revision = 0, serializable = false } = request;
   if (error.code === "FutureRevision" && !serializable)
-    broken(`revision ${revision} had been told to a watcher, and was refused as one of the future`);
+    broken(`revision ${revision} was delivered to a watcher, but was rejected as a future revision`);
   if (error.code !== "Compacted") return;
   const { compactRevision = 0 } = error;
   if (compactRevision <= revision || compactRevision > compacted)
     broken(
-      `revision ${revision} was refused as compacted to ${compactRevision}, and nobody has asked for more than ${compacted}`,
+      `revision ${revision} was rejected as compacted to ${compactRevision}, but the highest requested compaction is ${compacted}`,
     );
 }

@@ -48,13 +48,13 @@ test("a history that everybody can have seen holds, also with an operation whose
 
 test("what must not be is found", () => {
   const without = (at: number, ...more: Operation[]) => [...good.slice(0, at), ...good.slice(at + 1), ...more];
-  expect(verdict(without(0))).toContain("nobody wrote");
+  expect(verdict(without(0))).toContain("no client wrote");
   expect(verdict([...good, write("9", 5, 40, 41)])).toContain("was acknowledged at revision 5");
   expect(verdict([...good, read(2, 31, { value: "1", modRevision: 2 })])).toContain("was told revision 2");
   expect(verdict([...good, read(4, 31, { value: "2", modRevision: 3 })])).toContain("saw a as");
-  expect(verdict(without(2))).toContain("nobody asked");
+  expect(verdict(without(2))).toContain("no client requested");
   const refused: Operation = { ...write("2", 3, 2, 3), outcome: { type: "refused", returnedMs: 3 } };
-  expect(verdict(without(1, refused))).toContain("was refused");
+  expect(verdict(without(1, refused))).toContain("was rejected");
   const swap = (expected: number, succeeded: boolean): Operation => ({
     client: "c",
     action: { type: "compareAndSwap", key: "a", expected, changes: [{ key: "a", value: "2" }] },

@@ -1,8 +1,8 @@
 /**
- * What clients and watchers of a store saw, and whether one strictly serialisable store can have shown it. Every answer carries a
- * revision, and the store's own history says what each revision did: so the order of all writes is known, and it remains to be checked
- * that everybody saw that order, that it respects time, and that nothing acknowledged is missing. (Knossos and Porcupine search for
- * an order; here there is nothing to search.)
+ * Checks that what clients and watchers observed is strictly serialisable. Every response has a revision, and the
+ * store's history shows what each revision changed, so the order of all writes is known. It remains to check that every
+ * client saw that order, that the order respects real time, and that no acknowledged write is missing. Unlike Knossos
+ * and Porcupine, this checker does not have to search for an order.
  */
 import { broken } from "../../violation.ts";
 
@@ -94,16 +94,16 @@ function checkOrigins(history: History, operations: readonly Operation[], leased
     for (const { key, value } of changes) {
       if (value === undefined) {
         if (!deleters.has(key) && !leased.has(key))
-          broken(`revision ${revision} deleted ${key}, and nobody asked for it`);
+          broken(`revision ${revision} deleted ${key}, but no client requested that`);
         continue;
       }
       const writer = writers.get(value);
-      if (writer === undefined) broken(`revision ${revision} has ${key}=${value}, which nobody wrote`);
+      if (writer === undefined) broken(`revision ${revision} has ${key}=${value}, which no client wrote`);
       if (happened.has(value))
         broken(`${key}=${value} was written at revision ${happened.get(value)} and again at ${revision}`);
       happened.set(value, revision);
       if (writer?.outcome?.type === "refused")
-        broken(`${key}=${value} was refused, and is there at revision ${revision}`);
+        broken(`${key}=${value} was rejected, but exists at revision ${revision}`);
     }
   for (const { action, outcome } of operations) {
     if (outcome?.type !== "done" || action.type === "read" || outcome.succeeded === false) continue;

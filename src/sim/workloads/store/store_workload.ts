@@ -1,4 +1,7 @@
-/** Clients and watchers of a store of several members, under faults; then all must agree, and what they saw must be one history. */
+/**
+ * Runs clients and watchers against a multi-member store under faults. Afterwards, all members must agree, and all
+ * observations must fit one history.
+ */
 import { sleep } from "../../../env/clock.ts";
 import { StoreError } from "../../../store/store.ts";
 import type { SeededRandom } from "../../random.ts";
@@ -208,7 +211,7 @@ class StoreWorkload {
       await sleep(clock, random.between(50, 1000), signal);
       if (this.#faults.heldDown.has(machine)) continue;
       if (machine instanceof StoreMachine && (await this.#isRemoved(machine))) {
-        this.#sim.trace.note(`${machine.name} was removed, and is set up anew`);
+        this.#sim.trace.note(`${machine.name} was removed, and is set up again`);
         this.#leaving.delete(machine);
         machine.kill();
         machine.disk.erase();
@@ -255,7 +258,7 @@ class StoreWorkload {
         },
       );
       const late = sleep(clock, clientTimeoutMs).then(() => "no answer");
-      trace.note(`${machine.name} is to leave, says ${via.name}: ${await Promise.race([removal, late])}`);
+      trace.note(`${machine.name} is being removed through ${via.name}: ${await Promise.race([removal, late])}`);
     }
   }
 
@@ -305,7 +308,7 @@ class StoreWorkload {
           const { compactRevision = 0 } = reason;
           if (compactRevision <= next || compactRevision > this.#compacted)
             this.#brokenPromises.push(
-              `${watched.watcher} wanted revision ${next} and was told that ${compactRevision} is the oldest; to ${this.#compacted} it was to be compacted`,
+              `${watched.watcher} wanted revision ${next} and was told that ${compactRevision} is the oldest; the highest requested compaction is ${this.#compacted}`,
             );
           else this.#watch(name, store, compactRevision);
         },
@@ -418,7 +421,7 @@ class StoreWorkload {
         if (error.code !== "LeaseNotFound" || held === undefined) continue;
         const atMs = clock.monotonicMs();
         if (atMs <= held.untilMs)
-          this.#brokenPromises.push(`lease ${held.id} is gone at ${atMs} ms, it was to live until ${held.untilMs} ms`);
+          this.#brokenPromises.push(`lease ${held.id} is gone at ${atMs} ms, but was valid until ${held.untilMs} ms`);
         held = undefined;
       }
     }
@@ -461,7 +464,7 @@ class StoreWorkload {
     for (const text of this.#brokenPromises) broken(text);
     for (const machine of this.#cluster.machines)
       for (const { alarm, member } of machine.isUp ? machine.store.alarms() : [])
-        broken(`${machine.name} has the alarm ${alarm} about member ${member || "that nobody can tell"}`);
+        broken(`${machine.name} has the alarm ${alarm} about member ${member || "(unknown)"}`);
   }
 
   /** The first tries may still meet what the faults have left: a state that is taken over, a leader that is new or was not heard of yet. */
@@ -484,7 +487,7 @@ class StoreWorkload {
       );
       if (operation.outcome?.type === "done") return;
     }
-    throw new Violation("liveness", `${machine.name} takes no write after the faults have ended`);
+    throw new Violation("liveness", `${machine.name} accepts no write after the faults have ended`);
   }
 
   #describe(): string {

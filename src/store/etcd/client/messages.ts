@@ -1,4 +1,4 @@
-/** The store's requests and answers as etcd's messages. */
+/** Converts between the store's requests and responses and etcd's messages. */
 
 import type { Decoded, Encodable } from "../../../protocols/protobuf/schema.ts";
 import type {

@@ -1,4 +1,4 @@
-/** etcd v3's messages of leases, members and maintenance: rpc.proto. Names and numbers are the published ones. */
+/** The lease, cluster and maintenance messages of etcd v3's rpc.proto, with the published names and numbers. */
 
 import {
   bigInt64,

@@ -1,4 +1,4 @@
-/** v3lock.proto, v3election.proto and grpc.health.v1's health.proto. Names and numbers are the published ones. */
+/** The messages of v3lock.proto, v3election.proto and health.proto, with the published names and numbers. */
 
 import { bigInt64, bytes, enumeration, int64, message, nested, string } from "../../../protocols/protobuf/schema.ts";
 import { keyValue, responseHeader } from "./kv_messages.ts";

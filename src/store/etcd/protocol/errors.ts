@@ -1,6 +1,6 @@
 /**
- * What etcd answers when it refuses: clients compare codes and texts (etcd-io/etcd, release-3.4, rpctypes/error.go), so they are
- * the same here.
+ * etcd's errors (etcd-io/etcd, release-3.4, rpctypes/error.go). Clients compare both codes and texts, so they must
+ * match exactly.
  */
 
 import { type GrpcCode, GrpcError, grpcCodes } from "../../../protocols/grpc/grpc.ts";

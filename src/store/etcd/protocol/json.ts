@@ -1,4 +1,4 @@
-/** Messages as JSON, as etcd's gateway has them: proto3's mapping, with the names of the .proto files. */
+/** The JSON encoding of etcd's gateway: the proto3 mapping, with the field names of the .proto files. */
 import { Buffer } from "node:buffer";
 import { type Field, type FieldType, type Message, protoNameOf } from "../../../protocols/protobuf/schema.ts";
 

@@ -1,4 +1,4 @@
-/** etcd v3's messages of keys: kv.proto, and KV, Watch of rpc.proto. Names and numbers are the published ones. */
+/** The messages of etcd v3's kv.proto, and of KV and Watch in rpc.proto, with the published names and numbers. */
 import {
   bigInt64,
   bigUint64,

@@ -1,6 +1,6 @@
 /**
- * What can be called: etcd v3's services of rpc.proto (without Auth), v3lock.proto, v3election.proto and grpc.health.v1. For server
- * and client alike. `http` is where the JSON gateway has a call (google.api.http in the .proto files).
+ * The methods of etcd v3's rpc.proto (without Auth), v3lock.proto, v3election.proto and grpc.health.v1. The server and
+ * the client share this table. `http` is a method's path in the JSON gateway (google.api.http in the .proto files).
  */
 
 import type { Message } from "../../../protocols/protobuf/schema.ts";

@@ -1,4 +1,4 @@
-/** etcd's Cluster and Maintenance services on a store. */
+/** etcd's Cluster and Maintenance services, implemented on a store. */
 import { createHash } from "node:crypto";
 import { GrpcError, grpcCodes } from "../../../protocols/grpc/grpc.ts";
 import type { Encodable } from "../../../protocols/protobuf/schema.ts";

@@ -1,4 +1,4 @@
-/** etcd's Lock and Election services, and grpc.health.v1, on a store. */
+/** etcd's Lock and Election services, and grpc.health.v1, implemented on a store. */
 import { Buffer } from "node:buffer";
 import type { Clock } from "../../../env/clock.ts";
 import { sleep } from "../../../env/clock.ts";

@@ -1,6 +1,6 @@
 /**
- * etcd's JSON gateway: its services by POST and JSON over HTTP/1.1, and /health and /version. It calls the same methods as gRPC does, so
- * that what they may do, and how they refuse it, is in one place.
+ * etcd's JSON gateway: its services as POST requests over HTTP/1.1, plus /health and /version. It calls the same
+ * handlers as gRPC, so validation and errors are defined once.
  */
 import { Buffer } from "node:buffer";
 import type { IncomingMessage, ServerResponse } from "node:http";

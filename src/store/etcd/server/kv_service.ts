@@ -1,4 +1,4 @@
-/** etcd's KV service on a store. */
+/** etcd's KV service, implemented on a store. */
 
 import type { Decoded } from "../../../protocols/protobuf/schema.ts";
 import type { ClusterStore } from "../../cluster.ts";

@@ -1,4 +1,4 @@
-/** etcd's Lease service on a store. */
+/** etcd's Lease service, implemented on a store. */
 
 import type { ServerStream, StreamReceiver } from "../../../protocols/grpc/grpc.ts";
 import type { ClusterStore } from "../../cluster.ts";

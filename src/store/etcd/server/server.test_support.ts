@@ -1,4 +1,4 @@
-/** A store of one member behind its etcd face, and a client of it over a real connection in plain text. */
+/** A single-member store behind the etcd server, and a client that is connected to it without TLS. */
 
 import { realClock } from "../../../env/real/clock.ts";
 import { openChannel } from "../../../protocols/grpc/channel.ts";

@@ -1,10 +1,11 @@
 /**
- * etcd's Watch service on a store: many watches on one stream.
+ * etcd's Watch service, implemented on a store. Many watches share one stream.
  *
- * - A watch tells each change once, in the order of revisions, all changes of a revision in one answer, unless the client takes
- *   fragments.
- * - A client that reads slowly costs no memory: while much waits for it, its watches with news are ended in the store, and begin again
- *   from where they were once it has read. What is compacted meanwhile ends the watch, as etcd does it.
+ * - A watch delivers each change once, in revision order. All changes of a revision are in one response, unless the
+ *   client accepts fragments.
+ * - A slow client uses no extra memory. While its queue is long, its watches that have new events are cancelled in the
+ *   store. They resume from the same revision once the client has caught up. If that revision has been compacted
+ *   meanwhile, the watch is cancelled, as in etcd.
  */
 import { Buffer } from "node:buffer";
 import type { Clock, Timer } from "../../../env/clock.ts";

@@ -1,4 +1,4 @@
-/** Ingresses with annotations, served by a real engine in front of local backends. */
+/** Ingresses with annotations, served by a real ingress proxy in front of local backends. */
 import { ingressRoutes } from "../../../../ingress/ingress_routes.ts";
 import { clusterOf, ingressOf, type PathSpec, stored } from "../../../../ingress/objects.test_support.ts";
 import type { ConfigMap } from "../../../../kinds/core/config_map.ts";

@@ -61,8 +61,8 @@ export class Http2Client implements ClientConnection, Http2ConnectionOwner {
 
   /** Requests that the client sent before it heard of this are still served. */
   leave(): void {
-    this.http2.announceLeave("another server takes over");
-    this.link.edge.clock.schedule(leaveMs, () => this.http2.leave("another server takes over"));
+    this.http2.announceLeave("another server is taking over");
+    this.link.edge.clock.schedule(leaveMs, () => this.http2.leave("another server is taking over"));
   }
 
   check(nowMs: number): void {

@@ -1,4 +1,4 @@
-/** No spelling of a path, and no other rule, leads around a route's access control. */
+/** No spelling of a path, and no other rule, bypasses a route's access control. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { posix } from "node:path";
 import fc from "fast-check";

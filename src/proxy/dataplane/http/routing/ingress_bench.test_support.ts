@@ -1,4 +1,4 @@
-/** Ingresses served by a real engine, in front of backends that echo each request. */
+/** Ingresses served by a real ingress proxy, in front of backends that echo each request. */
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import net from "node:net";

@@ -52,7 +52,7 @@ class Listener implements Listening, Watcher {
     this.#loop = loop;
     this.#accept = accept;
     const fd = this.#fd;
-    if (fd < 0) throw lastError("make a socket");
+    if (fd < 0) throw lastError("create a socket");
     reuseAddress(fd);
     setNoDelay(fd);
     if (
