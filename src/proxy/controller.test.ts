@@ -316,7 +316,7 @@ describe("the proxy's controller", () => {
     await world.service("web", "10.43.0.7");
     await world.slice("web", [ready("10.42.0.5")]);
     await clock.complete(world.start({ http: { ...options, informers } }).ready, 5000);
-    expect(link.states.at(-1)?.http).toEqual({ listeners: [], certificates: [] });
+    expect(link.states.at(-1)?.http).toEqual({ listeners: [], certificates: [], settings: {} });
     const defaultBackend = { service: { name: "web", port: { number: 80 } } };
     await client.create(ingressKind, { metadata: { namespace: "default", name: "web" }, spec: { defaultBackend } });
     const endpoints = () =>

@@ -47,7 +47,7 @@ test("waiting for a condition ends when it holds, and fails when time or timers 
   await clock.runUntil(() => done, 1000);
   expect(clock.monotonicMs()).toBe(500);
   expect(await clock.runUntil(() => false, 1000, "godot").catch(String)).toContain(
-    "in vain for godot: nothing is left",
+    "Timed out waiting for godot: no timer is pending",
   );
   clock.schedule(5000, () => {});
   expect(await clock.runUntil(() => false, 1000).catch(String)).toContain("1000 ms of virtual time");

@@ -253,12 +253,15 @@ describe("the way in", () => {
         `${host}, path /: the older Ingress shop/shop has it. Remove it from one of the two`,
         eventsOf("twin"),
       );
-      await comes(`Secret "misfit" has a tls.key that is not the certificate's: its first`, eventsOf("misfit"));
-      await comes(`Secret "absent" is not there: make it by "kubectl create secret tls"`, eventsOf("bare"));
+      await comes(
+        `Secret "misfit" has a tls.key that does not match the first certificate in tls.crt`,
+        eventsOf("misfit"),
+      );
+      await comes(`Secret "absent" does not exist: create it with "kubectl create secret tls"`, eventsOf("bare"));
       const outside = "198.51.100.1 is not in the pool 192.0.2.100-192.0.2.103: ask for one that is";
       await comes(outside, eventsOf("far"));
       await comes(outside, () => kubectl(["get", "service/far", "-o=jsonpath={.status.conditions[*].message}"]));
-      const taken = new RegExp(`port 80 .*${squatter.pid}.*: end that program, or start this node with --disable`);
+      const taken = new RegExp(`port 80 .*${squatter.pid}.*: stop that process, or start this node with --disable`);
       await comes(taken, eventsOf("shop"));
       await comes(taken, async () => (await machine(0).wherry("status")).stdout);
     });

@@ -120,7 +120,7 @@ describe("the control socket", () => {
       [4, false],
       [5, true],
     ]);
-    expect(answers[3].error).toBe('state.listeners[0].protocol is "SCTP", want TCP or UDP');
+    expect(answers[3].error).toBe('state.listeners[0].protocol is "SCTP", expected TCP or UDP');
     expect(requests.map(({ type }) => type)).toEqual(["status"]);
   });
 
@@ -170,7 +170,7 @@ describe("a state from outside", () => {
   const listener = state.listeners[0];
   const withFrontend = (frontend: unknown) => ({ ...state, listeners: [{ ...listener, frontend }] });
   const cases: [string, unknown, string][] = [
-    ["another version", { ...state, version: 2 }, "state.version is 2, want 1"],
+    ["another version", { ...state, version: 2 }, "state.version is 2, expected 1"],
     ["no object", "x", "state is not an object"],
     ["a CIDR that is none", { ...state, serviceCidr: "10.43.0.0/16; flush ruleset" }, "expected an IPv4 network"],
     [

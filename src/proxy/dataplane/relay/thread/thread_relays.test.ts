@@ -73,7 +73,7 @@ test("a port that is taken is told in words, and the next order is carried out",
   const { relays } = await start();
   const { endpoint } = backend();
   expect(await relays.open({ ...bind, ...endpoint }, to()).catch(String)).toEndWith(
-    `Cannot listen at ${address}:${endpoint.port}: EADDRINUSE`,
+    `Cannot listen on ${address}:${endpoint.port}: EADDRINUSE`,
   );
   expect(await ask((await relays.open(bind, to(endpoint))).port)).toBe("x");
 });
