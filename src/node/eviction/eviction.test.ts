@@ -72,7 +72,7 @@ test("a disk that is full loses what has ended and images that pods brought firs
   const tags = () => node.engine.images().flatMap((image) => image.tags);
   expect(tags()).toContain("tool:1");
   // It is the image that fills the disk.
-  const stats = node.diskFigures.figures;
+  const stats = node.diskFigures.stats;
   const full = { ...stats, availableBytes: stats.sizeBytes / 100 };
   node.diskFigures.fileSystem = async () => (tags().includes("tool:1") ? full : stats);
   await node.until(() => !tags().includes("tool:1"), "the image's end");
