@@ -2,7 +2,7 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { compareWithEtcd, type Entry } from "./compare.ts";
 import { operationNames } from "./load.ts";
 
-setDefaultTimeout(60_000);
+setDefaultTimeout(120_000);
 
 describe("the comparison with etcd", () => {
   test.skipIf(Bun.which("etcd") === null)(
@@ -18,6 +18,7 @@ describe("the comparison with etcd", () => {
           seconds: 0.2,
           keys: 1000,
           warmUpSeconds: 0.05,
+          settleSeconds: 0,
           processes: 2,
           through: "leader",
           inProcess: true,

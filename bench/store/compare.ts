@@ -26,6 +26,8 @@ export interface CompareOptions {
   readonly keys: number;
   /** What is not counted, before the first round of each load. */
   readonly warmUpSeconds: number;
+  /** The wait before each memory sample, so that both runtimes can release what the previous load used. */
+  readonly settleSeconds: number;
   /** Of clients; fewer for fewer clients. */
   readonly processes: number;
   /** Which members the clients talk to. */
@@ -92,8 +94,6 @@ const clientsAConnection = 10;
 /** As Kubernetes' API server and as Wherry itself: some history stays. */
 const keptRevisions = 10_000;
 const cores = cpus().length;
-/** Until both runtimes have given back what the load before took for a moment. */
-const restMs = 12_000;
 
 export async function compareWithEtcd(options: CompareOptions, report: (entry: Entry) => void): Promise<Comparison> {
   const directory = mkdtempSync(join(process.env.BENCH_DIR ?? tmpdir(), "wherry-compare-"));
@@ -103,11 +103,11 @@ export async function compareWithEtcd(options: CompareOptions, report: (entry: E
   try {
     const credentials = await makeCredentials(directory);
     for (const count of options.members) {
-      const place = join(directory, String(count));
-      mkdirSync(place);
+      const data = join(directory, String(count));
+      mkdirSync(data);
       const started = await Promise.allSettled([
-        startWherry(count, place, credentials),
-        startEtcd(count, place, credentials),
+        startWherry(count, data, credentials),
+        startEtcd(count, data, credentials),
       ]);
       const clusters = started.flatMap((start) => (start.status === "fulfilled" ? [start.value] : []));
       try {
@@ -117,7 +117,7 @@ export async function compareWithEtcd(options: CompareOptions, report: (entry: E
         if (wherry === undefined || etcd === undefined) throw new Error("a cluster is missing");
         const bench = new Bench(options, wherry, etcd);
         const weigh = async (when: string) => {
-          await Bun.sleep(restMs);
+          await Bun.sleep(options.settleSeconds * 1000);
           const weight = { members: count, when, wherry: memoryOf(wherry.pids), etcd: memoryOf(etcd.pids) };
           memory.push(weight);
           report(weight);
@@ -137,7 +137,7 @@ export async function compareWithEtcd(options: CompareOptions, report: (entry: E
         await Promise.all(clusters.map((cluster) => cluster.end()));
       }
       if (options.inProcess)
-        for await (const row of runInProcess(options, count, join(place, "in-process"), credentials)) {
+        for await (const row of runInProcess(options, count, join(data, "in-process"), credentials)) {
           inProcess.push(row);
           report(row);
         }

@@ -64,6 +64,7 @@ else if (values.against === "etcd") {
       seconds: Number(values.seconds),
       keys: 10_000,
       warmUpSeconds: 0.5,
+      settleSeconds: 12,
       processes: Number(values.processes),
       through: values.through === "leader" ? "leader" : "all",
       inProcess: !values["no-in-process"],

@@ -1,2 +1,2 @@
-/** This executable's own version; scripts/release sets it together with package.json, which a test compares. */
+/** The version of this executable. packaging/version.test.ts checks that package.json has the same one. */
 export const version = "0.1.0";
