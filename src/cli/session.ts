@@ -34,7 +34,7 @@ export async function nodeKubeconfigs(env: Pick<CliEnv, "environment" | "running
   const { WHERRY_WRITE_KUBECONFIG: written, WHERRY_DATA_DIR: named } = env.environment;
   const running = written || named ? undefined : await env.runningNode();
   const dataDirs = new Set([...(running === undefined ? [] : [running]), named || "/var/lib/wherry"]);
-  return [...(written ? [written] : []), ...[...dataDirs].map((folder) => `${folder}/kubeconfig.yaml`)];
+  return [...(written ? [written] : []), ...[...dataDirs].map((dir) => `${dir}/kubeconfig.yaml`)];
 }
 
 /** The kubeconfig in force, parsed but not checked yet. */

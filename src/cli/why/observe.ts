@@ -219,8 +219,8 @@ async function findClosedPorts(
   services: readonly Observed<Service>[],
 ): Promise<PodPort[]> {
   const test = async (pod: Observed<Pod>, port: number): Promise<PodPort[]> => {
-    const deaf = await isPortClosed({ api, clock: cli.env.clock }, pod.metadata, port).catch(() => false);
-    return deaf ? [{ pod: pod.metadata.name, port }] : [];
+    const closed = await isPortClosed({ api, clock: cli.env.clock }, pod.metadata, port).catch(() => false);
+    return closed ? [{ pod: pod.metadata.name, port }] : [];
   };
   const each = services.map(async ({ spec }) => {
     const pod = pods.find((one) => isReady(one) && selectsPod(spec.selector ?? {}, one));
@@ -229,11 +229,11 @@ async function findClosedPorts(
       .filter(({ protocol = "TCP" }) => protocol === "TCP")
       .map((port) => port.targetPort ?? port.port)
       .filter((port) => typeof port === "number");
-    const deaf = (await Promise.all(targets.map((port) => test(pod, port)))).flat();
-    if (deaf.length === 0) return [];
+    const closed = (await Promise.all(targets.map((port) => test(pod, port)))).flat();
+    if (closed.length === 0) return [];
     const named = pod.spec.containers.flatMap(({ ports = [] }) => ports.map(({ containerPort }) => containerPort));
     const others = named.filter((port) => !targets.includes(port));
-    return [...deaf, ...(await Promise.all(others.map((port) => test(pod, port)))).flat()];
+    return [...closed, ...(await Promise.all(others.map((port) => test(pod, port)))).flat()];
   });
   return (await Promise.all(each)).flat();
 }

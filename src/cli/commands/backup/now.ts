@@ -22,9 +22,9 @@ export function define(cli: Cli) {
       const { api } = await cli.session();
       const destination = await openDestination(cli, to);
       await destination.list();
-      const seal = await readEncryptionKey(cli, flags);
+      const encryption = await readEncryptionKey(cli, flags);
       const archive = await api.stream({ method: "GET", path: "/wherry/v1/backup", accept: "*/*" });
-      const saved = await saveBackup({ archive, encryption: seal, destination, nowMs: cli.env.clock.now() });
+      const saved = await saveBackup({ archive, encryption, destination, nowMs: cli.env.clock.now() });
       await cli.print(`${destination.name}/${saved.name} ${formatFileSize(saved.bytes)}, read back and verified`);
     });
 }

@@ -49,7 +49,7 @@ export function define(cli: Cli) {
       const s3 = isBucket(to) ? await s3AccessOf(cli) : undefined;
       // Now rather than at three in the morning. A folder is the servers'.
       if (isBucket(to)) await (await openDestination(cli, to)).list();
-      const seal = await readEncryptionKey(cli, flags);
+      const encryption = await readEncryptionKey(cli, flags);
       const set = rfc3339(cli.env.clock.now());
       const location = resolveLocation(cli, to);
       const before = await findSchedule(api).catch((error: unknown) => {
@@ -65,7 +65,10 @@ export function define(cli: Cli) {
         schedule,
         to: location,
         keep,
-        seal: "passphrase" in seal ? { passphrase: seal.passphrase } : { recipients: [...seal.recipients] },
+        seal:
+          "passphrase" in encryption
+            ? { passphrase: encryption.passphrase }
+            : { recipients: [...encryption.recipients] },
         ...(s3 === undefined ? {} : { s3 }),
       };
       await writeBackupState(api, { set, to: location, due: set });
