@@ -151,7 +151,9 @@ describe("a node that lacks an image", () => {
 
   test("is the only one who may ask: the administrator may not, neither by the node's proxy", async () => {
     const path = "wherry/v1/image?name=only:1";
-    expect((await laptop.try(`kubectl get --raw '/${path}'`)).stderr).toContain("to the cluster's servers only");
+    expect((await laptop.try(`kubectl get --raw '/${path}'`)).stderr).toContain(
+      "only the cluster's servers can download images",
+    );
     expect((await laptop.try(`kubectl get --raw '/api/v1/nodes/wherry-i2/proxy/${path}'`)).stderr).toContain(
       "NotFound",
     );
