@@ -40,12 +40,12 @@ export interface Decision {
 export interface Authorizer {
   decide(attributes: Attributes): Decision;
   /** All that `identity` may do in `namespace`, as far as rules can say it. */
-  rulesOf(identity: Identity, namespace: string): HeldRules;
+  rulesOf(identity: Identity, namespace: string): EffectiveRules;
   /** Set until it knows what the store says; before that it allows too little. */
   readonly loading?: Promise<void> | undefined;
 }
 
-export interface HeldRules {
+export interface EffectiveRules {
   readonly rules: readonly DeepReadonly<PolicyRule>[];
   /** What may be missing, and why. */
   readonly problems: readonly string[];
@@ -59,7 +59,7 @@ export function isMaster({ groups }: Identity): boolean {
 
 const allowed: Decision = { allowed: true };
 const refused: Decision = { allowed: false };
-const nothing: HeldRules = { rules: [], problems: [] };
+const nothing: EffectiveRules = { rules: [], problems: [] };
 
 /** The group system:masters may do everything, whatever the roles say: nobody can lock the cluster's owner out. */
 export const mastersAuthorizer: Authorizer = {
@@ -102,14 +102,14 @@ export function authorize(authorizer: Authorizer, attributes: Attributes): void 
 
 /** Kubernetes' words: `pods "web" is forbidden: User "x" cannot get resource "pods" in API group "" in the namespace "y"`. */
 export function forbidden(attributes: Attributes, reason: string): StatusError {
-  const text = refusalText(attributes);
+  const text = forbiddenMessage(attributes);
   const explained = reason === "" ? text : `${text}: ${reason}`;
   if ("path" in attributes) return new StatusError(403, "Forbidden", `forbidden: ${explained}`, {});
   return forbiddenObject(attributes, attributes.name ?? "", explained);
 }
 
 /** `User "x" cannot get resource "pods" in API group "" in the namespace "y"`. */
-export function refusalText(attributes: Attributes): string {
+export function forbiddenMessage(attributes: Attributes): string {
   const user = `User ${JSON.stringify(attributes.identity.name)}`;
   if ("path" in attributes) return `${user} cannot ${attributes.verb} path ${JSON.stringify(attributes.path)}`;
   const { verb, group, resource, subresource, namespace } = attributes;

@@ -2,16 +2,16 @@ import { z } from "zod";
 import { IdText, MemberText } from "../store/membership/members_file.ts";
 
 /** What the API does with the members of the cluster, by HTTP under /wherry/v1. Composed in server/members/membership.ts. */
-export interface ClusterDesk {
+export interface ClusterService {
   /** The cluster's authority, PEM: anybody may have it, and trusts it only when its hash is the one of a token. */
-  readonly authorityPem: string;
+  readonly caPem: string;
   /**
    * Makes room for who shows a valid token; only then is `applicant` asked who it is. Who asks again has no data yet, and gets another number.
    * A witness is told no secret.
    */
-  admit(token: string, applicant: () => Promise<Applicant>): Promise<JoinGrant | PlaceGrant>;
+  admit(token: string, applicant: () => Promise<JoiningMember>): Promise<JoinGrant | MemberGrant>;
   /** A new token that lets servers join. */
-  createToken(wish: TokenWish): Promise<GrantedToken>;
+  createToken(tokenRequest: JoinTokenRequest): Promise<GrantedToken>;
   members(): Promise<ClusterMembers>;
   /** By name, or by id in hexadecimal. StatusError NotFound, Conflict when the rest could not go on. */
   remove(member: string): Promise<void>;
@@ -41,7 +41,7 @@ export const ClusterSettings = z.object({
 export type ClusterSettings = z.infer<typeof ClusterSettings>;
 
 /** Who wants to join. */
-export const Applicant = z
+export const JoiningMember = z
   .strictObject({
     nodeName: z.string().min(1).max(63),
     /** SHA-256 of the subject public key info of its peer key, base64. */
@@ -57,21 +57,21 @@ export const Applicant = z
   })
   .refine(({ role, clientUrls }) => role === "witness" || clientUrls.length > 0, "a server must specify clientUrls")
   .refine(({ role, settings }) => role === "witness" || settings !== undefined, "a server must specify settings");
-export type Applicant = z.infer<typeof Applicant>;
+export type JoiningMember = z.infer<typeof JoiningMember>;
 
-export const TokenWish = z.strictObject({
+export const JoinTokenRequest = z.strictObject({
   /** A day if not given; at most a year. */
   ttlSeconds: z.int().min(60).max(31_536_000).default(86_400),
   description: z.string().max(256).default(""),
 });
-export type TokenWish = z.infer<typeof TokenWish>;
+export type JoinTokenRequest = z.infer<typeof JoinTokenRequest>;
 
 export const GrantedToken = z.object({ token: z.string(), expiresAt: z.string() });
 export type GrantedToken = z.infer<typeof GrantedToken>;
 
 /** Under which number it joins, and who the others are. */
-export const PlaceGrant = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
-export type PlaceGrant = z.infer<typeof PlaceGrant>;
+export const MemberGrant = z.object({ clusterId: IdText, memberId: IdText, members: z.array(MemberText) });
+export type MemberGrant = z.infer<typeof MemberGrant>;
 
 /** What the servers of a cluster share; secret. */
 export const SharedCredentials = z.object({
@@ -85,7 +85,7 @@ export const SharedCredentials = z.object({
 export type SharedCredentials = z.infer<typeof SharedCredentials>;
 
 /** All that a server needs to be one of the cluster; secret. */
-export const JoinGrant = PlaceGrant.extend(SharedCredentials.shape);
+export const JoinGrant = MemberGrant.extend(SharedCredentials.shape);
 export type JoinGrant = z.infer<typeof JoinGrant>;
 
 export const ClusterMembers = z.object({

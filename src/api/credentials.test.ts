@@ -9,7 +9,7 @@ import { realClock } from "../env/real/clock.ts";
 import { realDisk } from "../env/real/fs/disk.ts";
 import { realPki } from "../env/real/pki/pki.ts";
 import { realRandom } from "../env/real/random.ts";
-import { AuthorityError, kubeconfigYaml, loadAdminToken, loadAuthority, loadServerCertificate } from "./credentials.ts";
+import { CaError, kubeconfigYaml, loadAdminToken, loadCa, loadServerCertificate } from "./credentials.ts";
 
 const pki = realPki(realClock, realRandom);
 const dayMs = 86_400_000;
@@ -23,19 +23,19 @@ beforeEach(() => {
 afterEach(() => rmSync(dataDir, { recursive: true, force: true }));
 
 test("the authority is made once, and its key is readable to its owner only", async () => {
-  const first = await loadAuthority(pki, options());
-  expect(await loadAuthority(pki, options())).toEqual(first);
+  const first = await loadCa(pki, options());
+  expect(await loadCa(pki, options())).toEqual(first);
   expect(statSync(join(dataDir, "pki", "ca.key")).mode & 0o777).toBe(0o600);
 });
 
 test("no authority is made while the clock is not set, and one is once it is", async () => {
   const unset = realPki({ ...realClock, now: () => 86_400_000 }, realRandom);
-  await expect(loadAuthority(unset, options())).rejects.toThrow("this host's clock is set to 1970-01-02");
-  await loadAuthority(pki, options());
+  await expect(loadCa(unset, options())).rejects.toThrow("this host's clock is set to 1970-01-02");
+  await loadCa(pki, options());
 });
 
 test("the server's certificate stands for all its names and is kept until a name is missing or it ends soon", async () => {
-  const authority = await loadAuthority(pki, options());
+  const authority = await loadCa(pki, options());
   const at = (nowMs: number, more = names) => loadServerCertificate(pki, authority, more, { ...options(), nowMs });
   const now = realClock.now();
   const first = await at(now);
@@ -57,7 +57,7 @@ test("the server's certificate stands for all its names and is kept until a name
 test("a clock that was ahead at the first start leaves nothing that is not valid when it is set", async () => {
   const now = realClock.now();
   const ahead = realPki({ ...realClock, now: () => now + 30 * dayMs }, realRandom);
-  const authority = await loadAuthority(ahead, options());
+  const authority = await loadCa(ahead, options());
   await loadServerCertificate(ahead, authority, names, { ...options(), nowMs: now + 30 * dayMs });
   const served = await loadServerCertificate(pki, authority, names, { ...options(), nowMs: now });
   for (const { certificatePem } of [authority, served])
@@ -84,7 +84,7 @@ function powerCutAt(name: string): Disk {
 }
 
 test("a renewal that ends between key and certificate is done again at the next start", async () => {
-  const authority = await loadAuthority(pki, options());
+  const authority = await loadCa(pki, options());
   const at = (nowMs: number, disk: Disk = realDisk) =>
     loadServerCertificate(pki, authority, names, { ...options(), disk, nowMs });
   const now = realClock.now();
@@ -97,17 +97,17 @@ test("a renewal that ends between key and certificate is done again at the next 
 });
 
 test("an authority whose making was cut short is made again, for nobody trusts it yet", async () => {
-  await expect(loadAuthority(pki, { ...options(), disk: powerCutAt("ca.crt") })).rejects.toThrow("no power");
-  expect(await pki.matches(await loadAuthority(pki, options()))).toBe(true);
+  await expect(loadCa(pki, { ...options(), disk: powerCutAt("ca.crt") })).rejects.toThrow("no power");
+  expect(await pki.matches(await loadCa(pki, options()))).toBe(true);
 });
 
 test("an authority that clients trust is never replaced: what is damaged is named, and what to do", async () => {
   const file = (name: string) => join(dataDir, "pki", name);
-  const authority = await loadAuthority(pki, options());
+  const authority = await loadCa(pki, options());
   await loadServerCertificate(pki, authority, names, { ...options(), nowMs: realClock.now() });
   const failure = async () => {
-    const error = await loadAuthority(pki, options()).catch((thrown: unknown) => thrown);
-    if (!(error instanceof AuthorityError)) throw new Error("no AuthorityError");
+    const error = await loadCa(pki, options()).catch((thrown: unknown) => thrown);
+    if (!(error instanceof CaError)) throw new Error("no CaError");
     return error.message;
   };
 
@@ -120,7 +120,7 @@ test("an authority that clients trust is never replaced: what is damaged is name
 
   writeFileSync(file("ca.crt"), authority.certificatePem);
   writeFileSync(file("ca.key"), authority.privateKeyPem);
-  expect(await loadAuthority(pki, options())).toEqual(authority);
+  expect(await loadCa(pki, options())).toEqual(authority);
 });
 
 test("the administrator's token is made once, unless one is configured", async () => {

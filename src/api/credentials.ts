@@ -36,38 +36,38 @@ export interface ServerNames {
 }
 
 /** A damaged authority: clients trust it, so that no other may take its place unasked. */
-export class AuthorityError extends Error {
-  override readonly name = "AuthorityError";
+export class CaError extends Error {
+  override readonly name = "CaError";
 }
 
 /**
  * The authority, made at the first call. A key without a certificate, which a crash at the first start leaves, is made again:
- * nobody trusts it yet. Anything else that is not a whole pair is an AuthorityError.
+ * nobody trusts it yet. Anything else that is not a whole pair is an CaError.
  */
-export async function loadAuthority(pki: Pki, options: CredentialOptions): Promise<KeyPair> {
+export async function loadCa(pki: Pki, options: CredentialOptions): Promise<KeyPair> {
   const present = await readPair(pki, options, "ca");
   if (typeof present === "object") return present;
   const { disk, dataDir } = options;
   const files = pathsOf(dataDir, "ca");
   // The server's certificate is issued after the authority is on disk: whoever has met this server trusts its authority.
   if ((await disk.exists(files.certificate)) || (await disk.exists(pathsOf(dataDir, "apiserver").certificate)))
-    throw new AuthorityError(
+    throw new CaError(
       `Cannot use the cluster's certificate authority: ${files.certificate} ${present === "mismatch" ? `does not belong to ${files.key}` : `or ${files.key} is missing`}. ` +
         "Clients trust this CA, so it is not replaced automatically. Restore both files from a backup. " +
         `To start with a new CA instead, move ca.* and apiserver.* out of ${dataDir}/pki and give every client the new kubeconfig.`,
     );
-  const made = await makeAuthority(pki, "wherry-ca");
+  const made = await createCa(pki, "wherry-ca");
   await writePair(options, "ca", made);
   return made;
 }
 
-/** Throws AuthorityError while the machine's clock is not set. */
-export async function makeAuthority(pki: Pki, commonName: string): Promise<KeyPair> {
+/** Throws CaError while the machine's clock is not set. */
+export async function createCa(pki: Pki, commonName: string): Promise<KeyPair> {
   const made = await pki.createCa(commonName, authorityDays);
   const madeMs = (await pki.inspect(made.certificatePem)).notAfter - authorityDays * dayMs;
   // A machine without a battery starts in 1970: an authority of then has ended when the clock is set, and is never replaced.
   if (madeMs < clockIsSetMs)
-    throw new AuthorityError(
+    throw new CaError(
       `Cannot create the cluster's certificate authority: this host's clock is set to ${new Date(madeMs).toISOString().slice(0, 10)}. ` +
         "Set the clock, or wait until it is synchronised (check with timedatectl), then start the server again.",
     );
@@ -93,7 +93,7 @@ export async function loadPeerIdentity(pki: Pki, nodeName: string, options: Cred
   const { certificate, key } = pathsOf(options.dataDir, "peer");
   // The certificate is written last: without it nobody knows the key yet.
   if (await options.disk.exists(certificate))
-    throw new AuthorityError(
+    throw new CaError(
       `Cannot use this server's peer key: ${certificate} ${present === "mismatch" ? `does not belong to ${key}` : `exists, but ${key} is missing`}. ` +
         "Restore both files from a backup. Alternatively, remove this server from the cluster (wherry member remove), empty its data directory, and join it again.",
     );
@@ -214,7 +214,7 @@ preferences: {}
 }
 
 /** Whether a kubeconfig still has that server, authority and token, whatever people have changed beside them: contexts, a namespace. */
-export function kubeconfigHolds(text: string, { server, caPem, token }: KubeconfigOptions): boolean {
+export function kubeconfigMatches(text: string, { server, caPem, token }: KubeconfigOptions): boolean {
   const words = new Set(text.split(/[\s"']+/));
   return [server, token, ...(caPem === undefined ? [] : [btoa(caPem)])].every((word) => words.has(word));
 }

@@ -12,16 +12,16 @@ import { isRecord } from "../lib/record.ts";
 import type { CoreRequest } from "./core.ts";
 import { verbsOf } from "./http/api_resources.ts";
 import { toTable } from "./http/codec/table.ts";
-import { admin, refusal, TestCluster, valueAt, WatchedEvents } from "./registry/cluster.test_support.ts";
+import { admin, rejectionOf, TestCluster, valueAt, WatchedEvents } from "./registry/cluster.test_support.ts";
 import type { Fields } from "./registry/object.ts";
 
-const folder = join(import.meta.dirname, "../kinds/examples");
+const directory = join(import.meta.dirname, "../kinds/examples");
 const nameOf = ({ plural, version, group }: AnyKind) =>
   [plural, version, group].filter((part) => part !== "").join(".");
 const pathOf = (kind: AnyKind) => `${kind.group.split(".")[0] || "core"}/${nameOf(kind)}.yaml`;
 
 function documentsOf(kind: AnyKind): Fields[] {
-  const file = join(folder, pathOf(kind));
+  const file = join(directory, pathOf(kind));
   if (!existsSync(file)) throw new Error(`${kind.kind} has no example: write src/kinds/examples/${pathOf(kind)}`);
   return parseAllDocuments(readFileSync(file, "utf8")).map((document) => {
     const object: unknown = document.toJS();
@@ -158,7 +158,7 @@ async function lifeOf(kind: AnyKind): Promise<void> {
     return;
   }
   expect(last?.type).toBe("DELETED");
-  expect((await refusal(client.send("get", { name }))).code).toBe(404);
+  expect((await rejectionOf(client.send("get", { name }))).code).toBe(404);
 }
 
 function withoutMetadata({ metadata, ...rest }: Fields): Fields {
@@ -172,7 +172,7 @@ describe("create, read, list, watch, patch, apply, status and delete:", () => {
 test("no example is of a kind that is not served", () => {
   const served = new Set(allKinds.map(pathOf));
   expect(
-    readdirSync(folder, { recursive: true, encoding: "utf8" })
+    readdirSync(directory, { recursive: true, encoding: "utf8" })
       .filter((path) => path.endsWith(".yaml"))
       .filter((file) => !served.has(file)),
   ).toEqual([]);

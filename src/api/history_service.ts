@@ -2,12 +2,12 @@ import type { Event } from "../kinds/core/event_versions.ts";
 import type { Observed } from "../kinds/kind.ts";
 
 /** What happened in the last days, as server/history/ keeps it. */
-export interface HistoryDesk {
+export interface HistoryService {
   /** The latest last. */
-  read(wish: HistoryWish): Promise<readonly Observed<Event>[]>;
+  read(query: HistoryQuery): Promise<readonly Observed<Event>[]>;
 }
 
-export interface HistoryWish {
+export interface HistoryQuery {
   /** Absent: all. */
   readonly namespace?: string | undefined;
   readonly sinceMs: number;

@@ -1,5 +1,5 @@
 /** What the API needs of this server's node to give its images to the other servers (node/images/DESIGN.md). */
-export interface ImageDesk {
+export interface ImageService {
   /** undefined: it is not here, or not to be given. */
   offer(image: string): Promise<{ readonly id: string; readonly isPublic: boolean } | undefined>;
   /** As `docker save` writes it; undefined: the name does not stand for that id any more. */

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Identity } from "./core.ts";
 import { ensureDefaultRoles } from "./rbac/ensure_default_roles.ts";
-import { refusal, TestCluster, valueAt } from "./registry/cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "./registry/cluster.test_support.ts";
 
 const jane: Identity = { name: "jane", groups: ["system:authenticated"], uid: "7", extra: { reason: ["audit"] } };
 const nowhere = { namespace: undefined };
@@ -46,8 +46,8 @@ test("everybody may ask who they are and what they may do, and nobody about othe
   });
 
   const others = { spec: { user: "bob", resourceAttributes: pods } };
-  expect((await refusal(cluster.create("subjectaccessreviews", others, as))).code).toBe(403);
-  expect((await refusal(cluster.create("tokenreviews", { spec: { token: "x" } }, as))).code).toBe(403);
+  expect((await rejectionOf(cluster.create("subjectaccessreviews", others, as))).code).toBe(403);
+  expect((await rejectionOf(cluster.create("tokenreviews", { spec: { token: "x" } }, as))).code).toBe(403);
 });
 
 test("who may ask about others is told, by user or by group, of resources and of paths", async () => {
@@ -59,9 +59,9 @@ test("who may ask about others is told, by user or by group, of resources and of
   const path = { nonResourceAttributes: { verb: "get", path: "/apis" } };
   expect(await ask({ groups: ["system:authenticated"], ...path })).toBeTrue();
   expect(await ask({ user: "bob", ...path })).toBeFalse();
-  expect((await refusal(ask({ user: "bob" }))).message).toContain("exactly one of nonResourceAttributes");
-  expect((await refusal(ask({ resourceAttributes: pods }))).message).toContain("at least one of user or group");
-  expect((await refusal(ask({ user: "bob", resourceAttributes: pods, ...path }))).code).toBe(422);
+  expect((await rejectionOf(ask({ user: "bob" }))).message).toContain("exactly one of nonResourceAttributes");
+  expect((await rejectionOf(ask({ resourceAttributes: pods }))).message).toContain("at least one of user or group");
+  expect((await rejectionOf(ask({ user: "bob", resourceAttributes: pods, ...path }))).code).toBe(422);
 });
 
 test("a LocalSubjectAccessReview is about its own namespace", async () => {
@@ -69,5 +69,5 @@ test("a LocalSubjectAccessReview is about its own namespace", async () => {
   const ask = (namespace: string) =>
     cluster.create("localsubjectaccessreviews", { spec: { user: "jane", resourceAttributes: { ...pods, namespace } } });
   expect(valueAt(await ask("default"), "status.allowed")).toBeTrue();
-  expect((await refusal(ask("shop"))).message).toContain("must match metadata.namespace");
+  expect((await rejectionOf(ask("shop"))).message).toContain("must match metadata.namespace");
 });

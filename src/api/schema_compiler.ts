@@ -3,7 +3,7 @@ import type { SchemaEngine } from "../kinds/custom/engine.ts";
 let loading: Promise<SchemaEngine> | undefined;
 
 /** Patterns and rules for custom resources. Loaded with the first schema that has either: they take 14 MB. */
-export function loadSchemaEngine(): Promise<SchemaEngine> {
+export function loadSchemaCompiler(): Promise<SchemaEngine> {
   loading ??= load();
   return loading;
 }

@@ -6,7 +6,7 @@ import type { ObjectStorage } from "./registry/storage/object_storage.ts";
 const services = { group: "", plural: "services" };
 
 /** Where the API server finds what a Service in the cluster stands for: webhooks, conversions, aggregated APIs. */
-export class ServiceAddresses {
+export class ServiceResolver {
   readonly #storage: ObjectStorage;
 
   constructor(storage: ObjectStorage) {

@@ -3,7 +3,7 @@ import { type ClientTls, type HttpClient, ResponseTooLarge, readBodyText } from 
 import type { WebhookClientConfig } from "../kinds/admissionregistration/webhook.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { parseJson, stringifyJson } from "../lib/json/text.ts";
-import type { ServiceAddresses } from "./service_resolver.ts";
+import type { ServiceResolver } from "./service_resolver.ts";
 
 /** Answers beyond this are not read: no webhook may fill our memory. As much as a request body may have. */
 const answerLimit = 3 << 20;
@@ -11,7 +11,7 @@ const answerLimit = 3 << 20;
 export interface WebhookClientOptions {
   readonly httpClient: HttpClient;
   readonly clock: Clock;
-  readonly services: ServiceAddresses;
+  readonly services: ServiceResolver;
 }
 
 /**

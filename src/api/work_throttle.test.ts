@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { realClock } from "../env/real/clock.ts";
 import { VirtualClock } from "../sim/clock.ts";
 import { testServer } from "./http/http.test_support.ts";
-import { Turns } from "./work_throttle.ts";
+import { WorkThrottle } from "./work_throttle.ts";
 
 test("a short request is served between long bodies, not after all of them", async () => {
   const { fetch, core } = testServer();
@@ -26,13 +26,13 @@ test("a short request is served between long bodies, not after all of them", asy
 
 test("who has many long bodies waits behind those who have few", async () => {
   const clock = new VirtualClock();
-  const turns = new Turns(clock);
+  const throttle = new WorkThrottle(clock);
   const order: string[] = [];
   for (const user of ["greedy", "greedy", "greedy", "modest", "greedy", "other"])
-    void turns.next(user).then(() => order.push(user));
+    void throttle.next(user).then(() => order.push(user));
   await clock.advance(1000);
   expect(order).toEqual(["greedy", "greedy", "modest", "other", "greedy", "greedy"]);
-  void turns.next("late").then(() => order.push("late"));
+  void throttle.next("late").then(() => order.push("late"));
   await clock.advance(1000);
   expect(order.at(-1)).toBe("late");
 });

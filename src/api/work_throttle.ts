@@ -4,7 +4,7 @@ import type { Clock } from "../env/clock.ts";
  * Work that keeps the server busy for some time, such as reading a long body, one after the other: whoever wants something short is served in between,
  * and not after all that have come at once. Who has many waits behind those who have few.
  */
-export class Turns {
+export class WorkThrottle {
   readonly #clock: Clock;
   readonly #pause: number;
   /** By whose they are; whoever had a turn goes to the end. */

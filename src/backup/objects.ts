@@ -1,6 +1,6 @@
 /** The Kubernetes objects in a backup, decrypted. */
 
-import { sealedVersion, ValueSeal } from "../api/registry/storage/encryption.ts";
+import { encryptedValueVersion, ValueCipher } from "../api/registry/storage/encryption.ts";
 import { keyOfName } from "../api/registry/storage/keys.ts";
 import { decodeStored } from "../api/registry/storage/stored_value.ts";
 import type { Random } from "../env/random.ts";
@@ -35,7 +35,7 @@ export function objectsOf(
       `--revision ${at} is not in this backup, which has revisions ${manifest.oldestRevision} to ${manifest.revision}`,
     );
   const keys = new TextDecoder().decode(credentials["encryption.keys"]).trim().split("\n");
-  const encryption = new ValueSeal(
+  const encryption = new ValueCipher(
     random,
     keys.map((key) => new Uint8Array(Buffer.from(key, "base64"))),
     [],
@@ -51,7 +51,7 @@ export function objectsOf(
     if (isNamespace && first !== undefined) names.add(first);
     const isVolume = group === "core" && plural === "persistentvolumes";
     if (!isVolume && (first !== namespace || (second === undefined && !isNamespace))) continue;
-    const plain = head.value[0] === sealedVersion ? encryption.open(key, head.value) : head.value;
+    const plain = head.value[0] === encryptedValueVersion ? encryption.decrypt(key, head.value) : head.value;
     const entry = { plural, object: { ...decodeStored(key, plain, head.modRevision) } };
     if (isVolume) volumes.push(entry);
     else if (isNamespace) found.unshift(entry);

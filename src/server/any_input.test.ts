@@ -6,10 +6,10 @@ import { test } from "bun:test";
 import fc from "fast-check";
 import { parse } from "yaml";
 import { readTokenFile, TokenFileError } from "../api/authentication/token_file.ts";
-import { parseYaml, YamlFault } from "../api/http/codec/yaml_body.ts";
+import { parseYaml, YamlError } from "../api/http/codec/yaml_body.ts";
 import { parseProxyName } from "../api/http/proxy/target.ts";
 import { parseResourcePath } from "../api/http/request_info.ts";
-import { listPlace } from "../api/registry/verbs/list_cursor.ts";
+import { parseListCursor } from "../api/registry/verbs/list_cursor.ts";
 import { UsageError } from "../cli/errors.ts";
 import { clusterAccess } from "../cli/kubeconfig/parse.ts";
 import { goTemplate } from "../cli/output/go_template.ts";
@@ -68,7 +68,7 @@ const texts: Readonly<Record<string, Reader<string>>> = {
   YAML: {
     right: ["a: &x [1, 'b', {c: d}]\ne: *x\nf: |\n  g\n", "- a\n- <<: {b: 1}\n  c: 0x1f\n"],
     read: parseYaml,
-    errors: [YamlFault],
+    errors: [YamlError],
   },
   "a kubeconfig": {
     right: [kubeconfig],
@@ -102,7 +102,7 @@ const texts: Readonly<Record<string, Reader<string>>> = {
   "a field selector": { right: ["metadata.name=a,b!=c\\,d,e==f"], read: parseFieldSelector, errors: [SelectorError] },
   "a continue token": {
     right: ["eyJ2IjoibWV0YS5rOHMuaW8vdjEiLCJydiI6NSwic3RhcnQiOiJhIn0"],
-    read: (text) => listPlace({ continue: text }),
+    read: (text) => parseListCursor({ continue: text }),
     errors: [StatusError],
   },
   "a path": {

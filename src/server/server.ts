@@ -3,7 +3,7 @@
  * starts the same function with simulated effects.
  */
 
-import type { ImageDesk } from "../api/image_service.ts";
+import type { ImageService } from "../api/image_service.ts";
 import type { KubeletDirectory, KubeletLink } from "../api/kubelet_link.ts";
 import { ControllerMetrics } from "../client/controller_meters.ts";
 import type { HttpState } from "../ingress/http_state.ts";
@@ -57,7 +57,7 @@ async function startParts(config: Config, env: ServerEnv, parts: Parts): Promise
 
   const meters = new ControllerMetrics(env.clock);
   let kubelet: KubeletLink | undefined;
-  let images: ImageDesk | undefined;
+  let images: ImageService | undefined;
   let kubelets: KubeletDirectory = () => undefined;
   const api = await openApiServer(datastore, config, env, credentials, (nodeName) => kubelets(nodeName), parts);
   kubelets = kubeletDirectory({ api, datastore }, () => kubelet, config, env);

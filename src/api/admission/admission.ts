@@ -90,7 +90,7 @@ export async function validate(plugins: readonly AdmissionPlugin[], request: Adm
 }
 
 /** Kubernetes' form of a plugin's refusal: `pods "web" is forbidden: WHY`. */
-export function refused(
+export function admissionForbidden(
   { kind, name, object }: Pick<AdmissionRequest, "kind" | "name" | "object">,
   why: string,
   causes?: StatusDetails["causes"],

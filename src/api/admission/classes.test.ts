@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from "bun:test";
-import { refusal, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
 
 let cluster: TestCluster;
 beforeEach(async () => {
@@ -24,17 +24,17 @@ describe("a pod's priority", () => {
   });
 
   test("is nobody's to say, and its class must be there", async () => {
-    expect((await refusal(cluster.create("pods", pod({ priority: 7 })))).message).toBe(
+    expect((await rejectionOf(cluster.create("pods", pod({ priority: 7 })))).message).toBe(
       'pods "web" is forbidden: the integer value of priority (7) must not be provided in pod spec; priority admission controller computed 0 from the given PriorityClass name',
     );
-    expect((await refusal(cluster.create("pods", pod({ priorityClassName: "x" })))).message).toBe(
+    expect((await rejectionOf(cluster.create("pods", pod({ priorityClassName: "x" })))).message).toBe(
       'pods "web" is forbidden: no PriorityClass with name x was found',
     );
   });
 
   test("has one default", async () => {
     await make("priorityclasses", "a", { value: 1, globalDefault: true });
-    expect((await refusal(make("priorityclasses", "b", { value: 1, globalDefault: true }))).message).toEndWith(
+    expect((await rejectionOf(make("priorityclasses", "b", { value: 1, globalDefault: true }))).message).toEndWith(
       "PriorityClass a is already marked as default. Only one default can exist",
     );
   });
@@ -46,10 +46,10 @@ test("a RuntimeClass gives its overhead and its nodes, and must be there", async
   await make("runtimeclasses", "vm", { handler: "vm", overhead, scheduling });
   const made = await cluster.create("pods", pod({ runtimeClassName: "vm" }));
   expect(made.spec).toMatchObject({ overhead: { memory: "64Mi" }, nodeSelector: { sandbox: "yes" } });
-  expect((await refusal(cluster.create("pods", pod({ runtimeClassName: "x" })))).message).toEndWith(
+  expect((await rejectionOf(cluster.create("pods", pod({ runtimeClassName: "x" })))).message).toEndWith(
     'pod rejected: RuntimeClass "x" not found',
   );
-  expect((await refusal(cluster.create("pods", pod({ overhead: { cpu: "1" } })))).message).toEndWith(
+  expect((await rejectionOf(cluster.create("pods", pod({ overhead: { cpu: "1" } })))).message).toEndWith(
     "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead",
   );
 });
@@ -102,7 +102,7 @@ describe("a claim", () => {
         spec: { ...Object(stored.spec), resources },
       });
       if (text === "") await wish;
-      else expect((await refusal(wish)).message).toEndWith(text);
+      else expect((await rejectionOf(wish)).message).toEndWith(text);
     }
   });
 });

@@ -4,7 +4,7 @@ import { validateDefinition } from "../../kinds/apiextensions/definition_validat
 import { needsEngine } from "../../kinds/custom/engine.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { invalid } from "../../kinds/meta/status_error.ts";
-import { loadSchemaEngine } from "../schema_compiler.ts";
+import { loadSchemaCompiler } from "../schema_compiler.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 /** Patterns and rules of a definition's schemas. They are looked at here, because what reads them is loaded only when somebody uses them. */
@@ -17,7 +17,7 @@ export class CustomResourceRules implements AdmissionPlugin {
     // Both were checked against the kind's descriptors.
     const definition = object as unknown as CustomResourceDefinition;
     const before = old as unknown as Observed<CustomResourceDefinition> | undefined;
-    const errors = validateDefinition(definition, before, await loadSchemaEngine());
+    const errors = validateDefinition(definition, before, await loadSchemaCompiler());
     if (errors.length > 0) throw invalid(kind, name || (object.metadata.name ?? ""), errors);
   }
 }

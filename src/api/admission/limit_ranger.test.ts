@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { refusal, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
 
 async function limited(...limits: object[]): Promise<TestCluster> {
   const cluster = await TestCluster.started();
@@ -54,7 +54,7 @@ describe("a pod is refused", () => {
   for (const [item, resources, text] of cases)
     test(text, async () => {
       const cluster = await limited(item);
-      const error = await refusal(cluster.create("pods", pod(resources)));
+      const error = await rejectionOf(cluster.create("pods", pod(resources)));
       expect(error.message).toBe(`pods "web" is forbidden: ${text}`);
     });
 });
@@ -64,7 +64,7 @@ test("a pod is not resized beyond them", async () => {
   await cluster.create("pods", pod({ limits: { memory: "1Gi" } }));
   const wish = pod({ limits: { memory: "2Gi" }, requests: { memory: "2Gi" } });
   const type = "application/strategic-merge-patch+json";
-  const error = await refusal(cluster.patch("pods", "web", type, wish, { subresource: "resize" }));
+  const error = await rejectionOf(cluster.patch("pods", "web", type, wish, { subresource: "resize" }));
   expect(error.message).toContain("maximum memory usage per Container is 1Gi, but limit is 2Gi");
 });
 

@@ -8,7 +8,7 @@ import { type Quantities, quantitiesOf } from "../../kinds/machinery/quantities.
 import { compareQuantities, formatQuantity, type Quantity } from "../../kinds/machinery/quantity.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
-import { type AdmissionPlugin, type AdmissionRequest, refused } from "./admission.ts";
+import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 
 const annotation = "kubernetes.io/limit-ranger";
 
@@ -42,7 +42,7 @@ export class LimitRanger implements AdmissionPlugin {
     return this.#each(request, ({ spec }) => {
       const problems = (spec?.limits ?? []).flatMap((item) => problemsOf(item, request));
       if (problems.length === 0) return;
-      throw refused(request, problems.length === 1 ? problems.join() : `[${problems.join(", ")}]`);
+      throw admissionForbidden(request, problems.length === 1 ? problems.join() : `[${problems.join(", ")}]`);
     });
   }
 

@@ -27,7 +27,7 @@ export function isExempt({ kind }: Pick<AdmissionRequest, "kind">): boolean {
  * The version of the resource that the rules name: the request's own, or where an equivalent one will do (matchPolicy) the first other.
  * undefined: they are not for this request.
  */
-export function versionNamed(
+export function matchedVersion(
   rules: readonly Rule[],
   request: AdmissionRequest,
   matchPolicy: string | undefined,
@@ -75,7 +75,7 @@ export async function matchesResources(
 ): Promise<AnyKind | undefined> {
   if (match === undefined) return request.kind;
   const { resourceRules = [], excludeResourceRules = [], matchPolicy } = match;
-  const named = (rules: readonly Rule[]) => versionNamed(rules, request, matchPolicy, kinds);
+  const named = (rules: readonly Rule[]) => matchedVersion(rules, request, matchPolicy, kinds);
   if (named(excludeResourceRules) !== undefined) return undefined;
   const kind = resourceRules.length === 0 ? request.kind : named(resourceRules);
   if (kind === undefined || !matchesObject(match.objectSelector, request)) return undefined;

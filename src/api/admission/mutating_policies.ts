@@ -5,7 +5,7 @@ import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 import { isExempt } from "./matching.ts";
 import type { PolicyOptions } from "./policies/invocations.ts";
 import { PolicySource } from "./policies/policy_source.ts";
-import { Rounds } from "./reinvocation.ts";
+import { ReinvocationState } from "./reinvocation.ts";
 
 /** MutatingAdmissionPolicies. The expression language is loaded when the first one is bound. */
 export class MutatingPolicies implements AdmissionPlugin {
@@ -13,7 +13,7 @@ export class MutatingPolicies implements AdmissionPlugin {
   readonly #options: PolicyOptions;
   readonly #source;
   #engine: Promise<typeof import("./policies/mutate_object.ts")> | undefined;
-  readonly #rounds = new Rounds<string>();
+  readonly #rounds = new ReinvocationState<string>();
 
   constructor(options: PolicyOptions & { readonly hub: WatchHub }) {
     this.#options = options;

@@ -5,8 +5,8 @@ import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import { copyJson } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 import { isExempt } from "./matching.ts";
-import { Rounds } from "./reinvocation.ts";
-import { replaceSeen } from "./request_versions.ts";
+import { ReinvocationState } from "./reinvocation.ts";
+import { replaceConverted } from "./request_versions.ts";
 import type { Hook, WebhookSource } from "./webhook_source.ts";
 import type { Webhooks } from "./webhooks.ts";
 
@@ -18,7 +18,7 @@ export class MutatingWebhooks implements AdmissionPlugin {
   readonly name = "MutatingAdmissionWebhook";
   readonly #source: WebhookSource<MutatingWebhook>;
   readonly #webhooks: Webhooks;
-  readonly #rounds = new Rounds<Hook>();
+  readonly #rounds = new ReinvocationState<Hook>();
 
   constructor(source: WebhookSource<MutatingWebhook>, webhooks: Webhooks) {
     this.#source = source;
@@ -39,9 +39,10 @@ export class MutatingWebhooks implements AdmissionPlugin {
       const seen = await this.#webhooks.match(hook, request);
       if (seen === undefined) continue;
       const verdict = await this.#webhooks.ask(hook, seen, true);
-      const place = `round_${request.reinvocation.again ? 1 : 0}_index_${index}`;
-      const changed = verdict?.patch !== undefined && (await this.#patch(hook, request, seen, verdict.patch, place));
-      annotate(request, hook, place, verdict === undefined, changed);
+      const keySuffix = `round_${request.reinvocation.again ? 1 : 0}_index_${index}`;
+      const changed =
+        verdict?.patch !== undefined && (await this.#patch(hook, request, seen, verdict.patch, keySuffix));
+      annotate(request, hook, keySuffix, verdict === undefined, changed);
       round.called(hook, changed, hook.webhook.reinvocationPolicy);
     }
     round.end();
@@ -53,7 +54,7 @@ export class MutatingWebhooks implements AdmissionPlugin {
     request: AdmissionRequest,
     seen: AdmissionRequest,
     text: string,
-    place: string,
+    keySuffix: string,
   ): Promise<boolean> {
     const { object } = seen;
     const { name } = webhook;
@@ -68,8 +69,8 @@ export class MutatingWebhooks implements AdmissionPlugin {
         );
       const patched = jsonPatch(copyJson(object), patch);
       const record = { configuration, webhook: name, patch, patchType: "JSONPatch" };
-      request.auditAnnotations.set(`patch.webhook.admission.k8s.io/${place}`, stringifyJson(record));
-      return await replaceSeen(request, seen, patched);
+      request.auditAnnotations.set(`patch.webhook.admission.k8s.io/${keySuffix}`, stringifyJson(record));
+      return await replaceConverted(request, seen, patched);
     } catch (error) {
       if (error instanceof StatusError && error.code === 500) throw error;
       throw failed(error instanceof Error ? error.message : String(error), error);
@@ -80,11 +81,11 @@ export class MutatingWebhooks implements AdmissionPlugin {
 function annotate(
   { auditAnnotations }: AdmissionRequest,
   { configuration, webhook }: Hook<MutatingWebhook>,
-  place: string,
+  keySuffix: string,
   failedOpen: boolean,
   mutated: boolean,
 ): void {
   const domain = "mutation.webhook.admission.k8s.io";
-  if (failedOpen) auditAnnotations.set(`failed-open.${domain}/${place}`, webhook.name);
-  auditAnnotations.set(`${domain}/${place}`, JSON.stringify({ configuration, webhook: webhook.name, mutated }));
+  if (failedOpen) auditAnnotations.set(`failed-open.${domain}/${keySuffix}`, webhook.name);
+  auditAnnotations.set(`${domain}/${keySuffix}`, JSON.stringify({ configuration, webhook: webhook.name, mutated }));
 }

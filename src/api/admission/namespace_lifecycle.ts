@@ -1,7 +1,7 @@
 import { notFound } from "../../kinds/meta/status_error.ts";
 import { keyBytes, objectKey } from "../registry/storage/keys.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";
-import { type AdmissionPlugin, type AdmissionRequest, refused } from "./admission.ts";
+import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 
 const namespaces = { group: "", plural: "namespaces" };
 /** They hold what the cluster itself needs. */
@@ -22,19 +22,23 @@ export class NamespaceLifecycle implements AdmissionPlugin {
   async validate(request: AdmissionRequest): Promise<void> {
     const { kind, operation, namespace, name } = request;
     if (operation === "DELETE" && kind.group === "" && kind.plural === "namespaces" && immortal.includes(name))
-      throw refused(request, "this namespace may not be deleted");
+      throw admissionForbidden(request, "this namespace may not be deleted");
     if (operation !== "CREATE" || namespace === undefined) return;
     const key = objectKey(namespaces, undefined, namespace);
     const entry = await this.#storage.get(key);
     if (entry === undefined) throw notFound(namespaces, namespace);
     request.conditions.push({ key: keyBytes(key), target: "mod", result: "=", operand: entry.modRevision });
     if (entry.object.metadata.deletionTimestamp === undefined) return;
-    throw refused(request, `unable to create new content in namespace ${namespace} because it is being terminated`, [
-      {
-        reason: "NamespaceTerminating",
-        message: `namespace ${namespace} is being terminated`,
-        field: "metadata.namespace",
-      },
-    ]);
+    throw admissionForbidden(
+      request,
+      `unable to create new content in namespace ${namespace} because it is being terminated`,
+      [
+        {
+          reason: "NamespaceTerminating",
+          message: `namespace ${namespace} is being terminated`,
+          field: "metadata.namespace",
+        },
+      ],
+    );
   }
 }

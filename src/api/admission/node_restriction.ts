@@ -7,7 +7,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isRecord } from "../../lib/record.ts";
 import { type Authorizer, forbiddenObject } from "../authorization.ts";
 import { nodeNameOf } from "../rbac/node_authorizer.ts";
-import type { NodeBook } from "../rbac/node_index.ts";
+import type { NodeIndex } from "../rbac/node_index.ts";
 import { equalJson, type Fields } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 import { nodeRequestProblem } from "./certificate_requests.ts";
@@ -29,11 +29,11 @@ const kubeletLabels: readonly string[] = [
 /** A node writes its own Node and Lease, and about its own pods. Texts are Kubernetes'. */
 export class NodeRestriction implements AdmissionPlugin {
   readonly name = "NodeRestriction";
-  readonly #book: NodeBook;
+  readonly #index: NodeIndex;
   readonly #authorizer: Authorizer;
 
-  constructor(book: NodeBook, authorizer: Authorizer) {
-    this.#book = book;
+  constructor(index: NodeIndex, authorizer: Authorizer) {
+    this.#index = index;
     this.#authorizer = authorizer;
   }
 
@@ -77,7 +77,7 @@ export class NodeRestriction implements AdmissionPlugin {
 
   #podProblem(quoted: string, node: string, request: AdmissionRequest): string | undefined {
     const { operation, subresource, namespace = "", name, object, old } = request;
-    const isOwn = this.#book.nodeOf(namespace, name) === node;
+    const isOwn = this.#index.nodeOf(namespace, name) === node;
     if (subresource === "eviction")
       return isOwn ? undefined : `node ${node} can only evict pods with spec.nodeName set to itself`;
     if (subresource === "status") {
@@ -104,12 +104,12 @@ export class NodeRestriction implements AdmissionPlugin {
       return "node requested token not bound to a pod";
     if (typeof bound.uid !== "string" || bound.uid === "")
       return "node requested token with a pod binding without a uid";
-    if (this.#book.nodeOf(namespace, bound.name) !== node)
+    if (this.#index.nodeOf(namespace, bound.name) !== node)
       return `node requested token bound to a pod scheduled on a different node than ${quoted}`;
     const audiences: readonly unknown[] = Array.isArray(spec.audiences) ? spec.audiences : [];
     const [audience] = audiences;
     if (audiences.length > 1) return "node may only request 0 or 1 audiences";
-    if (typeof audience !== "string" || this.#book.hasToken(namespace, bound.name, audience)) return undefined;
+    if (typeof audience !== "string" || this.#index.hasToken(namespace, bound.name, audience)) return undefined;
     const verb = "request-serviceaccounts-token-audience";
     return this.#authorizer.decide({ identity, verb, group: "", resource: audience, namespace, name }).allowed
       ? undefined

@@ -6,7 +6,7 @@ import { newPodSpec } from "./new_pod.ts";
 const notReady = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
 
 /** Pods stay five minutes on a node that is not heard of. Written here so that webhooks see it. */
-export const tolerateLostNodesFirst: AdmissionPlugin = {
+export const defaultTolerationSeconds: AdmissionPlugin = {
   name: "DefaultTolerationSeconds",
   mutate(request) {
     const spec = newPodSpec(request);

@@ -16,7 +16,7 @@ import type { Authorizer } from "../authorization.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { WatchHub } from "../registry/watch/hub.ts";
 import { WatchedObjects } from "../registry/watch/watched_objects.ts";
-import { ServiceAddresses } from "../service_resolver.ts";
+import { ServiceResolver } from "../service_resolver.ts";
 import { WebhookClient } from "../webhook_client.ts";
 import type { AdmissionPlugin } from "./admission.ts";
 import { CustomResourceLifecycle } from "./custom_resource_lifecycle.ts";
@@ -28,7 +28,7 @@ import type { MatchConditions } from "./match_conditions.ts";
 import { MutatingPolicies } from "./mutating_policies.ts";
 import { MutatingWebhooks } from "./mutating_webhooks.ts";
 import { NamespaceLifecycle } from "./namespace_lifecycle.ts";
-import { taintNewNodes, tolerateLostNodesFirst } from "./node_taints.ts";
+import { defaultTolerationSeconds, taintNewNodes } from "./node_taints.ts";
 import { PodSecurity } from "./pod_security/pod_security.ts";
 import { Priority } from "./priority.ts";
 import { RuntimeClassAdmission } from "./runtime_class.ts";
@@ -55,7 +55,7 @@ export interface PluginOptions {
 /** In the order of Kubernetes (DESIGN.md): each one sees what those before it wrote. `others` run before the webhooks. */
 export function standardPlugins(options: PluginOptions, others: readonly AdmissionPlugin[] = []): AdmissionPlugin[] {
   const { storage, hub, authorizer } = options;
-  const client = new WebhookClient({ ...options, services: new ServiceAddresses(storage) });
+  const client = new WebhookClient({ ...options, services: new ServiceResolver(storage) });
   const webhooks = new Webhooks({ ...options, client, matchConditions: matchConditions(storage, authorizer) });
   const watched = (resource: ResourceName) => new WatchedObjects(storage, hub, resource);
   const storageClasses = watched(storageClassKind);
@@ -68,7 +68,7 @@ export function standardPlugins(options: PluginOptions, others: readonly Admissi
     new PodSecurity(storage, watched(namespaceKind)),
     taintNewNodes,
     new Priority(watched(priorityClassKind)),
-    tolerateLostNodesFirst,
+    defaultTolerationSeconds,
     new DefaultClass(storageClassUse, storageClasses),
     storageObjectInUseProtection,
     new ClaimResize(storageClasses),
@@ -89,7 +89,7 @@ function matchConditions(storage: ObjectStorage, authorizer: Authorizer): MatchC
   return {
     async matches(conditions, request) {
       engine ??= import("./policies/match.ts").then(
-        ({ MatchConditionEngine }) => new MatchConditionEngine(storage, authorizer),
+        ({ MatchConditionEvaluator }) => new MatchConditionEvaluator(storage, authorizer),
       );
       return (await engine).matches(conditions, request);
     },

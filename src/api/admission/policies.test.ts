@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import type { Identity } from "../core.ts";
-import { refusal, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
 let cluster: TestCluster;
@@ -41,7 +41,7 @@ describe("a validating policy", () => {
   test("denies with Kubernetes' words, code and reason", async () => {
     await policy(rule("object.data.size() < 2"));
     await create("small", { a: "" });
-    const error = await refusal(create("large", { a: "", b: "" }));
+    const error = await rejectionOf(create("large", { a: "", b: "" }));
     const why =
       "ValidatingAdmissionPolicy 'test' with binding 'test-binding' denied request: failed expression: object.data.size() < 2";
     expect(error.message).toBe(`configmaps "large" is forbidden: ${why}`);
@@ -54,17 +54,17 @@ describe("a validating policy", () => {
     await policy(
       rule("object.data.color == 'blue'", { message: "wrong color", messageExpression, reason: "Forbidden" }),
     );
-    const error = await refusal(create("a", { color: "red" }));
+    const error = await rejectionOf(create("a", { color: "red" }));
     expect(error.message).toEndWith("denied request: not red");
     expect([error.code, error.reason]).toEqual([403, "Forbidden"]);
     await cluster.delete("validatingadmissionpolicybindings", "test-binding");
     await policy(rule("false", { message: "wrong color", messageExpression: "string(1 / 0)" }), {}, "next");
-    expect((await refusal(create("a"))).message).toEndWith("denied request: wrong color");
+    expect((await rejectionOf(create("a"))).message).toEndWith("denied request: wrong color");
   });
 
   test("does nothing without a binding, and is gone with it", async () => {
     await policy(rule("false"));
-    await refusal(create("a"));
+    await rejectionOf(create("a"));
     await cluster.delete("validatingadmissionpolicybindings", "test-binding");
     await create("a");
   });
@@ -84,17 +84,17 @@ describe("a validating policy", () => {
     await policy({ variables, validations });
     await create("a", { x: "1" });
     expect(
-      (await refusal(cluster.create("configmaps", map("a", { x: "1" }), { namespace: "strict" }))).message,
+      (await rejectionOf(cluster.create("configmaps", map("a", { x: "1" }), { namespace: "strict" }))).message,
     ).toEndWith("owner");
-    expect((await refusal(cluster.update("configmaps", "a", map("a", { x: "2" })))).message).toEndWith("changed");
+    expect((await rejectionOf(cluster.update("configmaps", "a", map("a", { x: "2" })))).message).toEndWith("changed");
     const eve: Identity = { name: "eve", groups: ["system:masters"] };
-    expect((await refusal(cluster.create("configmaps", map("b"), { identity: eve }))).message).toEndWith("who");
+    expect((await rejectionOf(cluster.create("configmaps", map("b"), { identity: eve }))).message).toEndWith("who");
   });
 
   test("sees deletions by the old object", async () => {
     await policy(rule("request.operation != 'DELETE' || (object == null && !('keep' in oldObject.data))"));
     await create("a", { keep: "" });
-    expect((await refusal(cluster.delete("configmaps", "a"))).code).toBe(422);
+    expect((await rejectionOf(cluster.delete("configmaps", "a"))).code).toBe(422);
   });
 
   test("warns or writes down in place of denying", async () => {
@@ -126,7 +126,7 @@ describe("a validating policy", () => {
 
   test("that goes wrong denies, or lets pass what its failurePolicy ignores", async () => {
     await policy({ ...rule("object.missing.field == 1") });
-    expect((await refusal(create("a"))).message).toEndWith(
+    expect((await rejectionOf(create("a"))).message).toEndWith(
       "denied request: expression 'object.missing.field == 1' resulted in error: no such key: missing",
     );
     await cluster.delete("validatingadmissionpolicies", "test");
@@ -145,7 +145,7 @@ describe("a validating policy", () => {
     const checked = { checked: "yes" };
     for (const object of [map("a"), map("skip-a", {}, checked), map("except", {}, checked)])
       await cluster.create("configmaps", object);
-    await refusal(cluster.create("configmaps", map("b", {}, checked)));
+    await rejectionOf(cluster.create("configmaps", map("b", {}, checked)));
   });
 
   test("asks the authorizer about others", async () => {
@@ -156,19 +156,19 @@ describe("a validating policy", () => {
     await cluster.delete("validatingadmissionpolicies", "test");
     const account = `authorizer.serviceAccount('default', 'nobody').group('').resource('pods').check('get')`;
     await policy(rule(`${account}.allowed()`), {}, "account");
-    expect((await refusal(create("b"))).code).toBe(422);
+    expect((await rejectionOf(create("b"))).code).toBe(422);
   });
 
   test("that costs too much is stopped, and the request with it", async () => {
     const data = Object.fromEntries(Array.from({ length: 2_000 }, (_, index) => [`k${index}`, ""]));
     await policy(rule("object.data.all(a, object.data.all(b, a != '' && b != ''))"));
-    expect((await refusal(create("a", data))).message).toEndWith("operation cancelled: actual cost limit exceeded");
+    expect((await rejectionOf(create("a", data))).message).toEndWith("operation cancelled: actual cost limit exceeded");
   });
 
   test("cannot lock anybody out of the policies", async () => {
     const all = { operations: ["*"], apiGroups: ["*"], apiVersions: ["*"], resources: ["*"] };
     await policy({ ...rule("false"), matchConstraints: { resourceRules: [all] } });
-    await refusal(create("a"));
+    await rejectionOf(create("a"));
     await cluster.delete("validatingadmissionpolicybindings", "test-binding");
     await create("a");
   });
@@ -196,19 +196,19 @@ describe("parameters of a policy", () => {
   test("come from the object that the binding names", async () => {
     await policy(limited, { paramRef: { name: "small", ...elsewhere } });
     await create("a", { size: "3" });
-    expect((await refusal(create("b", { size: "4" }))).code).toBe(422);
+    expect((await rejectionOf(create("b", { size: "4" }))).code).toBe(422);
   });
 
   test("come from all objects that it selects, and each must agree", async () => {
     await policy(limited, { paramRef: { selector: { matchLabels: { use: "limits" } }, ...elsewhere } });
-    await refusal(create("b", { size: "4" }));
+    await rejectionOf(create("b", { size: "4" }));
     await cluster.delete("configmaps", "small", undefined, { namespace: "limits" });
     await create("b", { size: "4" });
   });
 
   test("that are not there deny, or let pass, as the binding says", async () => {
     await policy(limited, { paramRef: { name: "gone", ...elsewhere } });
-    expect((await refusal(create("a"))).message).toEndWith(
+    expect((await rejectionOf(create("a"))).message).toEndWith(
       "denied request: failed to configure binding: no params found for policy binding with `Deny` parameterNotFoundAction",
     );
     await cluster.delete("validatingadmissionpolicies", "test");
@@ -219,7 +219,7 @@ describe("parameters of a policy", () => {
   test("of a kind that does not exist are a mistake of the policy", async () => {
     const unknown = { paramKind: { apiVersion: "example.com/v1", kind: "Limit" }, ...rule("params != null") };
     await policy(unknown, { paramRef: { name: "a", parameterNotFoundAction: "Allow" } });
-    expect((await refusal(create("a"))).message).toEndWith(
+    expect((await rejectionOf(create("a"))).message).toEndWith(
       "ValidatingAdmissionPolicy 'test' denied request: failed to configure policy: failed to find resource referenced by paramKind: 'example.com/v1, Kind=Limit'",
     );
   });
@@ -232,7 +232,7 @@ describe("expressions are checked when they are stored:", () => {
       variables: [{ name: "a", expression: "variables.b" }],
       validations: [{ expression: "object.x +", messageExpression: "1" }, { expression: "'text'" }],
     };
-    const error = await refusal(cluster.create("validatingadmissionpolicies", { metadata: { name: "a" }, spec }));
+    const error = await rejectionOf(cluster.create("validatingadmissionpolicies", { metadata: { name: "a" }, spec }));
     expect(error.details?.causes?.map(({ field }) => field)).toEqual([
       "spec.variables[0].expression",
       "spec.validations[0].expression",
@@ -252,7 +252,7 @@ describe("expressions are checked when they are stored:", () => {
       matchConditions: [{ name: "a", expression: "params.x" }],
     };
     const configuration = { metadata: { name: "a" }, webhooks: [webhook] };
-    const error = await refusal(cluster.create("validatingwebhookconfigurations", configuration));
+    const error = await rejectionOf(cluster.create("validatingwebhookconfigurations", configuration));
     expect(error.message).toContain(
       `webhooks[0].matchConditions[0].expression: Invalid value: "params.x": compilation failed: ERROR: <input>:1:1: undeclared reference to 'params'`,
     );
@@ -364,7 +364,7 @@ describe("a mutating policy", () => {
   test("that goes wrong denies, unless its failures are ignored", async () => {
     const misplaced = apply("Object{data: Object.spec{x: '1'}}");
     await mutating([misplaced]);
-    const error = await refusal(create("a"));
+    const error = await rejectionOf(create("a"));
     expect([error.code, error.message]).toEqual([
       403,
       `policy 'test' with binding 'test' denied request: type mismatch: unexpected type name "Object.spec", expected "Object.data", which matches field name path from root Object type`,
@@ -375,10 +375,10 @@ describe("a mutating policy", () => {
   });
 
   test("must make what its patch type says", async () => {
-    expect((await refusal(mutating([apply("{'a': 1}")]))).message).toContain(
+    expect((await rejectionOf(mutating([apply("{'a': 1}")]))).message).toContain(
       "must evaluate to Object but got map(string, int)",
     );
-    expect((await refusal(mutating([patch("Object{}")]))).message).toContain(
+    expect((await rejectionOf(mutating([patch("Object{}")]))).message).toContain(
       "must evaluate to list(JSONPatch) but got Object",
     );
   });

@@ -1,7 +1,7 @@
 import { checkObject } from "../../kinds/machinery/check.ts";
 import { type PriorityClass, priorityClassKind } from "../../kinds/scheduling/priority_class.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
-import { type AdmissionPlugin, type AdmissionRequest, refused } from "./admission.ts";
+import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 import { newPodSpec } from "./new_pod.ts";
 
 /** What pods have where no class is the default. */
@@ -30,7 +30,7 @@ export class Priority implements AdmissionPlugin {
       const other = this.#all().find((each) => each.globalDefault && each.metadata?.name !== name);
       if (other === undefined) return;
       const said = `PriorityClass ${other.metadata?.name} is already marked as default. Only one default can exist`;
-      throw refused(request, said);
+      throw admissionForbidden(request, said);
     };
     const loading = this.#classes.ready();
     return loading ? loading.then(look) : look();
@@ -42,12 +42,12 @@ export class Priority implements AdmissionPlugin {
     const { name, value, preemptionPolicy } = this.#classOf(request, spec.priorityClassName ?? "");
     if (name !== "") spec.priorityClassName = name;
     if (spec.priority !== undefined && spec.priority !== value)
-      throw refused(
+      throw admissionForbidden(
         request,
         `the integer value of priority (${spec.priority}) must not be provided in pod spec; priority admission controller computed ${value} from the given PriorityClass name`,
       );
     if (spec.preemptionPolicy !== undefined && spec.preemptionPolicy !== preemptionPolicy)
-      throw refused(
+      throw admissionForbidden(
         request,
         `the string value of PreemptionPolicy (${spec.preemptionPolicy}) must not be provided in pod spec; priority admission controller computed ${preemptionPolicy} from the given PriorityClass name`,
       );
@@ -65,7 +65,8 @@ export class Priority implements AdmissionPlugin {
             .filter(({ globalDefault }) => globalDefault)
             .sort((a, b) => a.value - b.value)[0]
         : this.#all().find(({ metadata }) => metadata?.name === wanted);
-    if (found === undefined && wanted !== "") throw refused(request, `no PriorityClass with name ${wanted} was found`);
+    if (found === undefined && wanted !== "")
+      throw admissionForbidden(request, `no PriorityClass with name ${wanted} was found`);
     if (found === undefined) return ordinary;
     const { metadata, value, preemptionPolicy = ordinary.preemptionPolicy } = found;
     return { name: metadata?.name ?? "", value, preemptionPolicy };

@@ -5,7 +5,7 @@ import type { AdmissionRequest } from "./admission.ts";
  * Who changes an object and is asked once more in the second round: those that want to see what others changed after them
  * (reinvocationPolicy IfNeeded), and that something was changed after.
  */
-export class Rounds<Caller> {
+export class ReinvocationState<Caller> {
   readonly #rounds = new WeakMap<AdmissionRequest, Round<Caller>>();
 
   /** Call `end` of what this returns when all have been asked. */

@@ -1,6 +1,6 @@
 import { isRecord } from "../../lib/record.ts";
 import { type ApiObject, copyJson, equalJson } from "../registry/object.ts";
-import { checkedBody, fillParts } from "../registry/verbs/incoming.ts";
+import { checkedBody, ensureSpecAndStatus } from "../registry/verbs/incoming.ts";
 import type { AdmissionRequest } from "./admission.ts";
 
 /**
@@ -23,7 +23,7 @@ function settled({ kind, subresource }: AdmissionRequest, object: ApiObject, pat
   const result: ApiObject =
     subresource === "status" ? { ...object, metadata, status: patched.status } : { ...patched, metadata };
   if (kind.status && subresource !== "status" && subresource !== "approval") result.status = object.status;
-  fillParts(kind, result);
+  ensureSpecAndStatus(kind, result);
   kind.defaults?.(result);
   return result;
 }

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:test";
-import { refusal, type TestCluster, valueAt } from "../registry/cluster.test_support.ts";
+import { rejectionOf, type TestCluster, valueAt } from "../registry/cluster.test_support.ts";
 import { patchOf, WebhookServer } from "./webhook_server.test_support.ts";
 
 let server: WebhookServer;
@@ -34,7 +34,7 @@ describe("who is for another version of the resource sees the object in it", () 
       spec: { policyName: "a", validationActions: ["Deny"] },
     });
     await report("yes");
-    expect((await refusal(report("no"))).message).toContain("denied request: failed expression: object.note");
+    expect((await rejectionOf(report("no"))).message).toContain("denied request: failed expression: object.note");
     const exact = { ...spec, matchConstraints: { resourceRules: [rule], matchPolicy: "Exact" } };
     await cluster.update("validatingadmissionpolicies", "a", { metadata: { name: "a" }, spec: exact });
     await report("no");

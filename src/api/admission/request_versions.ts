@@ -6,7 +6,7 @@ import { replaceObject } from "./replace_object.ts";
 /** Requests as webhooks and policies see them that are for another version of the resource (matchPolicy Equivalent). */
 
 /** The request itself for its own version. Else its objects are converted; rejects as the conversion does. */
-export async function seenAs(request: AdmissionRequest, kind: AnyKind): Promise<AdmissionRequest> {
+export async function convertRequest(request: AdmissionRequest, kind: AnyKind): Promise<AdmissionRequest> {
   if (kind === request.kind) return request;
   const seen = { ...request, kind, requestKind: request.kind };
   // Scale and its like are the same beside each version.
@@ -17,7 +17,7 @@ export async function seenAs(request: AdmissionRequest, kind: AnyKind): Promise<
 }
 
 /** What replaceObject does, with the patched object in the version that was seen. Rejects as that throws. */
-export async function replaceSeen(
+export async function replaceConverted(
   request: AdmissionRequest,
   seen: AdmissionRequest,
   patched: unknown,

@@ -2,7 +2,7 @@ import { checkObject } from "../../kinds/machinery/check.ts";
 import { type RuntimeClass, runtimeClassKind } from "../../kinds/node/runtime_class.ts";
 import { equalJson } from "../registry/object.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
-import { type AdmissionPlugin, type AdmissionRequest, refused } from "./admission.ts";
+import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 import { newPodSpec } from "./new_pod.ts";
 
 /** A pod takes from its RuntimeClass what its sandbox costs, and where it can run. */
@@ -21,15 +21,18 @@ export class RuntimeClassAdmission implements AdmissionPlugin {
       const runtimeClass = this.#classOf(request, spec.runtimeClassName);
       const overhead = runtimeClass?.overhead?.podFixed;
       if (spec.overhead !== undefined && overhead === undefined)
-        throw refused(request, "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead");
+        throw admissionForbidden(
+          request,
+          "pod rejected: Pod Overhead set without corresponding RuntimeClass defined Overhead",
+        );
       if (spec.overhead !== undefined && !equalJson(spec.overhead, overhead))
-        throw refused(request, "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead");
+        throw admissionForbidden(request, "pod rejected: Pod's Overhead doesn't match RuntimeClass's defined Overhead");
       if (overhead !== undefined) spec.overhead = { ...overhead };
       const { nodeSelector = {}, tolerations = [] } = runtimeClass?.scheduling ?? {};
       for (const [key, value] of Object.entries(nodeSelector)) {
         const own = spec.nodeSelector?.[key];
         if (own !== undefined && own !== value)
-          throw refused(
+          throw admissionForbidden(
             request,
             `conflict: runtimeClass.scheduling.nodeSelector[${key}] = ${value}; pod.spec.nodeSelector[${key}] = ${own}`,
           );
@@ -45,7 +48,8 @@ export class RuntimeClassAdmission implements AdmissionPlugin {
   #classOf(request: AdmissionRequest, name: string | undefined): RuntimeClass | undefined {
     if (!name) return undefined;
     const found = this.#classes.in().get(name);
-    if (found === undefined) throw refused(request, `pod rejected: RuntimeClass ${JSON.stringify(name)} not found`);
+    if (found === undefined)
+      throw admissionForbidden(request, `pod rejected: RuntimeClass ${JSON.stringify(name)} not found`);
     return checkObject(runtimeClassKind, found).object;
   }
 }

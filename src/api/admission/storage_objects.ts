@@ -2,7 +2,7 @@ import { compareQuantities, parseQuantity } from "../../kinds/machinery/quantity
 import { isRecord } from "../../lib/record.ts";
 import type { Fields } from "../registry/object.ts";
 import type { WatchedObjects } from "../registry/watch/watched_objects.ts";
-import { type AdmissionPlugin, type AdmissionRequest, refused } from "./admission.ts";
+import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
 
 /** What keeps a volume or a claim until nobody uses it; the storage protection controller takes it away then. */
 const protections: ReadonlyMap<string, string> = new Map([
@@ -38,12 +38,12 @@ export class ClaimResize implements AdmissionPlugin {
     if (before === undefined || after === undefined) return;
     if (compareQuantities(parseQuantity(after), parseQuantity(before)) <= 0) return;
     if (!isRecord(old.status) || old.status.phase !== "Bound")
-      throw refused(request, "Only bound persistent volume claims can be expanded");
+      throw admissionForbidden(request, "Only bound persistent volume claims can be expanded");
     const look = () => {
       const name = classOf(object);
       const allowed = name !== "" && name === classOf(old) && this.#classes.in().get(name)?.allowVolumeExpansion;
       if (!allowed)
-        throw refused(
+        throw admissionForbidden(
           request,
           "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize",
         );

@@ -1,7 +1,10 @@
 import { expect, test } from "bun:test";
-import { denied } from "./webhook_review.ts";
+import { webhookDenied } from "./webhook_review.ts";
 
 test("a refusal is told though its status holds an integer beyond 2^53", () => {
-  const error = denied("guard.example.com", { message: "too many", details: { retryAfterSeconds: 9007199254740993n } });
+  const error = webhookDenied("guard.example.com", {
+    message: "too many",
+    details: { retryAfterSeconds: 9007199254740993n },
+  });
   expect(error.message).toBe('admission webhook "guard.example.com" denied the request: too many');
 });

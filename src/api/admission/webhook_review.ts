@@ -106,7 +106,7 @@ export function verdictOf(answer: unknown, uid: string, version: ReviewVersion, 
 }
 
 /** What the client is told when a webhook says no. */
-export function denied(webhook: string, said: Verdict["status"]): StatusError {
+export function webhookDenied(webhook: string, said: Verdict["status"]): StatusError {
   const by = `admission webhook ${JSON.stringify(webhook)} denied the request`;
   const { message, reason, code, details } = readStatus(400, stringifyJson({ ...said, status: "Failure" }));
   const text = message || reason;

@@ -9,14 +9,14 @@ import { silentLog, TestCluster, valueAt } from "../registry/cluster.test_suppor
 import type { Fields } from "../registry/object.ts";
 
 /** What a webhook says to a request; the uid and the frame are added. */
-export type Answer = (request: Fields, path: string) => object | Promise<object>;
+export type WebhookResponse = (request: Fields, path: string) => object | Promise<object>;
 
 /** A webhook server over real TLS, which the Service default/hook leads to. */
 export class WebhookServer {
   readonly #listening: Listening;
   readonly caBundle: string;
   readonly requests: Fields[] = [];
-  answer: Answer = () => ({ allowed: true });
+  answer: WebhookResponse = () => ({ allowed: true });
   /** In place of a whole answer. */
   raw: ((review: Fields) => Response | Promise<Response>) | undefined;
 

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:test";
 import { fastClock } from "../../env/real/real.test_support.ts";
-import { admin, refusal, type TestCluster, valueAt } from "../registry/cluster.test_support.ts";
+import { admin, rejectionOf, type TestCluster, valueAt } from "../registry/cluster.test_support.ts";
 import { patchOf, WebhookServer } from "./webhook_server.test_support.ts";
 
 let server: WebhookServer;
@@ -26,7 +26,7 @@ describe("a validating webhook", () => {
   test("is told who wants what, and its refusal is the client's answer", async () => {
     await configure("validating", server.webhook("no"));
     server.answer = () => ({ allowed: false, status: { message: "not on Sundays", code: 403, reason: "Forbidden" } });
-    const error = await refusal(create("a"));
+    const error = await rejectionOf(create("a"));
     expect(error.message).toBe('admission webhook "no.example.com" denied the request: not on Sundays');
     expect([error.code, error.reason]).toEqual([403, "Forbidden"]);
     const resource = { group: "", version: "v1", resource: "configmaps" };
@@ -51,7 +51,7 @@ describe("a validating webhook", () => {
   test("that gives no reason denies without explanation", async () => {
     await configure("validating", server.webhook("no"));
     server.answer = () => ({ allowed: false });
-    const error = await refusal(create("a"));
+    const error = await rejectionOf(create("a"));
     expect(error.message).toBe('admission webhook "no.example.com" denied the request without explanation');
     expect(error.code).toBe(400);
   });
@@ -61,7 +61,7 @@ describe("a validating webhook", () => {
     await create("a");
     await configure("validating", server.webhook("keep", { rules }));
     server.answer = () => ({ allowed: false, status: { message: "it stays" } });
-    expect((await refusal(cluster.delete("configmaps", "a"))).message).toContain("it stays");
+    expect((await rejectionOf(cluster.delete("configmaps", "a"))).message).toContain("it stays");
     expect(server.requests[0]).toMatchObject({
       operation: "DELETE",
       object: null,
@@ -140,7 +140,7 @@ describe("a mutating webhook", () => {
   test("whose patch does not fit is an error of the server", async () => {
     await configure("mutating", server.webhook("broken", { failurePolicy: "Ignore" }));
     server.answer = () => patchOf({ op: "remove", path: "/spec/nothing" });
-    const error = await refusal(create("a"));
+    const error = await rejectionOf(create("a"));
     expect(error.code).toBe(500);
     expect(error.message).toStartWith("Internal error occurred: ");
   });
@@ -163,7 +163,7 @@ describe("a webhook that fails", () => {
   for (const [what, change, reason] of failures)
     test(`because it ${what} stops the request`, async () => {
       await configure("validating", server.webhook("lost", change));
-      const error = await refusal(create("a"));
+      const error = await rejectionOf(create("a"));
       expect(error.message).toBe(
         `Internal error occurred: failed calling webhook "lost.example.com": failed to call webhook: ${reason}`,
       );
@@ -174,7 +174,7 @@ describe("a webhook that fails", () => {
     cluster = await server.cluster(fastClock(20));
     server.raw = () => new Promise<Response>(() => undefined);
     await configure("validating", server.webhook("slow", { timeoutSeconds: 1 }));
-    expect((await refusal(create("a"))).message).toEndWith(
+    expect((await rejectionOf(create("a"))).message).toEndWith(
       'Post "https://hook.default.svc:443/slow?timeout=1s": context deadline exceeded',
     );
     await cluster.delete("validatingwebhookconfigurations", "test-validating");
@@ -209,7 +209,7 @@ describe("a webhook that fails", () => {
     test(`because its answer ${what} stops the request`, async () => {
       server.raw = answer;
       await configure("validating", server.webhook("odd"));
-      expect((await refusal(create("a"))).message).toContain(text);
+      expect((await rejectionOf(create("a"))).message).toContain(text);
     });
 });
 
@@ -228,7 +228,7 @@ test("a webhook is asked when its match conditions hold; one that fails counts a
 
   await configure("validating", server.webhook("picky", conditions("object.missing == 1")));
   await create("skipped-too");
-  const error = await refusal(create("b"));
+  const error = await rejectionOf(create("b"));
   expect([error.code, error.message]).toEqual([
     403,
     `configmaps "b" is forbidden: expression 'object.missing == 1' resulted in error: no such key: missing`,
@@ -255,7 +255,7 @@ describe("what is sent to a subresource", () => {
     const where = { resource: { group: "", version: "v1", plural: "pods" }, namespace: "default", name: "web" };
     const options = { kind: "PodExecOptions", command: ["sh"], stdin: true };
     const connected = cluster.core.connect({ ...where, identity: admin, subresource: "exec", options });
-    expect((await refusal(connected)).message).toEndWith("denied the request: no");
+    expect((await rejectionOf(connected)).message).toEndWith("denied the request: no");
     expect(server.requests[0]).toMatchObject({
       kind: { group: "", version: "v1", kind: "PodExecOptions" },
       resource: { group: "", version: "v1", resource: "pods" },
@@ -270,7 +270,7 @@ describe("what is sent to a subresource", () => {
     await configure("validating", server.webhook("evict", about("*", "*/*")));
     const eviction = { apiVersion: "policy/v1", kind: "Eviction", metadata: { name: "web" } };
     const evict = () => cluster.send("create", "pods", { name: "web", subresource: "eviction" }, eviction);
-    await refusal(evict());
+    await rejectionOf(evict());
     server.answer = () => ({ allowed: true });
     await evict();
     expect(server.requests.map(({ operation, subResource }) => `${operation} ${subResource}`)).toEqual([

@@ -5,11 +5,11 @@ import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { WebhookClient } from "../webhook_client.ts";
-import { type AdmissionRequest, refused } from "./admission.ts";
+import { type AdmissionRequest, admissionForbidden } from "./admission.ts";
 import type { MatchConditions } from "./match_conditions.ts";
-import { matchesNamespace, matchesObject, versionNamed } from "./matching.ts";
-import { seenAs } from "./request_versions.ts";
-import { denied, type ReviewVersion, reviewOf, type Verdict, verdictOf } from "./webhook_review.ts";
+import { matchedVersion, matchesNamespace, matchesObject } from "./matching.ts";
+import { convertRequest } from "./request_versions.ts";
+import { type ReviewVersion, reviewOf, type Verdict, verdictOf, webhookDenied } from "./webhook_review.ts";
 import type { Hook } from "./webhook_source.ts";
 
 type Webhook = MutatingWebhook | ValidatingWebhook;
@@ -35,11 +35,11 @@ export class Webhooks {
   /** The request in the version that the webhook wants to see; undefined: it is not for this request. */
   async match({ webhook }: Hook, request: AdmissionRequest): Promise<AdmissionRequest | undefined> {
     const { rules = [], matchConditions = [] } = webhook;
-    const kind = versionNamed(rules, request, webhook.matchPolicy, this.#options.kinds);
+    const kind = matchedVersion(rules, request, webhook.matchPolicy, this.#options.kinds);
     if (kind === undefined) return undefined;
     if (!matchesObject(webhook.objectSelector, request)) return undefined;
     if (!(await matchesNamespace(webhook.namespaceSelector, request, this.#options.storage))) return undefined;
-    const seen = await seenAs(request, kind);
+    const seen = await convertRequest(request, kind);
     if (matchConditions.length === 0) return seen;
     try {
       const engine = this.#options.matchConditions;
@@ -47,7 +47,7 @@ export class Webhooks {
       return (await engine.matches(matchConditions, seen)) ? seen : undefined;
     } catch (error) {
       if (webhook.failurePolicy === "Ignore") return undefined;
-      throw refused(request, error instanceof Error ? error.message : String(error));
+      throw admissionForbidden(request, error instanceof Error ? error.message : String(error));
     }
   }
 
@@ -76,7 +76,7 @@ export class Webhooks {
     for (const [key, value] of Object.entries(verdict.auditAnnotations))
       request.auditAnnotations.set(`${name}/${key}`, value);
     request.warnings.push(...verdict.warnings);
-    if (!verdict.allowed) throw denied(name, verdict.status);
+    if (!verdict.allowed) throw webhookDenied(name, verdict.status);
     return verdict;
   }
 

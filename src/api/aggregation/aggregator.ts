@@ -5,9 +5,9 @@ import type { Observed } from "../../kinds/kind.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Identity } from "../core.ts";
 import { arrayAt, recordAt, stringAt } from "../http/codec/json_value.ts";
-import { definitionsOfVersion, type ForeignDefinitions } from "../http/openapi/v2_aggregated.ts";
-import { jsonAnswer } from "../http/respond.ts";
-import { askExtension, type ExtensionOptions, readExtension } from "./extension_server.ts";
+import { type AggregatedDefinitions, definitionsOfVersion } from "../http/openapi/v2_aggregated.ts";
+import { jsonResponse } from "../http/respond.ts";
+import { type ExtensionOptions, proxyToExtension, readExtension } from "./extension_server.ts";
 
 export interface AggregatorOptions extends ExtensionOptions {
   /** As they are now: local ones too. */
@@ -45,7 +45,7 @@ export class Aggregator {
     identity: Identity,
     peer: Peer,
   ): Promise<Response | ProtocolSwitch> {
-    return askExtension(this.#options, apiService, request, identity, peer.address);
+    return proxyToExtension(this.#options, apiService, request, identity, peer.address);
   }
 
   /** `local`, the answer to GET /apis in any of its forms, with the groups of the others. */
@@ -64,7 +64,7 @@ export class Aggregator {
         if (at < 0) items.push({ metadata, versions: [version] });
         else items[at] = { metadata, versions: [...arrayAt(items[at], "versions"), version] };
       }
-      return jsonAnswer(200, { ...object, items }, contentType);
+      return jsonResponse(200, { ...object, items }, contentType);
     }
     const groups = [...arrayAt(object, "groups")];
     for (const name of new Set(remote.map(({ spec }) => spec.group ?? ""))) {
@@ -73,7 +73,7 @@ export class Aggregator {
       if (at < 0) groups.push(merged);
       else groups[at] = merged;
     }
-    return jsonAnswer(200, { ...object, groups }, contentType);
+    return jsonResponse(200, { ...object, groups }, contentType);
   }
 
   /** The same of GET /apis/GROUP, which may be a 404 here. */
@@ -81,7 +81,7 @@ export class Aggregator {
     const remote = this.#remote().filter(({ spec }) => spec.group === name);
     if (remote.length === 0) return local;
     const group: unknown = local.status === 200 ? await local.json() : undefined;
-    return jsonAnswer(200, { kind: "APIGroup", apiVersion: "v1", ...mergeGroup(name, group, remote) });
+    return jsonResponse(200, { kind: "APIGroup", apiVersion: "v1", ...mergeGroup(name, group, remote) });
   }
 
   /** The same of GET /openapi/v3. What a server does not say in time is left out until it does. */
@@ -97,11 +97,11 @@ export class Aggregator {
         if (found !== undefined) paths[path] = found;
       }),
     );
-    return jsonAnswer(200, { paths });
+    return jsonResponse(200, { paths });
   }
 
   /** What each of the others defines in OpenAPI v2; those that say nothing in time, or know no v2, are left out. */
-  async definitions(): Promise<readonly ForeignDefinitions[]> {
+  async definitions(): Promise<readonly AggregatedDefinitions[]> {
     const found = await Promise.all(
       this.#remote().map(async (apiService) => {
         const { group = "", version = "" } = apiService.spec;

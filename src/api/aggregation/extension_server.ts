@@ -16,7 +16,7 @@ import { readStatus } from "../../kinds/meta/read_status.ts";
 import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import type { ApiCore, Identity } from "../core.ts";
 import { recordAt, stringAt } from "../http/codec/json_value.ts";
-import { relay } from "../http/proxy/reverse_proxy.ts";
+import { reverseProxy } from "../http/proxy/reverse_proxy.ts";
 import { noEndpoints, ObjectReader, serviceEndpoints } from "../http/proxy/service_endpoints.ts";
 
 export interface ExtensionOptions {
@@ -41,7 +41,7 @@ export interface Availability {
 }
 
 /** Hands a request on. Throws StatusError 503 when the server cannot be reached. */
-export async function askExtension(
+export async function proxyToExtension(
   options: ExtensionOptions,
   apiService: Observed<APIService>,
   request: Request,
@@ -54,7 +54,7 @@ export async function askExtension(
     if (!isNotFound(error)) throw error;
     throw new StatusError(503, "ServiceUnavailable", `service unavailable: ${describeError(error)}`);
   });
-  return relay(options.relay, request, {
+  return reverseProxy(options.relay, request, {
     url: `${origin}${url.pathname}${url.search}`,
     tls,
     clientAddress,

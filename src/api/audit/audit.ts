@@ -6,8 +6,8 @@ import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Attributes } from "../authorization.ts";
 import type { ApiCore, Identity } from "../core.ts";
-import type { Passage } from "../http/request_context.ts";
-import { type AuditPolicy, type AuditWish, auditWish, type Stage } from "./policy.ts";
+import type { RequestContext } from "../http/request_context.ts";
+import { type AuditDecision, type AuditPolicy, evaluateAuditPolicy, type Stage } from "./policy.ts";
 
 export interface AuditOptions {
   readonly clock: Clock;
@@ -25,25 +25,25 @@ export class Audit {
   }
 
   /** undefined: the policy wants nothing of this request. */
-  begin(passage: Passage, request: Request, attributes: Attributes, caller: Identity): AuditRecord | undefined {
+  begin(ctx: RequestContext, request: Request, attributes: Attributes, caller: Identity): AuditRecord | undefined {
     const { policy, core, clock } = this.#options;
-    const wish = auditWish(policy, attributes);
-    if (wish.level === "None") return undefined;
-    const record = new AuditRecord(this.#options, wish, {
+    const decision = evaluateAuditPolicy(policy, attributes);
+    if (decision.level === "None") return undefined;
+    const record = new AuditRecord(this.#options, decision, {
       kind: "Event",
       apiVersion: "audit.k8s.io/v1",
-      level: wish.level,
-      auditID: passage.id,
-      requestURI: `${passage.url.pathname}${passage.url.search}`,
+      level: decision.level,
+      auditID: ctx.id,
+      requestURI: `${ctx.url.pathname}${ctx.url.search}`,
       verb: attributes.verb,
       user: userOf(caller),
       ...(caller === attributes.identity ? {} : { impersonatedUser: userOf(attributes.identity) }),
-      sourceIPs: [passage.peer.address],
+      sourceIPs: [ctx.peer.address],
       userAgent: request.headers.get("user-agent") ?? undefined,
-      objectRef: "path" in attributes ? undefined : referenceOf(attributes, passage),
+      objectRef: "path" in attributes ? undefined : referenceOf(attributes, ctx),
       requestReceivedTimestamp: rfc3339Micro(clock.now()),
     });
-    passage.core = record.listening(core);
+    ctx.core = record.listening(core);
     record.tell("RequestReceived");
     return record;
   }
@@ -52,14 +52,14 @@ export class Audit {
 /** One request's events. */
 export class AuditRecord {
   readonly #options: AuditOptions;
-  readonly #wish: AuditWish;
+  readonly #decision: AuditDecision;
   readonly #event: Record<string, unknown>;
   /** From admission. */
   readonly #annotations = new Map<string, string>();
 
-  constructor(options: AuditOptions, wish: AuditWish, event: Record<string, unknown>) {
+  constructor(options: AuditOptions, decision: AuditDecision, event: Record<string, unknown>) {
     this.#options = options;
-    this.#wish = wish;
+    this.#decision = decision;
     this.#event = event;
   }
 
@@ -70,9 +70,9 @@ export class AuditRecord {
       connect: (request) => core.connect({ ...request, auditAnnotations: this.#annotations }),
       call: async (request) => {
         // Now, as text: the core goes on to change it.
-        if (request.body !== undefined && this.#wish.level !== "Metadata")
+        if (request.body !== undefined && this.#decision.level !== "Metadata")
           this.#event.requestObject = this.#shown(request.body);
-        const isShown = this.#wish.level === "RequestResponse";
+        const isShown = this.#decision.level === "RequestResponse";
         const byPages = request.byPages === true && !isShown;
         const response = await core.call({ ...request, byPages, auditAnnotations: this.#annotations });
         if (isShown) this.#event.responseObject = this.#shown(response.object);
@@ -86,7 +86,7 @@ export class AuditRecord {
     this.#event.responseStatus = { metadata: {}, code };
     // What a webhook's patch says is part of the object.
     const shown = [...this.#annotations].filter(
-      ([key]) => this.#wish.level !== "Metadata" || !key.startsWith("patch."),
+      ([key]) => this.#decision.level !== "Metadata" || !key.startsWith("patch."),
     );
     this.#event.annotations = {
       ...Object.fromEntries(shown),
@@ -108,14 +108,14 @@ export class AuditRecord {
   }
 
   tell(stage: Stage): void {
-    if (this.#wish.omitStages.has(stage)) return;
+    if (this.#decision.omitStages.has(stage)) return;
     const stageTimestamp = rfc3339Micro(this.#options.clock.now());
     this.#options.write(stringifyJson({ ...this.#event, stage, stageTimestamp }));
   }
 
   #shown(object: unknown): unknown {
     const copy: unknown = parseJson(stringifyJson(object));
-    if (!this.#wish.omitManagedFields || !isRecord(copy)) return copy;
+    if (!this.#decision.omitManagedFields || !isRecord(copy)) return copy;
     const items = Array.isArray(copy.items) ? copy.items : [];
     for (const each of [copy, ...items])
       if (isRecord(each) && isRecord(each.metadata)) Reflect.deleteProperty(each.metadata, "managedFields");
@@ -127,7 +127,10 @@ function userOf({ name, groups, uid, extra }: Identity): Record<string, unknown>
   return { username: name, uid, groups, extra };
 }
 
-function referenceOf(attributes: Exclude<Attributes, { path: string }>, { url }: Passage): Record<string, unknown> {
+function referenceOf(
+  attributes: Exclude<Attributes, { path: string }>,
+  { url }: RequestContext,
+): Record<string, unknown> {
   const { resource, namespace, name, group, subresource } = attributes;
   const [, root, first, second] = url.pathname.split("/");
   const apiVersion = root === "api" ? first : second;

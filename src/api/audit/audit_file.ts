@@ -99,20 +99,20 @@ export class AuditFile {
     const { disk, clock, path, maxBackup, maxAgeDays } = this.#options;
     await this.#file?.file.close();
     this.#file = undefined;
-    const folder = path.slice(0, path.lastIndexOf("/"));
-    const name = path.slice(folder.length + 1);
+    const directory = path.slice(0, path.lastIndexOf("/"));
+    const name = path.slice(directory.length + 1);
     const dot = name.lastIndexOf(".");
     const [stem, extension] = dot > 0 ? [name.slice(0, dot), name.slice(dot)] : [name, ""];
     const stamp = new Date(clock.now()).toISOString().slice(0, 23).replaceAll(":", "-");
-    await disk.rename(path, `${folder}/${stem}-${stamp}${extension}`);
-    const old = (await disk.list(folder))
+    await disk.rename(path, `${directory}/${stem}-${stamp}${extension}`);
+    const old = (await disk.list(directory))
       .filter((each) => each !== name && each.startsWith(`${stem}-`) && each.endsWith(extension))
       .reverse();
     for (const [at, each] of old.entries()) {
       const [date, time] = each.slice(stem.length + 1, stem.length + 24).split("T");
       const madeAt = Date.parse(`${date}T${time?.replaceAll("-", ":")}Z`);
       const isOld = maxAgeDays > 0 && madeAt < clock.now() - maxAgeDays * dayMs;
-      if (isOld || (maxBackup > 0 && at >= maxBackup)) await disk.remove(`${folder}/${each}`);
+      if (isOld || (maxBackup > 0 && at >= maxBackup)) await disk.remove(`${directory}/${each}`);
     }
   }
 }

@@ -41,13 +41,13 @@ export const AuditPolicy = z
   );
 export type AuditPolicy = z.infer<typeof AuditPolicy>;
 
-export interface AuditWish {
+export interface AuditDecision {
   readonly level: Level;
   readonly omitStages: ReadonlySet<Stage>;
   readonly omitManagedFields: boolean;
 }
 
-const nothing: AuditWish = { level: "None", omitStages: new Set(), omitManagedFields: false };
+const nothing: AuditDecision = { level: "None", omitStages: new Set(), omitManagedFields: false };
 
 /** Their bodies are secrets, and a log is read by more people than they are for: no policy has them written. */
 const secret: ReadonlySet<string> = new Set([
@@ -63,7 +63,7 @@ function isSecret(attributes: Attributes): boolean {
 }
 
 /** The first rule that matches decides. */
-export function auditWish(policy: AuditPolicy, attributes: Attributes): AuditWish {
+export function evaluateAuditPolicy(policy: AuditPolicy, attributes: Attributes): AuditDecision {
   const rule = policy.rules.find((each) => ruleMatches(each, attributes));
   if (rule === undefined || rule.level === "None") return nothing;
   return {

@@ -25,7 +25,7 @@ interface Named {
   readonly uid: string;
 }
 
-export interface TokenWish {
+export interface TokenSpec {
   readonly namespace: string;
   readonly account: Named;
   readonly audiences: readonly string[];
@@ -74,7 +74,7 @@ export class ServiceAccountTokens implements TokenVerifier {
     this.#options = options;
   }
 
-  async issue({ namespace, account, audiences, seconds, warnAfterSeconds, ...bound }: TokenWish): Promise<string> {
+  async issue({ namespace, account, audiences, seconds, warnAfterSeconds, ...bound }: TokenSpec): Promise<string> {
     const { issuer, clock, random } = this.#options;
     const now = Math.floor(clock.now() / 1000);
     return this.#sign({

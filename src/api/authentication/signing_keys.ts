@@ -11,7 +11,7 @@ import type { Clock } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { type KeyValue, type Store, StoreError, type Watch } from "../../store/store.ts";
-import { sealedVersion, type ValueSeal } from "../registry/storage/encryption.ts";
+import { encryptedValueVersion, type ValueCipher } from "../registry/storage/encryption.ts";
 
 const dayMs = 86_400_000;
 /** A key signs for this long; it verifies for as long as it is in the store. */
@@ -21,8 +21,8 @@ const publishedForMs = dayMs;
 const retryMs = 500;
 
 /** Where they lie in the store. */
-export const signingKeysAt = "/wherry/service-account-keys";
-const storeKey = new TextEncoder().encode(signingKeysAt);
+export const signingKeysStoreKey = "/wherry/service-account-keys";
+const storeKey = new TextEncoder().encode(signingKeysStoreKey);
 const text = z.string().max(100);
 const StoredKeys = z.object({
   version: z.literal(1),
@@ -53,7 +53,7 @@ export interface SigningKeysOptions {
   readonly clock: Clock;
   readonly log: Log;
   /** Absent: they lie there in the clear. */
-  readonly seal?: ValueSeal;
+  readonly cipher?: ValueCipher;
 }
 
 /**
@@ -139,7 +139,7 @@ export class SigningKeys {
       keys: [{ signsFromMs, key: makeKey(random) }, ...(stored?.keys ?? [])].slice(0, 100),
     };
     const plain = new TextEncoder().encode(JSON.stringify(keys));
-    const value = this.#options.seal?.seal(signingKeysAt, plain) ?? plain;
+    const value = this.#options.cipher?.encrypt(signingKeysStoreKey, plain) ?? plain;
     await store.txn({
       compare: [{ key: storeKey, target: "mod", result: "=", operand: basis }],
       success: [{ type: "put", key: storeKey, value }],
@@ -172,15 +172,15 @@ export class SigningKeys {
   }
 
   #parse({ value }: KeyValue): StoredKeys {
-    const { seal } = this.#options;
-    // SealError says by itself what to do.
-    const plain = seal && value[0] === sealedVersion ? seal.open(signingKeysAt, value) : value;
+    const { cipher } = this.#options;
+    // EncryptionError says by itself what to do.
+    const plain = cipher && value[0] === encryptedValueVersion ? cipher.decrypt(signingKeysStoreKey, value) : value;
     try {
       return StoredKeys.parse(JSON.parse(new TextDecoder().decode(plain)));
     } catch {
       // Not with the cause: it may quote what is secret.
       throw new Error(
-        `Cannot read the ServiceAccount signing keys in the store key ${signingKeysAt}. Delete that key and restart the server to generate new signing keys`,
+        `Cannot read the ServiceAccount signing keys in the store key ${signingKeysStoreKey}. Delete that key and restart the server to generate new signing keys`,
       );
     }
   }

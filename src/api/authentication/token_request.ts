@@ -13,7 +13,7 @@ import type { StoredObject } from "../registry/object.ts";
 import type { Procedure } from "../registry/registry.ts";
 import { admitSubresource } from "../registry/verbs/admit.ts";
 import type { ObjectReader } from "./object_reader.ts";
-import { podTokenSeconds, type ServiceAccountTokens, type TokenWish } from "./service_account_tokens.ts";
+import { podTokenSeconds, type ServiceAccountTokens, type TokenSpec } from "./service_account_tokens.ts";
 
 const kind = { group: "authentication.k8s.io", version: "v1", kind: "TokenRequest" };
 const defaultSeconds = 3600;
@@ -33,9 +33,9 @@ export function requestToken({ tokens, objects, audiences: own }: TokenRequestOp
   return async (registry, subject, request) => {
     const { namespace = "", kind: accounts } = subject;
     const { name = "" } = request;
-    const wish = read(await admitSubresource(registry, subject, request, "CREATE", kind));
-    const { boundObjectRef } = wish.spec;
-    const expirationSeconds = Number(wish.spec.expirationSeconds ?? defaultSeconds);
+    const tokenSpec = read(await admitSubresource(registry, subject, request, "CREATE", kind));
+    const { boundObjectRef } = tokenSpec.spec;
+    const expirationSeconds = Number(tokenSpec.spec.expirationSeconds ?? defaultSeconds);
     const errors: FieldError[] = [];
     const refuse = (detail: string) => errors.push(invalidValue("spec.expirationSeconds", expirationSeconds, detail));
     if (expirationSeconds < leastSeconds) refuse("may not specify a duration less than 10 minutes");
@@ -45,7 +45,7 @@ export function requestToken({ tokens, objects, audiences: own }: TokenRequestOp
     const account = await objects.get("serviceaccounts", namespace, name);
     if (account === undefined) throw notFound(accounts, name);
     const bound = boundObjectRef && (await boundTo(objects, namespace, name, boundObjectRef));
-    const audiences = wish.spec.audiences.length === 0 ? own : wish.spec.audiences;
+    const audiences = tokenSpec.spec.audiences.length === 0 ? own : tokenSpec.spec.audiences;
     const isForPod =
       bound?.pod !== undefined &&
       expirationSeconds === podTokenSeconds &&
@@ -63,7 +63,7 @@ export function requestToken({ tokens, objects, audiences: own }: TokenRequestOp
       apiVersion: `${kind.group}/${kind.version}`,
       kind: kind.kind,
       metadata: { name, namespace, creationTimestamp: rfc3339(now) },
-      spec: { ...wish.spec, audiences, expirationSeconds },
+      spec: { ...tokenSpec.spec, audiences, expirationSeconds },
       status: { token, expirationTimestamp: rfc3339(now + expirationSeconds * 1000) },
     };
   };
@@ -85,10 +85,10 @@ async function boundTo(
   namespace: string,
   account: string,
   reference: NonNullable<TokenRequest["spec"]["boundObjectRef"]>,
-): Promise<Pick<TokenWish, "pod" | "secret" | "node">> {
+): Promise<Pick<TokenSpec, "pod" | "secret" | "node">> {
   const { apiVersion = "", kind: wanted = "", name = "", uid = "" } = reference;
-  const find = async (plural: string, place: string | undefined) => {
-    const object = await objects.get(plural, place, name);
+  const find = async (plural: string, inNamespace: string | undefined) => {
+    const object = await objects.get(plural, inNamespace, name);
     if (object === undefined) throw notFound({ group: "", plural }, name);
     if (uid !== "" && uid !== object.metadata.uid)
       throw new StatusError(

@@ -3,7 +3,7 @@ import { allKinds } from "../../kinds/all.ts";
 import { bootstrapTokenSecret } from "../../kinds/core/bootstrap_token.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { createApiCore } from "../registry/api_core.ts";
-import { CountingRandom, refusal, silentLog, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
+import { CountingRandom, rejectionOf, silentLog, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
 import { InvalidToken } from "./bearer_tokens.ts";
 import { signJwt } from "./jwt.ts";
 
@@ -68,12 +68,12 @@ describe("a ServiceAccount's token", () => {
     const cluster = await started();
     await cluster.create("pods", { metadata: { name: "web" }, spec: { containers: [{ name: "a", image: "x" }] } });
     const bind = (reference: object) =>
-      refusal(tokenOf(cluster, { boundObjectRef: { apiVersion: "v1", ...reference } }));
+      rejectionOf(tokenOf(cluster, { boundObjectRef: { apiVersion: "v1", ...reference } }));
     expect((await bind({ kind: "Pod", name: "web" })).message).toContain("different serviceaccount name");
     expect((await bind({ kind: "Secret", name: "none" })).code).toBe(404);
     expect((await bind({ kind: "ConfigMap", name: "none" })).code).toBe(400);
-    expect((await refusal(tokenOf(cluster, {}, "nobody"))).code).toBe(404);
-    expect((await refusal(tokenOf(cluster, { expirationSeconds: 599 }))).message).toContain("less than 10 minutes");
+    expect((await rejectionOf(tokenOf(cluster, {}, "nobody"))).code).toBe(404);
+    expect((await rejectionOf(tokenOf(cluster, { expirationSeconds: 599 }))).message).toContain("less than 10 minutes");
   });
 
   test("for somebody else is not taken here, and a TokenReview for them takes it", async () => {

@@ -5,7 +5,7 @@ import { difference, emptySet, type FieldSet, intersection, isEmptySet, union } 
 import {
   changesByVersion,
   inVersion,
-  isSame,
+  isSameManager,
   type Manager,
   type Owned,
   type Versions,
@@ -23,7 +23,7 @@ export class ApplyConflict extends Error {
   }
 }
 
-export interface Application {
+export interface ApplyRequest {
   readonly versions: Versions;
   readonly by: Manager;
   readonly config: Readonly<Fields>;
@@ -37,15 +37,15 @@ export interface Application {
  * Server-side apply, as KEP-555 and structured-merge-diff have it: what the configuration says becomes so; what its applier said
  * last time and says no more goes, unless somebody else owns it too. Throws ApplyConflict and ConfigurationError.
  */
-export async function applied(
-  { versions, by, config, force, ignored, time }: Application,
+export async function serverSideApply(
+  { versions, by, config, force, ignored, time }: ApplyRequest,
   /** In the version of the request. */
   live: Readonly<Fields>,
   owned: readonly Owned[],
 ): Promise<{ readonly object: Readonly<Fields>; readonly owned: readonly Owned[] }> {
   const schema = versions.schema(by.apiVersion);
   if (schema === undefined) throw new Error(`no kind is registered for version ${by.apiVersion}`);
-  const last = owned.find((entry) => isSame(entry, by));
+  const last = owned.find((entry) => isSameManager(entry, by));
   const others = owned.filter((entry) => entry !== last);
   const mine: Owned = { ...by, set: difference(fieldsOf(schema, config), ignored, true), time: last?.time };
   const all = merged(schema, live, config);

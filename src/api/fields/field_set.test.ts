@@ -3,12 +3,12 @@ import fc from "fast-check";
 import {
   difference,
   type FieldSet,
-  inOrder,
   intersection,
   isEmptySet,
   isMember,
   pathsOf,
   setOf,
+  sortedSet,
   union,
 } from "./field_set.ts";
 
@@ -72,12 +72,12 @@ test("steps are written in Kubernetes' order, and what has it already is returne
     "f:spec": { "f:ports": { [port(443)]: { "f:port": {}, "f:name": {}, ".": {} }, [port(80)]: {} } },
     "f:metadata": {},
   };
-  const written = inOrder(owned);
+  const written = sortedSet(owned);
   expect(JSON.stringify(written)).toBe(
     JSON.stringify({
       "f:metadata": {},
       "f:spec": { "f:ports": { [port(80)]: {}, [port(443)]: { ".": {}, "f:name": {}, "f:port": {} } } },
     }),
   );
-  expect(inOrder(written)).toBe(written);
+  expect(sortedSet(written)).toBe(written);
 });

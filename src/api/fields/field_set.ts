@@ -127,12 +127,12 @@ export function setOf(...path: readonly string[]): FieldSet {
 const ordered = new WeakSet<FieldSet>();
 
 /** The set with its steps in Kubernetes' order, for clients compare its text. */
-export function inOrder(set: FieldSet): FieldSet {
+export function sortedSet(set: FieldSet): FieldSet {
   if (isEmptySet(set) || ordered.has(set)) return set;
   const steps = Object.keys(set);
   const isSorted = steps.every((step, at) => at === 0 || compareSteps(steps[at - 1] ?? "", step) < 0);
   if (!isSorted) steps.sort(compareSteps);
-  const entries = steps.map((step) => [step, inOrder(set[step] ?? member)] as const);
+  const entries = steps.map((step) => [step, sortedSet(set[step] ?? member)] as const);
   const result =
     isSorted && entries.every(([step, deeper]) => deeper === set[step]) ? set : Object.fromEntries(entries);
   ordered.add(result);

@@ -3,7 +3,7 @@ import type { Message } from "../../kinds/schema.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Fields } from "../registry/object.ts";
 import { type Changes, changesOf } from "./changes.ts";
-import { difference, emptySet, type FieldSet, inOrder, isEmptySet, union } from "./field_set.ts";
+import { difference, emptySet, type FieldSet, isEmptySet, sortedSet, union } from "./field_set.ts";
 
 /** Entries by updates that are kept apart; the oldest beyond them become one. */
 const updateManagers = 10;
@@ -114,7 +114,7 @@ export function writeEntries(owned: readonly Owned[]): ManagedFieldsEntry[] | un
     ...(time === undefined ? {} : { time }),
     fieldsType: "FieldsV1",
     // Sets are shared between revisions and never changed; the entry's type cannot say so.
-    fieldsV1: inOrder(set) as NonNullable<ManagedFieldsEntry["fieldsV1"]>,
+    fieldsV1: sortedSet(set) as NonNullable<ManagedFieldsEntry["fieldsV1"]>,
     ...(subresource === undefined ? {} : { subresource }),
   }));
 }
@@ -124,7 +124,7 @@ function compareText(a: string, b: string): number {
 }
 
 /** An applier is the same at every version of the API. */
-export function isSame(a: Manager, b: Manager): boolean {
+export function isSameManager(a: Manager, b: Manager): boolean {
   return (
     a.manager === b.manager &&
     a.operation === b.operation &&
@@ -167,7 +167,7 @@ export function afterUpdate(owned: readonly Owned[], changes: ChangesByVersion, 
   for (const entry of owned) {
     const seen = changes.get(entry.apiVersion);
     if (seen === undefined) continue;
-    if (isSame(entry, by)) {
+    if (isSameManager(entry, by)) {
       mine = entry;
       continue;
     }

@@ -14,11 +14,11 @@ export interface FairQueueLimits {
   readonly waiting: number;
 }
 
-export type Entrance = "entered" | "full" | "late";
+export type AdmitResult = "entered" | "full" | "late";
 
 interface Flow {
   seated: number;
-  readonly waiting: Set<(entrance: Entrance) => void>;
+  readonly waiting: Set<(result: AdmitResult) => void>;
 }
 
 const mostOfOneFlow = 3 / 4;
@@ -44,7 +44,7 @@ export class FairQueue {
   }
 
   /** "entered": call `leave` when the request is over. At once when a seat is free, else within `waitMs`. */
-  enter(name: string, waitMs: number): Entrance | Promise<Entrance> {
+  enter(name: string, waitMs: number): AdmitResult | Promise<AdmitResult> {
     let flow = this.#flows.get(name);
     if (flow === undefined) {
       flow = { seated: 0, waiting: new Set() };
@@ -78,14 +78,14 @@ export class FairQueue {
     this.#seatNext();
   }
 
-  #wait(name: string, flow: Flow, waitMs: number): Promise<Entrance> {
+  #wait(name: string, flow: Flow, waitMs: number): Promise<AdmitResult> {
     return new Promise((resolve) => {
-      const decided = (entrance: Entrance) => {
+      const decided = (result: AdmitResult) => {
         timer.cancel();
         flow.waiting.delete(decided);
         this.#waiting--;
-        if (entrance !== "entered") this.#forget(name, flow);
-        resolve(entrance);
+        if (result !== "entered") this.#forget(name, flow);
+        resolve(result);
       };
       const timer = this.#clock.schedule(waitMs, () => decided("late"));
       flow.waiting.add(decided);

@@ -55,7 +55,7 @@ test("a greedy client does not starve a modest one", async () => {
 test("whoever keeps all the seats that it gets leaves some for others", async () => {
   const { flows } = control();
   const kept = Array.from({ length: 100 }, () => flows.admit(request("slow"), false));
-  expect(kept.filter((entrance) => !(entrance instanceof Promise)).length).toBeLessThan(40);
+  expect(kept.filter((result) => !(result instanceof Promise)).length).toBeLessThan(40);
   expect(flows.admit(request("modest"), false)).not.toBeInstanceOf(Promise);
 });
 
@@ -75,7 +75,7 @@ test("streams take no seats, and one client has so many at most", async () => {
   await flows.admit(request("bob"), true);
   streams[0]?.leave();
   await flows.admit(request("ann"), true);
-  expect(flows.figures().every(({ seated }) => seated === 0)).toBe(true);
+  expect(flows.metrics().every(({ seated }) => seated === 0)).toBe(true);
 });
 
 test("a schema of one's own puts a client's requests on another level", async () => {

@@ -29,7 +29,7 @@ export interface Admitted {
   leave(): void;
 }
 
-export interface LevelFigures {
+export interface PriorityLevelMetrics {
   readonly level: string;
   /** Requests that may be served at the same time. */
   readonly seats: number;
@@ -80,16 +80,16 @@ export class FlowControl {
     if (queue === undefined) return { ...told, leave: () => undefined };
     const flow = `${object.metadata?.name}/${distinguisher(object, attributes)}`;
     if (isStream) return { ...told, leave: this.#openStream(flow) };
-    const admitted = (entrance: string): Admitted => {
-      if (entrance !== "entered") throw tooMany();
+    const admitted = (result: string): Admitted => {
+      if (result !== "entered") throw tooMany();
       return { ...told, leave: () => queue.leave(flow) };
     };
-    const entrance = queue.enter(flow, waitMs);
-    return entrance instanceof Promise ? entrance.then(admitted) : admitted(entrance);
+    const result = queue.enter(flow, waitMs);
+    return result instanceof Promise ? result.then(admitted) : admitted(result);
   }
 
   /** Of each level that is not exempt, for /metrics. */
-  figures(): readonly LevelFigures[] {
+  metrics(): readonly PriorityLevelMetrics[] {
     this.#schemas ??= this.#read();
     return [...this.#queues].map(([level, { seated, waiting, limits }]) => ({
       level,

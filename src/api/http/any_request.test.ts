@@ -14,7 +14,7 @@ import { testServer } from "./http.test_support.ts";
 
 const cluster = await TestCluster.started();
 const { core, kinds } = cluster;
-const folder = join(import.meta.dirname, "../../kinds/examples");
+const directory = join(import.meta.dirname, "../../kinds/examples");
 const server = testServer({ core, kinds, authorizer: core.authorizer });
 const json = "application/json";
 const send = (path: string, method: string, type: string, object: unknown) =>
@@ -22,10 +22,12 @@ const send = (path: string, method: string, type: string, object: unknown) =>
 
 /** An object of every kind, with the path of its collection; all of them are there, and what they need. */
 const examples = await Promise.all(
-  readdirSync(folder, { recursive: true, encoding: "utf8" })
+  readdirSync(directory, { recursive: true, encoding: "utf8" })
     .filter((path) => path.endsWith(".yaml"))
     .map(async (file) => {
-      const documents = parseAllDocuments(readFileSync(join(folder, file), "utf8")).map((each): unknown => each.toJS());
+      const documents = parseAllDocuments(readFileSync(join(directory, file), "utf8")).map((each): unknown =>
+        each.toJS(),
+      );
       const placed = documents.filter(isRecord).map((object) => {
         const kind = kinds.kinds.find((each) => each.kind === object.kind && each.apiVersion === object.apiVersion);
         if (kind === undefined) throw new Error(`${file} has an object of no kind`);

@@ -11,26 +11,26 @@ import {
 import { authorize } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import { imagePath } from "../image_service.ts";
-import { Turns } from "../work_throttle.ts";
+import { WorkThrottle } from "../work_throttle.ts";
 import { unauthorized } from "./authentication.ts";
-import { readable } from "./codec/pretty_json.ts";
+import { prettyPrinted } from "./codec/pretty_json.ts";
 import { Discovery } from "./discovery.ts";
-import { tagged } from "./etag.ts";
-import { type HealthPath, healthAnswer, oneHealthAnswer } from "./health.ts";
-import { spokenFor } from "./impersonation.ts";
+import { withEtag } from "./etag.ts";
+import { type HealthPath, healthCheckResponse, healthResponse } from "./health.ts";
+import { impersonatedIdentity } from "./impersonation.ts";
 import { OpenApiRoutes } from "./openapi/routes.ts";
-import { issuerAnswer, keysAnswer } from "./openid_routes.ts";
+import { jwksResponse, openidConfigResponse } from "./openid_routes.ts";
 import type { HttpContext, HttpOptions } from "./options.ts";
 import { isProxyPath, serveProxy } from "./proxy/proxy.ts";
-import type { Passage } from "./request_context.ts";
-import { attributesOfPassage, RequestControl, refuseWrongLimit } from "./request_control.ts";
+import type { RequestContext } from "./request_context.ts";
+import { RequestControl, requestAttributes, validateTimeout } from "./request_control.ts";
 import { attributesOf, isWatch, kindOfPath, queryOf, type ResourceRequest, serveResource } from "./resource_routes.ts";
-import { errorAnswer, internalError, jsonAnswer, methodNotAllowed, pathNotFound, textAnswer } from "./respond.ts";
+import { errorResponse, internalError, jsonResponse, methodNotAllowed, pathNotFound, textResponse } from "./respond.ts";
 import { serveLog } from "./streams/pod_log.ts";
 import { upgradePod, upgradeWatch } from "./streams/pod_upgrade.ts";
-import { gitVersion, versionAnswer } from "./version.ts";
+import { gitVersion, versionResponse } from "./version.ts";
 import {
-  authorityAnswer,
+  caCertResponse,
   serveBackup,
   serveEncryptionKeys,
   serveJoin,
@@ -40,14 +40,14 @@ import {
 } from "./wherry/cluster_routes.ts";
 import { serveHistory } from "./wherry/history_route.ts";
 import { serveImage } from "./wherry/image_route.ts";
-import { serveCourse, serveOutlook } from "./wherry/stats_routes.ts";
+import { serveForecast, serveTimeSeries } from "./wherry/stats_routes.ts";
 
 interface Bindings {
-  Bindings: Passage;
+  Bindings: RequestContext;
 }
 type Route = (context: Context<Bindings>) => Response | Promise<Response>;
 /** For whoever reads it. */
-const shown = ({ env }: Context<Bindings>, answer: Response | Promise<Response>) => readable(env.url, answer);
+const shown = ({ env }: Context<Bindings>, answer: Response | Promise<Response>) => prettyPrinted(env.url, answer);
 type SignedInRoute = (context: Context<Bindings>, identity: Identity) => Response | Promise<Response>;
 
 /** Subresources that open a stream to a node: GET and POST with an upgrade, see pod_upgrade.ts. */
@@ -58,7 +58,7 @@ const streams = new Set(["exec", "attach", "portforward"]);
  * the form of an answer (Table, partial, YAML, aggregated discovery) is made here.
  */
 export function createHttpHandler(given: HttpOptions): HttpHandler {
-  const options: HttpContext = { ...given, turns: new Turns(given.clock) };
+  const options: HttpContext = { ...given, throttle: new WorkThrottle(given.clock) };
   const control = new RequestControl(options);
   const { metrics } = control;
   const version = gitVersion(options.build);
@@ -76,7 +76,7 @@ export function createHttpHandler(given: HttpOptions): HttpHandler {
     const speaker = speakerOf(options, raw, caller);
     const { identity } = speaker;
     const serve = () => {
-      if ("refusal" in speaker) throw speaker.refusal;
+      if ("rejection" in speaker) throw speaker.rejection;
       return handle(identity);
     };
     return control.serve(env, raw, identity, serve, caller);
@@ -92,7 +92,7 @@ export function createHttpHandler(given: HttpOptions): HttpHandler {
   const open = (handle: Route): Route =>
     identified((context, caller) => {
       if (caller) return serveCaller(context, caller, () => handle(context));
-      refuseWrongLimit(context.env);
+      validateTimeout(context.env);
       return handle(context);
     });
   const signedIn = (handle: SignedInRoute): Route =>
@@ -116,20 +116,20 @@ export function createHttpHandler(given: HttpOptions): HttpHandler {
       return handle(context, identity);
     });
 
-  const health = (path: HealthPath) => open((context) => healthAnswer(path, context.env.url, options.checks ?? []));
+  const health = (path: HealthPath) => open((context) => healthResponse(path, context.env.url, options.checks ?? []));
   for (const path of ["healthz", "livez", "readyz"] as const) {
     app.get(`/${path}`, health(path));
     get(`/${path}/:check{.+}`, async ({ req }) => {
       const check = req.param("check") ?? "";
-      return (await oneHealthAnswer(path, check, options.checks ?? [])) ?? pathNotFound();
+      return (await healthCheckResponse(path, check, options.checks ?? [])) ?? pathNotFound();
     });
   }
   app.get(
     "/version",
-    open(() => versionAnswer(options.build)),
+    open(() => versionResponse(options.build)),
   );
 
-  app.get("/cacerts", () => authorityAnswer(options));
+  app.get("/cacerts", () => caCertResponse(options));
   app.post("/wherry/v1/join", (context) => serveJoin(options, context.req.raw));
   app.post(
     "/wherry/v1/tokens",
@@ -163,22 +163,22 @@ export function createHttpHandler(given: HttpOptions): HttpHandler {
   app.on(
     "GET",
     [forecastPath, legacyForecastPath],
-    signedIn((_, identity) => serveOutlook(options, identity)),
+    signedIn((_, identity) => serveForecast(options, identity)),
   );
   app.on(
     "GET",
     [timeSeriesPath, legacyTimeSeriesPath],
-    signedIn(({ env }, identity) => serveCourse(options, identity, env.url)),
+    signedIn(({ env }, identity) => serveTimeSeries(options, identity, env.url)),
   );
 
-  get("/metrics", () => textAnswer(200, metrics.text(version) + control.figures() + (options.metrics?.() ?? "")));
-  get("/.well-known/openid-configuration", (context) => issuerAnswer(options, context.env.url.host));
-  get("/openid/v1/jwks", () => keysAnswer(options));
+  get("/metrics", () => textResponse(200, metrics.text(version) + control.metricsText() + (options.metrics?.() ?? "")));
+  get("/.well-known/openid-configuration", (context) => openidConfigResponse(options, context.env.url.host));
+  get("/openid/v1/jwks", () => jwksResponse(options));
   const accept = (context: Context<Bindings>) => context.req.header("accept") ?? null;
   /** Clients ask for it before nearly everything they do. */
   const asDiscovered = (context: Context<Bindings>, answer: Response | Promise<Response>) =>
     Promise.resolve(answer).then((made) =>
-      made.headers.get("content-type")?.includes("as=") ? tagged(context.req.raw, made) : shown(context, made),
+      made.headers.get("content-type")?.includes("as=") ? withEtag(context.req.raw, made) : shown(context, made),
     );
   getServed("/api", (context) => asDiscovered(context, discovery.core(accept(context), context.env.url.host)));
   const { aggregator } = options;
@@ -207,7 +207,7 @@ export function createHttpHandler(given: HttpOptions): HttpHandler {
     if (!extension) return local;
     return unswitched(await aggregator?.ask(extension, context.req.raw, identity, context.env.peer));
   });
-  get("/", (context) => shown(context, jsonAnswer(200, { paths: rootPaths(discovery) })));
+  get("/", (context) => shown(context, jsonResponse(200, { paths: rootPaths(discovery) })));
   const resources = signedIn(async (context, identity) => {
     const { env, req } = context;
     let found = resourceRequest(options, req.raw, env, identity);
@@ -224,26 +224,26 @@ export function createHttpHandler(given: HttpOptions): HttpHandler {
   app.all("/apis/*", resources);
   app.notFound(signedIn(permitted(pathNotFound)));
 
-  const upgrade = async (request: Request, passage: Passage) => {
-    const { peer } = passage;
+  const upgrade = async (request: Request, ctx: RequestContext) => {
+    const { peer } = ctx;
     const caller = await options.authenticate(request, peer);
     if (caller === undefined) throw unauthorized();
     const speaker = speakerOf(options, request, caller);
     const { identity } = speaker;
     return control.serveUpgrade(
-      passage,
+      ctx,
       request,
       identity,
       async () => {
-        if ("refusal" in speaker) throw speaker.refusal;
-        const found = resourceRequest(options, request, passage, identity);
+        if ("rejection" in speaker) throw speaker.rejection;
+        const found = resourceRequest(options, request, ctx, identity);
         if (!found) {
-          authorizeUnknown(options, request, passage, identity);
-          return elsewhere(options, request, passage, identity);
+          authorizeUnknown(options, request, ctx, identity);
+          return elsewhere(options, request, ctx, identity);
         }
-        passage.path = found.path;
+        ctx.path = found.path;
         if (isProxyPath(found.path)) return serveProxy(options, found, peer);
-        const watches = isWatch(request.method, found.path, queryOf(passage.url));
+        const watches = isWatch(request.method, found.path, queryOf(ctx.url));
         return watches ? upgradeWatch(options, found) : upgradePod(options, found);
       },
       caller,
@@ -252,13 +252,13 @@ export function createHttpHandler(given: HttpOptions): HttpHandler {
 
   return {
     fetch(request, peer) {
-      const passage = control.begin(request, peer);
-      return control.answer(passage, request, app.fetch(request, passage));
+      const ctx = control.begin(request, peer);
+      return control.respond(ctx, request, app.fetch(request, ctx));
     },
     async upgrade(request, peer): Promise<WebSocketAccept | ProtocolSwitch | Response> {
-      const passage = control.begin(request, peer);
-      const answer = await upgrade(request, passage).catch((error: unknown) => translate(error, options));
-      return control.finish(passage, request, answer);
+      const ctx = control.begin(request, peer);
+      const answer = await upgrade(request, ctx).catch((error: unknown) => translate(error, options));
+      return control.finish(ctx, request, answer);
     },
   };
 }
@@ -268,11 +268,11 @@ function speakerOf(
   { authorizer }: HttpOptions,
   request: Request,
   caller: Identity,
-): { readonly identity: Identity } | { readonly identity: Identity; readonly refusal: unknown } {
+): { readonly identity: Identity } | { readonly identity: Identity; readonly rejection: unknown } {
   try {
-    return { identity: spokenFor(request, caller, authorizer) };
-  } catch (refusal) {
-    return { identity: caller, refusal };
+    return { identity: impersonatedIdentity(request, caller, authorizer) };
+  } catch (rejection) {
+    return { identity: caller, rejection };
   }
 }
 
@@ -295,7 +295,7 @@ function refreshKinds({ refreshKinds: refresh, clock, log }: HttpOptions): Promi
 function resourceRequest(
   options: HttpOptions,
   request: Request,
-  { url, asked: path }: Passage,
+  { url, asked: path }: RequestContext,
   identity: Identity,
 ): ResourceRequest | undefined {
   const kind = path && kindOfPath(options, path);
@@ -303,15 +303,15 @@ function resourceRequest(
 }
 
 /** Nothing is served there, which only who has a right to it is told. */
-function authorizeUnknown(options: HttpOptions, { method }: Request, passage: Passage, identity: Identity): void {
-  authorize(options.authorizer, attributesOfPassage(method, passage, identity));
+function authorizeUnknown(options: HttpOptions, { method }: Request, ctx: RequestContext, identity: Identity): void {
+  authorize(options.authorizer, requestAttributes(method, ctx, identity));
 }
 
 /** What this server does not have may be another one's. */
 async function elsewhere(
   options: HttpOptions,
   request: Request,
-  { asked: path, peer }: Passage,
+  { asked: path, peer }: RequestContext,
   identity: Identity,
 ): Promise<Response | ProtocolSwitch> {
   const extension = path && options.aggregator?.find(path.group, path.version);
@@ -341,9 +341,9 @@ async function serveFound(options: HttpContext, found: ResourceRequest, peer: Pe
 }
 
 function translate(error: unknown, { log }: HttpOptions): Response {
-  if (error instanceof StatusError) return errorAnswer(error);
+  if (error instanceof StatusError) return errorResponse(error);
   log.error("a request failed unexpectedly", { error: describeError(error) });
-  return errorAnswer(internalError());
+  return errorResponse(internalError());
 }
 
 function rootPaths(discovery: Discovery): string[] {

@@ -3,7 +3,7 @@ import { type AnyKind, apiVersionOf } from "../../kinds/kind.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import { type ApiGroup, groupsOf, subresourcesOf, verbsOf } from "./api_resources.ts";
 import { notAcceptable, parseAccept } from "./codec/negotiate.ts";
-import { jsonAnswer, pathNotFound } from "./respond.ts";
+import { jsonResponse, pathNotFound } from "./respond.ts";
 
 type Aggregated = "v2" | "v2beta1";
 
@@ -42,7 +42,7 @@ export class Discovery {
     const form = aggregatedForm(accept);
     if (form !== "legacy") return this.#aggregated(form, (group) => group.name === "");
     const versions = this.#groups.find((group) => group.name === "")?.versions.map(({ version }) => version) ?? [];
-    return jsonAnswer(200, {
+    return jsonResponse(200, {
       kind: "APIVersions",
       versions,
       serverAddressByClientCIDRs: [{ clientCIDR: "0.0.0.0/0", serverAddress }],
@@ -54,14 +54,14 @@ export class Discovery {
     const form = aggregatedForm(accept);
     if (form !== "legacy") return this.#aggregated(form, (group) => group.name !== "");
     const groups = this.#groups.filter(({ name }) => name !== "").map(apiGroup);
-    return jsonAnswer(200, { kind: "APIGroupList", apiVersion: "v1", groups });
+    return jsonResponse(200, { kind: "APIGroupList", apiVersion: "v1", groups });
   }
 
   /** GET /apis/GROUP. */
   group(name: string): Response {
     const group = this.#groups.find((one) => one.name === name && name !== "");
     if (!group) return pathNotFound();
-    return jsonAnswer(200, { kind: "APIGroup", apiVersion: "v1", ...apiGroup(group) });
+    return jsonResponse(200, { kind: "APIGroup", apiVersion: "v1", ...apiGroup(group) });
   }
 
   /** GET /api/v1 and /apis/GROUP/VERSION. */
@@ -70,7 +70,7 @@ export class Discovery {
       .find((one) => one.name === groupName)
       ?.versions.find((one) => one.version === versionName);
     if (!version) return pathNotFound();
-    return jsonAnswer(200, {
+    return jsonResponse(200, {
       kind: "APIResourceList",
       apiVersion: "v1",
       groupVersion: apiVersionOf(groupName, versionName),
@@ -97,7 +97,7 @@ export class Discovery {
         freshness: "Current",
       })),
     }));
-    return jsonAnswer(
+    return jsonResponse(
       200,
       { kind: "APIGroupDiscoveryList", apiVersion: `apidiscovery.k8s.io/${form}`, metadata: {}, items },
       `application/json;g=apidiscovery.k8s.io;v=${form};as=APIGroupDiscoveryList`,

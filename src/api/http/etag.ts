@@ -7,7 +7,7 @@ export function hashOf(bytes: Uint8Array): string {
 }
 
 /** The client has this very form: nothing is sent again. */
-export function hasAlready(request: Request, hash: string): boolean {
+export function matchesEtag(request: Request, hash: string): boolean {
   return request.headers.get("if-none-match") === `"${hash}"`;
 }
 
@@ -16,10 +16,10 @@ export function notModified(hash: string): Response {
 }
 
 /** The answer under a tag by which the client can ask whether it has changed; its type depends on what the client accepts. */
-export async function tagged(request: Request, answer: Response): Promise<Response> {
+export async function withEtag(request: Request, answer: Response): Promise<Response> {
   const bytes = new Uint8Array(await answer.arrayBuffer());
   const hash = hashOf(bytes);
-  if (hasAlready(request, hash)) return notModified(hash);
+  if (matchesEtag(request, hash)) return notModified(hash);
   const headers = new Headers(answer.headers);
   headers.set("etag", `"${hash}"`);
   headers.set("vary", "Accept");

@@ -1,5 +1,5 @@
 import { describeError } from "../../env/log.ts";
-import { textAnswer } from "./respond.ts";
+import { textResponse } from "./respond.ts";
 
 /** One named condition of /readyz; with `live` also of /livez and /healthz, where failing means: restart me. */
 export interface HealthCheck {
@@ -15,9 +15,9 @@ const ping: HealthCheck = { name: "ping", live: true, check: () => undefined };
 
 /**
  * "ok", or with ?verbose or a failure one line a check, as Kubernetes prints them. ?exclude=NAME leaves one out. Anybody may ask: what is
- * wrong is told by `oneHealthAnswer`.
+ * wrong is told by `healthCheckResponse`.
  */
-export async function healthAnswer(path: HealthPath, url: URL, checks: readonly HealthCheck[]): Promise<Response> {
+export async function healthResponse(path: HealthPath, url: URL, checks: readonly HealthCheck[]): Promise<Response> {
   const excluded = new Set(url.searchParams.getAll("exclude"));
   let text = "";
   let failed = false;
@@ -34,12 +34,12 @@ export async function healthAnswer(path: HealthPath, url: URL, checks: readonly 
     const names = [...excluded].sort().map((name) => JSON.stringify(name));
     text += `warn: some health checks cannot be excluded: no matches for ${names.join(",")}\n`;
   }
-  if (failed) return textAnswer(500, `${text}${path} check failed\n`);
-  return textAnswer(200, url.searchParams.has("verbose") ? `${text}${path} check passed\n` : "ok");
+  if (failed) return textResponse(500, `${text}${path} check failed\n`);
+  return textResponse(200, url.searchParams.has("verbose") ? `${text}${path} check passed\n` : "ok");
 }
 
 /** /readyz/NAME, for who may `get` that path. undefined: there is no such check. */
-export async function oneHealthAnswer(
+export async function healthCheckResponse(
   path: HealthPath,
   name: string,
   checks: readonly HealthCheck[],
@@ -47,7 +47,7 @@ export async function oneHealthAnswer(
   const one = checksOf(path, checks).find((check) => check.name === name);
   if (one === undefined) return undefined;
   const fault = await faultOf(one);
-  return fault === undefined ? textAnswer(200, "ok") : textAnswer(500, `internal server error: ${fault}\n`);
+  return fault === undefined ? textResponse(200, "ok") : textResponse(500, `internal server error: ${fault}\n`);
 }
 
 const checksOf = (path: HealthPath, checks: readonly HealthCheck[]) =>

@@ -3,7 +3,7 @@ import { joinHeaderValues } from "../../env/http.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Attributes, Authorizer } from "../authorization.ts";
 import type { Identity } from "../core.ts";
-import { spokenFor } from "./impersonation.ts";
+import { impersonatedIdentity } from "./impersonation.ts";
 
 const ann: Identity = { name: "ann", groups: ["system:authenticated"] };
 
@@ -24,7 +24,7 @@ function authorizer(...rights: string[]): Authorizer & { readonly asked: string[
 }
 
 function as(headers: Record<string, string>, rights: Authorizer): Identity {
-  return spokenFor(new Request("https://localhost/", { headers }), ann, rights);
+  return impersonatedIdentity(new Request("https://localhost/", { headers }), ann, rights);
 }
 
 test("without the headers a request speaks for itself", () => {

@@ -13,7 +13,7 @@ const serviceAccountName = /^system:serviceaccount:([^:]+):([^:]+)$/;
  * Who the request speaks as: the headers Impersonate-User, -Group, -Uid and -Extra-KEY, as `kubectl --as` sends them. Throws
  * StatusError 403 unless `identity` has the verb `impersonate` on each of them.
  */
-export function spokenFor({ headers }: Request, identity: Identity, authorizer: Authorizer): Identity {
+export function impersonatedIdentity({ headers }: Request, identity: Identity, authorizer: Authorizer): Identity {
   const user = headers.get("impersonate-user") ?? "";
   const group = headers.get("impersonate-group");
   const uid = headers.get("impersonate-uid");

@@ -8,7 +8,7 @@ import type { Authorizer } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import type { KubeletLink } from "../kubelet_link.ts";
 import { type Authenticator, anonymous } from "./authentication.ts";
-import { textAnswer } from "./respond.ts";
+import { textResponse } from "./respond.ts";
 
 export interface KubeletHandlerOptions {
   readonly nodeName: string;
@@ -44,10 +44,10 @@ export function createKubeletHandler(options: KubeletHandlerOptions): HttpHandle
       authorizer.decide({ identity, verb, group: "", resource: "nodes", subresource, name }).allowed;
     if (!wanted.some(may)) {
       const what = `verb=${verb}, resource=nodes, subresource(s)=[${wanted.join(" ")}]`;
-      return textAnswer(403, `Forbidden (user=${identity.name}, ${what})\n`);
+      return textResponse(403, `Forbidden (user=${identity.name}, ${what})\n`);
     }
     const link = kubelet();
-    if (link === undefined) return textAnswer(503, "the kubelet is not running yet\n");
+    if (link === undefined) return textResponse(503, "the kubelet is not running yet\n");
     return link.serve(request.method, url.pathname + url.search, request.signal);
   };
   return {
@@ -55,13 +55,13 @@ export function createKubeletHandler(options: KubeletHandlerOptions): HttpHandle
       try {
         const identity = await authenticate(request, peer);
         // Kubernetes' kubelets have anonymous requests off.
-        if (identity === undefined || identity.name === anonymous.name) return textAnswer(401, "Unauthorized");
+        if (identity === undefined || identity.name === anonymous.name) return textResponse(401, "Unauthorized");
         return await answer(request, identity);
       } catch (error) {
-        if (error instanceof StatusError) return textAnswer(error.code, error.message);
+        if (error instanceof StatusError) return textResponse(error.code, error.message);
         throw error;
       }
     },
-    upgrade: async () => textAnswer(400, "pod streams are served by the API server, not on the kubelet port\n"),
+    upgrade: async () => textResponse(400, "pod streams are served by the API server, not on the kubelet port\n"),
   };
 }

@@ -1,10 +1,10 @@
 import type { HttpOptions } from "./options.ts";
-import { jsonAnswer, pathNotFound } from "./respond.ts";
+import { jsonResponse, pathNotFound } from "./respond.ts";
 
 /** /.well-known/openid-configuration (OpenID Connect Discovery 1.0), as much of it as checking a ServiceAccount's token needs. */
-export function issuerAnswer({ issuer }: HttpOptions, host: string): Response {
+export function openidConfigResponse({ issuer }: HttpOptions, host: string): Response {
   if (issuer === undefined) return pathNotFound();
-  return jsonAnswer(200, {
+  return jsonResponse(200, {
     issuer: issuer.issuer,
     jwks_uri: `https://${host}/openid/v1/jwks`,
     response_types_supported: ["id_token"],
@@ -14,8 +14,8 @@ export function issuerAnswer({ issuer }: HttpOptions, host: string): Response {
 }
 
 /** /openid/v1/jwks: the public keys (RFC 7517). */
-export async function keysAnswer({ issuer }: HttpOptions): Promise<Response> {
+export async function jwksResponse({ issuer }: HttpOptions): Promise<Response> {
   if (issuer === undefined) return pathNotFound();
   await issuer.keys.load();
-  return jsonAnswer(200, issuer.keys.published(), "application/jwk-set+json");
+  return jsonResponse(200, issuer.keys.published(), "application/jwk-set+json");
 }

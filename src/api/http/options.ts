@@ -8,14 +8,14 @@ import type { Aggregator } from "../aggregation/aggregator.ts";
 import type { Audit } from "../audit/audit.ts";
 import type { Authentication } from "../authentication/authentication.ts";
 import type { Authorizer } from "../authorization.ts";
-import type { ClusterDesk } from "../cluster_service.ts";
+import type { ClusterService } from "../cluster_service.ts";
 import type { ApiCore, JsonBytes } from "../core.ts";
 import type { FlowControl } from "../flowcontrol/flow_control.ts";
-import type { HistoryDesk } from "../history_service.ts";
-import type { ImageDesk } from "../image_service.ts";
+import type { HistoryService } from "../history_service.ts";
+import type { ImageService } from "../image_service.ts";
 import type { KubeletDirectory } from "../kubelet_link.ts";
-import type { DiaryDesk } from "../stats_service.ts";
-import type { Turns } from "../work_throttle.ts";
+import type { StatsService } from "../stats_service.ts";
+import type { WorkThrottle } from "../work_throttle.ts";
 import type { Authenticator } from "./authentication.ts";
 import type { HealthCheck } from "./health.ts";
 import type { BuildInfo } from "./version.ts";
@@ -47,15 +47,15 @@ export interface HttpOptions {
   readonly log: Log;
   readonly build: BuildInfo;
   /** Absent where the store is nobody's cluster. */
-  readonly cluster?: ClusterDesk;
+  readonly cluster?: ClusterService;
   /** Absent: nothing is kept longer than Events live. */
-  readonly history?: HistoryDesk;
+  readonly history?: HistoryService;
   /** Of this server's node, once it runs. */
-  readonly images?: () => ImageDesk | undefined;
+  readonly images?: () => ImageService | undefined;
   /** Who calls whom, of the pods in namespaces that are seen. Absent: nobody counts. */
   readonly traffic?: (isSeen: (namespace: string) => boolean) => Promise<ClusterTraffic>;
   /** Absent: nobody keeps one. */
-  readonly diary?: DiaryDesk;
+  readonly stats?: StatsService;
   /** Conditions of /readyz and /livez. */
   readonly checks?: readonly HealthCheck[];
   /** More lines for /metrics, in Prometheus' text format. */
@@ -67,5 +67,5 @@ export interface HttpOptions {
 /** What serves a request: the options, and what all requests share. */
 export interface HttpContext extends HttpOptions {
   /** Of long bodies. */
-  readonly turns: Turns;
+  readonly throttle: WorkThrottle;
 }

@@ -3,7 +3,7 @@ import type { ApiCore, Identity } from "../core.ts";
 import type { ResourcePath } from "./request_info.ts";
 
 /** What travels with a request through the routes, and is known of it afterwards. */
-export interface Passage {
+export interface RequestContext {
   readonly peer: Peer;
   readonly url: URL;
   /** In the header Audit-ID of the answer, in the audit log and in the server's own. */

@@ -62,7 +62,7 @@ test("who is let in by a FlowSchema is told which, also when he is refused what 
   expect(refused.status).toBe(403);
   expect(refused.headers.get("x-kubernetes-pf-flowschema-uid")).toBe("uid-global-default");
   expect(refused.headers.get("x-kubernetes-pf-prioritylevel-uid")).toBe("uid-global-default");
-  const level = flowControl.figures().find(({ level }) => level === "global-default");
+  const level = flowControl.metrics().find(({ level }) => level === "global-default");
   expect(level).toEqual({ level: "global-default", seats: 49, seated: 0, waiting: 0 });
 });
 

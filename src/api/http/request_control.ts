@@ -8,15 +8,15 @@ import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { durationMs } from "../../kinds/meta/timestamp.ts";
 import { type Attributes, isMaster } from "../authorization.ts";
 import type { Identity } from "../core.ts";
-import type { Admitted, FlowControl, LevelFigures } from "../flowcontrol/flow_control.ts";
+import type { Admitted, FlowControl, PriorityLevelMetrics } from "../flowcontrol/flow_control.ts";
 import { anonymous, unauthorized } from "./authentication.ts";
 import { Deadlines } from "./deadlines.ts";
 import type { HttpOptions } from "./options.ts";
-import type { Passage } from "./request_context.ts";
+import type { RequestContext } from "./request_context.ts";
 import { parseResourcePath, type ResourcePath } from "./request_info.ts";
 import { RequestMetrics } from "./request_metrics.ts";
 import { attributesOf, isTrue, queryOf } from "./resource_routes.ts";
-import { errorAnswer } from "./respond.ts";
+import { errorResponse } from "./respond.ts";
 
 type Upgraded = WebSocketAccept | ProtocolSwitch | Response;
 
@@ -45,7 +45,7 @@ export class RequestControl {
     return this.#idStart + this.#ids.toString(16).padStart(12, "0");
   }
 
-  begin(request: Request, peer: Passage["peer"]): Passage {
+  begin(request: Request, peer: RequestContext["peer"]): RequestContext {
     this.metrics.started();
     const given = request.headers.get("audit-id");
     const id = given !== null && /^[\w-]{1,64}$/.test(given) ? given : this.#nextId();
@@ -56,10 +56,10 @@ export class RequestControl {
   }
 
   /** For /metrics: who is served and who waits by priority level, and what this process takes. */
-  figures(): string {
-    const levels = this.#options.flowControl?.figures() ?? [];
+  metricsText(): string {
+    const levels = this.#options.flowControl?.metrics() ?? [];
     const { user, system } = process.cpuUsage();
-    const ofLevels = (name: string, figure: (of: LevelFigures) => number) => [
+    const ofLevels = (name: string, figure: (of: PriorityLevelMetrics) => number) => [
       `# TYPE apiserver_flowcontrol_${name} gauge`,
       ...levels.map((of) => `apiserver_flowcontrol_${name}{priority_level="${of.level}"} ${figure(of)}`),
     ];
@@ -76,42 +76,42 @@ export class RequestControl {
   }
 
   /** The answer that `answering` becomes; 504 when that takes too long. */
-  answer(passage: Passage, request: Request, answering: Response | Promise<Response>): Promise<Response> {
+  respond(ctx: RequestContext, request: Request, answering: Response | Promise<Response>): Promise<Response> {
     return new Promise((resolve, reject) => {
       const late = () => {
-        passage.isLate = true;
-        resolve(this.finish(passage, request, errorAnswer(timedOut())));
+        ctx.isLate = true;
+        resolve(this.finish(ctx, request, errorResponse(timedOut())));
       };
-      const deadline = passage.isStream ? undefined : this.#deadlines.add(passage.receivedMs + limitOf(passage), late);
+      const deadline = ctx.isStream ? undefined : this.#deadlines.add(ctx.receivedMs + limitOf(ctx), late);
       Promise.resolve(answering).then((response) => {
-        if (passage.isLate) return void response.body?.cancel();
+        if (ctx.isLate) return void response.body?.cancel();
         deadline?.cancel();
-        resolve(this.finish(passage, request, response));
+        resolve(this.finish(ctx, request, response));
       }, reject);
     });
   }
 
   /** Runs the handler of a request whose caller is known. `caller`: who it is where `identity` is whom he speaks for. */
   serve(
-    passage: Passage,
+    ctx: RequestContext,
     request: Request,
     identity: Identity,
     handle: () => Response | Promise<Response>,
     caller = identity,
   ): Response | Promise<Response> {
     const { flowControl, audit } = this.#options;
-    passage.identity = identity;
-    passage.authenticatedMs = this.#options.clock.monotonicMs();
-    refuseWrongLimit(passage);
+    ctx.identity = identity;
+    ctx.authenticatedMs = this.#options.clock.monotonicMs();
+    validateTimeout(ctx);
     // Administrators are exempt, whatever the FlowSchemas say: they must be able to mend them.
     const isExempt = flowControl === undefined || isMaster(identity);
     if (isExempt && audit === undefined) return handle();
-    return this.#serveWatched(passage, request, identity, handle, caller, isExempt ? undefined : flowControl);
+    return this.#serveWatched(ctx, request, identity, handle, caller, isExempt ? undefined : flowControl);
   }
 
   /** With a seat to wait for, or traces to leave. */
   async #serveWatched(
-    passage: Passage,
+    ctx: RequestContext,
     request: Request,
     identity: Identity,
     handle: () => Response | Promise<Response>,
@@ -119,19 +119,19 @@ export class RequestControl {
     flowControl: FlowControl | undefined,
   ): Promise<Response> {
     const { audit } = this.#options;
-    const { isStream } = passage;
-    const asked = attributesOfPassage(request.method, passage, identity);
+    const { isStream } = ctx;
+    const asked = requestAttributes(request.method, ctx, identity);
     let admitted: Admitted | undefined;
     if (flowControl) {
       const entrance = flowControl.admit(asked, isStream);
       admitted = entrance instanceof Promise ? await entrance : entrance;
-      passage.admittedMs = this.#options.clock.monotonicMs();
-      passage.flow = admitted;
+      ctx.admittedMs = this.#options.clock.monotonicMs();
+      ctx.flow = admitted;
     }
-    const record = audit?.begin(passage, request, asked, caller);
+    const record = audit?.begin(ctx, request, asked, caller);
     try {
       const response = await handle();
-      if (passage.isLate) throw timedOut();
+      if (ctx.isLate) throw timedOut();
       if (isStream || record) {
         record?.answered(response.status, isStream);
         const { leave } = admitted ?? {};
@@ -152,16 +152,16 @@ export class RequestControl {
 
   /** The same for a request that leaves HTTP, which lasts until its connection ends. */
   async serveUpgrade(
-    passage: Passage,
+    ctx: RequestContext,
     request: Request,
     identity: Identity,
     handle: () => Promise<Upgraded>,
     caller = identity,
   ): Promise<Upgraded> {
     const { flowControl, audit } = this.#options;
-    const asked = attributesOfPassage(request.method, passage, identity);
+    const asked = requestAttributes(request.method, ctx, identity);
     const admitted = flowControl && !isMaster(identity) ? await flowControl.admit(asked, true) : undefined;
-    const record = audit?.begin(passage, request, asked, caller);
+    const record = audit?.begin(ctx, request, asked, caller);
     let answer: Upgraded;
     try {
       answer = await handle();
@@ -186,24 +186,24 @@ export class RequestControl {
     return answer;
   }
 
-  finish<Answer extends Upgraded>(passage: Passage, request: Request, answer: Answer): Answer {
+  finish<Answer extends Upgraded>(ctx: RequestContext, request: Request, answer: Answer): Answer {
     const isSwitch = !(answer instanceof Response);
     if (!isSwitch) {
-      answer.headers.set("audit-id", passage.id);
-      if (passage.flow) {
-        answer.headers.set("x-kubernetes-pf-flowschema-uid", passage.flow.flowSchema);
-        answer.headers.set("x-kubernetes-pf-prioritylevel-uid", passage.flow.priorityLevel);
+      answer.headers.set("audit-id", ctx.id);
+      if (ctx.flow) {
+        answer.headers.set("x-kubernetes-pf-flowschema-uid", ctx.flow.flowSchema);
+        answer.headers.set("x-kubernetes-pf-prioritylevel-uid", ctx.flow.priorityLevel);
       }
     }
     const code = isSwitch ? 101 : answer.status;
     const { clock, log } = this.#options;
     // Who could not prove himself never came as far as `serve`.
-    if (code === 401 && passage.identity === undefined && this.#options.audit) {
-      const asked = attributesOfPassage(request.method, passage, anonymous);
-      this.#options.audit.begin(passage, request, asked, anonymous)?.failed(unauthorized());
+    if (code === 401 && ctx.identity === undefined && this.#options.audit) {
+      const asked = requestAttributes(request.method, ctx, anonymous);
+      this.#options.audit.begin(ctx, request, asked, anonymous)?.failed(unauthorized());
     }
-    const { path, url, receivedMs } = passage;
-    const isStream = isSwitch || passage.isStream;
+    const { path, url, receivedMs } = ctx;
+    const isStream = isSwitch || ctx.isStream;
     const tookMs = clock.monotonicMs() - receivedMs;
     this.metrics.finished(request.method, path, isStream, code, tookMs);
     log.debug("request", { method: request.method, path: url.pathname, code });
@@ -212,17 +212,20 @@ export class RequestControl {
       method: request.method,
       path: url.pathname,
       code,
-      id: passage.id,
-      user: passage.identity?.name,
+      id: ctx.id,
+      user: ctx.identity?.name,
       tookMs: Math.round(tookMs),
-      ...stepsOf(passage, receivedMs + tookMs),
+      ...stepsOf(ctx, receivedMs + tookMs),
     });
     return answer;
   }
 }
 
 /** Where the time went, in milliseconds. */
-function stepsOf({ receivedMs, authenticatedMs, admittedMs }: Passage, answeredMs: number): Record<string, number> {
+function stepsOf(
+  { receivedMs, authenticatedMs, admittedMs }: RequestContext,
+  answeredMs: number,
+): Record<string, number> {
   const knownMs = authenticatedMs ?? answeredMs;
   const startedMs = admittedMs ?? knownMs;
   return {
@@ -240,21 +243,21 @@ function isLong(method: string, url: URL, path: ResourcePath | undefined): boole
 }
 
 /** What the request is to roles, FlowSchemas and audit policies. */
-export function attributesOfPassage(method: string, { url, asked }: Passage, identity: Identity): Attributes {
+export function requestAttributes(method: string, { url, asked }: RequestContext, identity: Identity): Attributes {
   return asked
     ? attributesOf(asked, method, queryOf(url), identity)
     : { identity, verb: method.toLowerCase(), path: url.pathname };
 }
 
 /** `timeout=32s`: what the client waits for, when that is less. */
-function limitOf({ url }: Passage): number {
+function limitOf({ url }: RequestContext): number {
   if (!url.search.includes("timeout=")) return longestMs;
   const wanted = waitMs(url.searchParams.get("timeout") ?? "") ?? 0;
   return wanted === 0 ? longestMs : Math.min(wanted, longestMs);
 }
 
 /** Throws 400 for a `timeout` that cannot be read. */
-export function refuseWrongLimit({ url }: Passage): void {
+export function validateTimeout({ url }: RequestContext): void {
   if (!url.search.includes("timeout=")) return;
   const asked = url.searchParams.get("timeout") ?? "";
   if (asked !== "" && waitMs(asked) === undefined) throw badRequest("invalid timeout specified in the request URL");

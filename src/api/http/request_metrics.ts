@@ -30,18 +30,18 @@ export class RequestMetrics {
   finished(method: string, path: ResourcePath | undefined, isStream: boolean, code: number, tookMs: number): void {
     this.#inFlight--;
     const labels = labelsOf(methods.has(method) ? method : "other", path, isStream);
-    let figures = this.#requests.get(labels);
-    if (figures === undefined) {
-      figures = { codes: new Map(), counts: new Array(buckets.length + 1).fill(0), sum: 0 };
-      this.#requests.set(labels, figures);
+    let series = this.#requests.get(labels);
+    if (series === undefined) {
+      series = { codes: new Map(), counts: new Array(buckets.length + 1).fill(0), sum: 0 };
+      this.#requests.set(labels, series);
     }
-    figures.codes.set(code, (figures.codes.get(code) ?? 0) + 1);
+    series.codes.set(code, (series.codes.get(code) ?? 0) + 1);
     if (isStream) return;
     const seconds = tookMs / 1000;
     let at = 0;
     while (at < buckets.length && seconds > (buckets[at] ?? 0)) at++;
-    figures.counts[at] = (figures.counts[at] ?? 0) + 1;
-    figures.sum += seconds;
+    series.counts[at] = (series.counts[at] ?? 0) + 1;
+    series.sum += seconds;
   }
 
   /** Prometheus' text format. */

@@ -10,13 +10,13 @@ import { subresourcesOf, verbsOf } from "./api_resources.ts";
 import { decodeObject, decodePatch, readBody } from "./codec/body.ts";
 import { compressed } from "./codec/compression.ts";
 import { negotiate, notAcceptable, type Representation } from "./codec/negotiate.ts";
-import { readable } from "./codec/pretty_json.ts";
+import { prettyPrinted } from "./codec/pretty_json.ts";
 import { parseIncludeObject, toPartial, toTable } from "./codec/table.ts";
 import type { HttpContext, HttpOptions } from "./options.ts";
 import type { ResourcePath } from "./request_info.ts";
-import { answer, methodNotAllowed, objectAnswer, streamAnswer } from "./respond.ts";
+import { buildResponse, methodNotAllowed, objectResponse, streamResponse } from "./respond.ts";
 import { eventLine } from "./streams/event_lines.ts";
-import { type ItemList, isItemList, isLongList, listStream, wholeList } from "./streams/list_stream.ts";
+import { encodeList, type ItemList, isItemList, isLongList, listStream } from "./streams/list_stream.ts";
 import { watchResponse } from "./streams/watch_stream.ts";
 
 const encoder = new TextEncoder();
@@ -87,16 +87,21 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
     if (isLongList(object, rest !== undefined))
       return compressed(
         request,
-        await readable(url, streamAnswer(listStream(object, options.jsonBytes, form, rest), answered.warnings)),
+        await prettyPrinted(url, streamResponse(listStream(object, options.jsonBytes, form, rest), answered.warnings)),
       );
     const bytes = isItemList(object)
-      ? wholeList(object, options.jsonBytes, form)
+      ? encodeList(object, options.jsonBytes, form)
       : concatBytes([options.jsonBytes(object), lineEnd]);
-    const whole = answer({ code: answered.code, contentType: "application/json", bytes, warnings: answered.warnings });
-    return compressed(request, await readable(url, whole));
+    const whole = buildResponse({
+      code: answered.code,
+      contentType: "application/json",
+      bytes,
+      warnings: answered.warnings,
+    });
+    return compressed(request, await prettyPrinted(url, whole));
   }
   const shown = represent(answered.object, resource, options, query, representation);
-  return readable(url, objectAnswer(answered.code, shown, format, answered.warnings));
+  return prettyPrinted(url, objectResponse(answered.code, shown, format, answered.warnings));
 }
 
 /** Takes milliseconds to be read, as JSON; as YAML tens of them. */
@@ -119,7 +124,7 @@ async function bodyOf(
     expectedKind: deletion ? "DeleteOptions" : expected,
     findDuplicates: query.fieldValidation !== "Ignore" && !deletion,
   };
-  if (body.length > longBytes) await options.turns.next(identity.name);
+  if (body.length > longBytes) await options.throttle.next(identity.name);
   if (verb === "patch") {
     const { value, problems, patchType } = decodePatch(body, context);
     return { body: value, decodeProblems: problems, patchType };

@@ -5,7 +5,7 @@ import type { Representation } from "./codec/negotiate.ts";
 
 const encoder = new TextEncoder();
 
-export interface Answer {
+export interface ResponseOptions {
   readonly code: number;
   readonly contentType: string;
   readonly bytes: Uint8Array<ArrayBuffer>;
@@ -13,7 +13,7 @@ export interface Answer {
   readonly warnings?: readonly string[];
 }
 
-export function answer({ code, contentType, bytes, headers, warnings = [] }: Answer): Response {
+export function buildResponse({ code, contentType, bytes, headers, warnings = [] }: ResponseOptions): Response {
   const all = new Headers({
     "cache-control": "no-cache, private",
     ...headers,
@@ -25,22 +25,22 @@ export function answer({ code, contentType, bytes, headers, warnings = [] }: Ans
 }
 
 /** JSON ends with its line, as Go's encoder writes it: clients compare texts. */
-export function jsonAnswer(code: number, object: unknown, contentType = "application/json"): Response {
-  return answer({ code, contentType, bytes: encoder.encode(`${stringifyJson(object)}\n`) });
+export function jsonResponse(code: number, object: unknown, contentType = "application/json"): Response {
+  return buildResponse({ code, contentType, bytes: encoder.encode(`${stringifyJson(object)}\n`) });
 }
 
 /** JSON whose length nobody knows yet. */
-export function streamAnswer(body: ReadableStream<Uint8Array>, warnings: readonly string[] = []): Response {
+export function streamResponse(body: ReadableStream<Uint8Array>, warnings: readonly string[] = []): Response {
   const headers = new Headers({ "content-type": "application/json", "cache-control": "no-cache, private" });
   for (const warning of warningHeaders(warnings)) headers.append("warning", warning);
   return new Response(body, { status: 200, headers });
 }
 
-export function textAnswer(code: number, text: string): Response {
-  return answer({ code, contentType: "text/plain; charset=utf-8", bytes: encoder.encode(text) });
+export function textResponse(code: number, text: string): Response {
+  return buildResponse({ code, contentType: "text/plain; charset=utf-8", bytes: encoder.encode(text) });
 }
 
-export function objectAnswer(
+export function objectResponse(
   code: number,
   object: unknown,
   format: Representation["format"],
@@ -48,7 +48,7 @@ export function objectAnswer(
 ): Response {
   const text = format === "yaml" ? goYaml(object) : `${stringifyJson(object)}\n`;
   const contentType = format === "yaml" ? "application/yaml" : "application/json";
-  return answer({ code, contentType, bytes: encoder.encode(text), warnings });
+  return buildResponse({ code, contentType, bytes: encoder.encode(text), warnings });
 }
 
 /** Kubernetes' limits: where all warnings together are longer, each is cut short, and those that do not fit are left out. */
@@ -75,9 +75,9 @@ function warningHeader(text: string): string {
   return `299 - "${printable.replace(/[\\"]/g, "\\$&")}"`;
 }
 
-export function errorAnswer(error: StatusError): Response {
+export function errorResponse(error: StatusError): Response {
   const retry = error.details?.retryAfterSeconds;
-  return answer({
+  return buildResponse({
     code: error.code,
     contentType: "application/json",
     bytes: encoder.encode(`${JSON.stringify(error.toStatus())}\n`),
@@ -87,7 +87,7 @@ export function errorAnswer(error: StatusError): Response {
 
 /** What the API server says to a path that nothing answers. Clients turn it into their own words. */
 export function pathNotFound(): Response {
-  return textAnswer(404, "404 page not found\n");
+  return textResponse(404, "404 page not found\n");
 }
 
 export function methodNotAllowed(): StatusError {

@@ -1,4 +1,4 @@
-import { answer } from "./respond.ts";
+import { buildResponse } from "./respond.ts";
 
 export interface BuildInfo {
   /** Wherry's own version: "0.1.0". */
@@ -21,9 +21,9 @@ export function gitVersion(build: BuildInfo): string {
 }
 
 /** GET /version, over several lines whoever asks: scripts look for `"gitVersion": "v1`. */
-export function versionAnswer(build: BuildInfo): Response {
+export function versionResponse(build: BuildInfo): Response {
   const bytes = new TextEncoder().encode(JSON.stringify(versionInfo(build), null, 2));
-  return answer({ code: 200, contentType: "application/json", bytes });
+  return buildResponse({ code: 200, contentType: "application/json", bytes });
 }
 
 /** The fields of apimachinery's version.Info. */

@@ -7,7 +7,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "../admission/admission.ts";
 import { type Authorizer, forbiddenObject } from "../authorization.ts";
 import { equalJson } from "../registry/object.ts";
-import type { RoleBook } from "./role_index.ts";
+import type { RoleIndex } from "./role_index.ts";
 import { goList, ruleText } from "./rules.ts";
 
 const everything: readonly Rule[] = [
@@ -29,11 +29,11 @@ interface RbacObject {
 export class RoleEscalation implements AdmissionPlugin {
   readonly name = "RoleEscalation";
   readonly #authorizer: Authorizer;
-  readonly #book: RoleBook;
+  readonly #index: RoleIndex;
 
-  constructor(authorizer: Authorizer, book: RoleBook) {
+  constructor(authorizer: Authorizer, index: RoleIndex) {
     this.#authorizer = authorizer;
-    this.#book = book;
+    this.#index = index;
   }
 
   validate(request: AdmissionRequest): void {
@@ -67,7 +67,7 @@ export class RoleEscalation implements AdmissionPlugin {
     const plural = roleRef.kind === "Role" ? "roles" : "clusterroles";
     const role = { group: roleRef.apiGroup, resource: plural, namespace, name: roleRef.name };
     if (this.#authorizer.decide({ identity, verb: "bind", ...role }).allowed) return;
-    const rules = this.#book.rulesOfRole(roleRef, namespace ?? "");
+    const rules = this.#index.rulesOfRole(roleRef, namespace ?? "");
     if (rules === undefined) throw notFound({ group: rbacGroup, plural }, roleRef.name);
     this.#confirmHeld(request, rules);
   }

@@ -1,6 +1,6 @@
 import { beforeAll, describe, expect, test } from "bun:test";
 import type { Identity } from "../core.ts";
-import { refusal, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
 
 const boat: Identity = { name: "system:node:boat", groups: ["system:nodes", "system:authenticated"] };
 const nowhere = { namespace: undefined };
@@ -8,7 +8,7 @@ const as = { identity: boat };
 
 describe("a node", () => {
   let cluster: TestCluster;
-  const code = async (work: Promise<unknown>) => (await refusal(work)).code;
+  const code = async (work: Promise<unknown>) => (await rejectionOf(work)).code;
 
   beforeAll(async () => {
     cluster = await TestCluster.started();
@@ -40,7 +40,7 @@ describe("a node", () => {
       expect(await code(cluster.get("configmaps", name, as))).toBe(403);
     }
     expect(await code(cluster.list("secrets", {}, as))).toBe(403);
-    expect((await refusal(cluster.get("secrets", "theirs", as))).message).toEndWith(
+    expect((await rejectionOf(cluster.get("secrets", "theirs", as))).message).toEndWith(
       ": no relationship found between node 'boat' and this object",
     );
   });
@@ -63,11 +63,11 @@ describe("a node", () => {
     };
     await token("mine", "mine");
     await token("mine", "mine", ["vault"]);
-    expect((await refusal(token("mine", "mine", ["bank"]))).message).toEndWith(
+    expect((await rejectionOf(token("mine", "mine", ["bank"]))).message).toEndWith(
       'audience "bank" not found in pod spec volume, system:node:boat is not authorized to request tokens for this audience',
     );
     expect(await code(token("mine", "mine", ["vault", "bank"]))).toBe(403);
-    expect((await refusal(token("mine"))).message).toContain("node requested token not bound to a pod");
+    expect((await rejectionOf(token("mine"))).message).toContain("node requested token not bound to a pod");
     expect(await code(token("theirs", "theirs"))).toBe(403);
     expect(await code(token("mine", "theirs"))).toBe(403);
   });
@@ -80,13 +80,13 @@ describe("a node", () => {
     expect(await code(cluster.create("nodes", { metadata: { name: "boat", labels: restricted } }, where))).toBe(403);
     const node = await cluster.create("nodes", { metadata: { name: "boat", labels } }, where);
     const tainted = { ...node, spec: { taints: [{ key: "a", effect: "NoSchedule" }] } };
-    expect((await refusal(cluster.update("nodes", "boat", tainted, where))).message).toContain(
+    expect((await rejectionOf(cluster.update("nodes", "boat", tainted, where))).message).toContain(
       "not allowed to modify taints",
     );
     const gone = [{ apiVersion: "v1", kind: "Namespace", name: "gone", uid: "1" }];
     const owned = { metadata: { ownerReferences: gone } };
     expect(
-      (await refusal(cluster.patch("nodes", "boat", "application/merge-patch+json", owned, where))).message,
+      (await rejectionOf(cluster.patch("nodes", "boat", "application/merge-patch+json", owned, where))).message,
     ).toContain("not allowed to modify ownerReferences");
     const relabelled = { metadata: { labels: { "node-role.kubernetes.io/control-plane": "" } } };
     expect(await code(cluster.patch("nodes", "boat", "application/merge-patch+json", relabelled, where))).toBe(403);
@@ -106,7 +106,7 @@ describe("a node", () => {
     expect(await code(report("theirs"))).toBe(403);
     expect(await code(cluster.delete("pods", "theirs", undefined, as))).toBe(403);
     const pod = { metadata: { name: "new" }, spec: { nodeName: "boat", containers: [{ name: "a", image: "x" }] } };
-    expect((await refusal(cluster.create("pods", pod, as))).message).toContain("can only create mirror pods");
+    expect((await rejectionOf(cluster.create("pods", pod, as))).message).toContain("can only create mirror pods");
     // The copy of a pod that it runs by itself: nothing is added by which the node could read more.
     const boat = await cluster.get("nodes", "boat", { ...as, ...nowhere });
     const ownerReferences = [{ apiVersion: "v1", kind: "Node", name: "boat", uid: valueAt(boat, "metadata.uid") }];
@@ -114,7 +114,7 @@ describe("a node", () => {
     const copy = { ...pod, metadata: { name: "copy", annotations, ownerReferences } };
     expect(valueAt(await cluster.create("pods", copy, as), "spec.volumes")).toBeUndefined();
     const greedy = { ...pod.spec, volumes: [{ name: "a", secret: { secretName: "theirs" } }] };
-    expect((await refusal(cluster.create("pods", { ...copy, spec: greedy }, as))).message).toContain(
+    expect((await rejectionOf(cluster.create("pods", { ...copy, spec: greedy }, as))).message).toContain(
       "can not create pods that reference secrets",
     );
     await cluster.delete("pods", "mine", { gracePeriodSeconds: 0 }, as);
@@ -130,7 +130,7 @@ describe("a node", () => {
       return cluster.create("certificatesigningrequests", { metadata: { name }, spec }, { ...as, ...nowhere });
     };
     await ask("own", requests.boat);
-    expect((await refusal(ask("theirs", requests.ship))).message).toEndWith(
+    expect((await rejectionOf(ask("theirs", requests.ship))).message).toEndWith(
       "can only create a node CSR with CN=system:node:boat",
     );
   });
@@ -158,7 +158,7 @@ test("a node gets the Secrets and tokens that storage drivers want for its own p
     const pod = { nodeName, containers: [{ name: "a", image: "x" }], volumes };
     uids.set(name, valueAt(await cluster.create("pods", { metadata: { name }, spec: pod }), "metadata.uid"));
   }
-  const code = async (work: Promise<unknown>) => (await refusal(work)).code;
+  const code = async (work: Promise<unknown>) => (await rejectionOf(work)).code;
   await cluster.get("secrets", "mine", as);
   for (const name of ["theirs", "mine-controller"]) expect(await code(cluster.get("secrets", name, as))).toBe(403);
 

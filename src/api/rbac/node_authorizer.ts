@@ -1,9 +1,9 @@
 import type { PodReferences } from "../../kinds/core/pod/references.ts";
 import { parseFieldSelector } from "../../kinds/meta/field_selector.ts";
 import { SelectorError } from "../../kinds/meta/label_selector.ts";
-import type { Attributes, Authorizer, Decision, HeldRules, ResourceAttributes } from "../authorization.ts";
+import type { Attributes, Authorizer, Decision, EffectiveRules, ResourceAttributes } from "../authorization.ts";
 import type { Identity } from "../core.ts";
-import type { NodeBook } from "./node_index.ts";
+import type { NodeIndex } from "./node_index.ts";
 import { nodeRules } from "./node_rules.ts";
 import { ruleAllows } from "./rules.ts";
 
@@ -23,10 +23,10 @@ export function nodeNameOf({ name, groups }: Identity): string | undefined {
  */
 export class NodeAuthorizer implements Authorizer {
   readonly #rules = nodeRules.map((rule) => rule());
-  readonly #book: NodeBook;
+  readonly #index: NodeIndex;
 
-  constructor(book: NodeBook) {
-    this.#book = book;
+  constructor(index: NodeIndex) {
+    this.#index = index;
   }
 
   decide(attributes: Attributes): Decision {
@@ -41,13 +41,13 @@ export class NodeAuthorizer implements Authorizer {
     const reads = verb === "get" || verb === "list" || verb === "watch";
     switch (`${group}/${resource}`) {
       case "/secrets":
-        return this.#named(node, attributes, (namespace) => this.#book.needsSecret(node, namespace, name));
+        return this.#named(node, attributes, (namespace) => this.#index.needsSecret(node, namespace, name));
       case "/configmaps":
         return this.#needed(node, attributes, ({ configMaps }) => configMaps.has(name));
       case "/persistentvolumeclaims":
         return this.#needed(node, attributes, ({ claims }) => claims.has(name));
       case "/persistentvolumes":
-        return this.#book.needsVolume(node, name) ? allowed : unrelated(node);
+        return this.#index.needsVolume(node, name) ? allowed : unrelated(node);
       case "/serviceaccounts":
         return this.#needed(node, attributes, ({ serviceAccount }) => serviceAccount === name);
       case "/nodes":
@@ -75,7 +75,7 @@ export class NodeAuthorizer implements Authorizer {
   }
 
   #needed(node: string, attributes: ResourceAttributes, uses: (references: PodReferences) => boolean): Decision {
-    return this.#named(node, attributes, (namespace) => this.#book.needs(node, namespace, uses));
+    return this.#named(node, attributes, (namespace) => this.#index.needs(node, namespace, uses));
   }
 
   #named(
@@ -91,10 +91,10 @@ export class NodeAuthorizer implements Authorizer {
   #pods(node: string, { verb, namespace = "", name = "", fieldSelector = "" }: ResourceAttributes): Decision {
     if (verb !== "get" && selectsNode(fieldSelector, node)) return allowed;
     if (name === "") return refuse("can only list/watch pods with spec.nodeName field selector");
-    return this.#book.nodeOf(namespace, name) === node ? allowed : unrelated(node);
+    return this.#index.nodeOf(namespace, name) === node ? allowed : unrelated(node);
   }
 
-  rulesOf(identity: Identity): HeldRules {
+  rulesOf(identity: Identity): EffectiveRules {
     const isNode = nodeNameOf(identity) !== undefined;
     return { rules: [], problems: isNode ? ["node authorizer does not support user rule resolution"] : [] };
   }

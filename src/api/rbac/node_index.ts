@@ -3,7 +3,7 @@ import { Pod } from "../../kinds/core/pod.ts";
 import { checkMessage } from "../../kinds/machinery/check.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Fields, StoredObject } from "../registry/object.ts";
-import { FollowedObjects, type Follower, type FollowOptions } from "../registry/watch/object_follower.ts";
+import { type Follower, type FollowOptions, ObjectFollower } from "../registry/watch/object_follower.ts";
 
 interface KnownPod {
   readonly uid: string;
@@ -47,7 +47,7 @@ function volumeOf(spec: unknown): KnownVolume {
 }
 
 /** Which pods are whose, and what they need. */
-export class NodeBook implements Follower {
+export class NodeIndex implements Follower {
   /** By "NAMESPACE/NAME". */
   readonly #pods = new Map<string, KnownPod>();
   readonly #byNode = new Map<string, Set<KnownPod>>();
@@ -134,20 +134,20 @@ export class NodeBook implements Follower {
   }
 }
 
-export interface FollowedNodes {
-  readonly book: NodeBook;
+export interface WatchedNodes {
+  readonly index: NodeIndex;
   readonly loaded: Promise<void>;
   stop(): void;
 }
 
 /** The pods in the store, as they are now. */
-export function followNodes(options: FollowOptions): FollowedNodes {
-  const book = new NodeBook();
+export function watchNodes(options: FollowOptions): WatchedNodes {
+  const index = new NodeIndex();
   const resources = [
     { group: "", plural: "pods" },
     { group: "", plural: "persistentvolumes" },
     { group: "storage.k8s.io", plural: "csidrivers" },
   ];
-  const followed = new FollowedObjects(options, resources, book);
-  return { book, loaded: followed.loaded, stop: () => followed.stop() };
+  const followed = new ObjectFollower(options, resources, index);
+  return { index, loaded: followed.loaded, stop: () => followed.stop() };
 }

@@ -5,7 +5,7 @@ import type { Role } from "../../kinds/rbac/role.ts";
 import type { RoleBinding } from "../../kinds/rbac/role_binding.ts";
 import { type RoleRef, rbacGroup, type Subject } from "../../kinds/rbac/subject.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import type { Attributes, Authorizer, Decision, HeldRules } from "../authorization.ts";
+import type { Attributes, Authorizer, Decision, EffectiveRules } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import { ruleAllows } from "./rules.ts";
 
@@ -27,7 +27,7 @@ const noRules: readonly Rule[] = [];
  * All roles and bindings, found by whom they are for: a request looks at what its user and its groups have in its namespace, and
  * at nothing else.
  */
-export class RoleBook implements Authorizer {
+export class RoleIndex implements Authorizer {
   /** "NAMESPACE/NAME"; of a ClusterRole "/NAME". */
   readonly #roles = new Map<string, readonly Rule[]>();
   /** The grants of each binding, by its key, so that they can be taken back. */
@@ -51,12 +51,12 @@ export class RoleBook implements Authorizer {
     const grants = subjects.map((subject) => ({ roleRef, namespace, binding: name, subject }));
     this.#bindings.set(`${namespace}/${name}`, grants);
     for (const grant of grants) {
-      const [index, key] = this.#placeOf(grant);
-      const places = index.get(key) ?? new Map<string, Grant[]>();
-      index.set(key, places);
-      const present = places.get(namespace);
+      const [index, key] = this.#slotOf(grant);
+      const byNamespace = index.get(key) ?? new Map<string, Grant[]>();
+      index.set(key, byNamespace);
+      const present = byNamespace.get(namespace);
       if (present) present.push(grant);
-      else places.set(namespace, [grant]);
+      else byNamespace.set(namespace, [grant]);
     }
   }
 
@@ -68,21 +68,21 @@ export class RoleBook implements Authorizer {
       // Once a subject: a binding may name the same one ten thousand times.
       const subjects = new Set<string>();
       for (const grant of own) {
-        const [of, subject] = this.#placeOf(grant);
+        const [of, subject] = this.#slotOf(grant);
         if (of === index) subjects.add(subject);
       }
       for (const subject of subjects) {
-        const places = index.get(subject);
-        const left = places?.get(namespace)?.filter((grant) => !own.has(grant)) ?? [];
-        if (left.length > 0) places?.set(namespace, left);
-        else places?.delete(namespace);
-        if (places?.size === 0) index.delete(subject);
+        const byNamespace = index.get(subject);
+        const left = byNamespace?.get(namespace)?.filter((grant) => !own.has(grant)) ?? [];
+        if (left.length > 0) byNamespace?.set(namespace, left);
+        else byNamespace?.delete(namespace);
+        if (byNamespace?.size === 0) index.delete(subject);
       }
     }
     this.#bindings.delete(key);
   }
 
-  #placeOf({ subject, namespace }: Grant): [Grants, string] {
+  #slotOf({ subject, namespace }: Grant): [Grants, string] {
     const { kind, name } = subject;
     if (kind === "Group") return [this.#groups, name];
     if (kind === "User") return [this.#users, name];
@@ -97,11 +97,11 @@ export class RoleBook implements Authorizer {
     return new Refused(() => this.rulesOf(attributes.identity, namespace).problems);
   }
 
-  rulesOf(identity: Identity, namespace: string): HeldRules {
+  rulesOf(identity: Identity, namespace: string): EffectiveRules {
     const rules: Rule[] = [];
     const problems = new Set<string>();
-    for (const { roleRef, namespace: place } of this.#grantsOf(identity, namespace)) {
-      const found = this.rulesOfRole(roleRef, place);
+    for (const { roleRef, namespace: roleNamespace } of this.#grantsOf(identity, namespace)) {
+      const found = this.rulesOfRole(roleRef, roleNamespace);
       if (found) rules.push(...found);
       else problems.add(missingRole(roleRef));
     }
@@ -121,10 +121,10 @@ export class RoleBook implements Authorizer {
 
 const noGrants: readonly Grant[] = [];
 
-function grantsIn(places: Map<string, Grant[]> | undefined, namespace: string): readonly Grant[] {
-  if (places === undefined) return noGrants;
-  const everywhere = places.get("") ?? noGrants;
-  const here = namespace === "" ? undefined : places.get(namespace);
+function grantsIn(byNamespace: Map<string, Grant[]> | undefined, namespace: string): readonly Grant[] {
+  if (byNamespace === undefined) return noGrants;
+  const everywhere = byNamespace.get("") ?? noGrants;
+  const here = namespace === "" ? undefined : byNamespace.get(namespace);
   return here === undefined ? everywhere : [...everywhere, ...here];
 }
 

@@ -31,23 +31,23 @@ import type {
 import type { KubeletDirectory } from "../kubelet_link.ts";
 import { RoleEscalation } from "../rbac/escalation.ts";
 import { NodeAuthorizer } from "../rbac/node_authorizer.ts";
-import { followNodes } from "../rbac/node_index.ts";
-import { followRoles } from "../rbac/watch_roles.ts";
-import { ServiceAddresses } from "../service_resolver.ts";
+import { watchNodes } from "../rbac/node_index.ts";
+import { watchRoles } from "../rbac/watch_roles.ts";
+import { ServiceResolver } from "../service_resolver.ts";
 import { WebhookClient } from "../webhook_client.ts";
 import { Definitions, type DefinitionsOptions } from "./custom_resources/definitions.ts";
 import { QuotaLedger } from "./quota_ledger.ts";
 import type { Claims, Registry } from "./registry.ts";
-import { ServiceClaims } from "./services/allocator.ts";
-import { AddressGuard } from "./services/ip_address_guard.ts";
-import type { ValueSeal } from "./storage/encryption.ts";
+import { ServiceAllocator } from "./services/allocator.ts";
+import { IpAddressGuard } from "./services/ip_address_guard.ts";
+import type { ValueCipher } from "./storage/encryption.ts";
 import { FieldIndexes } from "./storage/field_index.ts";
 import { LeaseRenewals } from "./storage/lease_renewals.ts";
 import { ObjectStorage, storeUnavailable } from "./storage/object_storage.ts";
 import { StoredValueError } from "./storage/stored_value.ts";
-import { Expiry } from "./storage/ttl_leases.ts";
+import { TtlLeases } from "./storage/ttl_leases.ts";
 import { admitSubresource } from "./verbs/admit.ts";
-import { carryOut, methodNotAllowed, unknownResource } from "./verbs/dispatch.ts";
+import { dispatch, methodNotAllowed, unknownResource } from "./verbs/dispatch.ts";
 import { WatchHub } from "./watch/hub.ts";
 import { expired, ObjectWatch, watchPlan } from "./watch/watch.ts";
 import { WatchedObjects } from "./watch/watched_objects.ts";
@@ -73,7 +73,7 @@ export interface ApiCoreOptions {
   /** Absent: no node can be asked what is in use there. */
   readonly kubelets?: KubeletDirectory;
   /** Encrypts some resources in the store. */
-  readonly seal?: ValueSeal;
+  readonly cipher?: ValueCipher;
   /** Served as long as nobody stores others of their names. */
   readonly builtInDefinitions?: DefinitionsOptions["builtIn"];
   readonly changed?: Registry["changed"];
@@ -96,14 +96,14 @@ export interface RunningApiCore extends ApiCore {
 
 export function createApiCore(options: ApiCoreOptions): RunningApiCore {
   const { store, clock, random, log } = options;
-  const storage = new ObjectStorage(store, clock, options.seal);
+  const storage = new ObjectStorage(store, clock, options.cipher);
   const hub = new WatchHub(storage, log);
   const httpClient = options.httpClient ?? noHttpClient;
-  const webhooks = new WebhookClient({ httpClient, clock, services: new ServiceAddresses(storage) });
-  const roles = followRoles({ storage, hub, clock, log });
-  const nodes = followNodes({ storage, hub, clock, log });
+  const webhooks = new WebhookClient({ httpClient, clock, services: new ServiceResolver(storage) });
+  const roles = watchRoles({ storage, hub, clock, log });
+  const nodes = watchNodes({ storage, hub, clock, log });
   const loaded = Promise.all([roles.loaded, nodes.loaded]).then(() => undefined);
-  const authorizer = anyOf([mastersAuthorizer, new NodeAuthorizer(nodes.book), roles.book], loaded);
+  const authorizer = anyOf([mastersAuthorizer, new NodeAuthorizer(nodes.index), roles.index], loaded);
   const authentication = createAuthentication(options.authentication ?? noTokens, { ...options, storage });
   const registry: Registry = {
     storage,
@@ -115,18 +115,18 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
     authorizer,
     admission: standardPlugins({ storage, hub, clock, random, log, httpClient, kinds: options.kinds, authorizer }, [
       ...(options.admission ?? []),
-      new RoleEscalation(authorizer, roles.book),
+      new RoleEscalation(authorizer, roles.index),
       new CertificateRequests(authorizer),
-      new NodeRestriction(nodes.book, authorizer),
+      new NodeRestriction(nodes.index, authorizer),
     ]),
     hub,
     indexes: new FieldIndexes(storage, hub),
-    expiry: new Expiry(store, clock),
+    expiry: new TtlLeases(store, clock),
     renewals: new LeaseRenewals(clock, (nodeName) => options.isServerReachable?.(nodeName) === true),
     quotas: new QuotaLedger(storage, new WatchedObjects(storage, hub, resourceQuotaKind), clock),
     claims: new Map<string, Claims>([
-      ["services.", new ServiceClaims(store, clock, random, options.serviceCidr, options.nodePortRange)],
-      ["ipaddresses.networking.k8s.io", new AddressGuard(storage)],
+      ["services.", new ServiceAllocator(store, clock, random, options.serviceCidr, options.nodePortRange)],
+      ["ipaddresses.networking.k8s.io", new IpAddressGuard(storage)],
     ]),
     kubelets: options.kubelets ?? (() => undefined),
     procedures: authentication.procedures,
@@ -179,7 +179,7 @@ class Core implements RunningApiCore {
       if (registry.kinds.ownResource(group, version, plural) === undefined) await registry.definitions.refresh();
       const kind = kindOf(registry, request);
       const { namespace, identity, auditAnnotations } = request;
-      const response = await carryOut(registry, { kind, namespace, identity, auditAnnotations }, request);
+      const response = await dispatch(registry, { kind, namespace, identity, auditAnnotations }, request);
       return response.rest ? { ...response, rest: this.#guarded(response.rest, request) } : response;
     } catch (error) {
       throw this.#statusOf(error, request);

@@ -115,7 +115,7 @@ export class TestCluster {
     };
   }
 
-  async send(verb: CoreRequest["verb"], plural: string, where: Where = {}, body?: unknown): Promise<Answer> {
+  async send(verb: CoreRequest["verb"], plural: string, where: Where = {}, body?: unknown): Promise<TestResponse> {
     const response = await this.core.call(this.request(verb, plural, where, body));
     if (!isRecord(response.object)) throw new Error("the answer is no object");
     return { ...response, object: response.object };
@@ -156,7 +156,7 @@ export class TestCluster {
   }
 }
 
-export interface Answer {
+export interface TestResponse {
   readonly code: number;
   readonly object: Fields;
   readonly warnings: readonly string[];
@@ -205,7 +205,7 @@ export function valueAt(object: unknown, path: string): unknown {
 }
 
 /** The StatusError that a promise is rejected with. */
-export async function refusal(promise: Promise<unknown>): Promise<StatusError> {
+export async function rejectionOf(promise: Promise<unknown>): Promise<StatusError> {
   try {
     await promise;
   } catch (error) {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { refusal, TestCluster, valueAt } from "./cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 import { ensureSystemObjects } from "./system_objects.ts";
 
 async function withLease(): Promise<TestCluster> {
@@ -120,7 +120,7 @@ describe("a pod's service account", () => {
     const cluster = await TestCluster.started();
     expect(valueAt(await cluster.create("pods", pod()), "spec.serviceAccountName")).toBe("default");
     await cluster.delete("pods", "web");
-    const error = await refusal(cluster.create("pods", pod("robot")));
+    const error = await rejectionOf(cluster.create("pods", pod("robot")));
     expect([error.code, error.message]).toEqual([
       403,
       'pods "web" is forbidden: error looking up service account default/robot: serviceaccount "robot" not found',

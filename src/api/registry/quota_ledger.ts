@@ -7,7 +7,7 @@ import { checkMessage, checkObject } from "../../kinds/machinery/check.ts";
 import { type Quantities, quantitiesOf, subtractAll, zero } from "../../kinds/machinery/quantities.ts";
 import { addQuantities, compareQuantities, formatQuantity, type Quantity } from "../../kinds/machinery/quantity.ts";
 import type { Compare, Operation } from "../../store/store.ts";
-import { refused } from "../admission/admission.ts";
+import { admissionForbidden } from "../admission/admission.ts";
 import { type ApiObject, draftOf, type StoredObject } from "./object.ts";
 import { collectionPrefix, keyBytes, objectKey, prefixEnd } from "./storage/keys.ts";
 import type { ObjectChange, ObjectStorage, Outcome } from "./storage/object_storage.ts";
@@ -36,7 +36,7 @@ export class QuotaLedger {
   readonly #quotas: WatchedObjects;
   readonly #clock: Clock;
   /** The last write of each namespace with quotas: they go one after the other, or most would meet a changed quota. */
-  readonly #turns = new Map<string, Promise<unknown>>();
+  readonly #locks = new Map<string, Promise<unknown>>();
 
   constructor(storage: ObjectStorage, quotas: WatchedObjects, clock: Clock) {
     this.#storage = storage;
@@ -55,7 +55,7 @@ export class QuotaLedger {
     if (loading) await loading;
     const known = [...this.#quotas.in(namespace).values()];
     const work = () => this.#commit(kind, namespace, known, charge, commit);
-    return known.length === 0 ? work() : this.#inTurn(namespace, work);
+    return known.length === 0 ? work() : this.#withLock(namespace, work);
   }
 
   /** For a dry run: rejects with Forbidden when a quota does not allow the write. */
@@ -99,8 +99,8 @@ export class QuotaLedger {
     if (old && isOverdue(kind, old, this.#clock.now())) return [];
     const operations: Operation[] = [];
     for (const stored of quotas) {
-      const place = objectKey(resourceQuotaKind, stored.metadata.namespace, stored.metadata.name);
-      if (place === key) continue;
+      const quotaKey = objectKey(resourceQuotaKind, stored.metadata.namespace, stored.metadata.name);
+      if (quotaKey === key) continue;
       const quota = checkObject(resourceQuotaKind, stored).object;
       const taken = difference(kind, quota, put, old);
       const { hard = {}, used = {} } = quota.status ?? {};
@@ -111,7 +111,7 @@ export class QuotaLedger {
       const after = Object.entries(used).map(([name, text]) => [name, sum(text, taken.get(name))] as const);
       // Written also where nothing of it is known yet: who is counting right now then starts again.
       draft.status = { ...quota.status, ...(after.length > 0 ? { used: Object.fromEntries(after) } : {}) };
-      operations.push({ type: "put", key: keyBytes(place), value: encodeStored(draft) });
+      operations.push({ type: "put", key: keyBytes(quotaKey), value: encodeStored(draft) });
     }
     return operations;
   }
@@ -120,7 +120,7 @@ export class QuotaLedger {
   #settle(kind: AnyKind, quota: ResourceQuota, put: ApiObject, taken: Quantities): void {
     const { hard = {}, used = {} } = quota.status ?? {};
     const name = quota.metadata?.name ?? "";
-    const refuse = refusalOf(kind, put);
+    const refuse = forbiddenFor(kind, put);
     const limited = Object.keys(hard)
       .filter((each) => taken.has(each))
       .sort();
@@ -139,23 +139,23 @@ export class QuotaLedger {
     );
   }
 
-  async #inTurn<T>(namespace: string, work: () => Promise<T>): Promise<T> {
-    const mine = (this.#turns.get(namespace) ?? Promise.resolve()).then(work);
+  async #withLock<T>(namespace: string, work: () => Promise<T>): Promise<T> {
+    const mine = (this.#locks.get(namespace) ?? Promise.resolve()).then(work);
     const over = mine.then(
       () => undefined,
       () => undefined,
     );
-    this.#turns.set(namespace, over);
+    this.#locks.set(namespace, over);
     try {
       return await mine;
     } finally {
-      if (this.#turns.get(namespace) === over) this.#turns.delete(namespace);
+      if (this.#locks.get(namespace) === over) this.#locks.delete(namespace);
     }
   }
 }
 
-function refusalOf(kind: AnyKind, put: ApiObject) {
-  return (why: string) => refused({ kind, name: put.metadata.name ?? "", object: put }, why);
+function forbiddenFor(kind: AnyKind, put: ApiObject) {
+  return (why: string) => admissionForbidden({ kind, name: put.metadata.name ?? "", object: put }, why);
 }
 
 /** Throws Forbidden for a new pod that does not say how much it takes of what the quota limits: it might take anything. */
@@ -165,7 +165,7 @@ function checkSaid(kind: AnyKind, { metadata, spec = {}, status }: ResourceQuota
     Object.keys(status?.hard ?? {}),
     checkMessage(Pod, put).object.spec ?? { containers: [] },
   );
-  if (unsaid !== undefined) throw refusalOf(kind, put)(`failed quota: ${metadata?.name ?? ""}: ${unsaid}`);
+  if (unsaid !== undefined) throw forbiddenFor(kind, put)(`failed quota: ${metadata?.name ?? ""}: ${unsaid}`);
 }
 
 function isCounted({ group, plural }: AnyKind, { put, old }: Pick<Charge, "put" | "old">): boolean {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { refusal, TestCluster, valueAt } from "./cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 import type { Fields } from "./object.ts";
 
 /** A cluster with a quota whose status the quota controller has set: nothing was there before. */
@@ -36,12 +36,12 @@ describe("a quota", () => {
   test("refuses what is too much, in Kubernetes' words", async () => {
     const cluster = await withQuota({ pods: "1", "requests.cpu": "500m" });
     const requests = { cpu: "1" };
-    expect((await refusal(cluster.create("pods", pod("a", requests)))).message).toBe(
+    expect((await rejectionOf(cluster.create("pods", pod("a", requests)))).message).toBe(
       'pods "a" is forbidden: exceeded quota: q, requested: requests.cpu=1, used: requests.cpu=0, limited: requests.cpu=500m',
     );
     const dry = cluster.create("pods", pod("a", requests), { query: { dryRun: "All" } });
-    expect((await refusal(dry)).code).toBe(403);
-    expect((await refusal(cluster.create("pods", pod("a")))).message).toBe(
+    expect((await rejectionOf(dry)).code).toBe(403);
+    expect((await rejectionOf(cluster.create("pods", pod("a")))).message).toBe(
       'pods "a" is forbidden: failed quota: q: must specify requests.cpu for: a',
     );
     expect(await used(cluster)).toEqual({ pods: "0", "requests.cpu": "0" });
@@ -50,11 +50,11 @@ describe("a quota", () => {
   test("on what pods ask for refuses those that ask for nothing, and leaves others alone", async () => {
     for (const limited of ["cpu", "memory", "requests.cpu", "requests.memory", "limits.cpu", "limits.memory"]) {
       const cluster = await withQuota({ [limited]: "1" });
-      expect((await refusal(cluster.create("pods", pod("p")))).message).toBe(
+      expect((await rejectionOf(cluster.create("pods", pod("p")))).message).toBe(
         `pods "p" is forbidden: failed quota: q: must specify ${limited} for: a`,
       );
       const dry = cluster.create("pods", pod("p"), { query: { dryRun: "All" } });
-      expect((await refusal(dry)).code).toBe(403);
+      expect((await rejectionOf(dry)).code).toBe(403);
       await cluster.create("configmaps", { metadata: { name: "c" } });
     }
     const elsewhere = await withQuota({ "requests.cpu": "1" }, { scopes: ["Terminating"] });
@@ -66,7 +66,7 @@ describe("a quota", () => {
     const quota = await cluster.get("resourcequotas", "q");
     const status = { hard: { pods: "1" }, used: {} };
     await cluster.update("resourcequotas", "q", { ...quota, status }, { subresource: "status" });
-    expect((await refusal(cluster.create("pods", pod("a")))).message).toBe(
+    expect((await rejectionOf(cluster.create("pods", pod("a")))).message).toBe(
       'pods "a" is forbidden: status unknown for quota: q, resources: pods',
     );
   });
@@ -76,7 +76,7 @@ describe("a quota", () => {
     await cluster.create("pods", pod("a", { cpu: "1" }));
     await cluster.create("pods", pod("b"));
     expect(await used(cluster)).toEqual({ pods: "1" });
-    await refusal(cluster.create("pods", pod("c")));
+    await rejectionOf(cluster.create("pods", pod("c")));
   });
 
   test("gets a pod back when that has ended, and once only", async () => {
@@ -103,7 +103,7 @@ describe("a quota", () => {
     const all = { name: "a", exactly: { deviceClassName: "gpu", allocationMode: "All" } };
     await claim("b", all);
     expect(await used(cluster)).toEqual({ [devices("gpu")]: "36", [devices("disk")]: "4" });
-    expect((await refusal(claim("c", all))).message).toContain(`requested: ${devices("gpu")}=32`);
+    expect((await rejectionOf(claim("c", all))).message).toContain(`requested: ${devices("gpu")}=32`);
   });
 
   test("limits what an update asks for", async () => {
@@ -113,7 +113,7 @@ describe("a quota", () => {
       spec: { type, ports: ports.map((port) => ({ port, name: `p${port}` })) },
     });
     await cluster.create("services", service("ClusterIP", 80, 81));
-    const error = await refusal(cluster.update("services", "s", service("NodePort", 80, 81)));
+    const error = await rejectionOf(cluster.update("services", "s", service("NodePort", 80, 81)));
     expect(error.message).toContain("requested: services.nodeports=2, used: services.nodeports=0");
     await cluster.update("services", "s", service("NodePort", 80));
     expect(await used(cluster)).toEqual({ "services.nodeports": "1" });
@@ -128,7 +128,9 @@ describe("a quota", () => {
       });
     await resize("500Mi");
     expect(await used(cluster)).toEqual({ "requests.memory": "500Mi" });
-    expect((await refusal(resize("2Gi"))).message).toContain("exceeded quota: q, requested: requests.memory=1548Mi");
+    expect((await rejectionOf(resize("2Gi"))).message).toContain(
+      "exceeded quota: q, requested: requests.memory=1548Mi",
+    );
     expect(await used(cluster)).toEqual({ "requests.memory": "500Mi" });
   });
 
@@ -138,7 +140,7 @@ describe("a quota", () => {
     await cluster.create("pods", pod("a"));
     const counted = { ...quota, status: { hard: { pods: "1" }, used: { pods: "0" } } };
     const stale = cluster.update("resourcequotas", "q", counted, { subresource: "status" });
-    expect((await refusal(stale)).reason).toBe("Conflict");
+    expect((await rejectionOf(stale)).reason).toBe("Conflict");
   });
 
   test("that another server made just now counts", async () => {
@@ -149,6 +151,6 @@ describe("a quota", () => {
       await other.create("resourcequotas", { metadata: { name: "q" }, spec: { hard: { pods: "1" } } });
       await count(other, { pods: "0" });
     };
-    expect((await refusal(cluster.create("pods", pod("a")))).message).toContain("exceeded quota: q");
+    expect((await rejectionOf(cluster.create("pods", pod("a")))).message).toContain("exceeded quota: q");
   });
 });

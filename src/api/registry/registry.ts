@@ -14,7 +14,7 @@ import type { QuotaLedger } from "./quota_ledger.ts";
 import type { FieldIndexes } from "./storage/field_index.ts";
 import type { LeaseRenewals } from "./storage/lease_renewals.ts";
 import type { ObjectStorage } from "./storage/object_storage.ts";
-import type { Expiry } from "./storage/ttl_leases.ts";
+import type { TtlLeases } from "./storage/ttl_leases.ts";
 import type { WatchHub } from "./watch/hub.ts";
 
 /** What every verb works with. */
@@ -29,7 +29,7 @@ export interface Registry {
   readonly admission: readonly AdmissionPlugin[];
   readonly hub: WatchHub;
   readonly indexes: FieldIndexes;
-  readonly expiry: Expiry;
+  readonly expiry: TtlLeases;
   readonly renewals: LeaseRenewals;
   readonly quotas: QuotaLedger;
   /** For what only a node knows: the resources in use. */

@@ -3,7 +3,7 @@ import { allKinds, fallbackKinds } from "../../kinds/all.ts";
 import type { UsageReport } from "../../kinds/metrics/usage_report.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import type { KubeletLink } from "../kubelet_link.ts";
-import { admin, refusal, TestCluster, valueAt } from "./cluster.test_support.ts";
+import { admin, rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 
 const looked = { atMs: Date.parse("2026-01-02T03:04:00Z"), windowMs: 15_250 };
 const report = (name: string): UsageReport => ({
@@ -76,9 +76,9 @@ test("pods and nodes of all servers have their use, in the form of metrics-serve
 test("a node that does not answer takes nothing from the others", async () => {
   const { read } = await clusterWith(undefined);
   expect(namesOf(await read("nodes"))).toEqual(["near"]);
-  const unknown = await refusal(read("pods", {}, "web-far"));
+  const unknown = await rejectionOf(read("pods", {}, "web-far"));
   expect(unknown.message).toBe('pods.metrics.k8s.io "default/web-far" not found');
-  expect((await refusal(read("pods", {}, "nobody"))).message).toBe('pods "nobody" not found');
+  expect((await rejectionOf(read("pods", {}, "nobody"))).message).toBe('pods "nobody" not found');
 });
 
 test("while another server has the group only those in this process are answered by this one", async () => {

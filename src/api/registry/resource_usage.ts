@@ -26,12 +26,12 @@ export async function readResourceUsage(registry: Registry, subject: Subject, re
   const { kind, namespace } = subject;
   const { name, query } = request;
   const ofPods = kind.plural === podKind.plural;
-  const place = { ...subject, kind: ofPods ? podKind : nodeKind };
+  const target = { ...subject, kind: ofPods ? podKind : nodeKind };
   const { labelSelector = "", fieldSelector = "" } = query;
   const looked =
     name === undefined
-      ? (await listObjects(registry, place, { labelSelector, fieldSelector })).items
-      : [await getObject(registry, place, name, {})];
+      ? (await listObjects(registry, target, { labelSelector, fieldSelector })).items
+      : [await getObject(registry, target, name, {})];
   // Sound: the store holds objects of the kind that was asked for.
   const found = ofPods
     ? await podUsage(registry, looked as readonly Observed<Pod>[])

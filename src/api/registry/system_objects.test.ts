@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { refusal, TestCluster, valueAt } from "./cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 import { ensureSystemObjects } from "./system_objects.ts";
 
 const options = { serviceCidr: "10.43.0.0/16", addresses: ["192.0.2.1"], port: 6443 };
@@ -38,7 +38,7 @@ test("the cluster's own PriorityClasses are there and stay", async () => {
     value: 2000001000,
     metadata: { generation: 1 },
   });
-  const error = await refusal(cluster.delete("priorityclasses", "system-node-critical"));
+  const error = await rejectionOf(cluster.delete("priorityclasses", "system-node-critical"));
   expect([error.code, error.message]).toEqual([
     403,
     'priorityclasses.scheduling.k8s.io "system-node-critical" is forbidden: this is a system priority class and cannot be deleted',
@@ -62,7 +62,7 @@ test("an address that an older version gave out without an IPAddress gets one at
   await ensureSystemObjects(cluster.core, options);
   const key = new TextEncoder().encode("/registry/networking.k8s.io/ipaddresses/10.43.0.1");
   await cluster.store.txn({ compare: [], success: [{ type: "deleteRange", key }], failure: [] });
-  expect((await refusal(cluster.get("ipaddresses", "10.43.0.1"))).code).toBe(404);
+  expect((await rejectionOf(cluster.get("ipaddresses", "10.43.0.1"))).code).toBe(404);
   await ensureSystemObjects(cluster.core, options);
   expect(valueAt(await cluster.get("ipaddresses", "10.43.0.1"), "spec.parentRef.name")).toBe("kubernetes");
 });

@@ -4,7 +4,7 @@ import { ObjectMeta } from "../../kinds/meta/meta.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { type Infer, message, optional, string } from "../../kinds/schema.ts";
-import { refusal, TestCluster, valueAt } from "./cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 
 const core = { resource: { group: "", version: "v1", plural: "events" } };
 const newer = { resource: { group: "events.k8s.io", version: "v1", plural: "events" } };
@@ -53,7 +53,7 @@ describe("an event of two groups", () => {
     expect(await cluster.list("events", { fieldSelector: "involvedObject.name=web" }, core)).toHaveLength(1);
 
     await cluster.delete("events", "web.1", undefined, core);
-    const gone = await refusal(cluster.get("events", "web.1", newer));
+    const gone = await rejectionOf(cluster.get("events", "web.1", newer));
     expect(gone.message).toBe('events "web.1" not found');
   });
 
@@ -75,7 +75,9 @@ describe("an event of two groups", () => {
     const cluster = await versioned();
     const plain = { metadata: { name: "old" }, involvedObject: { kind: "Pod", namespace: "default" } };
     await cluster.create("events", plain, core);
-    const error = await refusal(cluster.create("events", { ...reported, eventTime: undefined, type: "Odd" }, newer));
+    const error = await rejectionOf(
+      cluster.create("events", { ...reported, eventTime: undefined, type: "Odd" }, newer),
+    );
     expect(error.details?.causes?.map(({ field }) => field)).toEqual(["eventTime", "type"]);
   });
 });
@@ -150,7 +152,7 @@ test("who applied through one version is asked before another changes the same t
   await apply("v1", "old", { scaleTargetRef, maxReplicas: 5, targetCPUUtilizationPercentage: 70 });
   const target = { type: "Utilization", averageUtilization: 50 };
   const metrics = [{ type: "Resource", resource: { name: "cpu", target } }];
-  const error = await refusal(apply("v2", "new", { metrics }));
+  const error = await rejectionOf(apply("v2", "new", { metrics }));
   expect(error.message).toBe('Apply failed with 1 conflict: conflict with "old": .spec.targetCPUUtilizationPercentage');
 
   const forced = await apply("v2", "new", { metrics }, "true");
@@ -258,7 +260,7 @@ describe("a kind whose conversion takes time", () => {
     const cluster = await versioned({ kinds });
     await cluster.create("events", { metadata: { name: "a" }, colour: "red" }, at("v2"));
     fails = true;
-    expect((await refusal(cluster.get("events", "a", at("v1")))).message).toBe("conversion webhook failed");
+    expect((await rejectionOf(cluster.get("events", "a", at("v1")))).message).toBe("conversion webhook failed");
     fails = false;
     expect(await cluster.get("events", "a", at("v1"))).toMatchObject({ apiVersion: "example.com/v1" });
   });

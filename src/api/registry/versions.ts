@@ -4,18 +4,18 @@ import type { Entry } from "./storage/object_storage.ts";
 import type { HubEvent } from "./watch/hub.ts";
 
 /** What is there at once where nobody else has to be asked. */
-export type Settling<T> = T | Promise<T>;
+export type MaybePromise<T> = T | Promise<T>;
 
 /** By kind: a definition that changes makes new kinds, and so begins anew. */
-const known = new WeakMap<AnyKind, WeakMap<StoredObject, Settling<StoredObject>>>();
+const known = new WeakMap<AnyKind, WeakMap<StoredObject, MaybePromise<StoredObject>>>();
 
 /**
  * Objects as they are stored, in the version of `kind`. Each is converted once and then shared, as the stored one is. Of a kind
  * that has but one version they come back as they are.
  */
-export function converted(kind: AnyKind, objects: readonly StoredObject[]): Settling<readonly StoredObject[]> {
+export function converted(kind: AnyKind, objects: readonly StoredObject[]): MaybePromise<readonly StoredObject[]> {
   if (kind.versions === undefined) return objects;
-  const made = known.get(kind) ?? new WeakMap<StoredObject, Settling<StoredObject>>();
+  const made = known.get(kind) ?? new WeakMap<StoredObject, MaybePromise<StoredObject>>();
   known.set(kind, made);
   const missing = objects.filter((object) => !made.has(object));
   if (missing.length > 0) {
@@ -107,7 +107,7 @@ export class ConvertedEvents {
 
   event(event: HubEvent): void {
     const { object, previous, revision } = event;
-    let both: Settling<readonly StoredObject[]>;
+    let both: MaybePromise<readonly StoredObject[]>;
     try {
       both = converted(this.#kind, previous === undefined ? [object] : [object, previous]);
     } catch (error) {

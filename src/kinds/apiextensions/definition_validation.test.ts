@@ -1,11 +1,11 @@
 import { describe, expect, test } from "bun:test";
-import { loadSchemaEngine } from "../../api/schema_compiler.ts";
+import { loadSchemaCompiler } from "../../api/schema_compiler.ts";
 import { checkObject } from "../machinery/check.ts";
 import { customResourceDefinitionKind } from "./custom_resource_definition.ts";
 import { validateDefinition } from "./definition_validation.ts";
 import type { JsonSchema } from "./json_schema.ts";
 
-const engine = await loadSchemaEngine();
+const engine = await loadSchemaCompiler();
 type Json = Readonly<Record<string, unknown>>;
 const string: JsonSchema = { type: "string" };
 const specOf = (spec: JsonSchema): JsonSchema => ({ type: "object", properties: { spec } });

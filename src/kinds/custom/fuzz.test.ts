@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { loadSchemaEngine } from "../../api/schema_compiler.ts";
+import { loadSchemaCompiler } from "../../api/schema_compiler.ts";
 import { customResourceDefinitionKind } from "../apiextensions/custom_resource_definition.ts";
 import type { JsonSchema } from "../apiextensions/json_schema.ts";
 import { checkObject, TypeMismatch } from "../machinery/check.ts";
@@ -10,7 +10,7 @@ import { validateObject } from "./object_validation.ts";
 import { prune } from "./prune.ts";
 import { schemaProblems } from "./schema_validation.ts";
 
-const engine = await loadSchemaEngine();
+const engine = await loadSchemaCompiler();
 
 /** Few names and values, so that schemas and objects meet each other. */
 const name = fc.constantFrom("a", "b", "metadata", "kind", "__proto__", "constructor");

@@ -3,15 +3,15 @@ import {
   type CredentialOptions,
   certificateCheckMs,
   type KubeconfigOptions,
-  kubeconfigHolds,
+  kubeconfigMatches,
   kubeconfigYaml,
   loadServerCertificate,
   type ServerNames,
 } from "../../api/credentials.ts";
-import type { HistoryDesk } from "../../api/history_service.ts";
+import type { HistoryService } from "../../api/history_service.ts";
 import { createHttpHandler } from "../../api/http/app.ts";
 import { createAuthenticator } from "../../api/http/authentication.ts";
-import type { ImageDesk } from "../../api/image_service.ts";
+import type { ImageService } from "../../api/image_service.ts";
 import type { KubeletDirectory } from "../../api/kubelet_link.ts";
 import { createJsonBytes } from "../../api/registry/storage/json_bytes.ts";
 import type { ControllerMetrics } from "../../client/controller_meters.ts";
@@ -48,8 +48,8 @@ export interface ApiPortOptions {
   readonly credentials: CredentialOptions;
   readonly kubelets: KubeletDirectory;
   readonly meters: ControllerMetrics;
-  readonly history: HistoryDesk | undefined;
-  readonly images: () => ImageDesk | undefined;
+  readonly history: HistoryService | undefined;
+  readonly images: () => ImageService | undefined;
 }
 
 /** Serves the API, and leaves a kubeconfig for it. Rejects when the port is taken. Resolves with the port. */
@@ -79,7 +79,7 @@ export async function serveApi(
     issuer: core.authentication,
     kubelets: options.kubelets,
     traffic: (isSeen) => clusterTraffic({ client: api.admin, kubelets: options.kubelets, clock }, isSeen),
-    diary: clusterDiary({
+    stats: clusterDiary({
       ...env,
       client: api.admin,
       kubelets: options.kubelets,
@@ -159,7 +159,8 @@ function firstAddress(cidr: string): string {
 
 /** Only when the one that is there leads elsewhere: people change it, and a node must also start on a full disk. */
 async function writeKubeconfig(disk: Disk, path: string, access: KubeconfigOptions): Promise<void> {
-  if ((await disk.exists(path)) && kubeconfigHolds(new TextDecoder().decode(await disk.readFile(path)), access)) return;
+  if ((await disk.exists(path)) && kubeconfigMatches(new TextDecoder().decode(await disk.readFile(path)), access))
+    return;
   await disk.writeFileAtomic(path, new TextEncoder().encode(kubeconfigYaml(access)), { mode: 0o600 });
 }
 

@@ -1,11 +1,11 @@
 /** The API over the store, without HTTP: everything in this process talks to it directly. */
 
-import { signingKeysAt } from "../../api/authentication/signing_keys.ts";
-import { type CredentialOptions, loadAdminToken, loadAuthority } from "../../api/credentials.ts";
+import { signingKeysStoreKey } from "../../api/authentication/signing_keys.ts";
+import { type CredentialOptions, loadAdminToken, loadCa } from "../../api/credentials.ts";
 import type { KubeletDirectory } from "../../api/kubelet_link.ts";
 import { ensureDefaultRoles } from "../../api/rbac/ensure_default_roles.ts";
 import { createApiCore, type RunningApiCore } from "../../api/registry/api_core.ts";
-import { ValueSeal } from "../../api/registry/storage/encryption.ts";
+import { ValueCipher } from "../../api/registry/storage/encryption.ts";
 import { collectionPrefix } from "../../api/registry/storage/keys.ts";
 import { ensureSystemObjects } from "../../api/registry/system_objects.ts";
 import { Client } from "../../client/client.ts";
@@ -33,7 +33,7 @@ export interface ApiServer {
   /** Signs what clients and servers of the cluster are known by. */
   readonly authority: KeyPair;
   readonly adminToken: string;
-  readonly seal: ValueSeal;
+  readonly cipher: ValueCipher;
   readonly encryption: KeyRing;
   /** What the clients below have asked. */
   readonly requests: ClientMetrics;
@@ -58,12 +58,12 @@ export async function openApiServer(
 ): Promise<ApiServer> {
   const { clock, random, log } = env;
   // What is secret is encrypted before the store sees it.
-  const authority = await loadAuthority(env.pki, credentials);
+  const authority = await loadCa(env.pki, credentials);
   const encryptionKeys = await loadEncryptionKeys(credentials, authority.privateKeyPem);
-  const seal = new ValueSeal(random, keyBytes(encryptionKeys), [
+  const cipher = new ValueCipher(random, keyBytes(encryptionKeys), [
     ...config.encryptResources.map((resource) => collectionPrefix(resource)),
     frontProxyAuthority,
-    signingKeysAt,
+    signingKeysStoreKey,
   ]);
   const adminToken = await loadAdminToken(credentials, config.server === undefined ? config.token : undefined);
 
@@ -77,7 +77,7 @@ export async function openApiServer(
     serviceCidr: config.serviceCidr,
     nodePortRange: { first: config.nodePortRange.from, last: config.nodePortRange.to },
     isServerReachable: (nodeName) => servers.reachability(nodeName),
-    seal,
+    cipher,
     httpClient: env.httpClient,
     kubelets,
     authentication: await signInOptions(config, adminToken, env),
@@ -119,11 +119,11 @@ export async function openApiServer(
     kinds,
     authority,
     adminToken,
-    seal,
+    cipher,
     encryption: new KeyRing(
       {
         credentials,
-        seal,
+        cipher,
         httpClient: env.httpClient,
         clock,
         others: () => servers.others(),

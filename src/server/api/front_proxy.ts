@@ -1,6 +1,6 @@
 /** How extension servers know this one: by a certificate of an authority that signs nothing else, as the ConfigMap for them says. */
 import { type CredentialOptions, loadCertificate } from "../../api/credentials.ts";
-import type { ValueSeal } from "../../api/registry/storage/encryption.ts";
+import type { ValueCipher } from "../../api/registry/storage/encryption.ts";
 import type { Client } from "../../client/client.ts";
 import type { Env } from "../../env/env.ts";
 import type { KeyPair } from "../../env/pki.ts";
@@ -25,12 +25,12 @@ const keptMs = 3_600_000;
 /** The certificate, made at the first call and renewed before it ends. */
 export function frontProxyCertificate(
   store: Store,
-  seal: ValueSeal,
+  cipher: ValueCipher,
   { pki, clock, ...credentials }: CredentialOptions & Pick<Env, "pki" | "clock">,
 ): () => Promise<KeyPair> {
   let kept: { readonly pair: Promise<KeyPair>; readonly until: number } | undefined;
   const load = async () => {
-    const authority = await storedAuthority(store, pki, frontProxy, seal);
+    const authority = await storedAuthority(store, pki, frontProxy, cipher);
     const options = { ...credentials, nowMs: clock.now() };
     return loadCertificate(pki, authority, commonName, { commonName, usages: ["client"] }, options);
   };
@@ -48,12 +48,12 @@ export function frontProxyCertificate(
 /** What every extension server reads when it starts: whom to believe who asks, and in which headers. */
 export async function publishFrontProxy(
   store: Store,
-  seal: ValueSeal,
+  cipher: ValueCipher,
   pki: Env["pki"],
   client: Client,
   clientCaPem: string,
 ) {
-  const { certificatePem } = await storedAuthority(store, pki, frontProxy, seal);
+  const { certificatePem } = await storedAuthority(store, pki, frontProxy, cipher);
   const data = {
     "client-ca-file": clientCaPem,
     "requestheader-client-ca-file": certificatePem,

@@ -44,7 +44,7 @@ export interface ApiFront {
 }
 
 export interface ApiFrontOptions {
-  readonly api: Pick<ApiServer, "core" | "kinds" | "seal" | "admin" | "authority">;
+  readonly api: Pick<ApiServer, "core" | "kinds" | "cipher" | "admin" | "authority">;
   readonly store: Store;
   readonly credentials: CredentialOptions;
 }
@@ -57,8 +57,8 @@ export async function openApiFront(
   signal: AbortSignal,
 ): Promise<ApiFront> {
   const { clock, random, log, pki } = env;
-  const { core, seal, admin: client } = api;
-  await publishFrontProxy(store, seal, pki, client, api.authority.certificatePem);
+  const { core, cipher, admin: client } = api;
+  await publishFrontProxy(store, cipher, pki, client, api.authority.certificatePem);
   const auditing = config.audit === undefined ? undefined : await openAudit(config.audit, core, env);
 
   // Objects that requests are judged by, kept at hand.
@@ -101,7 +101,7 @@ export async function openApiFront(
     relay: env.httpRelay,
     random,
     clock,
-    credentials: frontProxyCertificate(store, seal, { ...credentials, pki, clock }),
+    credentials: frontProxyCertificate(store, cipher, { ...credentials, pki, clock }),
   };
   const aggregator = new Aggregator({ ...extensions, apiServices: () => apiServices.list() });
   return {

@@ -1,7 +1,7 @@
 /** Collects the 24-hour statistics of all nodes on request. Works without quorum. */
 import { z } from "zod";
 import type { KubeletDirectory } from "../../api/kubelet_link.ts";
-import type { DiaryDesk } from "../../api/stats_service.ts";
+import type { StatsService } from "../../api/stats_service.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
@@ -45,9 +45,9 @@ const NodeCourse = z.object({
 const answerLimitMs = 3000;
 const fromMemory = { resourceVersion: "0" };
 
-export function clusterDiary(options: ClusterDiaryOptions): DiaryDesk {
+export function clusterDiary(options: ClusterDiaryOptions): StatsService {
   return {
-    async outlook(maySeeSecrets) {
+    async forecast(maySeeSecrets) {
       const askedMs = options.clock.now();
       const [{ told, silent }, certificates] = await Promise.all([
         askNodes(options, legacyForecastPath, NodeOutlook),
@@ -58,10 +58,10 @@ export function clusterDiary(options: ClusterDiaryOptions): DiaryDesk {
       const nodes = told.map(({ name, report }) => ({ name, ...report, clockAheadMs: aheadMs(report.nowMs) }));
       return { nodes, silent, certificates };
     },
-    async course(wish) {
+    async timeSeries(query) {
       const { told, silent } = await askNodes(
         options,
-        `${legacyTimeSeriesPath}?${formatTimeSeriesQuery(wish)}`,
+        `${legacyTimeSeriesPath}?${formatTimeSeriesQuery(query)}`,
         NodeCourse,
       );
       return { nodes: told.map(({ report }) => report), silent };

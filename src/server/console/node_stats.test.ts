@@ -18,7 +18,7 @@ function node() {
     metadata: { namespace, name: "web" },
     status: { containerStatuses: [{ restartCount: now.restarts }] },
   });
-  const diary = new NodeDiary({
+  const stats = new NodeDiary({
     clock,
     kubelet: { serve } as unknown as KubeletLink,
     kernelFiles: {
@@ -38,7 +38,7 @@ function node() {
     revision: () => 42,
   });
   const { signal } = new AbortController();
-  void diary.keep(signal);
+  void stats.keep(signal);
   const pass = async (minutes: number, each = () => {}) => {
     for (let minute = 0; minute < minutes; minute++) {
       await clock.advance(minuteMs / 2);
@@ -46,28 +46,28 @@ function node() {
       await clock.advance(minuteMs / 2);
     }
   };
-  return { diary, now, pass, signal, course: () => diary.course({ namespace: "shop", minutes: 15, steps: 3 }, signal) };
+  return { stats, now, pass, signal, course: () => stats.course({ namespace: "shop", minutes: 15, steps: 3 }, signal) };
 }
 
 test("a disk's growth is told after ten minutes, once for all folders on it, and follows the last day alone", async () => {
-  const { diary, now, pass } = node();
+  const { stats, now, pass } = node();
   const fill = () => {
     now.availableBytes -= 1e6;
   };
   await pass(5, fill);
-  expect((await diary.outlook()).disks).toMatchObject([{ path: "/data", growthBytesPerDay: undefined }]);
+  expect((await stats.outlook()).disks).toMatchObject([{ path: "/data", growthBytesPerDay: undefined }]);
   await pass(60, fill);
-  expect(await diary.outlook()).toMatchObject({ watchedMinutes: 65, disks: [{ growthBytesPerDay: 1440e6 }] });
+  expect(await stats.outlook()).toMatchObject({ watchedMinutes: 65, disks: [{ growthBytesPerDay: 1440e6 }] });
   await pass(1441);
-  expect(await diary.outlook()).toMatchObject({ watchedMinutes: 1440, disks: [{ growthBytesPerDay: 0 }] });
+  expect(await stats.outlook()).toMatchObject({ watchedMinutes: 1440, disks: [{ growthBytesPerDay: 0 }] });
 });
 
 test("bytes written are those of the last day", async () => {
-  const { diary, now, pass } = node();
+  const { stats, now, pass } = node();
   await pass(2000, () => {
     now.writtenBytes += 100;
   });
-  expect((await diary.outlook()).ownWrittenBytes).toBe(144_000);
+  expect((await stats.outlook()).ownWrittenBytes).toBe(144_000);
 });
 
 test("restarts and requests count when they happen: not those from before, nor a proxy's new beginning as fewer", async () => {
@@ -89,8 +89,8 @@ test("restarts and requests count when they happen: not those from before, nor a
 });
 
 test("the kubelet answers for the diary, and as before for all else", async () => {
-  const { diary, signal } = node();
-  const ask = async (path: string) => (await diary.link.serve("GET", path, signal)).json();
+  const { stats, signal } = node();
+  const ask = async (path: string) => (await stats.link.serve("GET", path, signal)).json();
   expect(await ask("/wherry/v1/outlook")).toMatchObject({ revision: 42 });
   expect(await ask("/wherry/v1/course?namespace=shop")).toMatchObject({ restarts: [] });
   expect(await ask("/pods")).toMatchObject({ path: "/pods" });

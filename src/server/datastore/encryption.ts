@@ -4,7 +4,7 @@
  */
 import { EncryptionKeys } from "../../api/cluster_service.ts";
 import type { CredentialOptions } from "../../api/credentials.ts";
-import { derivedKey, type ValueSeal } from "../../api/registry/storage/encryption.ts";
+import { derivedKey, type ValueCipher } from "../../api/registry/storage/encryption.ts";
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -44,7 +44,7 @@ export const keyBytes = (keys: readonly string[]) => keys.map((key) => new Uint8
 
 export interface KeyRingOptions {
   readonly credentials: CredentialOptions;
-  readonly seal: ValueSeal;
+  readonly cipher: ValueCipher;
   readonly httpClient: HttpClient;
   readonly clock: Clock;
   /** The APIs of all other servers of the cluster, also of those that are away. */
@@ -72,10 +72,10 @@ export class KeyRing {
 
   /** On disk first: what is sealed by a key must be readable after a power cut. */
   async adopt(keys: readonly string[]): Promise<void> {
-    const { credentials, seal } = this.#options;
+    const { credentials, cipher } = this.#options;
     await saveEncryptionKeys(credentials, keys);
     this.#keys = keys;
-    seal.setKeys(keyBytes(keys));
+    cipher.setKeys(keyBytes(keys));
   }
 
   /**

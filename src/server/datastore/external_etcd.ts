@@ -3,13 +3,13 @@
  * lives are keys under /wherry/, which the API does not serve. Whoever reads that etcd is an administrator of the cluster.
  */
 import { z } from "zod";
-import { type ClusterDesk, SharedCredentials } from "../../api/cluster_service.ts";
+import { type ClusterService, SharedCredentials } from "../../api/cluster_service.ts";
 import {
-  AuthorityError,
   adoptCredentials,
+  CaError,
   type CredentialOptions,
   loadAdminToken,
-  loadAuthority,
+  loadCa,
   loadPeerIdentity,
 } from "../../api/credentials.ts";
 import { sleep } from "../../env/clock.ts";
@@ -123,7 +123,7 @@ async function shareCredentials(
       throw new ConfigError(
         `${config.dataDir} belongs to a cluster, but that etcd contains no cluster: it is a different etcd, or it was emptied. Use the previous --datastore-endpoint, restore etcd from a backup, or choose an empty --data-dir`,
       );
-    const authority = await loadAuthority(pki, credentials);
+    const authority = await loadCa(pki, credentials);
     const adminToken = await loadAdminToken(credentials, config.token);
     const value = bytes(JSON.stringify({ authority, adminToken, settings: settingsOf(config) }));
     const { succeeded, results } = await store.txn({
@@ -143,8 +143,8 @@ async function shareCredentials(
   if (config.token !== undefined && config.token !== adminToken)
     throw new JoinError("--token does not match the token of the cluster in that etcd: omit --token");
   // Clients trust the authority: another one must not take its place unasked.
-  if (!isNew && (await loadAuthority(pki, credentials)).certificatePem !== authority.certificatePem)
-    throw new AuthorityError(
+  if (!isNew && (await loadCa(pki, credentials)).certificatePem !== authority.certificatePem)
+    throw new CaError(
       `${config.dataDir}/pki/ca.crt is not the CA of the cluster in that etcd: use a different --datastore-endpoint, or an empty --data-dir`,
     );
   await adoptCredentials(credentials, { authority, adminToken });
@@ -306,7 +306,7 @@ export class EtcdServers implements Servers {
 }
 
 /** There are no members to look after: etcd has its own, and servers join by being started with the same endpoint. */
-export function sharedEtcdDesk(authority: KeyPair): ClusterDesk {
+export function sharedEtcdDesk(authority: KeyPair): ClusterService {
   const refusal = (what: string) =>
     new StatusError(409, "Conflict", `the store is an external etcd (--datastore-endpoint): ${what}`);
   const refuse = async (what: string): Promise<never> => {
@@ -314,7 +314,7 @@ export function sharedEtcdDesk(authority: KeyPair): ClusterDesk {
   };
   const join = "to add a server, start it with the same --datastore-endpoint; no token is needed";
   return {
-    authorityPem: authority.certificatePem,
+    caPem: authority.certificatePem,
     admit: () => refuse(join),
     createToken: () => refuse(join),
     members: () => refuse("list its members with etcdctl member list"),

@@ -1,7 +1,7 @@
 /** Certificate authorities that lie in the store, so that all servers share them without a further way to hand on secrets. */
 import { z } from "zod";
-import { makeAuthority } from "../../api/credentials.ts";
-import { sealedVersion, type ValueSeal } from "../../api/registry/storage/encryption.ts";
+import { createCa } from "../../api/credentials.ts";
+import { encryptedValueVersion, type ValueCipher } from "../../api/registry/storage/encryption.ts";
 import type { KeyPair, Pki } from "../../env/pki.ts";
 import type { Store } from "../../store/store.ts";
 
@@ -15,19 +15,19 @@ export interface StoredAuthority {
   readonly of: string;
 }
 
-/** The one in the store, encrypted when `seal` covers it. Two servers that find none at the same time agree on whose is taken. */
+/** The one in the store, encrypted when `cipher` covers it. Two servers that find none at the same time agree on whose is taken. */
 export async function storedAuthority(
   store: Store,
   pki: Pki,
   which: StoredAuthority,
-  seal?: ValueSeal,
+  cipher?: ValueCipher,
 ): Promise<KeyPair> {
   const key = new TextEncoder().encode(which.key);
   const present = (await store.range({ key })).kvs[0];
-  if (present !== undefined) return parse(present.value, which, seal);
-  const made = await makeAuthority(pki, which.commonName);
+  if (present !== undefined) return parse(present.value, which, cipher);
+  const made = await createCa(pki, which.commonName);
   const plain = new TextEncoder().encode(JSON.stringify(made));
-  const value = seal?.covers(which.key) ? seal.seal(which.key, plain) : plain;
+  const value = cipher?.covers(which.key) ? cipher.encrypt(which.key, plain) : plain;
   const { results } = await store.txn({
     compare: [{ key, target: "create", result: "=", operand: 0 }],
     success: [{ type: "put", key, value }],
@@ -35,12 +35,12 @@ export async function storedAuthority(
   });
   const [result] = results;
   const others = result?.type === "range" ? result.kvs[0] : undefined;
-  return others === undefined ? made : parse(others.value, which, seal);
+  return others === undefined ? made : parse(others.value, which, cipher);
 }
 
-function parse(value: Uint8Array, { key, of }: StoredAuthority, seal: ValueSeal | undefined): KeyPair {
+function parse(value: Uint8Array, { key, of }: StoredAuthority, cipher: ValueCipher | undefined): KeyPair {
   try {
-    const plain = value[0] === sealedVersion && seal ? seal.open(key, value) : value;
+    const plain = value[0] === encryptedValueVersion && cipher ? cipher.decrypt(key, value) : value;
     return Authority.parse(JSON.parse(new TextDecoder().decode(plain)));
   } catch {
     // Not with the cause: it may quote what is secret.

@@ -5,7 +5,7 @@
 
 import { equalJson } from "../../api/registry/object.ts";
 import type { ChangeListener } from "../../api/registry/registry.ts";
-import { Expiry } from "../../api/registry/storage/ttl_leases.ts";
+import { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import type { HistoryEvent } from "../../history/history_event.ts";
@@ -18,7 +18,7 @@ const workloads = new Set(["deployments.apps", "statefulsets.apps", "daemonsets.
 const mostFields = 8;
 
 export function noteChanges(store: Store, { clock, log }: Pick<Env, "clock" | "log">): ChangeListener {
-  const expiry = new Expiry(store, clock);
+  const expiry = new TtlLeases(store, clock);
   return ({ kind, identity: { name: user } }, old, now) => {
     if (!workloads.has(`${kind.plural}.${kind.group}`) || isPartOfCluster(user)) return;
     const { namespace = "", name, uid, generation } = now.metadata;

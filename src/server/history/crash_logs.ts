@@ -3,7 +3,7 @@
  * servers have it even if the pod or the node is lost.
  */
 import type { KubeletLink } from "../../api/kubelet_link.ts";
-import { Expiry } from "../../api/registry/storage/ttl_leases.ts";
+import { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
 import type { Informer } from "../../client/informer.ts";
 import { terminationText } from "../../diagnosis/exit_code.ts";
 import { lastTermination, type Status, statusesOf } from "../../diagnosis/pod_view.ts";
@@ -32,7 +32,7 @@ const readLimitMs = 10_000;
 /** Follows the node's pods until `signal` is aborted. */
 export function keepLastWords(options: LastWordsOptions, signal: AbortSignal): Promise<void> {
   const { clock, log, pods, store } = options;
-  const expiry = new Expiry(store, clock);
+  const expiry = new TtlLeases(store, clock);
   let last: Promise<void> = Promise.resolve();
   const look = (pod: Observed<Pod>, before?: Observed<Pod>) => {
     for (const crash of newCrashes(pod, before, clock.now() - keptSeconds * 1000))
@@ -60,7 +60,7 @@ export function newCrashes(pod: Observed<Pod>, before: Observed<Pod> | undefined
 
 async function tell(
   options: LastWordsOptions,
-  expiry: Expiry,
+  expiry: TtlLeases,
   { metadata }: Observed<Pod>,
   status: Status,
   signal: AbortSignal,

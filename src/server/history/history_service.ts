@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { HistoryDesk, HistoryWish } from "../../api/history_service.ts";
+import type { HistoryQuery, HistoryService } from "../../api/history_service.ts";
 import { abortAfter, rfc3339 } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { History } from "../../history/history.ts";
@@ -22,15 +22,15 @@ const waitMs = 2000;
 const most = 5000;
 
 /** What all servers know: one that was away for a while has gaps. */
-export function historyDesk(options: HistoryDeskOptions): HistoryDesk {
+export function historyDesk(options: HistoryDeskOptions): HistoryService {
   const { history, others } = options;
   return {
-    async read(wish) {
-      const { namespace, sinceMs, withLines, isOwn } = wish;
+    async read(query) {
+      const { namespace, sinceMs, withLines, isOwn } = query;
       const isWanted = (event: HistoryEvent) => namespace === undefined || event.namespace === namespace;
       const [own, ...told] = await Promise.all([
         history.read(sinceMs, isWanted),
-        ...(isOwn ? [] : others()).map((server) => ask(options, server, wish).catch(() => [])),
+        ...(isOwn ? [] : others()).map((server) => ask(options, server, query).catch(() => [])),
       ]);
       const all = new Map<string, HistoryEvent>();
       for (const event of own) addTo(all, event);
@@ -47,7 +47,7 @@ const Events = z.object({ items: z.array(z.custom<Observed<Event>>((item) => typ
 async function ask(
   { clock, httpClient, caPem, token }: HistoryDeskOptions,
   server: string,
-  { namespace, sinceMs }: HistoryWish,
+  { namespace, sinceMs }: HistoryQuery,
 ): Promise<HistoryEvent[]> {
   const query = new URLSearchParams({ own: "", since: rfc3339(sinceMs), ...(namespace ? { namespace } : {}) });
   const limit = abortAfter(clock, waitMs);

@@ -1,5 +1,5 @@
 /** What the store retains for an hour: Events, containers' last log lines, and the authors of workload changes. */
-import type { Expiry } from "../../api/registry/storage/ttl_leases.ts";
+import type { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
 import type { Client } from "../../client/client.ts";
 import type { Recent } from "../../history/history.ts";
 import { HistoryEvent, historyEvent } from "../../history/history_event.ts";
@@ -15,7 +15,7 @@ export const keptSeconds = 3600;
 const pageSize = 500;
 
 /** What is no Event, and belongs into every server's history. */
-export async function keepForHistory(store: Store, expiry: Expiry, event: HistoryEvent): Promise<void> {
+export async function keepForHistory(store: Store, expiry: TtlLeases, event: HistoryEvent): Promise<void> {
   const [key, value] = [keyBytes(lastWordsPrefix + event.uid), new TextEncoder().encode(JSON.stringify(event))];
   const lease = await expiry.lease(keptSeconds);
   await store.txn({ compare: [], success: [{ type: "put", key, value, lease }], failure: [] });

@@ -1,4 +1,4 @@
-import type { HistoryDesk } from "../../api/history_service.ts";
+import type { HistoryService } from "../../api/history_service.ts";
 import { History } from "../../history/history.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Parts } from "../lifecycle.ts";
@@ -15,7 +15,7 @@ export function keepHistory(
   { history: limits, dataDir, nodeName }: Config,
   env: ServerEnv,
   parts: Parts,
-): HistoryDesk | undefined {
+): HistoryService | undefined {
   if (limits.maxDays === 0) return undefined;
   const history = new History({
     ...env,

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { PlaceGrant } from "../../api/cluster_service.ts";
+import { MemberGrant } from "../../api/cluster_service.ts";
 import { describeError } from "../../env/log.ts";
 import { caHash, formatJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { VirtualClock } from "../../sim/clock.ts";
@@ -43,7 +43,7 @@ async function join(
         role: "witness",
         version: "0.1.0",
       },
-      answer: PlaceGrant,
+      answer: MemberGrant,
     },
     { httpClient, clock, log: silentLog },
     new AbortController().signal,

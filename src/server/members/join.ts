@@ -1,6 +1,6 @@
 /** How a server, or a witness, joins a cluster: it proves itself by a token, the cluster by the hash of its authority in that token. */
 import type { z } from "zod";
-import { type Applicant, type ClusterSettings, JoinGrant, type PlaceGrant } from "../../api/cluster_service.ts";
+import { type ClusterSettings, JoinGrant, type JoiningMember, type MemberGrant } from "../../api/cluster_service.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { readBodyText } from "../../env/http.ts";
@@ -42,7 +42,7 @@ export class JoinError extends Error {
 export interface JoinRequest<T> {
   readonly server: string;
   readonly token: string | undefined;
-  readonly applicant: Applicant;
+  readonly applicant: JoiningMember;
   readonly answer: z.ZodType<T>;
 }
 
@@ -137,7 +137,7 @@ export function requestPlace(
 ): Promise<JoinGrant> {
   const { server, token } = config;
   const { peerAddresses, clientUrls } = selfOf(config);
-  const applicant: Applicant = {
+  const applicant: JoiningMember = {
     nodeName: config.nodeName,
     publicKey,
     version,
@@ -174,7 +174,7 @@ export function disagreement(own: ClusterSettings, cluster: ClusterSettings): st
   return undefined;
 }
 
-export function placeOf({ clusterId, memberId, members }: PlaceGrant): MemberSlot {
+export function placeOf({ clusterId, memberId, members }: MemberGrant): MemberSlot {
   return {
     clusterId: readIdText(clusterId),
     memberId: readIdText(memberId),

@@ -3,7 +3,7 @@
  * each other by their peer keys.
  */
 
-import type { ClusterDesk, PlaceGrant } from "../../api/cluster_service.ts";
+import type { ClusterService, MemberGrant } from "../../api/cluster_service.ts";
 import type { Client } from "../../client/client.ts";
 import { nextAlignedTick, rfc3339, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
@@ -38,10 +38,10 @@ export interface DeskOptions extends BackupSource {
 }
 
 /** What a server does for those who want to join, and for who looks after the members. */
-export function createClusterDesk(options: DeskOptions): ClusterDesk {
+export function createClusterDesk(options: DeskOptions): ClusterService {
   const { store, config, log, authority, adminToken, encryption } = options;
   return {
-    authorityPem: authority.certificatePem,
+    caPem: authority.certificatePem,
 
     async admit(text, readApplicant) {
       await checkToken(options, text);
@@ -65,7 +65,7 @@ export function createClusterDesk(options: DeskOptions): ClusterDesk {
         member: name,
         id: idText(member.id),
       });
-      const place: PlaceGrant = {
+      const place: MemberGrant = {
         clusterId: idText(store.status().clusterId),
         memberId: idText(member.id),
         members: store.members().map(memberText),

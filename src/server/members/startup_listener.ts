@@ -1,7 +1,7 @@
 /** The API's port while this server waits for the others: who asks is told so, where nobody would answer. */
 import { createHash, timingSafeEqual } from "node:crypto";
-import { type CredentialOptions, loadAdminToken, loadAuthority } from "../../api/credentials.ts";
-import { type HealthCheck, healthAnswer, oneHealthAnswer } from "../../api/http/health.ts";
+import { type CredentialOptions, loadAdminToken, loadCa } from "../../api/credentials.ts";
+import { type HealthCheck, healthCheckResponse, healthResponse } from "../../api/http/health.ts";
 import { versionInfo } from "../../api/http/version.ts";
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
@@ -38,7 +38,7 @@ export async function answerWhileWaiting(
   );
   if (await Promise.race([isOver, sleep(clock, soonMs).then(() => false)])) return;
   try {
-    const authority = await loadAuthority(env.pki, credentials);
+    const authority = await loadCa(env.pki, credentials);
     const token = await loadAdminToken(credentials, config.server === undefined ? config.token : undefined);
     const certificate = await loadCertificate({ api: { authority }, credentials }, config, env);
     const listening = await env.http.listen(
@@ -77,8 +77,10 @@ async function answer(
   const { pathname } = url;
   const [, health, check] = /^\/(healthz|livez|readyz)(?:\/([\w-]+))?$/.exec(pathname) ?? [];
   if (health === "healthz" || health === "livez" || health === "readyz") {
-    if (check === undefined) return healthAnswer(health, url, checks);
-    return (await oneHealthAnswer(health, check, checks)) ?? refusal("This server is waiting for the other servers");
+    if (check === undefined) return healthResponse(health, url, checks);
+    return (
+      (await healthCheckResponse(health, check, checks)) ?? refusal("This server is waiting for the other servers")
+    );
   }
   if (pathname === "/version") return Response.json(versionInfo({ version }));
   const isAdmin = holds(request.headers.get("authorization") ?? "", `Bearer ${token}`);

@@ -147,7 +147,7 @@ export function keepDiary(
 ): KubeletLink {
   if (env.consoleApp === undefined) return kubelet;
   let engineDir: string | undefined;
-  const diary = new NodeDiary({
+  const stats = new NodeDiary({
     ...env,
     kubelet,
     async folders() {
@@ -162,8 +162,8 @@ export function keepDiary(
     },
     revision: () => store.status().revision,
   });
-  parts.keep("node statistics", diary.keep(parts.ending));
-  return diary.link;
+  parts.keep("node statistics", stats.keep(parts.ending));
+  return stats.link;
 }
 
 /** Who may reach whom: in this node's kernel, for this node's pods. */

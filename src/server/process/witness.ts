@@ -1,7 +1,7 @@
 /** `wherry witness`: runs a member that votes but stores no cluster data (store/witness/witness.ts). */
 import { readFileSync } from "node:fs";
 import { parse as parseYaml } from "yaml";
-import { type Applicant, PlaceGrant } from "../../api/cluster_service.ts";
+import { type JoiningMember, MemberGrant } from "../../api/cluster_service.ts";
 import { loadPeerIdentity } from "../../api/credentials.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
@@ -66,7 +66,7 @@ export async function witness(argv: readonly string[], version: string): Promise
     const directory = `${config.dataDir}/witness`;
     const { peerAddresses } = self;
     const publicKey = identity.publicKeySha256;
-    const applicant: Applicant = {
+    const applicant: JoiningMember = {
       nodeName: config.name,
       publicKey,
       version,
@@ -114,7 +114,7 @@ export async function witness(argv: readonly string[], version: string): Promise
 
 async function join(
   { server, token }: WitnessConfig,
-  applicant: Applicant,
+  applicant: JoiningMember,
   env: Env,
   signal: AbortSignal,
 ): Promise<MemberSlot> {
@@ -123,5 +123,5 @@ async function join(
       "this witness has not joined a cluster yet: start it with --server https://ADDRESS:6443 and --token TOKEN. " +
         'To get a token, run "wherry token create" on that server',
     );
-  return placeOf(await askToJoin({ server, token, applicant, answer: PlaceGrant }, env, signal));
+  return placeOf(await askToJoin({ server, token, applicant, answer: MemberGrant }, env, signal));
 }

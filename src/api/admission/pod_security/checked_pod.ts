@@ -45,7 +45,7 @@ export function settersOf(byPod: boolean, containers: readonly AnyContainer[]): 
 }
 
 /** A pod in a user namespace of its own may look like root inside: some checks do not concern it. */
-export function unlessOwnUsers(check: Check): Check {
+export function unlessUserNamespace(check: Check): Check {
   return (pod) => (pod.spec.hostUsers === false ? undefined : check(pod));
 }
 

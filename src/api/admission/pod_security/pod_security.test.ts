@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { refusal, TestCluster, valueAt } from "../../registry/cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "../../registry/cluster.test_support.ts";
 import type { CheckedPod } from "./checked_pod.ts";
 import { policyOf } from "./policy.ts";
 import { type Standard, violationsOf } from "./standards.ts";
@@ -135,7 +135,7 @@ describe("in a namespace that enforces", () => {
     await relabel(cluster, { [label("enforce")]: "baseline" });
     const detail = 'privileged (container "a" must not set securityContext.privileged=true)';
     const bad = pod("bad", { privileged: true });
-    expect((await refusal(cluster.create("pods", bad))).message).toBe(
+    expect((await rejectionOf(cluster.create("pods", bad))).message).toBe(
       `pods "bad" is forbidden: violates PodSecurity "baseline:latest": ${detail}`,
     );
     const template = { metadata: { labels: { a: "b" } }, spec: bad.spec };
@@ -150,7 +150,7 @@ describe("in a namespace that enforces", () => {
     const made = await cluster.create("pods", pod("web"));
     const ephemeralContainers = [container({ name: "debug", securityContext: { privileged: true } })];
     const debugged = { ...made, spec: { ...Object(made.spec), ephemeralContainers } };
-    const error = await refusal(cluster.update("pods", "web", debugged, { subresource: "ephemeralcontainers" }));
+    const error = await rejectionOf(cluster.update("pods", "web", debugged, { subresource: "ephemeralcontainers" }));
     expect(error.message).toContain('privileged (container "debug"');
   });
 
@@ -162,7 +162,7 @@ describe("in a namespace that enforces", () => {
       'existing pods in namespace "default" violate the new PodSecurity enforce level "baseline:latest"',
       "a (and 2 other pods): privileged",
     ]);
-    const error = await refusal(relabel(cluster, { [label("warn")]: "high", [label("warn-version")]: "1.30" }));
+    const error = await rejectionOf(relabel(cluster, { [label("warn")]: "high", [label("warn-version")]: "1.30" }));
     expect([error.code, valueAt(error.details, "causes.1.message")]).toEqual([
       422,
       'Invalid value: "1.30": must be "latest" or "v1.x"',

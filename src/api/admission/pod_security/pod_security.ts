@@ -7,7 +7,7 @@ import { equalJson } from "../../registry/object.ts";
 import { collectionPrefix } from "../../registry/storage/keys.ts";
 import type { ObjectStorage } from "../../registry/storage/object_storage.ts";
 import type { WatchedObjects } from "../../registry/watch/watched_objects.ts";
-import { type AdmissionPlugin, type AdmissionRequest, refused } from "../admission.ts";
+import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "../admission.ts";
 import type { CheckedPod, Violation } from "./checked_pod.ts";
 import { type Policy, policyOf } from "./policy.ts";
 import { levels, type Standard, standardText, violationsOf } from "./standards.ts";
@@ -119,7 +119,10 @@ function checkPod(request: AdmissionRequest, policy: Policy): void {
   auditAnnotations.set(`${domain}enforce-policy`, standardText(enforce));
   if (violations.length > 0) {
     noteForAudit(request, policy, pod);
-    throw refused(request, `violates PodSecurity ${JSON.stringify(standardText(enforce))}: ${detailsOf(violations)}`);
+    throw admissionForbidden(
+      request,
+      `violates PodSecurity ${JSON.stringify(standardText(enforce))}: ${detailsOf(violations)}`,
+    );
   }
   warnOf(request, policy, pod);
 }

@@ -1,5 +1,5 @@
 import * as baseline from "./baseline_checks.ts";
-import { type Check, type CheckedPod, unlessOwnUsers, unlessWindows, type Violation } from "./checked_pod.ts";
+import { type Check, type CheckedPod, unlessUserNamespace, unlessWindows, type Violation } from "./checked_pod.ts";
 import * as restricted from "./restricted_checks.ts";
 
 export const levels = ["privileged", "baseline", "restricted"] as const;
@@ -55,7 +55,7 @@ const standards: readonly Entry[] = [
     level: "baseline",
     versions: [
       [0, baseline.procMount],
-      [35, unlessOwnUsers(baseline.procMount)],
+      [35, unlessUserNamespace(baseline.procMount)],
     ],
   },
   {
@@ -102,14 +102,14 @@ const standards: readonly Entry[] = [
     level: "restricted",
     versions: [
       [0, restricted.runAsNonRoot],
-      [35, unlessOwnUsers(restricted.runAsNonRoot)],
+      [35, unlessUserNamespace(restricted.runAsNonRoot)],
     ],
   },
   {
     level: "restricted",
     versions: [
       [23, restricted.runAsUser],
-      [35, unlessOwnUsers(restricted.runAsUser)],
+      [35, unlessUserNamespace(restricted.runAsUser)],
     ],
   },
   {

@@ -6,11 +6,11 @@ import type {
 import type { ValidatingAdmissionPolicyBindingSpec } from "../../../kinds/admissionregistration/validating_admission_policy_binding.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
-import { type AdmissionRequest, refused } from "../admission.ts";
+import { type AdmissionRequest, admissionForbidden } from "../admission.ts";
 import { type CompiledValidatingPolicy, compileValidatingPolicy } from "./compiled.ts";
 import { Budget, BudgetExceeded, type Expression, type RequestValues } from "./expressions.ts";
 import { type Invocation, invocationsFor, type PolicyOptions } from "./invocations.ts";
-import { allHold, valuesFor } from "./match.ts";
+import { allConditionsMatch, valuesFor } from "./match.ts";
 import type { Hook } from "./policy_source.ts";
 import { PolicyVariables } from "./policy_variables.ts";
 
@@ -76,7 +76,7 @@ class Enforcement {
     compiled.set(policy.spec, program);
     const plain = values.variables(params);
     try {
-      if (!(await allHold(program.conditions, plain, answers))) return;
+      if (!(await allConditionsMatch(program.conditions, plain, answers))) return;
       const budget = new Budget(answers);
       const scope = { ...plain, variables: new PolicyVariables(program.variables, plain, budget) };
       for (const [index, each] of program.validations.entries()) {
@@ -154,7 +154,7 @@ class Enforcement {
       );
     const [first] = this.#denied;
     if (first === undefined) return;
-    const { message, details } = refused(this.#request, first.text, [{ message: first.text }]);
+    const { message, details } = admissionForbidden(this.#request, first.text, [{ message: first.text }]);
     throw new StatusError(codes[first.reason] ?? 422, first.reason, message, details);
   }
 }

@@ -8,7 +8,7 @@ import { objectKey } from "../../registry/storage/keys.ts";
 import type { ObjectStorage } from "../../registry/storage/object_storage.ts";
 import type { AdmissionRequest } from "../admission.ts";
 import type { MatchConditions } from "../match_conditions.ts";
-import { seenAs } from "../request_versions.ts";
+import { convertRequest } from "../request_versions.ts";
 import { compileConditions } from "./compiled.ts";
 import { Budget, type Expression, RequestValues } from "./expressions.ts";
 import type { PolicyOptions } from "./invocations.ts";
@@ -17,7 +17,7 @@ import type { PolicyOptions } from "./invocations.ts";
 const maxConditionsCost = 2_500_000;
 
 /** Whether all hold. One that is false settles it, also where another fails; else throws an Error for those that fail. */
-export async function allHold(
+export async function allConditionsMatch(
   conditions: readonly Expression[],
   variables: Variables,
   answers: RequestValues["answers"],
@@ -49,11 +49,11 @@ export async function valuesFor(
   { storage, authorizer }: Pick<PolicyOptions, "storage" | "authorizer">,
 ): Promise<RequestValues> {
   if (last?.request.kind === kind) return last;
-  return new RequestValues(await seenAs(request, kind), await namespaceOf(request, storage), authorizer);
+  return new RequestValues(await convertRequest(request, kind), await namespaceOf(request, storage), authorizer);
 }
 
 /** For webhooks. */
-export class MatchConditionEngine implements MatchConditions {
+export class MatchConditionEvaluator implements MatchConditions {
   readonly #storage: ObjectStorage;
   readonly #authorizer: Authorizer;
   /** A webhook's conditions stay the same list until its configuration changes. */
@@ -68,6 +68,6 @@ export class MatchConditionEngine implements MatchConditions {
     const compiled = this.#compiled.get(conditions) ?? compileConditions(conditions);
     this.#compiled.set(conditions, compiled);
     const values = new RequestValues(request, await namespaceOf(request, this.#storage), this.#authorizer);
-    return allHold(compiled, values.variables(undefined), values.answers);
+    return allConditionsMatch(compiled, values.variables(undefined), values.answers);
   }
 }

@@ -10,13 +10,13 @@ import { type Field, fieldType, type Type } from "../../../kinds/schema.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { merged } from "../../fields/configuration.ts";
 import { copyJson } from "../../registry/object.ts";
-import { type AdmissionRequest, refused } from "../admission.ts";
-import type { Rounds } from "../reinvocation.ts";
-import { replaceSeen } from "../request_versions.ts";
+import { type AdmissionRequest, admissionForbidden } from "../admission.ts";
+import type { ReinvocationState } from "../reinvocation.ts";
+import { replaceConverted } from "../request_versions.ts";
 import { type CompiledMutatingPolicy, compileMutatingPolicy } from "./compiled.ts";
 import { Budget, type RequestValues } from "./expressions.ts";
 import { type Invocation, invocationsFor, type PolicyOptions } from "./invocations.ts";
-import { allHold, valuesFor } from "./match.ts";
+import { allConditionsMatch, valuesFor } from "./match.ts";
 import { misplacedType } from "./patch_types.ts";
 import type { Hook } from "./policy_source.ts";
 import { PolicyVariables } from "./policy_variables.ts";
@@ -34,7 +34,7 @@ export async function mutateObject(
   hooks: readonly MutatingHook[],
   request: AdmissionRequest,
   options: PolicyOptions,
-  rounds: Rounds<string>,
+  rounds: ReinvocationState<string>,
 ): Promise<void> {
   const round = rounds.begin(request);
   const problems: string[] = [];
@@ -53,7 +53,7 @@ export async function mutateObject(
   round.end();
   const [first] = problems;
   if (first === undefined) return;
-  const { details } = refused(
+  const { details } = admissionForbidden(
     request,
     first,
     problems.map((message) => ({ message })),
@@ -82,7 +82,7 @@ async function applyPolicy(
   compiled.set(policy.spec, program);
   let changed = false;
   try {
-    if (!(await allHold(program.conditions, values.variables(params), values.answers))) return false;
+    if (!(await allConditionsMatch(program.conditions, values.variables(params), values.answers))) return false;
     for (const { patchType, expression } of program.mutations) {
       if (values.request.object === undefined) break;
       const budget = new Budget(values.answers);
@@ -90,7 +90,7 @@ async function applyPolicy(
       const scope = { ...plain, variables: new PolicyVariables(program.variables, plain, budget) };
       const result = await budget.evaluate(expression, scope);
       if ("error" in result) failed(result.error);
-      else if (await replaceSeen(request, values.request, patched(values.request, patchType, result.value)))
+      else if (await replaceConverted(request, values.request, patched(values.request, patchType, result.value)))
         changed = true;
     }
   } catch (error) {

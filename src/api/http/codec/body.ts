@@ -7,7 +7,7 @@ import { scanJson } from "./json_scan.ts";
 import { parseMediaRange } from "./negotiate.ts";
 import { decodeMessage, readEnvelope } from "./protobuf.ts";
 import { schemaOf } from "./wire_kinds.ts";
-import { parseYaml, YamlFault } from "./yaml_body.ts";
+import { parseYaml, YamlError } from "./yaml_body.ts";
 
 /** Kubernetes' limit of one request's body: 3 MiB. */
 export const maxBodyBytes = 3 * 1024 * 1024;
@@ -101,7 +101,7 @@ export function decodePatch(body: Uint8Array, context: BodyContext): DecodedBody
       try {
         return { ...parseYaml(decodeText(body)), patchType };
       } catch (error) {
-        if (error instanceof YamlFault) throw badRequest(`error decoding YAML: ${error.message}`);
+        if (error instanceof YamlError) throw badRequest(`error decoding YAML: ${error.message}`);
         throw error;
       }
     default:
@@ -147,7 +147,7 @@ function decodeYaml(body: Uint8Array, context: BodyContext): DecodedBody {
   try {
     return parseYaml(decodeText(body));
   } catch (error) {
-    if (!(error instanceof YamlFault)) throw error;
+    if (!(error instanceof YamlError)) throw error;
     throw unrecognized(context, `couldn't get version/kind; ${error.message}`, body);
   }
 }

@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
-import { jsonAnswer, streamAnswer } from "../respond.ts";
+import { jsonResponse, streamResponse } from "../respond.ts";
 import { compressed } from "./compression.ts";
 
 const asking = (encoding: string) => new Request("http://x/", { headers: { "accept-encoding": encoding } });
 const long = { text: "abc ".repeat(50_000) };
 
 test("a long answer is compressed for who takes gzip, whole or as a stream", async () => {
-  const stream = streamAnswer(new Response(JSON.stringify(long)).body ?? new ReadableStream());
-  for (const answer of [jsonAnswer(200, long), stream]) {
+  const stream = streamResponse(new Response(JSON.stringify(long)).body ?? new ReadableStream());
+  for (const answer of [jsonResponse(200, long), stream]) {
     const small = compressed(asking("deflate, gzip;q=0.5"), answer);
     expect([small.headers.get("content-encoding"), small.headers.get("content-length")]).toEqual(["gzip", null]);
     const bytes = await small.arrayBuffer();
@@ -22,7 +22,7 @@ test("a short answer, and one for who does not take gzip, is sent as it is", () 
     ["br", long],
     ["gzip;q=0", long],
   ] as const) {
-    const answer = jsonAnswer(200, body);
+    const answer = jsonResponse(200, body);
     expect(compressed(asking(encoding), answer)).toBe(answer);
   }
 });

@@ -20,8 +20,8 @@ export interface RepeatedKey {
 const maxDepth = 1000;
 const maxDuplicates = 100;
 /** Objects and lists in one body: three megabytes of empty ones would become gigabytes once their defaults are filled in. */
-export const mostObjects = 100_000;
-export const tooManyObjects = `more than ${mostObjects} objects and lists`;
+export const maxJsonObjects = 100_000;
+export const tooManyObjects = `more than ${maxJsonObjects} objects and lists`;
 
 class SyntaxFault extends Error {}
 
@@ -141,7 +141,7 @@ export function scanJson(text: string): JsonScan {
     if (depth > maxDepth) throw new SyntaxFault("exceeded max depth");
     space();
     const char = text[at];
-    if ((char === "{" || char === "[") && ++objects > mostObjects) throw new SyntaxFault(tooManyObjects);
+    if ((char === "{" || char === "[") && ++objects > maxJsonObjects) throw new SyntaxFault(tooManyObjects);
     if (char === "{") object(path, depth + 1);
     else if (char === "[") array(path, depth + 1);
     else if (char === '"') string();

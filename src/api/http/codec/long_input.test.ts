@@ -13,9 +13,9 @@ import { parseFieldSelector } from "../../../kinds/meta/field_selector.ts";
 import { labelMatcher, parseLabelSelector } from "../../../kinds/meta/label_selector.ts";
 import { durationMs } from "../../../kinds/meta/timestamp.ts";
 import { decodeFrame } from "../../../store/replication/peer_message.ts";
-import { RoleBook } from "../../rbac/role_index.ts";
+import { RoleIndex } from "../../rbac/role_index.ts";
 import { ruleAllows } from "../../rbac/rules.ts";
-import { admin, refusal, TestCluster } from "../../registry/cluster.test_support.ts";
+import { admin, rejectionOf, TestCluster } from "../../registry/cluster.test_support.ts";
 import { decodeObject } from "./body.ts";
 import { scanJson } from "./json_scan.ts";
 import { parseYaml } from "./yaml_body.ts";
@@ -40,10 +40,10 @@ const inputs: Readonly<Record<string, () => unknown>> = {
   "a server's frame that promises a hundred million members": () =>
     expect(() => decodeFrame(Uint8Array.of(1, 8, 1, 0x80, 0xc2, 0xd7, 0x2f))).toThrow("unexpected end of data"),
   "a binding that names one user many times": () => {
-    const book = new RoleBook();
+    const index = new RoleIndex();
     const subjects = many(30_000, () => ({ kind: "User", name: "ann", apiGroup: "rbac.authorization.k8s.io" }));
     const roleRef = { kind: "ClusterRole", name: "view", apiGroup: "rbac.authorization.k8s.io" };
-    for (const name of ["a", "a"]) book.setBinding({ metadata: { name }, roleRef, subjects });
+    for (const name of ["a", "a"]) index.setBinding({ metadata: { name }, roleRef, subjects });
   },
   "JSON with repeated keys below a long one": () =>
     scanJson(`{"${"k".repeat(1_000_000)}":{${many(50_000, () => '"a":1').join()}}}`),
@@ -110,7 +110,7 @@ test("a body of a million wrong items is told of a thousand, and no error repeat
     { name: "a", finalizers: many(500_000, () => "") },
     { name: "a", ownerReferences: many(20_000, () => owner) },
   ]) {
-    const { details, message } = await refusal(cluster.create("configmaps", { metadata }));
+    const { details, message } = await rejectionOf(cluster.create("configmaps", { metadata }));
     expect(details?.causes).toHaveLength(1000);
     expect(message.length).toBeLessThan(10_000_000);
   }

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { jsonAnswer, streamAnswer } from "../respond.ts";
-import { JsonIndenter, readable } from "./pretty_json.ts";
+import { jsonResponse, streamResponse } from "../respond.ts";
+import { JsonIndenter, prettyPrinted } from "./pretty_json.ts";
 
 test("JSON in pieces is indented as Go does it", () => {
   const pieces = fc.array(fc.nat(40), { minLength: 1 });
@@ -22,7 +22,7 @@ test("JSON in pieces is indented as Go does it", () => {
 });
 
 const asking = async (query: string) => {
-  const answer = await readable(new URL(`http://x/api${query}`), jsonAnswer(200, { a: [1] }));
+  const answer = await prettyPrinted(new URL(`http://x/api${query}`), jsonResponse(200, { a: [1] }));
   const text = await answer.text();
   expect(answer.headers.get("content-length")).toBe(String(text.length));
   return text;
@@ -36,8 +36,8 @@ test("it is one line, and several for who asks for that", async () => {
 
 test("what is no JSON, or not whole yet, keeps its way", async () => {
   const url = new URL("http://x/?pretty=true");
-  const key = jsonAnswer(200, { a: 1 }, "application/jwk-set+json");
-  expect(await readable(url, key)).toBe(key);
-  const stream = streamAnswer(new Response('{"a":1}\n').body ?? new ReadableStream());
-  expect(await (await readable(url, stream)).text()).toBe('{\n  "a": 1\n}');
+  const key = jsonResponse(200, { a: 1 }, "application/jwk-set+json");
+  expect(await prettyPrinted(url, key)).toBe(key);
+  const stream = streamResponse(new Response('{"a":1}\n').body ?? new ReadableStream());
+  expect(await (await prettyPrinted(url, stream)).text()).toBe('{\n  "a": 1\n}');
 });

@@ -4,15 +4,15 @@
  */
 const spoken = /^(1|t|true)$/i;
 
-export function isRead(url: URL): boolean {
+export function wantsPretty(url: URL): boolean {
   return url.search.includes("pretty") && spoken.test(url.searchParams.get("pretty") ?? "");
 }
 
 /** The answer in the form that its reader likes; anything but JSON as it is. */
-export async function readable(url: URL, given: Response | Promise<Response>): Promise<Response> {
+export async function prettyPrinted(url: URL, given: Response | Promise<Response>): Promise<Response> {
   const answer = await given;
   const isJson = answer.headers.get("content-type") === "application/json";
-  if (!isJson || answer.body === null || !isRead(url)) return answer;
+  if (!isJson || answer.body === null || !wantsPretty(url)) return answer;
   const headers = new Headers(answer.headers);
   const { status } = answer;
   const indenter = new JsonIndenter();

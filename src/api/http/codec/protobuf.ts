@@ -8,7 +8,7 @@ import { type Field, fieldType, type Message, type Scalar, type Type } from "../
 import { narrowInteger } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { MalformedMessage, WireReader, type WireType } from "../../../protocols/protobuf/wire.ts";
-import { mostObjects, scanJson, tooManyObjects } from "./json_scan.ts";
+import { maxJsonObjects, scanJson, tooManyObjects } from "./json_scan.ts";
 import { alternativeOf, wireFields } from "./protobuf_alternatives.ts";
 
 const magic = [0x6b, 0x38, 0x73, 0x00];
@@ -145,7 +145,7 @@ class Decoder {
   /** undefined: absent in JSON. */
   #value(type: Type, wire: WireType, reader: WireReader, depth: number): unknown {
     if (++this.#values > maxValues) throw new MalformedMessage(`more than ${maxValues} values`);
-    if ((type.type === "message" || type.type === "list") && ++this.#objects > mostObjects)
+    if ((type.type === "message" || type.type === "list") && ++this.#objects > maxJsonObjects)
       throw new MalformedMessage(tooManyObjects);
     if (type.type === "message") {
       expectWire(wire, 2, type.name);

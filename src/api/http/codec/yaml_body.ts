@@ -20,11 +20,11 @@ import { parseJson } from "../../../lib/json/text.ts";
 import { kubernetesTags } from "../../../lib/yaml/numbers.ts";
 import { withLineFeeds } from "../../../lib/yaml/text.ts";
 import { readBlockYaml } from "./block_yaml.ts";
-import { mostObjects, scanJson, tooManyObjects } from "./json_scan.ts";
+import { maxJsonObjects, scanJson, tooManyObjects } from "./json_scan.ts";
 
 /** Why a YAML text cannot be read, in the words of Kubernetes' converter. */
-export class YamlFault extends Error {
-  override readonly name = "YamlFault";
+export class YamlError extends Error {
+  override readonly name = "YamlError";
 }
 
 const maxDepth = 1000;
@@ -50,7 +50,7 @@ export function readYaml(text: string, isLong: boolean): ParsedYaml {
     return asJson(text) ?? (isLong ? asBlocks(text) : undefined) ?? parseAny(text);
   } catch (cause) {
     // The parser is recursive, and so is a text that means harm.
-    if (cause instanceof RangeError) throw new YamlFault("error converting YAML to JSON: yaml: exceeded max depth");
+    if (cause instanceof RangeError) throw new YamlError("error converting YAML to JSON: yaml: exceeded max depth");
     throw cause;
   }
 }
@@ -65,7 +65,7 @@ function asJson(text: string): ParsedYaml | undefined {
 
 /** What long texts nearly always are: without what makes YAML slow to read. */
 function asBlocks(text: string): ParsedYaml | undefined {
-  const read = readBlockYaml(text, wordReader(), { depth: maxDepth, objects: mostObjects, duplicates: maxProblems });
+  const read = readBlockYaml(text, wordReader(), { depth: maxDepth, objects: maxJsonObjects, duplicates: maxProblems });
   return read && { value: read.value, problems: repetitions(text, read.duplicates) };
 }
 
@@ -153,8 +153,8 @@ function* tokensOf(text: string, lines: LineCounter) {
   yield* parser.end();
 }
 
-function failed(why: string): YamlFault {
-  return new YamlFault(`error converting YAML to JSON: yaml: ${why}`);
+function failed(why: string): YamlError {
+  return new YamlError(`error converting YAML to JSON: yaml: ${why}`);
 }
 
 function first(message: string): string {
@@ -176,7 +176,7 @@ class Look {
     if (depth > maxDepth) throw failed("exceeded max depth");
     this.#note(node);
     if (!isCollection(node)) return;
-    if (++this.#objects > mostObjects) throw failed(tooManyObjects);
+    if (++this.#objects > maxJsonObjects) throw failed(tooManyObjects);
     if (isSeq(node)) for (const item of node.items) this.at(item, depth + 1);
     if (!isMap(node)) return;
     const seen = new Set<unknown>();

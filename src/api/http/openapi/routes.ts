@@ -4,11 +4,11 @@ import type { KindRegistry } from "../../../kinds/registry.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
 import { notAcceptable, parseAccept } from "../codec/negotiate.ts";
 import type { Discovery } from "../discovery.ts";
-import { hasAlready, hashOf, notModified } from "../etag.ts";
-import { answer, jsonAnswer, pathNotFound } from "../respond.ts";
+import { hashOf, matchesEtag, notModified } from "../etag.ts";
+import { buildResponse, jsonResponse, pathNotFound } from "../respond.ts";
 import { loadDescriptions } from "./descriptions.ts";
-import { type DocumentForm, jsonForm, protobufForm } from "./v2.ts";
-import type { ForeignDefinitions } from "./v2_aggregated.ts";
+import { type DocumentEncoding, jsonEncoding, protobufEncoding } from "./v2.ts";
+import type { AggregatedDefinitions } from "./v2_aggregated.ts";
 import { OpenApiV2Documents } from "./v2_documents.ts";
 import { openApiDocument } from "./v3.ts";
 
@@ -49,7 +49,7 @@ export class OpenApiRoutes {
       const hash = this.#knownHash(one) ?? this.#make(one).hash;
       paths[one.path] = { serverRelativeURL: `/openapi/v3/${one.path}?hash=${hash}` };
     }
-    return jsonAnswer(200, { paths });
+    return jsonResponse(200, { paths });
   }
 
   /** `path`: "api/v1" or "apis/apps/v1". */
@@ -58,11 +58,11 @@ export class OpenApiRoutes {
     if (!found) return pathNotFound();
     const asked = new URL(request.url).searchParams.get("hash");
     const etagHash = this.#knownHash(found);
-    if (etagHash !== undefined && hasAlready(request, etagHash)) return notModified(etagHash);
+    if (etagHash !== undefined && matchesEtag(request, etagHash)) return notModified(etagHash);
     const hash = etagHash ?? this.#make(found).hash;
     const { group, version, kinds } = found;
     const described = openApiDocument(this.#kinds, group, version, kinds, this.#version, await loadDescriptions());
-    return answer({
+    return buildResponse({
       code: 200,
       contentType: json,
       bytes: encoder.encode(stringifyJson(described)),
@@ -76,14 +76,14 @@ export class OpenApiRoutes {
   }
 
   /** The only document of version 2, in the form that the client takes; `others` have their definitions in it. */
-  async v2(request: Request, others: readonly ForeignDefinitions[] = []): Promise<Response> {
+  async v2(request: Request, others: readonly AggregatedDefinitions[] = []): Promise<Response> {
     const form = v2Form(request.headers.get("accept"));
     const known = others.length === 0 ? this.#v2.knownHash(form) : undefined;
-    if (known !== undefined && hasAlready(request, known)) return notModified(known);
+    if (known !== undefined && matchesEtag(request, known)) return notModified(known);
     const { bytes, hash } = await this.#v2.document(form, others);
-    if (hasAlready(request, hash)) return notModified(hash);
+    if (matchesEtag(request, hash)) return notModified(hash);
     const headers = { etag: `"${hash}"`, vary: "Accept" };
-    return answer({ code: 200, contentType: form.contentType, bytes, headers });
+    return buildResponse({ code: 200, contentType: form.contentType, bytes, headers });
   }
 
   #groupVersions(): GroupVersion[] {
@@ -109,10 +109,10 @@ export class OpenApiRoutes {
   }
 }
 
-function v2Form(accept: string | null): DocumentForm {
+function v2Form(accept: string | null): DocumentEncoding {
   for (const { type } of parseAccept(accept)) {
-    if (type === json || type === "*/*" || type === "application/*") return jsonForm;
-    if (type === protobufAsked || type === protobufForm.contentType) return protobufForm;
+    if (type === json || type === "*/*" || type === "application/*") return jsonEncoding;
+    if (type === protobufAsked || type === protobufEncoding.contentType) return protobufEncoding;
   }
-  throw notAcceptable([json, protobufForm.contentType]);
+  throw notAcceptable([json, protobufEncoding.contentType]);
 }

@@ -23,7 +23,7 @@ export function definitionsOf(kinds: readonly AnyKind[], descriptions: Descripti
 }
 
 /** One of the two forms of the document. It is put together from definitions that were written apart. */
-export interface DocumentForm {
+export interface DocumentEncoding {
   readonly contentType: string;
   write(definitions: Definitions): Uint8Array;
   document(productVersion: string, written: readonly Uint8Array[]): Uint8Array<ArrayBuffer>;
@@ -33,7 +33,7 @@ const encoder = new TextEncoder();
 const swagger = "2.0";
 const title = "Kubernetes";
 
-export const jsonForm: DocumentForm = {
+export const jsonEncoding: DocumentEncoding = {
   contentType: "application/json",
   write: (definitions) => encoder.encode(stringifyJson(definitions).slice(1, -1)),
   document(version, written) {
@@ -45,7 +45,7 @@ export const jsonForm: DocumentForm = {
 };
 
 /** The message openapi.v2.Document (github.com/google/gnostic-models): what kubectl asks for. */
-export const protobufForm: DocumentForm = {
+export const protobufEncoding: DocumentEncoding = {
   contentType: "application/com.github.proto-openapi.spec.v2.v1.0+protobuf",
   write: namedSchemas,
   document: (version, written) =>

@@ -11,10 +11,10 @@ const kindsKey = "x-kubernetes-group-version-kind";
 const maxDepth = 100;
 
 /** By name, as its server wrote them. */
-export type ForeignDefinitions = Readonly<Record<string, unknown>>;
+export type AggregatedDefinitions = Readonly<Record<string, unknown>>;
 
 /** The definitions that the paths of one group and version lead to, and no more: a server speaks for what it answers for. */
-export function definitionsOfVersion(document: unknown, group: string, version: string): ForeignDefinitions {
+export function definitionsOfVersion(document: unknown, group: string, version: string): AggregatedDefinitions {
   const all = recordAt(document, "definitions");
   const found = new Map<string, unknown>();
   const root = `/apis/${group}/${version}/`;
@@ -44,7 +44,7 @@ function referencesOf(value: unknown, depth = 0): string[] {
 }
 
 /** All of them under names that nobody has yet: `NAME_v2` where it is taken, as Kubernetes calls them. */
-export function withOwnNames(taken: ReadonlySet<string>, servers: readonly ForeignDefinitions[]): Definitions {
+export function withUniqueNames(taken: ReadonlySet<string>, servers: readonly AggregatedDefinitions[]): Definitions {
   const merged: Record<string, JsonSchema> = {};
   for (const definitions of servers) {
     const names = new Map<string, string>();

@@ -3,8 +3,8 @@ import type { KindRegistry } from "../../../kinds/registry.ts";
 import { hashOf } from "../etag.ts";
 import { type Descriptions, loadDescriptions } from "./descriptions.ts";
 import { anyKind } from "./schemas.ts";
-import { type DocumentForm, definitionsOf } from "./v2.ts";
-import { type ForeignDefinitions, withOwnNames } from "./v2_aggregated.ts";
+import { type DocumentEncoding, definitionsOf } from "./v2.ts";
+import { type AggregatedDefinitions, withUniqueNames } from "./v2_aggregated.ts";
 
 /** The definitions of the built-in kinds, and what is needed of them to write others. */
 interface BuiltIn {
@@ -24,9 +24,9 @@ export class OpenApiV2Documents {
   readonly #kinds: KindRegistry;
   readonly #clock: Clock;
   readonly #version: string;
-  readonly #builtIn = new Map<DocumentForm, Promise<BuiltIn>>();
+  readonly #builtIn = new Map<DocumentEncoding, Promise<BuiltIn>>();
   #release: Timer | undefined;
-  readonly #hashes = new Map<DocumentForm, string>();
+  readonly #hashes = new Map<DocumentEncoding, string>();
   #generation = 0;
 
   constructor(kinds: KindRegistry, clock: Clock, version: string) {
@@ -36,7 +36,7 @@ export class OpenApiV2Documents {
   }
 
   /** Of the document as it is now; undefined: nobody has asked for it yet. */
-  knownHash(form: DocumentForm): string | undefined {
+  knownHash(form: DocumentEncoding): string | undefined {
     if (this.#generation !== this.#kinds.generation) this.#hashes.clear();
     this.#generation = this.#kinds.generation;
     return this.#hashes.get(form);
@@ -44,8 +44,8 @@ export class OpenApiV2Documents {
 
   /** `others`: what each extension server defines. */
   async document(
-    form: DocumentForm,
-    others: readonly ForeignDefinitions[] = [],
+    form: DocumentEncoding,
+    others: readonly AggregatedDefinitions[] = [],
   ): Promise<{ readonly bytes: Uint8Array<ArrayBuffer>; readonly hash: string }> {
     const { written, hash: builtInHash, names, descriptions } = await this.#builtInAs(form);
     const { generation } = this.#kinds;
@@ -53,14 +53,14 @@ export class OpenApiV2Documents {
     const all = Object.entries(definitionsOf(defined, descriptions));
     // They refer to ObjectMeta and its like, which are there already.
     const custom = Object.fromEntries(all.filter(([name]) => !names.has(name)));
-    const foreign = others.length === 0 ? {} : withOwnNames(new Set([...names, ...Object.keys(custom)]), others);
+    const foreign = others.length === 0 ? {} : withUniqueNames(new Set([...names, ...Object.keys(custom)]), others);
     const added = form.write({ ...custom, ...foreign });
     const hash = hashOf(form.document(`${this.#version} ${builtInHash}`, [added]));
     if (generation === this.#generation && others.length === 0) this.#hashes.set(form, hash);
     return { bytes: form.document(this.#version, [written, added]), hash };
   }
 
-  #builtInAs(form: DocumentForm): Promise<BuiltIn> {
+  #builtInAs(form: DocumentEncoding): Promise<BuiltIn> {
     this.#release?.cancel();
     this.#release = this.#clock.schedule(keptMs, () => this.#builtIn.clear());
     const present = this.#builtIn.get(form);
@@ -71,7 +71,7 @@ export class OpenApiV2Documents {
     return made;
   }
 
-  async #make(form: DocumentForm): Promise<BuiltIn> {
+  async #make(form: DocumentEncoding): Promise<BuiltIn> {
     const all = await loadDescriptions();
     const builtIn = this.#kinds.kinds.filter((kind) => kind.custom === undefined);
     const definitions = definitionsOf(builtIn, all);

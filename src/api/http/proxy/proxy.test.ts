@@ -118,12 +118,12 @@ test.each([
 
 test("locations and links that begin at the root stay within the proxy", async () => {
   const prefix = `${namespace}/pods/web/proxy`;
-  const place = { prefix, host: `${ip}:8080`, askedHost: "localhost:6443" };
-  expect(rewriteLink("/a/?b=c#d", place)).toBe(`${prefix}/a/?b=c#d`);
-  expect(rewriteLink(`http://${ip}:8080/a`, place)).toBe(`${prefix}/a`);
-  expect(rewriteLink("https://localhost:6443/a", place)).toBe(`${prefix}/a`);
+  const context = { prefix, host: `${ip}:8080`, askedHost: "localhost:6443" };
+  expect(rewriteLink("/a/?b=c#d", context)).toBe(`${prefix}/a/?b=c#d`);
+  expect(rewriteLink(`http://${ip}:8080/a`, context)).toBe(`${prefix}/a`);
+  expect(rewriteLink("https://localhost:6443/a", context)).toBe(`${prefix}/a`);
   for (const kept of ["a/b", "https://example.com/a", "//example.com/a", `${prefix}/a`, "#x", "mailto:a@b.c"])
-    expect(rewriteLink(kept, place)).toBe(kept);
+    expect(rewriteLink(kept, context)).toBe(kept);
 
   const moved = proxyServer({ status: 302, headers: new Headers({ location: "/login" }) });
   const response = await moved.fetch(`${prefix}/`);

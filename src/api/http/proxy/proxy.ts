@@ -7,8 +7,8 @@ import { authorize } from "../../authorization.ts";
 import type { HttpOptions } from "../options.ts";
 import type { ResourceRequest } from "../resource_routes.ts";
 import { methodNotAllowed } from "../respond.ts";
-import { relay } from "./reverse_proxy.ts";
-import { rewriteAnswer } from "./rewrite.ts";
+import { reverseProxy } from "./reverse_proxy.ts";
+import { rewriteResponse } from "./rewrite.ts";
 import { proxyTarget } from "./target.ts";
 
 const verbs: Readonly<Record<string, string>> = {
@@ -55,8 +55,8 @@ export async function serveProxy(
   if ("kubeletOf" in target) return askKubelet(options, target.kubeletOf, request, pathAndQuery);
 
   const { origin } = target;
-  const place = { prefix, host: new URL(origin).host, askedHost: url.host };
-  return relay(options.relay, request, {
+  const context = { prefix, host: new URL(origin).host, askedHost: url.host };
+  return reverseProxy(options.relay, request, {
     url: origin + pathAndQuery,
     // Certificates of pods name nobody whom we could check, as in Kubernetes.
     ...(origin.startsWith("https:") ? { tls: { insecureSkipVerify: true } } : {}),
@@ -66,7 +66,7 @@ export async function serveProxy(
       // Links in a page can be changed only while it is plain text.
       ...(request.headers.get("accept")?.includes("text/html") ? [["accept-encoding", "identity"] as const] : []),
     ],
-    rewrite: (answer) => rewriteAnswer(answer, place),
+    rewrite: (answer) => rewriteResponse(answer, context),
   });
 }
 

@@ -4,7 +4,7 @@ import { splice, wantsUpgrade, withoutHopByHop } from "../../../env/hop_by_hop.t
 import type { HttpRelay, ProtocolSwitch, RelayedRequest, RelayedResponse } from "../../../env/http.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 
-export interface Onward {
+export interface UpstreamRequest {
   /** Where to, whole: "http://10.42.0.7:8080/a?b=c". */
   readonly url: string;
   readonly tls?: RelayedRequest["tls"];
@@ -19,13 +19,17 @@ export interface Onward {
 }
 
 /** The server's answer. Throws StatusError 503, in Kubernetes' words, when it cannot be reached. */
-export async function relay(relays: HttpRelay, request: Request, onward: Onward): Promise<Response | ProtocolSwitch> {
+export async function reverseProxy(
+  relays: HttpRelay,
+  request: Request,
+  upstream: UpstreamRequest,
+): Promise<Response | ProtocolSwitch> {
   const reads = request.method === "GET" || request.method === "HEAD";
   // Such a body does not come with the Request; the server behind would wait for what its length promises.
   if (reads && (Number(request.headers.get("content-length") ?? 0) > 0 || request.headers.has("transfer-encoding")))
     throw badRequest(`a ${request.method} request with a body cannot be proxied: send it as a POST`);
   const upgrade = wantsUpgrade(request) ? request.headers.get("upgrade") : null;
-  const headers = forwardedHeaders(request.headers, onward);
+  const headers = forwardedHeaders(request.headers, upstream);
   if (upgrade !== null) {
     headers.set("connection", "Upgrade");
     headers.set("upgrade", upgrade);
@@ -34,7 +38,7 @@ export async function relay(relays: HttpRelay, request: Request, onward: Onward)
   try {
     const { method, signal } = request;
     const body = reads ? null : request.body;
-    const { url, tls, identity: repeated } = onward;
+    const { url, tls, identity: repeated } = upstream;
     const how = { ...(tls === undefined ? {} : { tls }), ...(repeated === undefined ? {} : { repeated }) };
     answer = await relays.send({ url, method, headers, body, signal, ...how });
   } catch (error) {
@@ -48,7 +52,7 @@ export async function relay(relays: HttpRelay, request: Request, onward: Onward)
   }
   const { switched } = answer;
   if (switched) return { switchTo: answer.headers, serveRaw: (connection) => splice(connection, switched) };
-  const { status, headers: answered, body } = onward.rewrite ? await onward.rewrite(answer) : answer;
+  const { status, headers: answered, body } = upstream.rewrite ? await upstream.rewrite(answer) : answer;
   withoutHopByHop(answered);
   // 1xx cannot end an exchange; who sends one where it has no place is broken.
   if (status < 200 || status > 599) {
@@ -59,7 +63,7 @@ export async function relay(relays: HttpRelay, request: Request, onward: Onward)
   return new Response(empty ? null : body, { status, headers: answered });
 }
 
-function forwardedHeaders(original: Headers, { headers = [], clientAddress }: Onward): Headers {
+function forwardedHeaders(original: Headers, { headers = [], clientAddress }: UpstreamRequest): Headers {
   const passed = new Headers(original);
   withoutHopByHop(passed);
   // The credential was for this server; whoever it let in is not told to those behind.

@@ -5,7 +5,7 @@
 import { pipeline, Readable } from "node:stream";
 import { bodyChunks, type RelayedResponse } from "../../../env/http.ts";
 
-export interface ProxyPlace {
+export interface RewriteContext {
   /** "/api/v1/namespaces/default/pods/web/proxy" */
   readonly prefix: string;
   /** "10.42.0.7:8080": links to it are links to the page's own host. */
@@ -40,7 +40,7 @@ const linkAttributes: Readonly<Record<string, readonly string[]>> = {
   video: ["poster", "src"],
 };
 
-export function rewriteLink(link: string, { prefix, host, askedHost }: ProxyPlace): string {
+export function rewriteLink(link: string, { prefix, host, askedHost }: RewriteContext): string {
   const [, authority, rest = ""] = /^(?:(?:https?:)?\/\/([^/?#]*))?(.*)$/is.exec(link) ?? [];
   const elsewhere = authority !== undefined && authority !== host && authority !== askedHost;
   const path = authority !== undefined && rest === "" ? "/" : rest;
@@ -49,25 +49,25 @@ export function rewriteLink(link: string, { prefix, host, askedHost }: ProxyPlac
   return within ? path : prefix + path;
 }
 
-export async function rewriteAnswer(answer: RelayedResponse, place: ProxyPlace): Promise<RelayedResponse> {
+export async function rewriteResponse(answer: RelayedResponse, context: RewriteContext): Promise<RelayedResponse> {
   const { headers, body } = answer;
   // Pages are now of this server's origin: what their own server allows others does not hold for it.
   for (const name of [...headers.keys()]) if (name.startsWith("access-control-")) headers.delete(name);
   const location = headers.get("location");
   if (location !== null) {
-    headers.set("location", rewriteLink(location, place));
+    headers.set("location", rewriteLink(location, context));
     return answer;
   }
   const type = (headers.get("content-type") ?? "").split(";")[0]?.trim().toLowerCase();
   if (type !== "text/html" || body === null || headers.has("content-encoding")) return answer;
   headers.delete("content-length");
   headers.delete("etag");
-  return { ...answer, body: await rewriteHtml(body, place) };
+  return { ...answer, body: await rewriteHtml(body, context) };
 }
 
 async function rewriteHtml(
   html: ReadableStream<Uint8Array>,
-  place: ProxyPlace,
+  context: RewriteContext,
 ): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
   // Loaded for the first page: few look at pages through the API.
   const { RewritingStream } = await import("parse5-html-rewriting-stream");
@@ -77,7 +77,7 @@ async function rewriteHtml(
     let changed = false;
     for (const attribute of tag.attrs) {
       if (!names.includes(attribute.name)) continue;
-      const value = rewriteLink(attribute.value, place);
+      const value = rewriteLink(attribute.value, context);
       changed ||= value !== attribute.value;
       attribute.value = value;
     }

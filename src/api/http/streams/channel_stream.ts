@@ -48,8 +48,8 @@ export async function serveChannels(
 }
 
 /** Tells the client on the error channel why there is no stream. */
-export async function refuseChannels(connection: WebSocketConnection, refusal: StatusError): Promise<void> {
-  await sendStatus(connection, refusal.toStatus());
+export async function failChannels(connection: WebSocketConnection, rejection: StatusError): Promise<void> {
+  await sendStatus(connection, rejection.toStatus());
   connection.close(1000);
 }
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { createJsonBytes } from "../../registry/storage/json_bytes.ts";
-import { isLongList, listStream, wholeList } from "./list_stream.ts";
+import { encodeList, isLongList, listStream } from "./list_stream.ts";
 
 const listOf = (length: number) => ({
   kind: "ConfigMapList",
@@ -24,7 +24,7 @@ test("items of a built-in kind leave out what their list says", async () => {
     items: [{ metadata: { name: "a" }, kind: "ConfigMap", apiVersion: "v1", data: {} }, {}],
   };
   const form = { namesKinds: false };
-  const short = wholeList(list, createJsonBytes(), form);
+  const short = encodeList(list, createJsonBytes(), form);
   expect(JSON.parse(Buffer.from(short).toString()).items).toEqual([{ metadata: { name: "a" }, data: {} }, {}]);
   const chunks: Uint8Array[] = [];
   for await (const chunk of listStream(list, createJsonBytes(), form)) chunks.push(chunk);

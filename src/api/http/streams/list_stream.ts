@@ -3,7 +3,7 @@ import { stringifyJson } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { JsonBytes } from "../../core.ts";
 import { isList } from "../codec/json_value.ts";
-import { pulledStream } from "./pull_stream.ts";
+import { pullStream } from "./pull_stream.ts";
 
 const encoder = new TextEncoder();
 const comma = encoder.encode(",");
@@ -32,7 +32,11 @@ export interface ListForm {
 }
 
 /** A short list, at once. */
-export function wholeList({ items, ...rest }: ItemList, jsonBytes: JsonBytes, form: ListForm): Uint8Array<ArrayBuffer> {
+export function encodeList(
+  { items, ...rest }: ItemList,
+  jsonBytes: JsonBytes,
+  form: ListForm,
+): Uint8Array<ArrayBuffer> {
   const parts: Uint8Array[] = [headOf(rest)];
   for (const [index, one] of items.entries()) {
     if (index > 0) parts.push(comma);
@@ -64,7 +68,7 @@ export function listStream(
   form: ListForm,
   more: AsyncIterable<readonly unknown[]> = noPages(),
 ): ReadableStream<Uint8Array> {
-  return pulledStream<Uint8Array>({
+  return pullStream<Uint8Array>({
     source: chunksOf(list, jsonBytes, form, more),
     encode: (chunk) => chunk,
     release: () => undefined,

@@ -5,9 +5,9 @@ import type { LogRequest } from "../../kubelet_link.ts";
 import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";
 import type { HttpOptions } from "../options.ts";
 import { isTrue, type ResourceRequest } from "../resource_routes.ts";
-import { textAnswer } from "../respond.ts";
+import { textResponse } from "../respond.ts";
 import { chooseContainer, kubeletOf, type PodTarget, podTarget } from "./pod_target.ts";
-import { pulledStream } from "./pull_stream.ts";
+import { pullStream } from "./pull_stream.ts";
 
 /** GET pods/log: text, sent as it is written. */
 export async function serveLog(options: HttpOptions, resource: ResourceRequest): Promise<Response> {
@@ -16,7 +16,7 @@ export async function serveLog(options: HttpOptions, resource: ResourceRequest):
   const container = chooseContainer(target, parameters.get("container"));
   const request: LogRequest = { pod: target.ref, container, ...logOptions(target.ref.name, parameters) };
   // Not scheduled yet: no log, and no error either.
-  if (target.nodeName === "") return textAnswer(200, "");
+  if (target.nodeName === "") return textResponse(200, "");
 
   const stop = new AbortController();
   const end = () => stop.abort();
@@ -33,7 +33,7 @@ export async function serveLog(options: HttpOptions, resource: ResourceRequest):
     resource.request.signal.removeEventListener("abort", end);
     stop.abort();
   };
-  const body = pulledStream<Uint8Array>({ source: chunks, encode: (chunk) => chunk, release });
+  const body = pullStream<Uint8Array>({ source: chunks, encode: (chunk) => chunk, release });
   return new Response(body, { status: 200, headers: { "content-type": "text/plain; charset=utf-8" } });
 }
 

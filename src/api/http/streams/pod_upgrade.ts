@@ -3,7 +3,7 @@ import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 import { webSocketToken } from "../authentication.ts";
 import type { HttpContext, HttpOptions } from "../options.ts";
 import { isTrue, type ResourceRequest, serveResource } from "../resource_routes.ts";
-import { channelProtocols, refuseChannels, serveChannels, webSocketChannelProtocols } from "./channel_stream.ts";
+import { channelProtocols, failChannels, serveChannels, webSocketChannelProtocols } from "./channel_stream.ts";
 import { serveLog } from "./pod_log.ts";
 import { chooseContainer, kubeletOf, type PodTarget, podTarget } from "./pod_target.ts";
 import {
@@ -72,7 +72,7 @@ export async function upgradePod(
   } catch (error) {
     // Said inside of the stream: kubectl tries again by SPDY when a handshake fails, and would print that failure instead.
     if (!(error instanceof StatusError)) throw error;
-    return acceptChannels(protocol, (connection) => refuseChannels(connection, error));
+    return acceptChannels(protocol, (connection) => failChannels(connection, error));
   }
 }
 

@@ -1,4 +1,4 @@
-export interface PulledStream<T> {
+export interface PullStream<T> {
   readonly source: Pick<AsyncIterator<T>, "next" | "return">;
   encode(value: T): Uint8Array;
   /** What the source's failure looks like to the client, as the last chunk. Without it the response is cut off. */
@@ -11,7 +11,7 @@ export interface PulledStream<T> {
  * A body that takes from its source only what its reader asks for. A reader that goes away while the source is being waited
  * for is the ordinary end of a watch and of a followed log: what still comes from the source is then for nobody.
  */
-export function pulledStream<T>({ source, encode, lastWords, release }: PulledStream<T>): ReadableStream<Uint8Array> {
+export function pullStream<T>({ source, encode, lastWords, release }: PullStream<T>): ReadableStream<Uint8Array> {
   let gone = false;
   return new ReadableStream<Uint8Array>(
     {

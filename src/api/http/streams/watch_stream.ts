@@ -3,12 +3,12 @@ import { abortResponse } from "../../../env/http.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { CoreEvent } from "../../core.ts";
-import { internalError, streamAnswer } from "../respond.ts";
-import { pulledStream } from "./pull_stream.ts";
+import { internalError, streamResponse } from "../respond.ts";
+import { pullStream } from "./pull_stream.ts";
 
 const encoder = new TextEncoder();
 /** How long a watch may take to be refused with a proper HTTP status; after that its headers go out. */
-const refusalMs = 5;
+const earlyErrorMs = 5;
 /** Watches end after this time at the latest, so that clients spread over members again. */
 const longestMs = 60 * 60_000;
 /** How long a client may take for the rest of a watch that is over: one that stands still would keep its connection for ever. */
@@ -71,7 +71,7 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
   });
   let grace = clock.schedule(0, () => {});
   const started = new Promise<"started">((resolve) => {
-    grace = clock.schedule(refusalMs, () => resolve("started"));
+    grace = clock.schedule(earlyErrorMs, () => resolve("started"));
   });
   try {
     await Promise.race([refused, started]);
@@ -83,7 +83,7 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
   }
 
   let pending: Promise<IteratorResult<CoreEvent>> | undefined = first;
-  const body = pulledStream<CoreEvent>({
+  const body = pullStream<CoreEvent>({
     source: {
       next() {
         const next = pending ?? events.next();
@@ -101,6 +101,6 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
     release,
   });
   first.catch(() => undefined);
-  response = streamAnswer(body, options.warnings);
+  response = streamResponse(body, options.warnings);
   return response;
 }

@@ -1,17 +1,17 @@
 import type { z } from "zod";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { authorize } from "../../authorization.ts";
-import { Applicant, EncryptionKeys, TokenWish } from "../../cluster_service.ts";
+import { EncryptionKeys, JoiningMember, JoinTokenRequest } from "../../cluster_service.ts";
 import type { Identity } from "../../core.ts";
 import { unauthorized } from "../authentication.ts";
 import { readBody } from "../codec/body.ts";
 import type { HttpOptions } from "../options.ts";
-import { jsonAnswer, methodNotAllowed, pathNotFound, textAnswer } from "../respond.ts";
-import { pulledStream } from "../streams/pull_stream.ts";
+import { jsonResponse, methodNotAllowed, pathNotFound, textResponse } from "../respond.ts";
+import { pullStream } from "../streams/pull_stream.ts";
 
 /** Open to anyone, as k3s has it: a certificate is no secret. */
-export function authorityAnswer({ cluster }: HttpOptions): Response {
-  return cluster === undefined ? pathNotFound() : textAnswer(200, cluster.authorityPem);
+export function caCertResponse({ cluster }: HttpOptions): Response {
+  return cluster === undefined ? pathNotFound() : textResponse(200, cluster.caPem);
 }
 
 /** A server joins: its token is not one of the API's, and lets it in here only. */
@@ -19,7 +19,7 @@ export async function serveJoin({ cluster }: HttpOptions, request: Request): Pro
   if (cluster === undefined) return pathNotFound();
   const [, token] = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "") ?? [];
   if (token === undefined) throw unauthorized();
-  return jsonAnswer(200, await cluster.admit(token, () => readJson(request, Applicant)));
+  return jsonResponse(200, await cluster.admit(token, () => readJson(request, JoiningMember)));
 }
 
 /** POST of a wish: an administrator's affair. */
@@ -27,7 +27,7 @@ export async function serveTokens(options: HttpOptions, identity: Identity, requ
   const { cluster, authorizer } = options;
   if (cluster === undefined) return pathNotFound();
   authorize(authorizer, { identity, verb: "create", group: "wherry", resource: "tokens" });
-  return jsonAnswer(201, await cluster.createToken(await readJson(request, TokenWish)));
+  return jsonResponse(201, await cluster.createToken(await readJson(request, JoinTokenRequest)));
 }
 
 /** POST rotates, PUT is how the server that does tells the others: an administrator's affair. */
@@ -39,10 +39,10 @@ export async function serveEncryptionKeys(
   const { cluster, authorizer } = options;
   if (cluster === undefined) return pathNotFound();
   authorize(authorizer, { identity, verb: "update", group: "wherry", resource: "encryptionkeys" });
-  if (request.method === "POST") return jsonAnswer(200, { rewritten: await cluster.rotateEncryptionKey() });
+  if (request.method === "POST") return jsonResponse(200, { rewritten: await cluster.rotateEncryptionKey() });
   if (request.method !== "PUT") throw methodNotAllowed();
   await cluster.adoptEncryptionKeys(await readJson(request, EncryptionKeys));
-  return jsonAnswer(200, { status: "Success" });
+  return jsonResponse(200, { status: "Success" });
 }
 
 /** GET: all of the cluster with its secrets, an administrator's affair. Cut off when it fails on the way: its reader checks it. */
@@ -60,7 +60,7 @@ export async function serveBackup({ cluster, authorizer }: HttpOptions, identity
     },
     return: async () => (await source.return?.()) ?? { done: true, value: undefined },
   };
-  const body = pulledStream({ source: all, encode: (piece: Uint8Array) => piece, release: () => undefined });
+  const body = pullStream({ source: all, encode: (piece: Uint8Array) => piece, release: () => undefined });
   return new Response(body, { headers: { "content-type": "application/x-tar" } });
 }
 
@@ -92,7 +92,7 @@ export async function serveTraffic({ traffic, authorizer }: HttpOptions, identit
     known.set(namespace, seen);
     return seen;
   };
-  return jsonAnswer(200, await traffic(isSeen));
+  return jsonResponse(200, await traffic(isSeen));
 }
 
 /** GET of all, DELETE of one: an administrator's affair. */
@@ -106,8 +106,8 @@ export async function serveMembers(
   if (cluster === undefined) return pathNotFound();
   const verb = method === "DELETE" ? "delete" : name === undefined ? "list" : "get";
   authorize(authorizer, { identity, verb, group: "wherry", resource: "members", name });
-  if (method === "GET" && name === undefined) return jsonAnswer(200, await cluster.members());
+  if (method === "GET" && name === undefined) return jsonResponse(200, await cluster.members());
   if (method !== "DELETE" || name === undefined) throw methodNotAllowed();
   await cluster.remove(name);
-  return jsonAnswer(200, { status: "Success" });
+  return jsonResponse(200, { status: "Success" });
 }

@@ -3,7 +3,7 @@ import { timeMs } from "../../../kinds/meta/timestamp.ts";
 import { authorize } from "../../authorization.ts";
 import type { Identity } from "../../core.ts";
 import type { HttpOptions } from "../options.ts";
-import { jsonAnswer, pathNotFound } from "../respond.ts";
+import { jsonResponse, pathNotFound } from "../respond.ts";
 
 /** Past Events for who may list those of now, there; with containers' last lines for who may read their logs. */
 export async function serveHistory(options: HttpOptions, identity: Identity, url: URL): Promise<Response> {
@@ -20,5 +20,5 @@ export async function serveHistory(options: HttpOptions, identity: Identity, url
   const log = { identity, verb: "get", group: "", resource: "pods", subresource: "log", namespace };
   const withLines = authorizer.decide(log).allowed;
   const items = await history.read({ namespace, sinceMs, withLines, isOwn: url.searchParams.has("own") });
-  return jsonAnswer(200, { kind: "EventList", apiVersion: "v1", metadata: {}, items });
+  return jsonResponse(200, { kind: "EventList", apiVersion: "v1", metadata: {}, items });
 }

@@ -1,7 +1,7 @@
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Identity } from "../../core.ts";
 import type { HttpOptions } from "../options.ts";
-import { jsonAnswer, pathNotFound } from "../respond.ts";
+import { jsonResponse, pathNotFound } from "../respond.ts";
 
 /** Images of this node for the other servers. No role opens it to anybody else: an image may hold what its pods' readers may not see. */
 export async function serveImage(options: HttpOptions, identity: Identity, request: Request): Promise<Response> {
@@ -14,12 +14,12 @@ export async function serveImage(options: HttpOptions, identity: Identity, reque
     );
   const query = new URL(request.url).searchParams;
   const [name, id] = [query.get("name") ?? "", query.get("id")];
-  const desk = options.images?.();
+  const images = options.images?.();
   if (id === null) {
-    const offer = await desk?.offer(name);
-    return offer === undefined ? pathNotFound() : jsonAnswer(200, { id: offer.id, isPublic: offer.isPublic });
+    const offer = await images?.offer(name);
+    return offer === undefined ? pathNotFound() : jsonResponse(200, { id: offer.id, isPublic: offer.isPublic });
   }
-  const chunks = (await desk?.archive(name, id, request.signal))?.[Symbol.asyncIterator]();
+  const chunks = (await images?.archive(name, id, request.signal))?.[Symbol.asyncIterator]();
   if (chunks === undefined) return pathNotFound();
   const body = new ReadableStream<Uint8Array>({
     async pull(controller) {

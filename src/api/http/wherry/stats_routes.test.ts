@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Authorizer } from "../../authorization.ts";
 import type { HttpOptions } from "../options.ts";
-import { serveCourse, serveOutlook } from "./stats_routes.ts";
+import { serveForecast, serveTimeSeries } from "./stats_routes.ts";
 
 const identity = { name: "ada", groups: [] };
 
@@ -13,21 +13,21 @@ function options(...rights: readonly string[]): HttpOptions {
         "resource" in asked && asked.verb === "list" && rights.includes(`${asked.resource}/${asked.namespace ?? ""}`),
     }),
   };
-  const diary = {
-    outlook: async (maySee: (namespace: string) => boolean) => ["shop", "bank"].filter(maySee),
-    course: async (wish: unknown) => wish,
+  const stats = {
+    forecast: async (maySee: (namespace: string) => boolean) => ["shop", "bank"].filter(maySee),
+    timeSeries: async (query: unknown) => query,
   };
-  return { authorizer, diary } as unknown as HttpOptions;
+  return { authorizer, stats } as unknown as HttpOptions;
 }
 
 test("the outlook is for who may list nodes, a Secret's certificate for who may list the Secrets there", async () => {
-  await expect(serveOutlook(options("secrets/shop"), identity)).rejects.toMatchObject({ code: 403 });
-  expect(await (await serveOutlook(options("nodes/"), identity)).json()).toEqual([]);
-  expect(await (await serveOutlook(options("nodes/", "secrets/shop"), identity)).json()).toEqual(["shop"]);
+  await expect(serveForecast(options("secrets/shop"), identity)).rejects.toMatchObject({ code: 403 });
+  expect(await (await serveForecast(options("nodes/"), identity)).json()).toEqual([]);
+  expect(await (await serveForecast(options("nodes/", "secrets/shop"), identity)).json()).toEqual(["shop"]);
 });
 
 test("a namespace's day is for who may list its pods", async () => {
-  const ask = (query: string) => serveCourse(options("pods/shop"), identity, new URL(`https://n1/?${query}`));
+  const ask = (query: string) => serveTimeSeries(options("pods/shop"), identity, new URL(`https://n1/?${query}`));
   expect(await (await ask("namespace=shop&steps=288")).json()).toEqual({
     namespace: "shop",
     minutes: 1440,

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { loadGatewayDefinitions } from "../../../kinds/gateway/definitions.ts";
-import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 import type { Fields } from "../object.ts";
 
 const classOf = (name: string, controllerName: string) => ({ metadata: { name }, spec: { controllerName } });
@@ -21,8 +21,8 @@ test("Kinds of a built-in definition are there without one in the store, with it
     { matches: [{ path: { type: "PathPrefix", value: "/" } }], backendRefs: [{ kind: "Service", weight: 1 }] },
   ]);
   const bad = { metadata: { name: "bad" }, spec: { rules: [{ matches: [{ path: { type: "Exact", value: "x" } }] }] } };
-  expect((await refusal(cluster.create("httproutes", bad))).message).toContain("value must be an absolute path");
-  expect((await refusal(cluster.create("gatewayclasses", classOf("x", "no path")))).code).toBe(422);
+  expect((await rejectionOf(cluster.create("httproutes", bad))).message).toContain("value must be an absolute path");
+  expect((await rejectionOf(cluster.create("gatewayclasses", classOf("x", "no path")))).code).toBe(422);
 });
 
 test("Who installs a definition of that name has its own, over the same objects, until it is deleted", async () => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 import type { Fields } from "../object.ts";
 
 const boats = (version: Fields = {}): Fields => ({
@@ -54,7 +54,7 @@ describe("a custom resource", () => {
       resource: { group: "example.com", version: "v1", plural: "boats" },
     };
     await cluster.create("customresourcedefinitions", boats());
-    expect(await refusal(cluster.core.call(list))).toMatchObject({ code: 404 });
+    expect(await rejectionOf(cluster.core.call(list))).toMatchObject({ code: 404 });
     await establish(cluster, "boats.example.com");
     const { object } = await cluster.core.call(list);
     expect(object).toMatchObject({ kind: "BoatList", apiVersion: "example.com/v1", items: [] });
@@ -68,7 +68,7 @@ describe("a custom resource", () => {
     expect(object).not.toHaveProperty("status");
     expect(warnings).toEqual(['unknown field "spec.sail"']);
     const strict = cluster.send("create", "boats", { query: { fieldValidation: "Strict" } }, body);
-    expect((await refusal(strict)).message).toBe(
+    expect((await rejectionOf(strict)).message).toBe(
       'Boat in version "v1" cannot be handled as a Boat: strict decoding error: unknown field "spec.sail"',
     );
     expect(await cluster.create("boats", { metadata: { name: "raft" } })).not.toHaveProperty("spec");
@@ -94,7 +94,7 @@ describe("a custom resource", () => {
     const applied = await cluster.patch("boats", "ark", "application/apply-patch+yaml", config, where);
     expect(applied.spec).toEqual({ name: "Ark", oars: 2 });
     const strategic = cluster.patch("boats", "ark", "application/strategic-merge-patch+json", { spec: {} });
-    expect(await refusal(strategic)).toMatchObject({ code: 415 });
+    expect(await rejectionOf(strategic)).toMatchObject({ code: 415 });
   });
 
   test("has lists that appliers own by their keys, where the schema says so", async () => {
@@ -125,7 +125,9 @@ describe("a custom resource", () => {
       { name: "a", port: 1 },
       { name: "b", port: 2 },
     ]);
-    expect((await refusal(apply("second", { name: "a", port: 3 }))).message).toContain('.spec.ports[name="a"].port');
+    expect((await rejectionOf(apply("second", { name: "a", port: 3 }))).message).toContain(
+      '.spec.ports[name="a"].port',
+    );
   });
 
   test("is seen by a watch", async () => {
@@ -143,7 +145,7 @@ describe("a custom resource", () => {
     await cluster.create("boats", { metadata: { name: "ark" } });
     const going = await cluster.delete("customresourcedefinitions", "boats.example.com");
     expect(going.metadata).toMatchObject({ finalizers: ["customresourcecleanup.apiextensions.k8s.io"] });
-    const refused = await refusal(cluster.create("boats", { metadata: { name: "raft" } }));
+    const refused = await rejectionOf(cluster.create("boats", { metadata: { name: "raft" } }));
     expect(refused).toMatchObject({
       code: 405,
       message: "create not allowed while custom resource definition is terminating",

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { HttpClient } from "../../../env/http.ts";
-import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 import type { Fields } from "../object.ts";
 
 const schema = (properties: Fields) => ({
@@ -158,7 +158,7 @@ describe("a conversion webhook", () => {
     test(`is not believed when it answers with ${what}`, async () => {
       const cluster = await clusterWith(definition(versions, conversion), webhook(spoil).httpClient);
       const created = through(cluster, "v2", "create", { metadata: { name: "ark" }, spec: { address: "a:1" } });
-      const error = await refusal(created);
+      const error = await rejectionOf(created);
       expect(error.code).toBe(500);
       expect(error.message).toContain(message);
     });

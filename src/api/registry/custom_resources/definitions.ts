@@ -8,7 +8,7 @@ import { needsEngine, type SchemaEngine } from "../../../kinds/custom/engine.ts"
 import type { AnyKind, Observed } from "../../../kinds/kind.ts";
 import { sameValue } from "../../../kinds/machinery/equality.ts";
 import type { KindRegistry } from "../../../kinds/registry.ts";
-import { loadSchemaEngine } from "../../schema_compiler.ts";
+import { loadSchemaCompiler } from "../../schema_compiler.ts";
 import type { WebhookClient } from "../../webhook_client.ts";
 import type { StoredObject } from "../object.ts";
 import { collectionPrefix, objectKey } from "../storage/keys.ts";
@@ -139,7 +139,7 @@ export class Definitions {
       this.#engine === undefined &&
       [...this.#known.values()].some((one) => isNew(one) && needsEngine(one.definition.spec))
     )
-      this.#engine = await loadSchemaEngine();
+      this.#engine = await loadSchemaCompiler();
     this.#builtIn ??= await this.#loadBuiltIn();
     const stored = [...this.#known.values()].flatMap((one) => {
       one.kinds ??= this.#made(one.definition);
@@ -158,7 +158,7 @@ export class Definitions {
     return new Map(
       definitions.map((definition) => [
         objectKey(customResourceDefinitionKind, undefined, definition.metadata.name),
-        customKinds(definition, { loadEngine: loadSchemaEngine }),
+        customKinds(definition, { loadEngine: loadSchemaCompiler }),
       ]),
     );
   }
@@ -187,7 +187,7 @@ function knownOf(object: StoredObject, revision: number, before: Known | undefin
 }
 
 function servesSame(a: Observed<CustomResourceDefinition>, b: Observed<CustomResourceDefinition>): boolean {
-  const facts = ({ metadata, status }: typeof a) => [
+  const relevant = ({ metadata, status }: typeof a) => [
     metadata.uid,
     metadata.generation,
     metadata.deletionTimestamp !== undefined,
@@ -196,5 +196,5 @@ function servesSame(a: Observed<CustomResourceDefinition>, b: Observed<CustomRes
       ?.filter(({ type }) => type === "NamesAccepted" || type === "Established")
       .map((one) => one.status),
   ];
-  return sameValue(facts(a), facts(b));
+  return sameValue(relevant(a), relevant(b));
 }

@@ -24,7 +24,7 @@ export function serviceAddresses(cidr: string): NumberRange {
  * The part of a range that is chosen from by itself. The lower part is left to people, who like low numbers, as long as there
  * is room above: a sixteenth (or `divisor`th), at least 16 and at most `most`.
  */
-export function upperBand(range: NumberRange, divisor: number, most: number): NumberRange {
+export function dynamicBand(range: NumberRange, divisor: number, most: number): NumberRange {
   const size = range.last - range.first + 1;
   if (size <= 16) return range;
   const lower = Math.min(Math.max(16, Math.floor(size / divisor)), most);

@@ -13,7 +13,7 @@ import type { ApiObject, StoredObject } from "../object.ts";
 import type { ClaimPlan, Claims } from "../registry.ts";
 import { collectionPrefix, keyBytes, keyText, prefixEnd } from "../storage/keys.ts";
 import { encodeStored } from "../storage/stored_value.ts";
-import { type NumberRange, serviceAddresses, upperBand } from "./address_range.ts";
+import { type NumberRange, serviceAddresses, dynamicBand } from "./address_range.ts";
 
 /** The IPAddress object of an address is the claim of it: whoever has it, Services and others, holds this one key. */
 const addressPrefix = collectionPrefix({ group: ipAddressKind.group, plural: ipAddressKind.plural });
@@ -54,7 +54,7 @@ function unservedFamilies(spec: Spec, old: Spec | undefined): FieldError[] {
  * Cluster addresses and node ports of Services (DESIGN.md). `plan` chooses what is not given and finds out what is taken; the
  * transaction's compares decide, so a plan that was outrun is simply made again.
  */
-export class ServiceClaims implements Claims {
+export class ServiceAllocator implements Claims {
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #random: Random;
@@ -110,7 +110,7 @@ export class ServiceClaims implements Claims {
 
   async #settleAddress(spec: ServiceSpec, held: ReadonlySet<string>, errors: FieldError[]): Promise<void> {
     if (!spec.clusterIP) {
-      const band = upperBand(this.#addresses, 16, 256);
+      const band = dynamicBand(this.#addresses, 16, 256);
       const text = (number: number) => addressPrefix + formatIpv4(number);
       spec.clusterIP = (await this.#draw(addressPrefix, this.#addresses, band, new Set(), text)).slice(
         addressPrefix.length,
@@ -162,7 +162,7 @@ export class ServiceClaims implements Claims {
   }
 
   async #drawPort(mine: ReadonlySet<string>): Promise<number> {
-    const band = upperBand(this.#ports, 32, 128);
+    const band = dynamicBand(this.#ports, 32, 128);
     const text = (number: number) => portPrefix + String(number);
     return Number((await this.#draw(portPrefix, this.#ports, band, mine, text)).slice(portPrefix.length));
   }

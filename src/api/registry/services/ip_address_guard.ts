@@ -12,7 +12,7 @@ const nothing: ClaimPlan = { compare: [], also: [] };
  * An IPAddress object is the claim of its address (DESIGN.md). So it stays as long as a Service has the address: Kubernetes would
  * make it anew, and meanwhile another could take it.
  */
-export class AddressGuard implements Claims {
+export class IpAddressGuard implements Claims {
   readonly #storage: ObjectStorage;
 
   constructor(storage: ObjectStorage) {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { formatIpv4, parseIpv4 } from "../../../lib/ipv4.ts";
-import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
-import { serviceAddresses, upperBand } from "./address_range.ts";
+import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { serviceAddresses, dynamicBand } from "./address_range.ts";
 
 const service = (name: string, spec: object = {}) => ({
   metadata: { name },
@@ -26,7 +26,7 @@ describe("a cluster address", () => {
   test("that somebody has is refused in Kubernetes' words, and free again after the delete", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("services", service("web", { clusterIP: "10.43.0.10" }));
-    const error = await refusal(cluster.create("services", service("shop", { clusterIP: "10.43.0.10" })));
+    const error = await rejectionOf(cluster.create("services", service("shop", { clusterIP: "10.43.0.10" })));
     expect([error.code, error.message]).toEqual([
       422,
       'Service "shop" is invalid: spec.clusterIPs: Invalid value: ["10.43.0.10"]: failed to allocate IP 10.43.0.10: provided IP is already allocated',
@@ -37,7 +37,8 @@ describe("a cluster address", () => {
 
   test("of a family that the cluster does not have is refused, but for a headless Service of others' pods", async () => {
     const cluster = await TestCluster.started();
-    const refused = async (spec: object) => (await refusal(cluster.create("services", service("six", spec)))).message;
+    const refused = async (spec: object) =>
+      (await rejectionOf(cluster.create("services", service("six", spec)))).message;
     const none = 'Service "six" is invalid: spec.ipFamilies[0]: Invalid value: "IPv6": not configured on this cluster';
     expect(await refused({ ipFamilies: ["IPv6"] })).toBe(none);
     expect(await refused({ ipFamilies: ["IPv6"], clusterIP: "None" })).toBe(none);
@@ -61,7 +62,7 @@ describe("a cluster address", () => {
       kind: "IPAddress",
       spec: { parentRef: { resource: "services", namespace: "default", name: "web" } },
     });
-    const error = await refusal(cluster.delete("ipaddresses", "10.43.0.10"));
+    const error = await rejectionOf(cluster.delete("ipaddresses", "10.43.0.10"));
     expect([error.code, error.message]).toEqual([
       403,
       'ipaddresses.networking.k8s.io "10.43.0.10" is forbidden: it is the address of the Service default/web',
@@ -74,18 +75,20 @@ describe("a cluster address", () => {
     const cluster = await TestCluster.started();
     const parentRef = { group: "gateway.networking.k8s.io", resource: "gateways", namespace: "default", name: "door" };
     await cluster.create("ipaddresses", { metadata: { name: "10.43.0.10" }, spec: { parentRef } });
-    expect((await refusal(cluster.create("services", service("web", { clusterIP: "10.43.0.10" })))).code).toBe(422);
+    expect((await rejectionOf(cluster.create("services", service("web", { clusterIP: "10.43.0.10" })))).code).toBe(422);
     await cluster.delete("ipaddresses", "10.43.0.10");
     await cluster.create("services", service("web", { clusterIP: "10.43.0.10" }));
   });
 
   test("outside of the range is refused", async () => {
     const cluster = await TestCluster.started();
-    const error = await refusal(cluster.create("services", service("web", { clusterIP: "192.168.1.1" })));
+    const error = await rejectionOf(cluster.create("services", service("web", { clusterIP: "192.168.1.1" })));
     expect(error.message).toContain(
       "failed to allocate IP 192.168.1.1: the provided IP (192.168.1.1) is not in the valid range. The range of valid IPs is 10.43.0.0/16",
     );
-    expect((await refusal(cluster.create("services", service("web", { clusterIP: "10.43.255.255" })))).code).toBe(422);
+    expect((await rejectionOf(cluster.create("services", service("web", { clusterIP: "10.43.255.255" })))).code).toBe(
+      422,
+    );
   });
 
   test("is not given to headless and to ExternalName Services, and comes with a change of type", async () => {
@@ -112,7 +115,7 @@ describe("a cluster address", () => {
     cluster.store.beforeTxn = async () => {
       await ask("quick");
     };
-    expect((await refusal(ask("slow"))).message).toContain("provided IP is already allocated");
+    expect((await rejectionOf(ask("slow"))).message).toContain("provided IP is already allocated");
     expect(await cluster.list("services")).toHaveLength(1);
   });
 
@@ -135,7 +138,7 @@ describe("a cluster address", () => {
     for (let at = 0; at < 6; at++)
       given.add(valueAt(await cluster.create("services", service(`web-${at}`)), "spec.clusterIP"));
     expect([...given].sort()).toEqual([1, 2, 3, 4, 5, 6].map((last) => `10.43.0.${last}`));
-    const error = await refusal(cluster.create("services", service("more")));
+    const error = await rejectionOf(cluster.create("services", service("more")));
     expect(error.message).toBe("Internal error occurred: failed to allocate a serviceIP: range is full");
   });
 
@@ -155,7 +158,7 @@ describe("a cluster address", () => {
     const cluster = await TestCluster.started();
     await cluster.create("services", service("web", { clusterIP: "10.43.0.10" }));
     const later = new TestCluster({ store: cluster.store });
-    expect((await refusal(later.create("services", service("shop", { clusterIP: "10.43.0.10" })))).code).toBe(422);
+    expect((await rejectionOf(later.create("services", service("shop", { clusterIP: "10.43.0.10" })))).code).toBe(422);
   });
 });
 
@@ -167,11 +170,11 @@ describe("a node port", () => {
     expect(nodePort).toBeGreaterThanOrEqual(30000);
     expect(nodePort).toBeLessThanOrEqual(32767);
     const taken = service("shop", { type: "NodePort", ports: [{ port: 80, nodePort }] });
-    expect((await refusal(cluster.create("services", taken))).message).toBe(
+    expect((await rejectionOf(cluster.create("services", taken))).message).toBe(
       `Service "shop" is invalid: spec.ports[0].nodePort: Invalid value: ${nodePort}: provided port is already allocated`,
     );
     const outside = service("shop", { type: "NodePort", ports: [{ port: 80, nodePort: 80 }] });
-    expect((await refusal(cluster.create("services", outside))).message).toContain(
+    expect((await rejectionOf(cluster.create("services", outside))).message).toContain(
       "provided port is not in the valid range. The range of valid ports is 30000-32767",
     );
     await cluster.patch("services", "web", merge, { spec: { type: "ClusterIP", externalTrafficPolicy: null } });
@@ -196,7 +199,7 @@ describe("ranges", () => {
   test("know their addresses", () => {
     const range = serviceAddresses("10.43.0.0/16");
     expect([formatIpv4(range.first), formatIpv4(range.last)]).toEqual(["10.43.0.1", "10.43.255.254"]);
-    expect(formatIpv4(upperBand(range, 16, 256).first)).toBe("10.43.1.1");
+    expect(formatIpv4(dynamicBand(range, 16, 256).first)).toBe("10.43.1.1");
     expect(serviceAddresses("192.168.7.9/30")).toEqual({
       first: parseIpv4("192.168.7.9") ?? 0,
       last: parseIpv4("192.168.7.10") ?? 0,

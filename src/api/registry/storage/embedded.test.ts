@@ -3,7 +3,7 @@ import { VirtualClock } from "../../../sim/clock.ts";
 import { SimulatedDisk } from "../../../sim/devices/disk.ts";
 import { SeededRandom } from "../../../sim/random.ts";
 import { openEmbeddedStore } from "../../../store/embedded_store.ts";
-import { refusal, silentLog, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { rejectionOf, silentLog, TestCluster, valueAt } from "../cluster.test_support.ts";
 import { ensureSystemObjects } from "../system_objects.ts";
 
 const clock = new VirtualClock();
@@ -45,12 +45,12 @@ test("on the real store: writes, watches from history, claims, and all of it aft
   const history = cluster.watch("configmaps", { resourceVersion });
   expect(await history.names(3)).toEqual(["MODIFIED a", "ADDED b", "DELETED b"]);
   const spec = { clusterIP: valueAt(service, "spec.clusterIP"), ports: [{ port: 80 }] };
-  expect((await refusal(cluster.create("services", { metadata: { name: "shop" }, spec }))).code).toBe(422);
+  expect((await rejectionOf(cluster.create("services", { metadata: { name: "shop" }, spec }))).code).toBe(422);
 
   await store.compact(store.status().revision);
-  expect((await refusal(cluster.watch("configmaps", { resourceVersion }).next())).code).toBe(410);
+  expect((await rejectionOf(cluster.watch("configmaps", { resourceVersion }).next())).code).toBe(410);
   await store.close();
-  expect((await refusal(cluster.get("configmaps", "a"))).code).toBe(503);
+  expect((await rejectionOf(cluster.get("configmaps", "a"))).code).toBe(503);
 });
 
 test("what the parts of a deposed leader write is void, and what they read is not", async () => {
@@ -64,7 +64,7 @@ test("what the parts of a deposed leader write is void, and what they read is no
     core.call({ identity, verb: "create", resource, query: {}, body: { metadata: { name } }, term });
   const { term } = store.status();
   expect((await create("mine", term)).code).toBe(201);
-  const error = await refusal(create("late", term - 1));
+  const error = await rejectionOf(create("late", term - 1));
   expect([error.code, error.message]).toEqual([
     503,
     expect.stringContaining(`Rejected a transaction for term ${term - 1}:`),

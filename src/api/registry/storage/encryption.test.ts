@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { CountingRandom, TestCluster, valueAt } from "../cluster.test_support.ts";
-import { derivedKey, SealError, ValueSeal } from "./encryption.ts";
+import { derivedKey, EncryptionError, ValueCipher } from "./encryption.ts";
 import { keyBytes } from "./keys.ts";
 
 const prefix = "/registry/core/secrets/";
@@ -8,18 +8,20 @@ const [one, two] = [derivedKey("one"), derivedKey("two")];
 const bytes = (text: string) => new TextEncoder().encode(text);
 
 test("what one server seals another opens, under the same key of the store only, and no changed bit passes", () => {
-  const value = new ValueSeal(new CountingRandom(), [one], [prefix]).seal(`${prefix}a`, bytes("word"));
-  const other = new ValueSeal(new CountingRandom(), [two, one], [prefix]);
-  expect(other.open(`${prefix}a`, value)).toEqual(bytes("word"));
-  expect(() => other.open(`${prefix}b`, value)).toThrow(/was copied from another store key/);
+  const value = new ValueCipher(new CountingRandom(), [one], [prefix]).encrypt(`${prefix}a`, bytes("word"));
+  const other = new ValueCipher(new CountingRandom(), [two, one], [prefix]);
+  expect(other.decrypt(`${prefix}a`, value)).toEqual(bytes("word"));
+  expect(() => other.decrypt(`${prefix}b`, value)).toThrow(/was copied from another store key/);
   for (let at = 1; at < value.length; at++) {
     const changed = value.slice();
     changed[at] = (changed[at] ?? 0) ^ 1;
-    expect(() => other.open(`${prefix}a`, changed)).toThrow(SealError);
+    expect(() => other.decrypt(`${prefix}a`, changed)).toThrow(EncryptionError);
   }
   for (let length = 1; length < value.length; length++)
-    expect(() => other.open(`${prefix}a`, value.slice(0, length))).toThrow(SealError);
-  expect(() => new ValueSeal(new CountingRandom(), [two], [prefix]).open(`${prefix}a`, value)).toThrow(/not in .*keys/);
+    expect(() => other.decrypt(`${prefix}a`, value.slice(0, length))).toThrow(EncryptionError);
+  expect(() => new ValueCipher(new CountingRandom(), [two], [prefix]).decrypt(`${prefix}a`, value)).toThrow(
+    /not in .*keys/,
+  );
 });
 
 test("Secrets that lie in the clear are sealed by reseal, and once only; other kinds stay as they are", async () => {
@@ -27,14 +29,14 @@ test("Secrets that lie in the clear are sealed by reseal, and once only; other k
   const { store } = plain;
   await plain.create("secrets", { metadata: { name: "old" }, stringData: { word: "sesame" } });
   await plain.create("configmaps", { metadata: { name: "old" }, data: { word: "sesame" } });
-  const seal = new ValueSeal(new CountingRandom(), [one], [prefix]);
-  const cluster = new TestCluster({ store, seal });
+  const cipher = new ValueCipher(new CountingRandom(), [one], [prefix]);
+  const cluster = new TestCluster({ store, cipher });
   const versionOf = async (key: string) => (await store.range({ key: keyBytes(key) })).kvs[0]?.value[0];
   expect(await versionOf(`${prefix}default/old`)).toBe(1);
   expect(valueAt(await cluster.get("secrets", "old"), "data.word")).toBe(btoa("sesame"));
   expect([await cluster.core.reseal(), await cluster.core.reseal()]).toEqual([1, 0]);
   expect(await versionOf(`${prefix}default/old`)).toBe(2);
   expect(await versionOf("/registry/core/configmaps/default/old")).toBe(1);
-  const later = new TestCluster({ store, seal });
+  const later = new TestCluster({ store, cipher });
   expect(valueAt(await later.get("secrets", "old"), "data.word")).toBe(btoa("sesame"));
 });

@@ -8,7 +8,7 @@
 import { createCipheriv, createDecipheriv, createHash, hkdfSync } from "node:crypto";
 import type { Random } from "../../../env/random.ts";
 
-export const sealedVersion = 2;
+export const encryptedValueVersion = 2;
 const keyBytes = 32;
 const nonceBytes = 12;
 const tagBytes = 16;
@@ -27,8 +27,8 @@ export function derivedKey(authorityKeyPem: string): Uint8Array {
   return new Uint8Array(hkdfSync("sha256", authorityKeyPem, "", "wherry encryption at rest 1", keyBytes));
 }
 
-export class SealError extends Error {
-  override readonly name = "SealError";
+export class EncryptionError extends Error {
+  override readonly name = "EncryptionError";
 }
 
 interface ClusterKey {
@@ -36,13 +36,13 @@ interface ClusterKey {
   readonly key: Uint8Array;
 }
 
-export class ValueSeal {
+export class ValueCipher {
   readonly #random: Random;
   /** Where in the store values are sealed. */
   readonly prefixes: readonly string[];
   #keys: readonly ClusterKey[] = [];
   #own: { readonly key: Uint8Array; readonly wrapped: Uint8Array } | undefined;
-  #sealed = 0;
+  #encrypted = 0;
   readonly #unwrapped = new Map<string, Uint8Array>();
 
   /** `keys`: the first seals, all open. */
@@ -54,7 +54,9 @@ export class ValueSeal {
 
   setKeys(keys: readonly Uint8Array[]): void {
     if (keys.length === 0 || keys.some(({ length }) => length !== keyBytes))
-      throw new SealError(`Cannot encrypt: at least one key is required, and each key must be ${keyBytes} bytes long`);
+      throw new EncryptionError(
+        `Cannot encrypt: at least one key is required, and each key must be ${keyBytes} bytes long`,
+      );
     this.#keys = keys.map((key) => ({ key, name: nameOf(key) }));
     this.#own = undefined;
     this.#unwrapped.clear();
@@ -67,33 +69,33 @@ export class ValueSeal {
 
   /** Sealed by the newest of the cluster's keys. */
   isCurrent(value: Uint8Array): boolean {
-    return value[0] === sealedVersion && hex(value.subarray(1, header)) === this.#keys[0]?.name;
+    return value[0] === encryptedValueVersion && hex(value.subarray(1, header)) === this.#keys[0]?.name;
   }
 
-  seal(storeKey: string, plain: Uint8Array): Uint8Array {
+  encrypt(storeKey: string, plain: Uint8Array): Uint8Array {
     const [current] = this.#keys;
-    if (!current) throw new SealError("Cannot encrypt: there is no key");
-    if (!this.#own || ++this.#sealed > valuesPerKey) {
+    if (!current) throw new EncryptionError("Cannot encrypt: there is no key");
+    if (!this.#own || ++this.#encrypted > valuesPerKey) {
       const key = this.#random.bytes(keyBytes);
       this.#own = { key, wrapped: this.#encrypt(current.key, key, wrapping) };
-      this.#sealed = 0;
+      this.#encrypted = 0;
     }
     const { key, wrapped } = this.#own;
-    const sealed = this.#encrypt(key, plain, new TextEncoder().encode(storeKey));
-    const value = new Uint8Array(header + wrappedBytes + sealed.length);
-    value[0] = sealedVersion;
+    const encrypted = this.#encrypt(key, plain, new TextEncoder().encode(storeKey));
+    const value = new Uint8Array(header + wrappedBytes + encrypted.length);
+    value[0] = encryptedValueVersion;
     value.set(Buffer.from(current.name, "hex"), 1);
     value.set(wrapped, header);
-    value.set(sealed, header + wrappedBytes);
+    value.set(encrypted, header + wrappedBytes);
     return value;
   }
 
-  /** Throws SealError: the key is not here, or the value is not what was sealed under this key of the store. */
-  open(storeKey: string, value: Uint8Array): Uint8Array {
+  /** Throws EncryptionError: the key is not here, or the value is not what was sealed under this key of the store. */
+  decrypt(storeKey: string, value: Uint8Array): Uint8Array {
     const name = hex(value.subarray(1, header));
     const clusterKey = this.#keys.find((each) => each.name === name);
     if (!clusterKey)
-      throw new SealError(
+      throw new EncryptionError(
         `it is encrypted with the key ${name}, which is not in DATA-DIR/pki/encryption.keys: restore that file from a backup, or copy it from another server`,
       );
     const wrapped = value.subarray(header, header + wrappedBytes);
@@ -114,15 +116,15 @@ export class ValueSeal {
   }
 }
 
-function decrypt(key: Uint8Array, sealed: Uint8Array, context: Uint8Array): Uint8Array {
-  if (sealed.length < nonceBytes + tagBytes) throw new SealError("the encrypted value is truncated");
-  const end = sealed.length - tagBytes;
-  const decipher = createDecipheriv("aes-256-gcm", key, sealed.subarray(0, nonceBytes));
-  decipher.setAAD(context).setAuthTag(sealed.subarray(end));
+function decrypt(key: Uint8Array, encrypted: Uint8Array, context: Uint8Array): Uint8Array {
+  if (encrypted.length < nonceBytes + tagBytes) throw new EncryptionError("the encrypted value is truncated");
+  const end = encrypted.length - tagBytes;
+  const decipher = createDecipheriv("aes-256-gcm", key, encrypted.subarray(0, nonceBytes));
+  decipher.setAAD(context).setAuthTag(encrypted.subarray(end));
   try {
-    return new Uint8Array(Buffer.concat([decipher.update(sealed.subarray(nonceBytes, end)), decipher.final()]));
+    return new Uint8Array(Buffer.concat([decipher.update(encrypted.subarray(nonceBytes, end)), decipher.final()]));
   } catch (cause) {
-    throw new SealError("the encrypted value is corrupt, or was copied from another store key", { cause });
+    throw new EncryptionError("the encrypted value is corrupt, or was copied from another store key", { cause });
   }
 }
 

@@ -13,9 +13,9 @@ const indexed: Readonly<Record<string, readonly string[]>> = {
 const worthwhile = 1000;
 
 /** Finds the field that an index could serve, with the value that the selector demands of it. */
-export type Demand = { readonly field: string; readonly value: string };
+export type IndexedTerm = { readonly field: string; readonly value: string };
 
-export function demandOf(kind: AnyKind, demanded: (field: string) => string | undefined): Demand | undefined {
+export function indexedTermOf(kind: AnyKind, demanded: (field: string) => string | undefined): IndexedTerm | undefined {
   for (const field of indexed[`${kind.plural}.${kind.group}`] ?? []) {
     const value = demanded(field);
     if (value !== undefined) return { field, value };
@@ -39,7 +39,7 @@ export class FieldIndexes {
   }
 
   /** All objects with the value, in the order of their keys; undefined: there is no index. */
-  async find(kind: AnyKind, { field, value }: Demand): Promise<Pick<Page, "entries" | "revision"> | undefined> {
+  async find(kind: AnyKind, { field, value }: IndexedTerm): Promise<Pick<Page, "entries" | "revision"> | undefined> {
     const prefix = collectionPrefix(kind);
     if (!this.#indexes.has(prefix + field)) return undefined;
     // What anybody was told to be written before this is asked for must be found.
@@ -49,7 +49,7 @@ export class FieldIndexes {
   }
 
   /** Called after a search without an index that looked at so many objects. */
-  async searched(kind: AnyKind, { field }: Demand, looked: number): Promise<void> {
+  async searched(kind: AnyKind, { field }: IndexedTerm, looked: number): Promise<void> {
     const prefix = collectionPrefix(kind);
     const getter = kind.selectableFields?.[field];
     if (looked < worthwhile || getter === undefined || !isStoredVersion(kind) || this.#indexes.has(prefix + field))

@@ -50,10 +50,10 @@ export class LeaseRenewals {
     return entries[0]?.key.startsWith(leases) ? entries.map((entry) => this.current(entry)) : entries;
   }
 
-  /** Keeps `wished` in memory when it only renews `stored`; undefined: it has to be written. */
-  take(stored: Entry, wished: StoredObject): Entry | undefined {
+  /** Keeps `desired` in memory when it only renews `stored`; undefined: it has to be written. */
+  take(stored: Entry, desired: StoredObject): Entry | undefined {
     if (!stored.key.startsWith(prefix)) return undefined;
-    if (!equalJson(withoutRenewTime(stored.object), withoutRenewTime(wished))) return undefined;
+    if (!equalJson(withoutRenewTime(stored.object), withoutRenewTime(desired))) return undefined;
     const now = this.#clock.monotonicMs();
     const present = this.#renewals.get(stored.key);
     // What a server finds stored at its start may be old: the first renewal that it sees is written.
@@ -63,7 +63,7 @@ export class LeaseRenewals {
       now - present.persistedAt >= persistEveryMs
     )
       return undefined;
-    present.entry = { ...stored, object: deepFreeze(wished) };
+    present.entry = { ...stored, object: deepFreeze(desired) };
     return present.entry;
   }
 

@@ -9,9 +9,9 @@ import {
   type Store,
   StoreError,
 } from "../../../store/store.ts";
-import { Turns } from "../../work_throttle.ts";
+import { WorkThrottle } from "../../work_throttle.ts";
 import { type ApiObject, deepFreeze, type StoredObject } from "../object.ts";
-import { sealedVersion, type ValueSeal } from "./encryption.ts";
+import { encryptedValueVersion, type ValueCipher } from "./encryption.ts";
 import { keyBytes, keyOfName, keyText, prefixEnd, storeName, storeNameOf } from "./keys.ts";
 import { decodeStored, encodeStored, StoredValueError } from "./stored_value.ts";
 
@@ -80,32 +80,32 @@ const turnMs = 5;
 export class ObjectStorage {
   readonly store: Store;
   readonly #clock: Clock;
-  readonly #seal: ValueSeal | undefined;
+  readonly #cipher: ValueCipher | undefined;
   /** The newest decoded revision of each key, by the store's name of it, in the order in which they were decoded or written. */
   readonly #cache: Map<string, Entry>;
   readonly #term: number | undefined;
-  readonly #turns: Turns;
+  readonly #throttle: WorkThrottle;
 
-  /** `seal`: what encrypts some of the values; without it none are, and none can be read that were. */
+  /** `cipher`: what encrypts some of the values; without it none are, and none can be read that were. */
   constructor(
     store: Store,
     clock: Clock,
-    seal?: ValueSeal,
+    cipher?: ValueCipher,
     cache = new Map<string, Entry>(),
     term?: number,
-    turns = new Turns(clock, 0),
+    throttle = new WorkThrottle(clock, 0),
   ) {
     this.store = store;
     this.#clock = clock;
-    this.#seal = seal;
+    this.#cipher = cipher;
     this.#cache = cache;
     this.#term = term;
-    this.#turns = turns;
+    this.#throttle = throttle;
   }
 
   /** The same storage, whose writes are refused unless `term` is that of the store's leader. */
   fenced(term: number): ObjectStorage {
-    return new ObjectStorage(this.store, this.#clock, this.#seal, this.#cache, term, this.#turns);
+    return new ObjectStorage(this.store, this.#clock, this.#cipher, this.#cache, term, this.#throttle);
   }
 
   async get(key: string, serializable = false): Promise<Entry | undefined> {
@@ -162,10 +162,10 @@ export class ObjectStorage {
     unreadable?: (key: string, error: StoredValueError) => void,
   ): AsyncGenerator<readonly Entry[]> {
     // More than the cache holds would only push out what others need.
-    const keeps = kvs.length <= cachedObjects;
+    const shouldCache = kvs.length <= cachedObjects;
     const readable = (kv: KeyValue): Entry[] => {
       try {
-        return [this.entryOf(kv, keeps)];
+        return [this.entryOf(kv, shouldCache)];
       } catch (error) {
         if (!unreadable || !(error instanceof StoredValueError)) throw error;
         unreadable(keyText(kv.key), error);
@@ -176,12 +176,12 @@ export class ObjectStorage {
     let spentMs = 0;
     for (let at = 0; at < kvs.length; at += pageObjects) {
       if (spentMs >= turnMs) {
-        await this.#turns.next("");
+        await this.#throttle.next("");
         spentMs = 0;
       }
       const beganMs = this.#clock.monotonicMs();
       const page = kvs.slice(at, at + pageObjects);
-      const entries = unreadable ? page.flatMap(readable) : page.map((kv) => this.entryOf(kv, keeps));
+      const entries = unreadable ? page.flatMap(readable) : page.map((kv) => this.entryOf(kv, shouldCache));
       spentMs += this.#clock.monotonicMs() - beganMs;
       yield entries;
     }
@@ -228,22 +228,22 @@ export class ObjectStorage {
     };
   }
 
-  /** The decoded object of a stored value, which is kept for others too unless `keeps` is false. Throws StoredValueError. */
-  entryOf(kv: KeyValue, keeps = true): Entry {
+  /** The decoded object of a stored value, which is kept for others too unless `shouldCache` is false. Throws StoredValueError. */
+  entryOf(kv: KeyValue, shouldCache = true): Entry {
     const name = storeNameOf(kv);
     const cached = this.#cache.get(name);
     if (cached?.modRevision === kv.modRevision) return cached;
     const key = keyOfName(name);
     const object = decodeStored(key, this.#opened(key, kv.value), kv.modRevision);
     const entry: Entry = { key, object, modRevision: kv.modRevision, size: kv.value.length };
-    if (keeps) this.#keep(entry);
+    if (shouldCache) this.#addToCache(entry);
     return entry;
   }
 
   /** Seals anew what is not sealed by the newest key, and what lay there in the clear. Resolves with how many values that were. */
   async reseal(): Promise<number> {
     let changed = 0;
-    for (const prefix of this.#seal?.prefixes ?? []) {
+    for (const prefix of this.#cipher?.prefixes ?? []) {
       let from = keyBytes(prefix);
       for (let more = true; more; ) {
         const page = await this.store.range({ key: from, end: prefixEnd(prefix), limit: 100 });
@@ -259,11 +259,11 @@ export class ObjectStorage {
   /** One that was changed meanwhile was sealed anew by that. */
   async #resealOne({ key, value, modRevision, lease }: KeyValue): Promise<boolean> {
     const name = keyText(key);
-    if (!this.#seal || this.#seal.isCurrent(value)) return false;
-    const sealed = this.#seal.seal(name, this.#opened(name, value));
+    if (!this.#cipher || this.#cipher.isCurrent(value)) return false;
+    const encrypted = this.#cipher.encrypt(name, this.#opened(name, value));
     const { succeeded } = await this.store.txn({
       compare: [{ key, target: "mod", result: "=", operand: modRevision }],
-      success: [{ type: "put", key, value: sealed, lease }],
+      success: [{ type: "put", key, value: encrypted, lease }],
       failure: [],
     });
     return succeeded;
@@ -271,13 +271,13 @@ export class ObjectStorage {
 
   #encode(key: string, object: ApiObject): Uint8Array {
     const value = encodeStored(object);
-    return this.#seal?.covers(key) ? this.#seal.seal(key, value) : value;
+    return this.#cipher?.covers(key) ? this.#cipher.encrypt(key, value) : value;
   }
 
   #opened(key: string, value: Uint8Array): Uint8Array {
-    if (value[0] !== sealedVersion || !this.#seal) return value;
+    if (value[0] !== encryptedValueVersion || !this.#cipher) return value;
     try {
-      return this.#seal.open(key, value);
+      return this.#cipher.decrypt(key, value);
     } catch (cause) {
       throw new StoredValueError(`Cannot read ${key}: ${describeError(cause)}`, { cause });
     }
@@ -288,11 +288,11 @@ export class ObjectStorage {
     written.metadata.resourceVersion = String(modRevision);
     // Identity was filled in before it was written, which is all that a StoredObject promises beyond an ApiObject.
     const entry: Entry = { key, object: deepFreeze(written as StoredObject), modRevision, size };
-    this.#keep(entry);
+    this.#addToCache(entry);
     return entry;
   }
 
-  #keep(entry: Entry): void {
+  #addToCache(entry: Entry): void {
     const name = storeName(entry.key);
     const cached = this.#cache.get(name);
     // Old revisions (a list at a revision, history of a watch) do not push the newest out.

@@ -13,7 +13,7 @@ interface Bucket {
  * Store leases for objects that vanish. Objects written in the same bucket of time share one lease, whose time to live is
  * longer by a bucket, so that none of them lives shorter than it should.
  */
-export class Expiry {
+export class TtlLeases {
   readonly #store: Store;
   readonly #clock: Clock;
   readonly #current = new Map<number, Bucket>();

@@ -2,7 +2,7 @@ import { approvalTypes } from "../../../kinds/certificates/certificate_signing_r
 import { isRecord } from "../../../lib/record.ts";
 import { type ApiObject, draftOf, type Fields, type StoredObject } from "../object.ts";
 
-type Limit = (old: StoredObject, wished: ApiObject) => ApiObject;
+type Limit = (old: StoredObject, desired: ApiObject) => ApiObject;
 
 const conditionsOf = ({ status }: Readonly<Fields>): Fields[] => {
   const list = isRecord(status) ? status.conditions : undefined;
@@ -12,21 +12,21 @@ const isApproval = ({ type }: Fields) => typeof type === "string" && approvalTyp
 
 /** certificatesigningrequests/approval: the conditions, and nothing else of the status. `now`: RFC 3339. */
 export function withApproval(now: string): Limit {
-  return (old, wished) => withConditions(old, wished, conditionsOf(wished), now, draftOf(old).status);
+  return (old, desired) => withConditions(old, desired, conditionsOf(desired), now, draftOf(old).status);
 }
 
 /** certificatesigningrequests/status: the certificate or why there is none, and never what was decided. */
 export function withCertificate(now: string): Limit {
-  return (old, wished) => {
+  return (old, desired) => {
     const decided = conditionsOf(draftOf(old)).filter(isApproval);
-    const others = conditionsOf(wished).filter((condition) => !isApproval(condition));
-    return withConditions(old, wished, [...decided, ...others], now, wished.status);
+    const others = conditionsOf(desired).filter((condition) => !isApproval(condition));
+    return withConditions(old, desired, [...decided, ...others], now, desired.status);
   };
 }
 
 function withConditions(
   old: StoredObject,
-  wished: ApiObject,
+  desired: ApiObject,
   conditions: readonly Fields[],
   now: string,
   status: unknown,
@@ -41,7 +41,7 @@ function withConditions(
     };
   });
   return {
-    ...wished,
+    ...desired,
     status: { ...(isRecord(status) ? status : {}), conditions: timed.length === 0 ? undefined : timed },
   };
 }

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import type { Identity } from "../../core.ts";
-import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 
 const nowhere = { namespace: undefined };
 const merge = "application/merge-patch+json";
@@ -51,20 +51,20 @@ describe("a certificate signing request", () => {
     expect(valueAt(issued, "status.certificate")).toBe(certificate);
     expect(valueAt(issued, "status.conditions")).toMatchObject([approved, { type: "Other" }]);
     const denied = { status: { conditions: [{ type: "Denied", status: "True" }] } };
-    expect((await refusal(patch("approval", denied))).message).toContain(
+    expect((await rejectionOf(patch("approval", denied))).message).toContain(
       'may not remove a condition of type "Approved"',
     );
-    expect((await refusal(patch("status", { status: { certificate: btoa("x") } }))).code).toBe(422);
+    expect((await rejectionOf(patch("status", { status: { certificate: btoa("x") } }))).code).toBe(422);
   });
 
   test("is approved and signed only by who may do that for its signer", async () => {
     const approval = { status: { conditions: [{ type: "Approved", status: "True" }] } };
-    expect((await refusal(patch("approval", approval, jane))).message).toBe(
+    expect((await rejectionOf(patch("approval", approval, jane))).message).toBe(
       'certificatesigningrequests.certificates.k8s.io "web" is forbidden: user not permitted to approve requests with signerName "example.com/web"',
     );
-    expect((await refusal(patch("status", { status: { certificate: pem("CERTIFICATE") } }, jane))).message).toContain(
-      "not permitted to sign",
-    );
+    expect(
+      (await rejectionOf(patch("status", { status: { certificate: pem("CERTIFICATE") } }, jane))).message,
+    ).toContain("not permitted to sign");
     const signers = { verbs: ["approve"], apiGroups: ["certificates.k8s.io"], resources: ["signers"] };
     const rules = [{ ...signers, resourceNames: ["example.com/*"] }];
     await cluster.create("clusterroles", { metadata: { name: "sign" }, rules }, nowhere);
@@ -93,7 +93,7 @@ describe("a certificate signing request", () => {
         { metadata: { name: "eve" }, spec: { ...spec, signerName } },
         nowhere,
       );
-    expect((await refusal(create(spec.signerName))).message).toBe(
+    expect((await rejectionOf(create(spec.signerName))).message).toBe(
       'certificatesigningrequests.certificates.k8s.io "eve" is forbidden: use of kubernetes.io/kube-apiserver-client signer with system:masters group is not allowed',
     );
     // Another signer's certificates mean nothing to this API.

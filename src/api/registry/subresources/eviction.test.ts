@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 
 const merge = "application/merge-patch+json";
 const ready = (status: string) => [{ type: "Ready", status }];
@@ -61,7 +61,7 @@ describe("an eviction", () => {
       disruptedPods: { a: "2026-01-02T03:04:05Z" },
       conditions: [{ type: "DisruptionAllowed", status: "False", reason: "InsufficientPods" }],
     });
-    const refused = await refusal(evict(cluster, "b"));
+    const refused = await rejectionOf(evict(cluster, "b"));
     expect(refused.toStatus()).toEqual({
       kind: "Status",
       apiVersion: "v1",
@@ -90,7 +90,7 @@ describe("an eviction", () => {
 
   test("waits for the controller to count, and names a budget that cannot be counted", async () => {
     const cluster = await guarded({ observedGeneration: 0 });
-    expect((await refusal(evict(cluster, "a"))).details).toEqual({
+    expect((await rejectionOf(evict(cluster, "a"))).details).toEqual({
       causes: [
         { reason: "DisruptionBudget", message: "The disruption budget guard is still being processed by the server." },
       ],
@@ -99,7 +99,7 @@ describe("an eviction", () => {
     const failed = { type: "DisruptionAllowed", status: "False", reason: "SyncFailed", message: "nobody knows" };
     const conditions = [{ ...failed, lastTransitionTime: "2026-01-02T03:04:05Z" }];
     await counts(cluster, { disruptionsAllowed: 0, conditions });
-    expect((await refusal(evict(cluster, "a"))).details?.causes?.[0]?.message).toBe(
+    expect((await rejectionOf(evict(cluster, "a"))).details?.causes?.[0]?.message).toBe(
       "The disruption budget guard does not allow evicting pods currently because it failed sync: nobody knows",
     );
   });
@@ -114,11 +114,11 @@ describe("an eviction", () => {
     const few = { ...spent, desiredHealthy: 2 };
     const strict = await guarded(few);
     await says(strict, "a", { conditions: ready("False") });
-    expect((await refusal(evict(strict, "a"))).code).toBe(429);
+    expect((await rejectionOf(evict(strict, "a"))).code).toBe(429);
     const lenient = await guarded(few, { unhealthyPodEvictionPolicy: "AlwaysAllow" });
     await says(lenient, "a", { conditions: ready("False") });
     await evict(lenient, "a");
-    expect((await refusal(evict(lenient, "b"))).code).toBe(429);
+    expect((await rejectionOf(evict(lenient, "b"))).code).toBe(429);
   });
 
   test("of a pod that has ended or not begun asks no budget", async () => {
@@ -135,7 +135,7 @@ describe("an eviction", () => {
       metadata: { name: "all" },
       spec: { selector: {}, minAvailable: 0 },
     });
-    const refused = await refusal(evict(cluster, "a"));
+    const refused = await rejectionOf(evict(cluster, "a"));
     expect(refused.code).toBe(500);
     expect(refused.message).toBe(
       "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.",
@@ -149,25 +149,25 @@ describe("an eviction", () => {
     await evict(cluster, "a", undefined, { dryRun: "All" });
     expect([await cluster.get("pods", "a"), await cluster.get("poddisruptionbudgets", "guard")]).toEqual(before);
     await counts(cluster, { disruptionsAllowed: 0 });
-    expect((await refusal(evict(cluster, "a", { dryRun: ["All"] }))).code).toBe(429);
+    expect((await rejectionOf(evict(cluster, "a", { dryRun: ["All"] }))).code).toBe(429);
   });
 
   test("of another pod than was meant takes nothing from the budget", async () => {
     const cluster = await guarded();
     for (const preconditions of [{ uid: "other" }, { resourceVersion: "1" }]) {
-      const refused = await refusal(evict(cluster, "a", { preconditions }));
+      const refused = await rejectionOf(evict(cluster, "a", { preconditions }));
       expect(refused.message).toStartWith('Operation cannot be fulfilled on Pod "a": the ');
     }
     expect(valueAt(await cluster.get("poddisruptionbudgets", "guard"), "status.disruptionsAllowed")).toBe(1);
     await says(cluster, "a", { phase: "Pending" });
-    expect((await refusal(evict(cluster, "a", { preconditions: { uid: "other" } }))).code).toBe(409);
+    expect((await rejectionOf(evict(cluster, "a", { preconditions: { uid: "other" } }))).code).toBe(409);
     const { resourceVersion } = Object(valueAt(await cluster.get("pods", "a"), "metadata"));
     await evict(cluster, "a", { preconditions: { resourceVersion } });
   });
 
   test("must name the pod", async () => {
     const cluster = await guarded();
-    const refused = await refusal(
+    const refused = await rejectionOf(
       cluster.send("create", "pods", { name: "a", subresource: "eviction" }, { metadata: { name: "b" } }),
     );
     expect(refused.message).toBe("name in URL does not match name in Eviction object");

@@ -14,10 +14,10 @@ import type { CoreRequest, CoreResponse } from "../../core.ts";
 import { draftOf, type StoredObject } from "../object.ts";
 import type { Registry, Subject } from "../registry.ts";
 import { admitSubresource } from "../verbs/admit.ts";
-import { type Removal, removalOf, removeObject } from "../verbs/delete.ts";
+import { type DeleteRequest, deleteObject, parseDeleteOptions } from "../verbs/delete.ts";
 import { getObject, listObjects } from "../verbs/read.ts";
 import { success } from "../verbs/success.ts";
-import { changeObject } from "../verbs/update.ts";
+import { updateObject } from "../verbs/update.ts";
 
 const evictionKind = { group: "policy", version: "v1", kind: "Eviction" };
 /** So often a pod that may go is looked at again when it changes before it is gone. */
@@ -40,7 +40,7 @@ export async function evictPod(registry: Registry, subject: Subject, request: Co
   if (!isRecord(metadata) || metadata.name !== name)
     throw badRequest("name in URL does not match name in Eviction object");
   const options = isRecord(deleteOptions) ? { ...deleteOptions, kind: undefined } : deleteOptions;
-  const removal = removalOf(options, query);
+  const removal = parseDeleteOptions(options, query);
   const warnings: string[] = [];
   await admitSubresource(registry, subject, { ...request, dryRun: removal.dryRun }, "CREATE", evictionKind, warnings);
   for (let attempt = 1; ; attempt++) {
@@ -71,7 +71,7 @@ async function spendDisruption(
   registry: Registry,
   { namespace, identity }: Subject,
   pod: StoredObject,
-  removal: Removal,
+  removal: DeleteRequest,
 ): Promise<boolean> {
   const subject: Subject = { kind: podDisruptionBudgetKind, namespace, identity };
   const { items } = await listObjects(registry, subject, {});
@@ -87,14 +87,14 @@ async function spendDisruption(
   const { spec, status } = budgetOf(object);
   const isWhole = status.desiredHealthy > 0 && status.currentHealthy >= status.desiredHealthy;
   if (!ready && (isWhole || spec.unhealthyPodEvictionPolicy === "AlwaysAllow")) return false;
-  await changeObject(registry, subject, {
+  await updateObject(registry, subject, {
     name: object.metadata.name,
     subresource: "status",
     dryRun: removal.dryRun,
     part: "status",
     admitted: true,
     warnings: [],
-    wish: (old) => {
+    desiredFrom: (old) => {
       checkAllowed(old);
       checkPreconditions(pod, removal);
       const now = rfc3339(registry.clock.now());
@@ -144,7 +144,7 @@ function tooManyRequests(message: string, retryAfterSeconds?: number): StatusErr
   });
 }
 
-function checkPreconditions({ metadata }: StoredObject, { uid, resourceVersion }: Removal): void {
+function checkPreconditions({ metadata }: StoredObject, { uid, resourceVersion }: DeleteRequest): void {
   const pods = { group: "", plural: "Pod" };
   if (uid !== undefined && uid !== metadata.uid)
     throw conflict(
@@ -161,15 +161,15 @@ function checkPreconditions({ metadata }: StoredObject, { uid, resourceVersion }
 }
 
 /** Says on the pod that it is evicted, then deletes it. */
-async function disrupt(registry: Registry, subject: Subject, name: string, removal: Removal): Promise<void> {
-  const { object } = await changeObject(registry, subject, {
+async function disrupt(registry: Registry, subject: Subject, name: string, removal: DeleteRequest): Promise<void> {
+  const { object } = await updateObject(registry, subject, {
     name,
     subresource: "status",
     dryRun: removal.dryRun,
     part: "status",
     admitted: true,
     warnings: [],
-    wish: (old) => {
+    desiredFrom: (old) => {
       checkPreconditions(old, removal);
       const draft = draftOf(old);
       const { status } = podOf(old);
@@ -182,7 +182,7 @@ async function disrupt(registry: Registry, subject: Subject, name: string, remov
     },
   });
   const resourceVersion = removal.resourceVersion === undefined ? undefined : object.metadata.resourceVersion;
-  await removeObject(registry, subject, name, { ...removal, resourceVersion }, true);
+  await deleteObject(registry, subject, name, { ...removal, resourceVersion }, true);
 }
 
 function podOf(object: StoredObject): Pod {

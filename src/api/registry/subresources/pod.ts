@@ -11,7 +11,7 @@ import type { Registry, Subject } from "../registry.ts";
 import { admitSubresource } from "../verbs/admit.ts";
 import { writeOptions } from "../verbs/query.ts";
 import { success } from "../verbs/success.ts";
-import { changeObject } from "../verbs/update.ts";
+import { updateObject } from "../verbs/update.ts";
 
 const bindings = { group: "", plural: "pods/binding" };
 
@@ -26,14 +26,14 @@ export async function bindPod(registry: Registry, subject: Subject, request: Cor
   if (node === "") throw invalid(bindingKind, name, [requiredValue("target.name")]);
   const about = { name, subresource: "binding", body: binding, dryRun: options.dryRun };
   await admitSubresource(registry, subject, about, "CREATE", bindingKind);
-  await changeObject(registry, subject, {
+  await updateObject(registry, subject, {
     name,
     subresource: "binding",
     dryRun: options.dryRun,
     part: "exact",
     admitted: true,
     warnings: [],
-    wish: (old) => bound(old, binding.metadata, node, rfc3339(registry.clock.now())),
+    desiredFrom: (old) => bound(old, binding.metadata, node, rfc3339(registry.clock.now())),
   });
   return { code: 201, object: success(undefined, 201), warnings: [] };
 }
@@ -67,39 +67,39 @@ function bound(old: StoredObject, wanted: ApiObject["metadata"] | undefined, nod
 }
 
 /** Builds the pod for an update of pods/NAME/ephemeralcontainers: only that list is copied. The kind validates it. */
-export function withEphemeralContainers(old: StoredObject, wished: ApiObject): ApiObject {
+export function withEphemeralContainers(old: StoredObject, desired: ApiObject): ApiObject {
   const draft = draftOf(old);
-  const ephemeralContainers = typed(wished).spec?.ephemeralContainers ?? [];
+  const ephemeralContainers = typed(desired).spec?.ephemeralContainers ?? [];
   const spec = isRecord(draft.spec) ? draft.spec : {};
   // An empty list and an absent list are the same, so an update without containers must not change the pod.
   if (ephemeralContainers.length > 0 || spec.ephemeralContainers !== undefined)
     draft.spec = { ...spec, ephemeralContainers };
-  draft.metadata.resourceVersion = wished.metadata.resourceVersion;
+  draft.metadata.resourceVersion = desired.metadata.resourceVersion;
   return draft;
 }
 
 /** What an update of pods/NAME/resize makes of the pod: its containers' resources are taken over, nothing else. */
-export function withResources(old: StoredObject, wished: ApiObject): ApiObject {
+export function withResources(old: StoredObject, desired: ApiObject): ApiObject {
   const draft = draftOf(old);
   const { spec } = typed(draft);
-  const wish = typed(wished).spec;
-  if (spec === undefined || wish === undefined) return draft;
+  const wantedSpec = typed(desired).spec;
+  if (spec === undefined || wantedSpec === undefined) return draft;
   const { containers, initContainers = [] } = spec;
   draft.spec = {
     ...spec,
-    containers: resized(containers, wish.containers),
-    initContainers: resized(initContainers, wish.initContainers ?? []),
+    containers: resized(containers, wantedSpec.containers),
+    initContainers: resized(initContainers, wantedSpec.initContainers ?? []),
   };
-  draft.metadata.resourceVersion = wished.metadata.resourceVersion;
+  draft.metadata.resourceVersion = desired.metadata.resourceVersion;
   return draft;
 }
 
 /** Other containers, or another order, are left for validation to refuse. */
-function resized(containers: readonly Container[], wished: Container[]): Container[] {
-  const same = containers.length === wished.length && containers.every(({ name }, at) => wished[at]?.name === name);
-  if (!same) return wished;
+function resized(containers: readonly Container[], desired: Container[]): Container[] {
+  const same = containers.length === desired.length && containers.every(({ name }, at) => desired[at]?.name === name);
+  if (!same) return desired;
   return containers.map((container, at) => {
-    const { resources, resizePolicy } = wished[at] ?? container;
+    const { resources, resizePolicy } = desired[at] ?? container;
     return { ...container, resources, resizePolicy };
   });
 }

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 
 const strategic = "application/strategic-merge-patch+json";
 const merge = "application/merge-patch+json";
@@ -51,7 +51,7 @@ describe("a patch", () => {
     const resourceVersion = valueAt(await cluster.get("deployments", "web"), "metadata.resourceVersion");
     const body = { metadata: { resourceVersion, labels: { a: "1" } } };
     await cluster.patch("deployments", "web", merge, body);
-    const error = await refusal(cluster.patch("deployments", "web", merge, body));
+    const error = await rejectionOf(cluster.patch("deployments", "web", merge, body));
     expect([error.code, error.reason]).toEqual([409, "Conflict"]);
 
     const present = valueAt(await cluster.get("deployments", "web"), "metadata.resourceVersion");
@@ -59,7 +59,7 @@ describe("a patch", () => {
       await cluster.patch("deployments", "web", merge, { metadata: { labels: { rival: "1" } } });
     };
     const outrun = { metadata: { resourceVersion: present, labels: { b: "1" } } };
-    expect((await refusal(cluster.patch("deployments", "web", merge, outrun))).reason).toBe("Conflict");
+    expect((await rejectionOf(cluster.patch("deployments", "web", merge, outrun))).reason).toBe("Conflict");
   });
 
   test("that changes nothing writes nothing", async () => {
@@ -77,17 +77,19 @@ describe("a patch", () => {
 
   test("of a wrong type, with unknown fields or of an unknown media type is refused", async () => {
     const cluster = await withDeployment();
-    const typed = await refusal(cluster.patch("deployments", "web", merge, { spec: { replicas: "many" } }));
+    const typed = await rejectionOf(cluster.patch("deployments", "web", merge, { spec: { replicas: "many" } }));
     expect(typed.code).toBe(422);
     expect(typed.message).toContain("cannot unmarshal string into Go struct field");
     const where = { query: { fieldValidation: "Strict" } };
-    const unknown = await refusal(cluster.patch("deployments", "web", merge, { spec: { replica: 1 } }, where));
+    const unknown = await rejectionOf(cluster.patch("deployments", "web", merge, { spec: { replica: 1 } }, where));
     expect(unknown.code).toBe(422);
     expect(unknown.message).toContain('strict decoding error: unknown field "spec.replica"');
-    expect((await refusal(cluster.patch("deployments", "web", "text/plain", {}))).code).toBe(415);
-    expect((await refusal(cluster.patch("deployments", "web", json, [{ op: "remove", path: "/x" }]))).code).toBe(422);
-    expect((await refusal(cluster.patch("deployments", "web", json, {}))).code).toBe(400);
-    expect((await refusal(cluster.patch("deployments", "shop", merge, {}))).code).toBe(404);
+    expect((await rejectionOf(cluster.patch("deployments", "web", "text/plain", {}))).code).toBe(415);
+    expect((await rejectionOf(cluster.patch("deployments", "web", json, [{ op: "remove", path: "/x" }]))).code).toBe(
+      422,
+    );
+    expect((await rejectionOf(cluster.patch("deployments", "web", json, {}))).code).toBe(400);
+    expect((await rejectionOf(cluster.patch("deployments", "shop", merge, {}))).code).toBe(404);
   });
 
   test("with dryRun=All shows the result and stores nothing", async () => {
@@ -120,7 +122,7 @@ describe("status", () => {
   test("of a kind without one is 404", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", { metadata: { name: "web" } });
-    expect((await refusal(cluster.get("configmaps", "web", { subresource: "status" }))).code).toBe(404);
+    expect((await rejectionOf(cluster.get("configmaps", "web", { subresource: "status" }))).code).toBe(404);
   });
 });
 
@@ -140,8 +142,8 @@ describe("scale", () => {
     expect(valueAt(await cluster.get("deployments", "web"), "spec.replicas")).toBe(3);
     const updated = await cluster.update("deployments", "web", { ...patched, spec: { replicas: 2 } }, where);
     expect(valueAt(updated, "spec.replicas")).toBe(2);
-    expect((await refusal(cluster.update("deployments", "web", patched, where))).reason).toBe("Conflict");
-    const negative = await refusal(cluster.patch("deployments", "web", merge, { spec: { replicas: -1 } }, where));
+    expect((await rejectionOf(cluster.update("deployments", "web", patched, where))).reason).toBe("Conflict");
+    const negative = await rejectionOf(cluster.patch("deployments", "web", merge, { spec: { replicas: -1 } }, where));
     expect(negative.message).toBe(
       'Scale.autoscaling "web" is invalid: spec.replicas: Invalid value: -1: must be greater than or equal to 0',
     );
@@ -166,7 +168,7 @@ describe("pods", () => {
       lastTransitionTime: "2026-01-02T03:04:05Z",
     });
     expect(valueAt(await cluster.get("pods", "web"), "status.nominatedNodeName")).toBeUndefined();
-    const error = await refusal(cluster.create("pods", bind("n2"), { name: "web", subresource: "binding" }));
+    const error = await rejectionOf(cluster.create("pods", bind("n2"), { name: "web", subresource: "binding" }));
     expect([error.code, error.message]).toEqual([
       409,
       'Operation cannot be fulfilled on pods/binding "web": pod web is already assigned to node "n1"',
@@ -192,7 +194,7 @@ describe("pods", () => {
     const preconditions = { uid: valueAt(waiting, "metadata.uid") };
     const gone = await cluster.delete("pods", "web", { gracePeriodSeconds: 0, preconditions });
     expect(gone).toMatchObject({ kind: "Pod", metadata: preconditions });
-    expect((await refusal(cluster.get("pods", "web"))).code).toBe(404);
+    expect((await rejectionOf(cluster.get("pods", "web"))).code).toBe(404);
   });
 
   test("of a StatefulSet wait for their node even where they have no time to end, unless somebody forces it", async () => {
@@ -207,10 +209,10 @@ describe("pods", () => {
       await cluster.create("pods", { ...bind("n1"), metadata: { name } }, { name, subresource: "binding" });
     }
     await cluster.delete("pods", "web");
-    expect((await refusal(cluster.get("pods", "web"))).code).toBe(404);
+    expect((await rejectionOf(cluster.get("pods", "web"))).code).toBe(404);
     expect(await cluster.delete("pods", "db-0")).toMatchObject({ metadata: { deletionGracePeriodSeconds: 1 } });
     await cluster.delete("pods", "db-0", { gracePeriodSeconds: 0 });
-    expect((await refusal(cluster.get("pods", "db-0"))).code).toBe(404);
+    expect((await rejectionOf(cluster.get("pods", "db-0"))).code).toBe(404);
   });
 
   test("may be given longer than the world lasts, and less later", async () => {
@@ -229,11 +231,11 @@ describe("pods", () => {
     const cluster = await TestCluster.started();
     await cluster.create("pods", pod);
     await cluster.delete("pods", "web");
-    expect((await refusal(cluster.get("pods", "web"))).code).toBe(404);
+    expect((await rejectionOf(cluster.get("pods", "web"))).code).toBe(404);
     await cluster.create("pods", pod);
     await cluster.create("pods", bind("n1"), { name: "web", subresource: "binding" });
     await cluster.delete("pods", "web", undefined, { query: { gracePeriodSeconds: "0" } });
-    expect((await refusal(cluster.get("pods", "web"))).code).toBe(404);
+    expect((await rejectionOf(cluster.get("pods", "web"))).code).toBe(404);
   });
 
   test("are evicted", async () => {
@@ -254,7 +256,7 @@ describe("pods", () => {
     const both = await cluster.patch("pods", "web", strategic, add("more"), where);
     expect(valueAt(both, "spec.ephemeralContainers")).toHaveLength(2);
     const remove = { spec: { ephemeralContainers: null } };
-    expect((await refusal(cluster.patch("pods", "web", merge, remove, where))).code).toBe(422);
+    expect((await rejectionOf(cluster.patch("pods", "web", merge, remove, where))).code).toBe(422);
   });
 
   test("validate ephemeral containers as Kubernetes does", async () => {
@@ -263,7 +265,7 @@ describe("pods", () => {
     const debug = { name: "debug", image: "busybox" };
     const set = (...ephemeralContainers: object[]) =>
       cluster.patch("pods", "web", merge, { spec: { ephemeralContainers } }, { subresource: "ephemeralcontainers" });
-    const rejected = async (...containers: object[]) => (await refusal(set(...containers))).message;
+    const rejected = async (...containers: object[]) => (await rejectionOf(set(...containers))).message;
     expect(valueAt(await set(debug), "metadata.generation")).toBe(2);
     // The stored container has defaults. Sending it again without them is not a change.
     expect(valueAt(await set(debug), "metadata.generation")).toBe(2);
@@ -288,18 +290,22 @@ describe("pods", () => {
     const where = { subresource: "resize" };
     const resources = { requests: { cpu: "100m", memory: "64Mi" }, limits: { memory: "64Mi" } };
     await cluster.create("pods", { ...pod, spec: { containers: [{ name: "nginx", image: "nginx", resources }] } });
-    const resize = (wish: object, type = strategic) =>
-      cluster.patch("pods", "web", type, { spec: { containers: [{ name: "nginx", ...wish }] } }, where);
-    const wish = { image: "other", resources: { requests: { cpu: "0.2" }, limits: { cpu: "1", memory: "128Mi" } } };
-    const resized = await resize(wish);
+    const resize = (desiredFrom: object, type = strategic) =>
+      cluster.patch("pods", "web", type, { spec: { containers: [{ name: "nginx", ...desiredFrom }] } }, where);
+    const desiredFrom = {
+      image: "other",
+      resources: { requests: { cpu: "0.2" }, limits: { cpu: "1", memory: "128Mi" } },
+    };
+    const resized = await resize(desiredFrom);
     expect(valueAt(resized, "spec.containers.0")).toMatchObject({
       image: "nginx",
       resources: { requests: { cpu: "200m", memory: "64Mi" }, limits: { cpu: "1", memory: "128Mi" } },
     });
     expect(valueAt(resized, "metadata.generation")).toBe(2);
-    expect(valueAt(await resize(wish), "metadata.generation")).toBe(2);
+    expect(valueAt(await resize(desiredFrom), "metadata.generation")).toBe(2);
 
-    const refused = async (wish: object, type?: string) => (await refusal(resize(wish, type))).message;
+    const refused = async (desiredFrom: object, type?: string) =>
+      (await rejectionOf(resize(desiredFrom, type))).message;
     expect(await refused({ resources: { requests: { cpu: "2" } } })).toBe(
       'Pod "web" is invalid: spec.containers[0].resources.requests: Invalid value: "2": must be less than or equal to cpu limit of 1',
     );
@@ -313,16 +319,16 @@ describe("pods", () => {
         merge,
       ),
     ).toContain("containers may not be renamed or reordered on resize");
-    const main = { spec: { containers: [{ name: "nginx", ...wish, image: "nginx", resources }] } };
-    expect((await refusal(cluster.patch("pods", "web", strategic, main))).code).toBe(422);
+    const main = { spec: { containers: [{ name: "nginx", ...desiredFrom, image: "nginx", resources }] } };
+    expect((await rejectionOf(cluster.patch("pods", "web", strategic, main))).code).toBe(422);
   });
 
   test("are resized by server-side apply too", async () => {
     const cluster = await TestCluster.started();
     const resources = { requests: { cpu: "100m" } };
     await cluster.create("pods", { ...pod, spec: { containers: [{ name: "nginx", image: "nginx", resources }] } });
-    const wish = { spec: { containers: [{ name: "nginx", resources: { requests: { cpu: "200m" } } }] } };
-    const body = { apiVersion: "v1", kind: "Pod", ...wish };
+    const desiredFrom = { spec: { containers: [{ name: "nginx", resources: { requests: { cpu: "200m" } } }] } };
+    const body = { apiVersion: "v1", kind: "Pod", ...desiredFrom };
     const query = { fieldManager: "scaler", force: "true" };
     const type = "application/apply-patch+yaml";
     const resized = await cluster.patch("pods", "web", type, body, { subresource: "resize", query });
@@ -338,13 +344,13 @@ describe("a namespace", () => {
     expect(waiting).toMatchObject({ spec: { finalizers: ["kubernetes"] }, status: { phase: "Terminating" } });
     const where = { subresource: "finalize", namespace: undefined };
     await cluster.update("namespaces", "shop", { ...waiting, spec: { finalizers: [] } }, where);
-    expect((await refusal(cluster.get("namespaces", "shop"))).code).toBe(404);
+    expect((await rejectionOf(cluster.get("namespaces", "shop"))).code).toBe(404);
   });
 });
 
 test("a subresource that is not served here, or not by this method, says so", async () => {
   const cluster = await TestCluster.started();
-  expect((await refusal(cluster.get("pods", "web", { subresource: "binding" }))).code).toBe(405);
-  expect((await refusal(cluster.get("pods", "web", { subresource: "nothing" }))).code).toBe(404);
-  expect((await refusal(cluster.list("bindings"))).code).toBe(405);
+  expect((await rejectionOf(cluster.get("pods", "web", { subresource: "binding" }))).code).toBe(405);
+  expect((await rejectionOf(cluster.get("pods", "web", { subresource: "nothing" }))).code).toBe(404);
+  expect((await rejectionOf(cluster.list("bindings"))).code).toBe(405);
 });

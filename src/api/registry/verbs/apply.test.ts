@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 
 const type = "application/apply-patch+yaml";
 const deployment = (spec: object = {}, metadata: object = {}) => ({
@@ -136,7 +136,7 @@ describe("apply", () => {
   test("of what another applier says differently is a conflict, and force takes it over", async () => {
     const cluster = await TestCluster.started();
     await apply(cluster, "deployments", deployment({ replicas: 1 }), "one");
-    const error = await refusal(apply(cluster, "deployments", deployment({ replicas: 2 }), "two"));
+    const error = await rejectionOf(apply(cluster, "deployments", deployment({ replicas: 2 }), "two"));
     expect([error.code, error.reason, error.message]).toEqual([
       409,
       "Conflict",
@@ -167,16 +167,18 @@ describe("apply", () => {
     const { writes } = cluster.store;
     const shown = await apply(cluster, "configmaps", configMap({ a: "1" }), "kubectl", { dryRun: "All" });
     expect([valueAt(shown.object, "data.a"), cluster.store.writes]).toEqual(["1", writes]);
-    expect((await refusal(apply(cluster, "configmaps", configMap({}), ""))).message).toContain(
+    expect((await rejectionOf(apply(cluster, "configmaps", configMap({}), ""))).message).toContain(
       "is required for apply patch",
     );
     const managed = { ...configMap({}), metadata: { name: "web", managedFields: [{ manager: "x" }] } };
-    expect((await refusal(apply(cluster, "configmaps", managed))).message).toBe("metadata.managedFields must be nil");
+    expect((await rejectionOf(apply(cluster, "configmaps", managed))).message).toBe(
+      "metadata.managedFields must be nil",
+    );
     const other = { ...configMap({}), metadata: { name: "shop" } };
-    expect((await refusal(apply(cluster, "configmaps", other))).code).toBe(400);
+    expect((await rejectionOf(apply(cluster, "configmaps", other))).code).toBe(400);
     const strict = { ...configMap({}), dat: {} };
     expect(
-      (await refusal(apply(cluster, "configmaps", strict, "kubectl", { fieldValidation: "Strict" }))).message,
+      (await rejectionOf(apply(cluster, "configmaps", strict, "kubectl", { fieldValidation: "Strict" }))).message,
     ).toBe(
       "failed to create typed patch object (default/web; /v1, Kind=ConfigMap): .dat: field not declared in schema",
     );
@@ -186,11 +188,11 @@ describe("apply", () => {
       query: { fieldManager: "kubectl", fieldValidation: "Strict" },
       decodeProblems: ['line 9: key "a" already set in map'],
     };
-    expect((await refusal(cluster.send("patch", "configmaps", twice, configMap({ a: "2" })))).message).toBe(
+    expect((await rejectionOf(cluster.send("patch", "configmaps", twice, configMap({ a: "2" })))).message).toBe(
       'error strict decoding YAML: error converting YAML to JSON: yaml: unmarshal errors:\n  line 9: key "a" already set in map',
     );
     const old = { ...deployment(), apiVersion: "apps/v1beta1" };
-    expect((await refusal(apply(cluster, "deployments", old))).message).toBe(
+    expect((await rejectionOf(apply(cluster, "deployments", old))).message).toBe(
       "Incorrect version specified in apply patch. Specified patch version: apps/v1beta1, expected: apps/v1",
     );
   });
@@ -201,7 +203,7 @@ describe("apply", () => {
     const scale = { subresource: "scale", userAgent: "hpa" };
     await cluster.patch("deployments", "web", "application/merge-patch+json", { spec: { replicas: 3 } }, scale);
     const paused = { replicas: 2, paused: true, revisionHistoryLimit: 1, progressDeadlineSeconds: 60 };
-    const error = await refusal(apply(cluster, "deployments", deployment(paused)));
+    const error = await rejectionOf(apply(cluster, "deployments", deployment(paused)));
     expect(error.message.split("\n")).toEqual([
       'Apply failed with 3 conflicts: conflicts with "hpa" with subresource "scale" using apps/v1:',
       "- .spec.replicas",
@@ -233,7 +235,7 @@ describe("apply", () => {
       { ...said, metadata: { name: "web", annotations } },
       { userAgent: "kubectl-client-side-apply" },
     );
-    expect((await refusal(apply(cluster, "deployments", deployment({ replicas: 2 }), "flux"))).code).toBe(409);
+    expect((await rejectionOf(apply(cluster, "deployments", deployment({ replicas: 2 }), "flux"))).code).toBe(409);
     const { object } = await apply(cluster, "deployments", deployment({ replicas: 2 }));
     expect(valueAt(object, "spec.replicas")).toBe(2);
     const kept: unknown = Object.values((object.metadata && valueAt(object, "metadata.annotations")) || {})[0];
@@ -264,12 +266,14 @@ describe("apply", () => {
       { name: "a", port: 80 },
       { name: "b", port: 80, protocol: "TCP" },
     ]);
-    expect((await refusal(apply(cluster, "services", twice))).message).toEndWith(
+    expect((await rejectionOf(apply(cluster, "services", twice))).message).toEndWith(
       '.spec.ports: duplicate entries for key [port=80,protocol="TCP"]',
     );
     const spec = { containers: [{ name: "a", image: "a" }] };
     const pod = { apiVersion: "v1", kind: "Pod", spec };
-    const nameless = await refusal(apply(cluster, "pods", { ...pod, spec: { ...spec, containers: [{ image: "a" }] } }));
+    const nameless = await rejectionOf(
+      apply(cluster, "pods", { ...pod, spec: { ...spec, containers: [{ image: "a" }] } }),
+    );
     expect(nameless.code).toBe(422);
   });
 
@@ -287,7 +291,7 @@ describe("apply", () => {
       spec: { selector, ports: [{ port: 80 }] },
     });
     await apply(cluster, "services", service({ app: "a", tier: "b" }), "one");
-    const error = await refusal(apply(cluster, "services", service({ app: "a" }), "two"));
+    const error = await rejectionOf(apply(cluster, "services", service({ app: "a" }), "two"));
     expect(error.details?.causes?.map(({ field }) => field)).toEqual([".spec.selector"]);
     const forced = await apply(cluster, "services", service({ app: "a" }), "two", { force: "true" });
     expect(valueAt(forced.object, "spec.selector")).toEqual({ app: "a" });
@@ -327,7 +331,7 @@ describe("apply", () => {
       fieldsV1: { "f:status": { "f:replicas": {} } },
     });
     const scale = { apiVersion: "autoscaling/v1", kind: "Scale", spec: { replicas: 5 } };
-    expect((await refusal(cluster.send("patch", "deployments", where("scale"), scale))).message).toBe(
+    expect((await rejectionOf(cluster.send("patch", "deployments", where("scale"), scale))).message).toBe(
       'Apply failed with 1 conflict: conflict with "kubectl": .spec.replicas',
     );
     expect(
@@ -340,11 +344,11 @@ describe("apply", () => {
   test("holds to the uid and the resourceVersion that a configuration names", async () => {
     const cluster = await TestCluster.started();
     const of = (metadata: object) => ({ ...configMap({ a: "2" }), metadata: { name: "web", ...metadata } });
-    expect((await refusal(apply(cluster, "configmaps", of({ uid: "u" })))).message).toContain(
+    expect((await rejectionOf(apply(cluster, "configmaps", of({ uid: "u" })))).message).toContain(
       "uid mismatch: the provided object specified uid u, and no existing object was found",
     );
     await apply(cluster, "configmaps", configMap({ a: "1" }));
-    expect((await refusal(apply(cluster, "configmaps", of({ uid: "u" })))).code).toBe(409);
-    expect((await refusal(apply(cluster, "configmaps", of({ resourceVersion: "1" })))).code).toBe(409);
+    expect((await rejectionOf(apply(cluster, "configmaps", of({ uid: "u" })))).code).toBe(409);
+    expect((await rejectionOf(apply(cluster, "configmaps", of({ resourceVersion: "1" })))).code).toBe(409);
   });
 });

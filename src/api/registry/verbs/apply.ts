@@ -13,7 +13,7 @@ import {
 import { isRecord } from "../../../lib/record.ts";
 import { authorize } from "../../authorization.ts";
 import type { CoreRequest } from "../../core.ts";
-import { type Application, ApplyConflict, applied } from "../../fields/apply.ts";
+import { ApplyConflict, type ApplyRequest, serverSideApply } from "../../fields/apply.ts";
 import { ConfigurationError } from "../../fields/configuration.ts";
 import { emptySet, type FieldSet, member, pathsOf } from "../../fields/field_set.ts";
 import { type Manager, type Owned, readEntries, writeEntries } from "../../fields/managers.ts";
@@ -25,8 +25,8 @@ import { checkedBody } from "./incoming.ts";
 import { lastAppliedOwns, withLastApplied } from "./last_applied.ts";
 import { entriesOf, ownedByCreator, statusField, versionsOf } from "./managed_fields.ts";
 import { isTrue, writeOptions } from "./query.ts";
-import { yamlFault } from "./strict_decoding.ts";
-import { changeObject } from "./update.ts";
+import { yamlDuplicateKeyError } from "./strict_decoding.ts";
+import { updateObject } from "./update.ts";
 
 /** A PATCH of type application/apply-patch+yaml. `part`: what of the object this resource can change. */
 export async function applyConfiguration(
@@ -55,7 +55,7 @@ export async function applyConfiguration(
   };
   for (;;) {
     try {
-      const { object } = await changeObject(registry, subject, {
+      const { object } = await updateObject(registry, subject, {
         name,
         subresource,
         dryRun: options.dryRun,
@@ -63,7 +63,7 @@ export async function applyConfiguration(
         part,
         manager: "wish",
         warnings,
-        wish: (old) => appliedTo(kind, application, old),
+        desiredFrom: (old) => appliedTo(kind, application, old),
       });
       return { object, created: false };
     } catch (error) {
@@ -93,7 +93,7 @@ export async function applyConfiguration(
   }
 }
 
-interface OwnApplication extends Application {
+interface OwnApplication extends ApplyRequest {
   readonly config: ApiObject;
 }
 
@@ -123,7 +123,7 @@ function configurationOf(
   }
   const repeated = request.decodeProblems ?? [];
   if (repeated.length > 0 && mode === "Strict")
-    throw badRequest(`error strict decoding YAML: error converting YAML to JSON: ${yamlFault(repeated)}`);
+    throw badRequest(`error strict decoding YAML: error converting YAML to JSON: ${yamlDuplicateKeyError(repeated)}`);
   if (mode === "Warn") warnings.push(...repeated);
   const metadata = { ...object.metadata };
   if (metadata.name !== undefined && metadata.name !== "" && metadata.name !== name)
@@ -175,7 +175,7 @@ async function appliedTo(kind: AnyKind, application: OwnApplication, old: Stored
   }
   const { managedFields: _, ...metadata } = old.metadata;
   const live = { ...old, metadata };
-  let result: Awaited<ReturnType<typeof applied>>;
+  let result: Awaited<ReturnType<typeof serverSideApply>>;
   try {
     result = await apply(kind, application, live, owned);
   } catch (error) {
@@ -195,7 +195,7 @@ async function appliedTo(kind: AnyKind, application: OwnApplication, old: Stored
 
 async function apply(kind: AnyKind, application: OwnApplication, live: Readonly<Fields>, owned: readonly Owned[]) {
   try {
-    return await applied(application, live, owned);
+    return await serverSideApply(application, live, owned);
   } catch (error) {
     if (!(error instanceof ConfigurationError)) throw error;
     const { namespace = "", name } = application.config.metadata;

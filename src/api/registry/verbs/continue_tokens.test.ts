@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 import { continueToken } from "./list_cursor.ts";
 
 async function withFiveObjects() {
@@ -26,8 +26,8 @@ test("a token expires five minutes after the first page on an idle store, and th
   cluster.clock.advance(20_000);
   expect(cluster.store.status().revision).toBe(first.version);
 
-  expect(await refusal(page(second.token))).toMatchObject({ code: 410, reason: "Expired" });
-  const expired = await refusal(page(first.token));
+  expect(await rejectionOf(page(second.token))).toMatchObject({ code: 410, reason: "Expired" });
+  const expired = await rejectionOf(page(first.token));
   expect(cluster.store.status().revision).toBe(first.version + 1);
 
   const inconsistent = String(valueAt(expired.toStatus(), "metadata.continue"));

@@ -7,9 +7,9 @@ import { type ApiObject, copyJson, deepFreeze, type StoredObject } from "../obje
 import { claimsOf, type Registry, type Subject } from "../registry.ts";
 import { objectKey } from "../storage/keys.ts";
 import { commitObject } from "./commit.ts";
-import { fillParts, settleNamespace } from "./incoming.ts";
+import { ensureSpecAndStatus, resolveNamespace } from "./incoming.ts";
 import { ownersOfNew } from "./managed_fields.ts";
-import { saidOptions, type WriteOptions } from "./query.ts";
+import { admissionOptions, type WriteOptions } from "./query.ts";
 
 /** Kubernetes' length of names that it generates, random tail included. */
 const generatedNameLength = 63;
@@ -31,7 +31,7 @@ export async function createObject(
   // One that is not kept may have it: clients show what they read as if it were new.
   if (metadata.resourceVersion !== undefined && metadata.resourceVersion !== "" && !options.dryRun)
     throw new StatusError(500, "", "resourceVersion should not be set on objects to be created");
-  settleNamespace(kind, body, namespace);
+  resolveNamespace(kind, body, namespace);
   const generateName = (metadata.name ?? "") === "" ? (metadata.generateName ?? "") : "";
   const generate = () => {
     if (generateName !== "")
@@ -45,7 +45,7 @@ export async function createObject(
   delete metadata.managedFields;
   if (kind.status && kind.custom) delete body.status;
   else if (kind.status && !keepsStatus.includes(kind.plural)) body.status = {};
-  fillParts(kind, body);
+  ensureSpecAndStatus(kind, body);
   kind.defaults?.(body);
   const manager = { name: options.fieldManager, subresource: undefined };
   metadata.managedFields = appliers ?? ownersOfNew(kind, body, manager, registry.clock.now());
@@ -60,7 +60,7 @@ export async function createObject(
       subresource: undefined,
       name: metadata.name ?? "",
       dryRun: options.dryRun,
-      options: saidOptions(options),
+      options: admissionOptions(options),
       object,
       old: undefined,
       warnings: attempt === 1 ? warnings : [],

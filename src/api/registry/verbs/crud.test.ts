@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { StoreError } from "../../../store/store.ts";
-import { admin, refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { admin, rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 
 const configMap = (name: string, data: Record<string, string> = {}) => ({
   apiVersion: "v1",
@@ -29,7 +29,7 @@ describe("create", () => {
   test("refuses a name that is taken", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap("web"));
-    const error = await refusal(cluster.create("configmaps", configMap("web")));
+    const error = await rejectionOf(cluster.create("configmaps", configMap("web")));
     expect(error.code).toBe(409);
     expect(error.message).toBe('configmaps "web" already exists');
   });
@@ -37,7 +37,7 @@ describe("create", () => {
   test("is refused by a store that does not answer, and not to be tried again unasked: it may have been carried out", async () => {
     const cluster = await TestCluster.started();
     cluster.store.beforeTxn = () => Promise.reject(new StoreError("Unavailable", "There is no leader"));
-    const error = await refusal(cluster.create("configmaps", configMap("web")));
+    const error = await rejectionOf(cluster.create("configmaps", configMap("web")));
     expect(error.toStatus()).toMatchObject({ code: 503, reason: "ServiceUnavailable", message: "There is no leader" });
     expect(error.details?.retryAfterSeconds).toBeUndefined();
   });
@@ -76,11 +76,11 @@ describe("create", () => {
 
   test("refuses a body whose namespace or resourceVersion contradicts the request", async () => {
     const cluster = await TestCluster.started();
-    const other = await refusal(cluster.create("configmaps", { metadata: { name: "web", namespace: "other" } }));
+    const other = await rejectionOf(cluster.create("configmaps", { metadata: { name: "web", namespace: "other" } }));
     expect(other.code).toBe(400);
     expect(other.message).toBe("the namespace of the provided object does not match the namespace sent on the request");
     const known = { metadata: { name: "web", resourceVersion: "5" } };
-    const old = await refusal(cluster.create("configmaps", known));
+    const old = await rejectionOf(cluster.create("configmaps", known));
     expect([old.code, old.message]).toEqual([500, "resourceVersion should not be set on objects to be created"]);
     const shown = await cluster.create("configmaps", known, { query: { dryRun: "All" } });
     expect(valueAt(shown, "metadata.resourceVersion")).toBe("5");
@@ -114,12 +114,12 @@ describe("create", () => {
 
   test("refuses a missing namespace and one that is being terminated", async () => {
     const cluster = await TestCluster.started();
-    const missing = await refusal(cluster.create("configmaps", configMap("web"), { namespace: "shop" }));
+    const missing = await rejectionOf(cluster.create("configmaps", configMap("web"), { namespace: "shop" }));
     expect([missing.code, missing.message]).toEqual([404, 'namespaces "shop" not found']);
 
     await cluster.create("namespaces", { metadata: { name: "shop" }, spec: { finalizers: ["kubernetes"] } });
     await cluster.delete("namespaces", "shop");
-    const terminating = await refusal(cluster.create("configmaps", configMap("web"), { namespace: "shop" }));
+    const terminating = await rejectionOf(cluster.create("configmaps", configMap("web"), { namespace: "shop" }));
     expect(terminating.code).toBe(403);
     expect(terminating.message).toBe(
       'configmaps "web" is forbidden: unable to create new content in namespace shop because it is being terminated',
@@ -133,7 +133,7 @@ describe("create", () => {
     cluster.store.beforeTxn = async () => {
       await cluster.delete("namespaces", "shop");
     };
-    const error = await refusal(cluster.create("configmaps", configMap("web"), { namespace: "shop" }));
+    const error = await rejectionOf(cluster.create("configmaps", configMap("web"), { namespace: "shop" }));
     expect(error.code).toBe(403);
     expect(await cluster.list("configmaps", {}, { namespace: "shop" })).toEqual([]);
   });
@@ -149,7 +149,7 @@ describe("create", () => {
     );
     expect(cluster.store.writes).toBe(writes);
     await cluster.create("configmaps", configMap("web"));
-    const error = await refusal(cluster.create("configmaps", configMap("web"), { query: { dryRun: "All" } }));
+    const error = await rejectionOf(cluster.create("configmaps", configMap("web"), { query: { dryRun: "All" } }));
     expect(error.reason).toBe("AlreadyExists");
   });
 });
@@ -196,7 +196,7 @@ describe("field validation", () => {
   test("Strict refuses unknown and duplicate fields", async () => {
     const cluster = await TestCluster.started();
     const where = { query: { fieldValidation: "Strict" }, decodeProblems: ['duplicate field "data"'] };
-    const error = await refusal(cluster.create("configmaps", body, where));
+    const error = await rejectionOf(cluster.create("configmaps", body, where));
     expect(error.code).toBe(400);
     expect(error.message).toEndWith(
       'as a ConfigMap: strict decoding error: duplicate field "data", unknown field "dat"',
@@ -208,8 +208,11 @@ describe("field validation", () => {
     const labels = { "a.b/c": "1" };
     const reordered = { dat: {}, metadata: { name: "web", unknown: 1, labels }, data: {}, last: 1 };
     const strict = async (...decodeProblems: string[]) =>
-      (await refusal(cluster.create("configmaps", reordered, { query: { fieldValidation: "Strict" }, decodeProblems })))
-        .message;
+      (
+        await rejectionOf(
+          cluster.create("configmaps", reordered, { query: { fieldValidation: "Strict" }, decodeProblems }),
+        )
+      ).message;
     expect(await strict('duplicate field "metadata.labels.a.b/c"', 'duplicate field "data"')).toEndWith(
       'strict decoding error: unknown field "dat", unknown field "metadata.unknown", ' +
         'duplicate field "metadata.labels.a.b/c", duplicate field "data", unknown field "last"',
@@ -236,7 +239,7 @@ describe("field validation", () => {
 
   test("an unknown mode is refused", async () => {
     const cluster = await TestCluster.started();
-    const error = await refusal(cluster.create("configmaps", body, { query: { fieldValidation: "Maybe" } }));
+    const error = await rejectionOf(cluster.create("configmaps", body, { query: { fieldValidation: "Maybe" } }));
     expect(error.code).toBe(422);
   });
 });
@@ -261,7 +264,7 @@ describe("update", () => {
     };
     const old = await cluster.create("deployments", { metadata: { name: "web" }, spec });
     await cluster.update("deployments", "web", { metadata: { name: "web" }, spec: { ...spec, replicas: 3 } });
-    const error = await refusal(cluster.update("deployments", "web", old));
+    const error = await rejectionOf(cluster.update("deployments", "web", old));
     expect(error.code).toBe(409);
     expect(error.message).toBe(
       'Operation cannot be fulfilled on deployments.apps "web": the object has been modified; please apply your changes to the latest version and try again',
@@ -288,11 +291,11 @@ describe("update", () => {
   test("with another uid or another name is refused", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap("web"));
-    const uid = await refusal(cluster.update("configmaps", "web", { metadata: { name: "web", uid: "other" } }));
+    const uid = await rejectionOf(cluster.update("configmaps", "web", { metadata: { name: "web", uid: "other" } }));
     expect(uid.reason).toBe("Conflict");
-    const name = await refusal(cluster.update("configmaps", "web", configMap("shop")));
+    const name = await rejectionOf(cluster.update("configmaps", "web", configMap("shop")));
     expect(name.message).toBe("the name of the object (shop) does not match the name on the URL (web)");
-    expect((await refusal(cluster.update("configmaps", "shop", configMap("shop")))).code).toBe(404);
+    expect((await rejectionOf(cluster.update("configmaps", "shop", configMap("shop")))).code).toBe(404);
   });
 
   test("counts generations of spec, not of metadata", async () => {
@@ -319,7 +322,7 @@ describe("delete", () => {
       status: "Success",
       details: { name: "web", kind: "configmaps", uid: valueAt(object, "metadata.uid") },
     });
-    expect((await refusal(cluster.get("configmaps", "web"))).message).toBe('configmaps "web" not found');
+    expect((await rejectionOf(cluster.get("configmaps", "web"))).message).toBe('configmaps "web" not found');
   });
 
   test("answers with the object itself where Kubernetes' published API says so", async () => {
@@ -337,7 +340,7 @@ describe("delete", () => {
       expect(Number(valueAt(shown, "metadata.resourceVersion"))).toBeGreaterThan(
         Number(valueAt(last, "metadata.resourceVersion")),
       );
-      expect((await refusal(cluster.get(plural, "web"))).code).toBe(404);
+      expect((await rejectionOf(cluster.get(plural, "web"))).code).toBe(404);
     }
   });
 
@@ -348,9 +351,9 @@ describe("delete", () => {
     const waiting = await cluster.delete("configmaps", "web");
     expect(waiting).toMatchObject({ kind: "ConfigMap", metadata: { deletionTimestamp: "2026-01-02T03:04:05Z" } });
     const more = { metadata: { name: "web", finalizers: ["example.com/hold", "example.com/more"] } };
-    expect((await refusal(cluster.update("configmaps", "web", more))).code).toBe(422);
+    expect((await rejectionOf(cluster.update("configmaps", "web", more))).code).toBe(422);
     await cluster.update("configmaps", "web", { metadata: { name: "web", finalizers: [] } });
-    expect((await refusal(cluster.get("configmaps", "web"))).code).toBe(404);
+    expect((await rejectionOf(cluster.get("configmaps", "web"))).code).toBe(404);
   });
 
   test("with Foreground and Orphan leaves a finalizer for the garbage collector", async () => {
@@ -387,7 +390,7 @@ describe("delete", () => {
   test("holds to the preconditions", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap("web"));
-    const error = await refusal(cluster.delete("configmaps", "web", { preconditions: { uid: "other" } }));
+    const error = await rejectionOf(cluster.delete("configmaps", "web", { preconditions: { uid: "other" } }));
     expect(error.reason).toBe("Conflict");
     expect(await cluster.get("configmaps", "web")).toBeDefined();
   });
@@ -412,7 +415,7 @@ describe("delete", () => {
     await cluster.create("namespaces", { metadata: { name: "shop" }, spec: { finalizers: ["kubernetes"] } });
     const waiting = await cluster.delete("namespaces", "shop");
     expect(waiting).toMatchObject({ status: { phase: "Terminating" }, spec: { finalizers: ["kubernetes"] } });
-    const error = await refusal(cluster.delete("namespaces", "default"));
+    const error = await rejectionOf(cluster.delete("namespaces", "default"));
     expect([error.code, error.message]).toEqual([
       403,
       'namespaces "default" is forbidden: this namespace may not be deleted',
@@ -445,7 +448,7 @@ describe("list", () => {
     await cluster.create("configmaps", configMap("bb"));
     await cluster.store.compact(cluster.store.revision);
     const query = { limit: "1", continue: String(valueAt(first.object, "metadata.continue")) };
-    const error = await refusal(cluster.send("list", "configmaps", { query }));
+    const error = await rejectionOf(cluster.send("list", "configmaps", { query }));
     expect([error.code, error.reason]).toEqual([410, "Expired"]);
     expect(error.message).toContain("or use the continue token in this response to retrieve the remainder");
     const token = String(valueAt(error.toStatus(), "metadata.continue"));
@@ -478,7 +481,7 @@ describe("list", () => {
     [{ resourceVersionMatch: "Exact", resourceVersion: "999" }, "Too large resource version: 999, current: 2"],
   ])("with %j is refused", async (query, message) => {
     const cluster = await TestCluster.started();
-    expect((await refusal(cluster.list("configmaps", query))).message).toContain(message);
+    expect((await rejectionOf(cluster.list("configmaps", query))).message).toContain(message);
   });
 
   test("with a limit and a revision is of just that revision", async () => {
@@ -500,8 +503,8 @@ describe("list", () => {
     expect(await names({ labelSelector: "odd=1", limit: "1" })).toEqual(["b"]);
     expect(await names({ fieldSelector: "metadata.name!=a,metadata.name!=c" })).toEqual(["b", "d"]);
     expect(await names({ fieldSelector: "metadata.name=c" })).toEqual(["c"]);
-    expect((await refusal(cluster.list("configmaps", { fieldSelector: "spec.x=1" }))).code).toBe(400);
-    expect((await refusal(cluster.list("configmaps", { labelSelector: "a in" }))).code).toBe(400);
+    expect((await rejectionOf(cluster.list("configmaps", { fieldSelector: "spec.x=1" }))).code).toBe(400);
+    expect((await rejectionOf(cluster.list("configmaps", { labelSelector: "a in" }))).code).toBe(400);
   });
 
   test("at an exact revision shows the past, of the future is refused", async () => {
@@ -512,7 +515,7 @@ describe("list", () => {
     await cluster.create("configmaps", configMap("b"));
     expect(await cluster.list("configmaps", { resourceVersion, resourceVersionMatch: "Exact" })).toHaveLength(1);
     expect(await cluster.list("configmaps", { resourceVersion, resourceVersionMatch: "NotOlderThan" })).toHaveLength(2);
-    const error = await refusal(cluster.list("configmaps", { resourceVersion: "999" }));
+    const error = await rejectionOf(cluster.list("configmaps", { resourceVersion: "999" }));
     expect([error.code, error.message]).toEqual([504, "Too large resource version: 999, current: 4"]);
   });
 
@@ -530,24 +533,24 @@ describe("who may", () => {
   test("others than administrators are refused in Kubernetes' words", async () => {
     const cluster = await TestCluster.started();
     const identity = { name: "jane", groups: ["system:authenticated"] };
-    const error = await refusal(cluster.list("pods", {}, { identity }));
+    const error = await rejectionOf(cluster.list("pods", {}, { identity }));
     expect([error.code, error.message]).toEqual([
       403,
       'pods is forbidden: User "jane" cannot list resource "pods" in API group "" in the namespace "default"',
     ]);
-    const everywhere = await refusal(cluster.list("deployments", {}, { identity, namespace: undefined }));
+    const everywhere = await rejectionOf(cluster.list("deployments", {}, { identity, namespace: undefined }));
     expect(everywhere.message).toBe(
       'deployments.apps is forbidden: User "jane" cannot list resource "deployments" in API group "apps" at the cluster scope',
     );
     for (const name of ["system:anonymous", "system:serviceaccount:default:default"])
-      expect((await refusal(cluster.get("pods", "web", { identity: { name, groups: [] } }))).code).toBe(403);
+      expect((await rejectionOf(cluster.get("pods", "web", { identity: { name, groups: [] } }))).code).toBe(403);
     expect(await cluster.list("pods", {}, { identity: admin })).toEqual([]);
   });
 
   test("an unknown resource is 404", async () => {
     const cluster = await TestCluster.started();
     const request = cluster.request("get", "pods", { name: "x" });
-    const error = await refusal(
+    const error = await rejectionOf(
       cluster.core.call({ ...request, resource: { group: "", version: "v1", plural: "pots" } }),
     );
     expect([error.code, error.message]).toEqual([404, "the server could not find the requested resource"]);

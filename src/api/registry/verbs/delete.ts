@@ -20,10 +20,10 @@ import { claimsOf, type Registry, type Subject } from "../registry.ts";
 import { objectKey } from "../storage/keys.ts";
 import { commitObject, findObject } from "./commit.ts";
 import { isTrue, type Query } from "./query.ts";
-import { endsDeletion, isNamespace } from "./update.ts";
+import { completesDeletion, isNamespace } from "./update.ts";
 
 /** What a DELETE may say. */
-export interface Removal {
+export interface DeleteRequest {
   readonly gracePeriodSeconds: number | undefined;
   readonly propagationPolicy: "Orphan" | "Background" | "Foreground" | undefined;
   readonly uid: string | undefined;
@@ -31,7 +31,7 @@ export interface Removal {
   readonly dryRun: boolean;
 }
 
-export interface Removed {
+export interface DeleteResult {
   /** As it was last, at the revision that ended it, or as it is now that its deletion waits for its grace period or its finalizers. */
   readonly object: StoredObject;
   readonly gone: boolean;
@@ -44,12 +44,12 @@ const orphan = "orphan";
 const foreground = "foregroundDeletion";
 
 /** Reads DeleteOptions leniently, from the body (with or without kind) and from the query. Throws 400 and 422. */
-export function removalOf(body: unknown, query: Query): Removal {
+export function parseDeleteOptions(body: unknown, query: Query): DeleteRequest {
   const said = bodyOptions(body);
   const dryRun = said.dryRun?.[0] ?? query.dryRun ?? "";
   const policy = said.propagationPolicy ?? query.propagationPolicy;
-  const wished = said.gracePeriodSeconds ?? numberOf(query.gracePeriodSeconds);
-  const grace = wished === undefined ? undefined : Number(wished);
+  const desired = said.gracePeriodSeconds ?? numberOf(query.gracePeriodSeconds);
+  const grace = desired === undefined ? undefined : Number(desired);
   const orphans = said.orphanDependents ?? (query.orphanDependents ? isTrue(query.orphanDependents) : undefined);
   const errors: FieldError[] = [];
   if (dryRun !== "" && dryRun !== "All") errors.push(notSupportedValue("dryRun", dryRun, ["All"]));
@@ -98,13 +98,13 @@ function numberOf(text: string | undefined): number | undefined {
  * Deletes, or marks for deletion what must wait. Rejects with NotFound, Conflict (preconditions) or Forbidden. `admitted`: admission
  * was asked about the request that this is a part of (an eviction).
  */
-export async function removeObject(
+export async function deleteObject(
   registry: Registry,
   subject: Subject,
   name: string,
-  removal: Removal,
+  removal: DeleteRequest,
   admitted = false,
-): Promise<Removed> {
+): Promise<DeleteResult> {
   const { kind, namespace } = subject;
   const key = objectKey(kind, namespace, name);
   let stored = await findObject(registry, kind, key);
@@ -131,7 +131,7 @@ export async function removeObject(
     });
     if (!admitted) await validate(registry.admission, admission);
     const marked = mark(registry, subject, removal, old);
-    const gone = marked === undefined || endsDeletion(kind, marked);
+    const gone = marked === undefined || completesDeletion(kind, marked);
     if (!gone && equalJson(marked, old)) return { object: old, gone: false };
     // Identity was copied from the stored object.
     const result = marked as StoredObject | undefined;
@@ -162,12 +162,12 @@ export async function removeObject(
   }
 }
 
-function saidOptions({ dryRun, uid, resourceVersion, ...removal }: Removal): Readonly<Record<string, unknown>> {
+function saidOptions({ dryRun, uid, resourceVersion, ...removal }: DeleteRequest): Readonly<Record<string, unknown>> {
   const preconditions = uid === undefined && resourceVersion === undefined ? undefined : { uid, resourceVersion };
   return { ...removal, preconditions, ...(dryRun ? { dryRun: ["All"] } : {}) };
 }
 
-function checkPreconditions({ kind }: Subject, name: string, removal: Removal, old: StoredObject): void {
+function checkPreconditions({ kind }: Subject, name: string, removal: DeleteRequest, old: StoredObject): void {
   const { uid, resourceVersion } = removal;
   const { metadata } = old;
   if (uid !== undefined && uid !== metadata.uid)
@@ -181,7 +181,7 @@ function checkPreconditions({ kind }: Subject, name: string, removal: Removal, o
 }
 
 /** The object as it waits for its end; undefined: it goes at once. */
-function mark(registry: Registry, { kind }: Subject, removal: Removal, old: StoredObject): ApiObject | undefined {
+function mark(registry: Registry, { kind }: Subject, removal: DeleteRequest, old: StoredObject): ApiObject | undefined {
   const draft = draftOf(old);
   const { metadata } = draft;
   const now = registry.clock.now();
@@ -219,7 +219,7 @@ function mark(registry: Registry, { kind }: Subject, removal: Removal, old: Stor
 }
 
 /** The garbage collector's finalizers, as the caller wants its dependents treated, or else as the object or its kind says. */
-function settleFinalizers(metadata: ApiObject["metadata"], { propagationPolicy }: Removal, kind: AnyKind): void {
+function settleFinalizers(metadata: ApiObject["metadata"], { propagationPolicy }: DeleteRequest, kind: AnyKind): void {
   const present = metadata.finalizers ?? [];
   const others = present.filter((finalizer) => finalizer !== orphan && finalizer !== foreground);
   const isSaid = others.length < present.length || kind.leavesDependents === undefined;

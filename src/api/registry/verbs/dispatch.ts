@@ -14,20 +14,20 @@ import { bindPod, withEphemeralContainers, withResources } from "../subresources
 import { scaleConfiguration, scaled, scaleOf, scaleView } from "../subresources/scale.ts";
 import { applyConfiguration } from "./apply.ts";
 import { createObject } from "./create.ts";
-import { type Removal, removalOf, removeObject } from "./delete.ts";
+import { type DeleteRequest, deleteObject, parseDeleteOptions } from "./delete.ts";
 import { checkedBody } from "./incoming.ts";
 import { applyPatch, type Patch, patchedObject } from "./patch.ts";
 import { type WriteOptions, writeOptions } from "./query.ts";
 import { getObject, listByPages, listObjects } from "./read.ts";
 import { success } from "./success.ts";
-import { type Change, changeObject } from "./update.ts";
+import { type Change, updateObject } from "./update.ts";
 
 /** Carries out what was authorized. Rejects with StatusError or StoreError. */
-export function carryOut(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
+export function dispatch(registry: Registry, subject: Subject, request: CoreRequest): Promise<CoreResponse> {
   const { kind } = subject;
   if (request.verb === "create") {
-    const place = `${kind.plural}.${kind.group}${request.subresource === undefined ? "" : `/${request.subresource}`}`;
-    const procedure = registry.procedures.get(place);
+    const procedureKey = `${kind.plural}.${kind.group}${request.subresource === undefined ? "" : `/${request.subresource}`}`;
+    const procedure = registry.procedures.get(procedureKey);
     if (procedure) return answerOf(procedure(registry, subject, request));
   }
   const { builtIn } = kind.custom ?? {};
@@ -89,7 +89,7 @@ async function onObject(call: Call): Promise<CoreResponse> {
       if (isApply(request)) return apply(call);
       return answer(call, await change(call, "main"));
     case "delete": {
-      const removed = await removeObject(registry, subject, name, removalOfCall(call));
+      const removed = await deleteObject(registry, subject, name, removalOfCall(call));
       if (!removed.gone || kind.deleteShowsObject) return answer(call, removed.object);
       const group = kind.group === "" ? {} : { group: kind.group };
       return answer(call, success({ name, ...group, kind: kind.plural, uid: removed.object.metadata.uid }));
@@ -103,18 +103,18 @@ function onSubresource(call: Call, subresource: string): Promise<CoreResponse> {
   const { registry, subject, request } = call;
   const { kind } = subject;
   const { verb } = request;
-  const place = `${kind.plural}.${kind.group}/${subresource}`;
+  const subresourceKey = `${kind.plural}.${kind.group}/${subresource}`;
   const certificates = "certificatesigningrequests.certificates.k8s.io";
   const now = rfc3339(registry.clock.now());
-  if (place === `${certificates}/approval`) return onPart(call, "status", withApproval(now));
-  if (place === `${certificates}/status`) return onPart(call, "status", withCertificate(now));
-  if (subresource === "status" && kind.status) return onPart(call, "status", (_, wished) => wished);
+  if (subresourceKey === `${certificates}/approval`) return onPart(call, "status", withApproval(now));
+  if (subresourceKey === `${certificates}/status`) return onPart(call, "status", withCertificate(now));
+  if (subresource === "status" && kind.status) return onPart(call, "status", (_, desired) => desired);
   if (subresource === "scale" && kind.scale) return onScale(call, kind.scale);
-  if (place === "pods./ephemeralcontainers") return onPart(call, "main", withEphemeralContainers);
-  if (place === "pods./resize") return onPart(call, "main", withResources);
-  if (place === "namespaces./finalize" && verb === "update") return onPart(call, "exact", withFinalizers);
-  if (place === "pods./binding" && verb === "create") return bindPod(registry, subject, request);
-  if (place === "pods./eviction" && verb === "create") return evictPod(registry, subject, request);
+  if (subresourceKey === "pods./ephemeralcontainers") return onPart(call, "main", withEphemeralContainers);
+  if (subresourceKey === "pods./resize") return onPart(call, "main", withResources);
+  if (subresourceKey === "namespaces./finalize" && verb === "update") return onPart(call, "exact", withFinalizers);
+  if (subresourceKey === "pods./binding" && verb === "create") return bindPod(registry, subject, request);
+  if (subresourceKey === "pods./eviction" && verb === "create") return evictPod(registry, subject, request);
   if (kind.subresources?.some(({ name }) => name === subresource)) throw methodNotAllowed();
   throw unknownResource();
 }
@@ -123,7 +123,7 @@ function onSubresource(call: Call, subresource: string): Promise<CoreResponse> {
 async function onPart(
   call: Call,
   part: Change["part"],
-  limit: (old: StoredObject, wished: ApiObject) => ApiObject,
+  limit: (old: StoredObject, desired: ApiObject) => ApiObject,
 ): Promise<CoreResponse> {
   const { registry, subject, request, name } = call;
   if (request.verb === "get") return answer(call, await getObject(registry, subject, name, request.query));
@@ -146,23 +146,23 @@ async function apply(call: Call): Promise<CoreResponse> {
 async function change(
   call: Call,
   part: Change["part"],
-  limit: (old: StoredObject, wished: ApiObject) => ApiObject = (_, wished) => wished,
+  limit: (old: StoredObject, desired: ApiObject) => ApiObject = (_, desired) => desired,
 ): Promise<StoredObject> {
   const { registry, subject, request, name, warnings } = call;
   const options = writeOptions(request.query, optionsKind(request), request.userAgent);
   const { subresource } = request;
   const manager = { name: options.fieldManager, subresource };
   const common = { name, subresource, dryRun: options.dryRun, options, part, manager, warnings };
-  let wish: Change["wish"];
+  let desiredFrom: Change["desiredFrom"];
   if (request.verb === "patch") {
     const patch = patchOf(request, options);
-    wish = (old) => limit(old, patchedObject(subject.kind, old, patch, warnings));
+    desiredFrom = (old) => limit(old, patchedObject(subject.kind, old, patch, warnings));
   } else {
     const body = bodyOf(call, options);
     // A copy each time: what is made of it is changed on the way.
-    wish = (old) => limit(old, copyJson(body));
+    desiredFrom = (old) => limit(old, copyJson(body));
   }
-  return (await changeObject(registry, subject, { ...common, wish })).object;
+  return (await updateObject(registry, subject, { ...common, desiredFrom })).object;
 }
 
 async function onScale(call: Call, access: NonNullable<AnyKind["scale"]>): Promise<CoreResponse> {
@@ -177,7 +177,7 @@ async function onScale(call: Call, access: NonNullable<AnyKind["scale"]>): Promi
   }
   const options = writeOptions(request.query, optionsKind(request), request.userAgent);
   const patch = patchOf(request, options);
-  const { object } = await changeObject(registry, subject, {
+  const { object } = await updateObject(registry, subject, {
     name,
     subresource: "scale",
     dryRun: options.dryRun,
@@ -186,7 +186,7 @@ async function onScale(call: Call, access: NonNullable<AnyKind["scale"]>): Promi
     manager: { name: options.fieldManager, subresource: "scale" },
     view: scaleView(access),
     warnings,
-    wish: (old) => {
+    desiredFrom: (old) => {
       if (request.verb === "update") return scaled(access, old, request.body);
       const draft = scaled(access, old, applyPatch(Scale, copyJson(scaleOf(access, old)), patch));
       if (draft.metadata.resourceVersion === old.metadata.resourceVersion) delete draft.metadata.resourceVersion;
@@ -196,8 +196,8 @@ async function onScale(call: Call, access: NonNullable<AnyKind["scale"]>): Promi
   return answer(call, scaleOf(access, object));
 }
 
-function removalOfCall({ subject, request, warnings }: Call): Removal {
-  const removal = removalOf(request.body, request.query);
+function removalOfCall({ subject, request, warnings }: Call): DeleteRequest {
+  const removal = parseDeleteOptions(request.body, request.query);
   const { leavesDependents } = subject.kind;
   if (leavesDependents && removal.propagationPolicy === undefined) warnings.push(leavesDependents);
   return removal;
@@ -209,9 +209,9 @@ async function removeCollection(call: Call): Promise<unknown> {
   const list = await listObjects(registry, subject, request.query);
   const items: StoredObject[] = [];
   for (const { metadata } of list.items) {
-    const place = { ...subject, namespace: subject.kind.namespaced ? metadata.namespace : undefined };
+    const itemSubject = { ...subject, namespace: subject.kind.namespaced ? metadata.namespace : undefined };
     try {
-      items.push((await removeObject(registry, place, metadata.name, removal)).object);
+      items.push((await deleteObject(registry, itemSubject, metadata.name, removal)).object);
     } catch (error) {
       // Another was faster.
       if (!isNotFound(error)) throw error;
@@ -242,11 +242,11 @@ function optionsKind({ verb }: CoreRequest): string {
 }
 
 /** namespaces/NAME/finalize: only spec.finalizers. */
-function withFinalizers(old: StoredObject, wished: ApiObject): ApiObject {
+function withFinalizers(old: StoredObject, desired: ApiObject): ApiObject {
   const draft = draftOf(old);
-  const spec = isRecord(wished.spec) ? wished.spec : {};
+  const spec = isRecord(desired.spec) ? desired.spec : {};
   draft.spec = { ...(isRecord(draft.spec) ? draft.spec : {}), finalizers: spec.finalizers };
-  draft.metadata.resourceVersion = wished.metadata.resourceVersion;
+  draft.metadata.resourceVersion = desired.metadata.resourceVersion;
   return draft;
 }
 

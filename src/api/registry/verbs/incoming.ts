@@ -3,7 +3,7 @@ import { checkObject } from "../../../kinds/machinery/check.ts";
 import { badRequest } from "../../../kinds/meta/status_error.ts";
 import type { ApiObject } from "../object.ts";
 import type { WriteOptions } from "./query.ts";
-import { strictFault } from "./strict_decoding.ts";
+import { strictDecodingError } from "./strict_decoding.ts";
 
 /** Types checked, unknown fields dealt with as `fieldValidation` says; their texts go to `warnings`. */
 export function checkedBody(
@@ -16,7 +16,7 @@ export function checkedBody(
   const { object, problems } = checkObject(kind, body);
   if (mode === "Strict" && decodeProblems.length + problems.length > 0)
     throw badRequest(
-      `${kind.kind} in version "${kind.version}" cannot be handled as a ${kind.kind}: ${strictFault(body, decodeProblems, problems)}`,
+      `${kind.kind} in version "${kind.version}" cannot be handled as a ${kind.kind}: ${strictDecodingError(body, decodeProblems, problems)}`,
     );
   if (mode === "Warn") warnings.push(...decodeProblems, ...problems);
   return withMetadata(kind, object);
@@ -33,14 +33,14 @@ function withMetadata(kind: AnyKind, object: KubeObject): ApiObject {
 }
 
 /** Kubernetes' structs write spec and status even when nothing is in them; clients rely on it. */
-export function fillParts(kind: AnyKind, object: ApiObject): void {
+export function ensureSpecAndStatus(kind: AnyKind, object: ApiObject): void {
   if (kind.custom) return;
   for (const part of ["spec", "status"])
     if (Object.hasOwn(kind.schema.fields, part) && object[part] === undefined) object[part] = {};
 }
 
 /** The namespace of the URL, or the body's when they agree. What belongs to no namespace loses one that it names, as charts often do. */
-export function settleNamespace(kind: AnyKind, object: ApiObject, namespace: string | undefined): void {
+export function resolveNamespace(kind: AnyKind, object: ApiObject, namespace: string | undefined): void {
   const { metadata } = object;
   if (!kind.namespaced) delete metadata.namespace;
   else if (metadata.namespace === undefined || metadata.namespace === "") metadata.namespace = namespace;

@@ -11,7 +11,7 @@ import type { Query } from "./query.ts";
 import { integerOf, revisionOf } from "./query.ts";
 
 /** From where, and at which state, a list is read. */
-export interface ListPlace {
+export interface ListCursor {
   /** 0: the newest. */
   readonly revision: number;
   /** The first key, without the collection's prefix. */
@@ -28,7 +28,7 @@ export interface ListPlace {
 const tokenLifetimeSeconds = 300;
 
 /** A token carries its age, because an idle store does not compact: that would be a write. */
-export function isTokenExpired({ issuedAt }: ListPlace, nowMs: number): boolean {
+export function isTokenExpired({ issuedAt }: ListCursor, nowMs: number): boolean {
   return issuedAt !== undefined && Math.floor(nowMs / 1000) - issuedAt > tokenLifetimeSeconds;
 }
 
@@ -37,7 +37,7 @@ function refuse(errors: readonly FieldError[]): void {
 }
 
 /** Reads resourceVersion, resourceVersionMatch, limit and continue of a list; throws StatusError 400 or 422. */
-export function listPlace(query: Query): ListPlace {
+export function parseListCursor(query: Query): ListCursor {
   const match = query.resourceVersionMatch ?? "";
   const token = query.continue ?? "";
   const errors: FieldError[] = [];
@@ -92,7 +92,7 @@ export function continueToken(revision: number, start: string, issuedAt?: number
   return new TextEncoder().encode(json).toBase64({ alphabet: "base64url", omitPadding: true });
 }
 
-function readToken(token: string): Pick<ListPlace, "revision" | "start" | "issuedAt"> {
+function readToken(token: string): Pick<ListCursor, "revision" | "start" | "issuedAt"> {
   let parsed: unknown;
   try {
     parsed = JSON.parse(new TextDecoder().decode(Uint8Array.fromBase64(token, { alphabet: "base64url" })));
@@ -109,19 +109,19 @@ function readToken(token: string): Pick<ListPlace, "revision" | "start" | "issue
 }
 
 /** 410 for a compacted revision or an expired token. A continued list gets a token for an inconsistent remainder. */
-export function tooOld(place: ListPlace, cause?: unknown): StatusError {
-  if (place.start === "")
+export function resourceVersionTooOld(cursor: ListCursor, cause?: unknown): StatusError {
+  if (cursor.start === "")
     return new StatusError(410, "Expired", "The resourceVersion for the provided list is too old.", undefined, cause);
   const text =
     "The provided continue parameter is too old to display a consistent list result. You can start a new list without the " +
     "continue parameter, or use the continue token in this response to retrieve the remainder of the results. Continuing with " +
     "the provided token results in an inconsistent list - objects that were created, modified, or deleted between the time the " +
     "first chunk was returned and now may show up in the list.";
-  return new StatusError(410, "Expired", text, undefined, cause, { continue: continueToken(newest, place.start) });
+  return new StatusError(410, "Expired", text, undefined, cause, { continue: continueToken(newest, cursor.start) });
 }
 
 /** What clients read as "this server is behind, try again": a resourceVersion from the future. */
-export function tooLarge(wanted: number, present: number): StatusError {
+export function resourceVersionTooLarge(wanted: number, present: number): StatusError {
   return new StatusError(504, "Timeout", `Too large resource version: ${wanted}, current: ${present}`, {
     causes: [{ reason: "ResourceVersionTooLarge", message: "Too large resource version" }],
     retryAfterSeconds: 1,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 import type { Fields } from "../object.ts";
 
 const merge = "application/merge-patch+json";
@@ -193,7 +193,7 @@ describe("metadata.managedFields", () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", configMap({ a: "1" }));
     const patch = cluster.patch("configmaps", "web", merge, { data: { a: "2" } }, { query: { force: "true" } });
-    expect((await refusal(patch)).message).toEndWith("force: Forbidden: may not be specified for non-apply patch");
+    expect((await rejectionOf(patch)).message).toEndWith("force: Forbidden: may not be specified for non-apply patch");
   });
 
   test("do not make a binding the scheduler's", async () => {

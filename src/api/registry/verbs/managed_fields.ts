@@ -67,7 +67,7 @@ export function ownedByCreator(
 export async function ownersAfter(
   registry: Registry,
   kind: AnyKind,
-  { old, wished, asked }: { readonly old: StoredObject; readonly wished: ApiObject; readonly asked: Entries },
+  { old, desired, asked }: { readonly old: StoredObject; readonly desired: ApiObject; readonly asked: Entries },
   by: FieldManager,
 ): Promise<Entries> {
   const present = entriesOf(old);
@@ -83,10 +83,10 @@ export async function ownersAfter(
   const unowned = Object.fromEntries(statusMetadataRule(kind).unowned.map((field) => [field, undefined]));
   const seen = (object: ApiObject | StoredObject): Readonly<Fields> =>
     isStatus ? { metadata: { ...object.metadata, ...unowned }, status: object.status } : object;
-  const changes = ownable(changesOf(kind.schema, seen(old), seen(wished)));
+  const changes = ownable(changesOf(kind.schema, seen(old), seen(desired)));
   if (isEmptySet(changes.changed) && isEmptySet(changes.removed)) return own ? writeEntries(owned) : present;
   const at = [kind.apiVersion, changes] as const;
-  const all = await changesByVersion(versionsOf(registry, kind), old, wished, at, owned);
+  const all = await changesByVersion(versionsOf(registry, kind), old, desired, at, owned);
   return writeEntries(afterUpdate(owned, all, manager, rfc3339(registry.clock.now())));
 }
 
@@ -105,11 +105,11 @@ export function ownedOf(object: StoredObject): readonly Owned[] {
 }
 
 /** Whether a change came to nothing: new times of managers alone are not worth a revision. */
-export function isUnchanged(wished: ApiObject, old: StoredObject): boolean {
-  const now = wished.metadata.managedFields;
+export function isUnchanged(desired: ApiObject, old: StoredObject): boolean {
+  const now = desired.metadata.managedFields;
   const was = entriesOf(old);
   if (now !== was && !equalJson(now?.map(withoutTime), was?.map(withoutTime))) return false;
-  return equalJson({ ...wished, metadata: { ...wished.metadata, managedFields: was } }, old);
+  return equalJson({ ...desired, metadata: { ...desired.metadata, managedFields: was } }, old);
 }
 
 function withoutTime(entry: ManagedFieldsEntry): ManagedFieldsEntry {

@@ -11,7 +11,7 @@ import {
   notSupportedValue,
 } from "../../../kinds/meta/status_error.ts";
 import type { StoredObject } from "../object.ts";
-import { type Demand, demandOf } from "../storage/field_index.ts";
+import { type IndexedTerm, indexedTermOf } from "../storage/field_index.ts";
 
 export type Query = Readonly<Record<string, string>>;
 
@@ -45,7 +45,7 @@ export function writeOptions(query: Query, optionsKind: string, userAgent: strin
 }
 
 /** As admission's options have them. */
-export function saidOptions({
+export function admissionOptions({
   dryRun,
   fieldManager,
   fieldValidation,
@@ -69,7 +69,7 @@ export interface Selection {
   readonly name: string | undefined;
   readonly everything: boolean;
   /** Where all that match have the same value in a field by which objects can be found. */
-  readonly demand: Demand | undefined;
+  readonly demand: IndexedTerm | undefined;
   matches(object: StoredObject): boolean;
 }
 
@@ -85,7 +85,7 @@ export function selectionOf(kind: AnyKind, query: Query): Selection {
     return {
       name,
       everything: labels.length === 0 && fields.length === 0,
-      demand: demandOf(kind, (field) => requiredFieldValue(fields, field)),
+      demand: indexedTermOf(kind, (field) => requiredFieldValue(fields, field)),
       matches: (object) => hasLabels(object.metadata.labels) && matchesFields(object),
     };
   } catch (error) {

@@ -6,7 +6,14 @@ import type { Registry, Subject } from "../registry.ts";
 import { collectionPrefix, keyBytes, objectKey } from "../storage/keys.ts";
 import { type Entry, isStoreError } from "../storage/object_storage.ts";
 import { convertedEntries, convertedEntry } from "../versions.ts";
-import { continueToken, isTokenExpired, type ListPlace, listPlace, tooLarge, tooOld } from "./list_cursor.ts";
+import {
+  continueToken,
+  isTokenExpired,
+  type ListCursor,
+  parseListCursor,
+  resourceVersionTooLarge,
+  resourceVersionTooOld,
+} from "./list_cursor.ts";
 import { integerOf, type Query, revisionOf, type Selection, selectionOf } from "./query.ts";
 
 export interface ObjectList {
@@ -34,7 +41,7 @@ export async function getObject(
   const key = objectKey(kind, namespace, name);
   // "0" is Kubernetes' word for "any state": this server's own is there without the others.
   const { entry, revision } = await registry.storage.getAt(key, 0, query.resourceVersion === "0");
-  if (wanted > revision) throw tooLarge(wanted, revision);
+  if (wanted > revision) throw resourceVersionTooLarge(wanted, revision);
   if (entry === undefined) throw notFound(kind, name);
   return registry.renewals.current(kind.versions ? await convertedEntry(kind, entry) : entry).object;
 }
@@ -59,16 +66,17 @@ export async function listByPages(
   query: Query,
   whole = wholeList,
 ): Promise<PagedList> {
-  const place = listPlace(query);
-  if (isTokenExpired(place, registry.clock.now())) {
-    await advancePast(registry, place.revision);
-    throw tooOld(place);
+  const cursor = parseListCursor(query);
+  if (isTokenExpired(cursor, registry.clock.now())) {
+    await advancePast(registry, cursor.revision);
+    throw resourceVersionTooOld(cursor);
   }
   try {
-    return await listAt(registry, subject, query, place, whole);
+    return await listAt(registry, subject, query, cursor, whole);
   } catch (error) {
-    if (isStoreError(error, "Compacted")) throw tooOld(place, error);
-    if (isStoreError(error, "FutureRevision")) throw tooLarge(place.revision, registry.storage.store.status().revision);
+    if (isStoreError(error, "Compacted")) throw resourceVersionTooOld(cursor, error);
+    if (isStoreError(error, "FutureRevision"))
+      throw resourceVersionTooLarge(cursor.revision, registry.storage.store.status().revision);
     throw error;
   }
 }
@@ -93,7 +101,7 @@ async function listAt(
   registry: Registry,
   subject: Subject,
   query: Query,
-  place: ListPlace,
+  cursor: ListCursor,
   whole: number,
 ): Promise<PagedList> {
   const { kind, namespace } = subject;
@@ -102,24 +110,24 @@ async function listAt(
   if (limit < 0) throw badRequest(`limit: ${limit} is negative`);
   const prefix = collectionPrefix(kind, namespace);
   const listOf = (items: readonly StoredObject[], revision: number, more: Partial<ObjectList["metadata"]> = {}) => {
-    if (place.atLeast > revision) throw tooLarge(place.atLeast, revision);
+    if (cursor.atLeast > revision) throw resourceVersionTooLarge(cursor.atLeast, revision);
     const metadata = { resourceVersion: String(revision), ...more };
     return { kind: listKindOf(kind), apiVersion: kind.apiVersion, metadata, items };
   };
 
   if (selection.name !== undefined && (namespace !== undefined || !kind.namespaced)) {
     const key = objectKey(kind, namespace, selection.name);
-    const { entry, revision } = await registry.storage.getAt(key, place.revision);
+    const { entry, revision } = await registry.storage.getAt(key, cursor.revision);
     const found = await shown(registry, kind, entry ? [entry] : []);
     return { list: listOf(found.filter(selection.matches), revision) };
   }
 
   if (limit > 0) {
-    const { items, revision, ...more } = await limited(registry, subject, selection, place, limit);
+    const { items, revision, ...more } = await limited(registry, subject, selection, cursor, limit);
     return { list: listOf(items, revision, more) };
   }
 
-  const { demand } = place.revision === 0 && place.start === "" ? selection : {};
+  const { demand } = cursor.revision === 0 && cursor.start === "" ? selection : {};
   const found = demand && (await registry.indexes.find(kind, demand));
   if (found) {
     const objects = await shown(
@@ -129,7 +137,7 @@ async function listAt(
     );
     return { list: listOf(objects.filter(selection.matches), found.revision) };
   }
-  const { revision, start, any } = place;
+  const { revision, start, any } = cursor;
   const scan = await registry.storage.scan(prefix, { from: prefix + start, revision, serializable: any });
   if (demand) await registry.indexes.searched(kind, demand, scan.count);
   const pages = selected(registry, kind, scan.pages, selection);
@@ -147,16 +155,16 @@ async function limited(
   registry: Registry,
   { kind, namespace }: Subject,
   selection: Selection,
-  place: ListPlace,
+  cursor: ListCursor,
   limit: number,
 ): Promise<Partial<ObjectList["metadata"]> & { readonly items: readonly StoredObject[]; readonly revision: number }> {
   const prefix = collectionPrefix(kind, namespace);
   const items: StoredObject[] = [];
-  let { revision } = place;
-  let from = prefix + place.start;
+  let { revision } = cursor;
+  let from = prefix + cursor.start;
   while (true) {
     const size = selection.everything ? limit : Math.max(limit, chunk);
-    const page = await registry.storage.list(prefix, { from, revision, limit: size, serializable: place.any });
+    const page = await registry.storage.list(prefix, { from, revision, limit: size, serializable: cursor.any });
     revision = page.revision;
     const taken = collect(await shown(registry, kind, page.entries), selection, items, limit);
     const last = page.entries[taken - 1];
@@ -164,7 +172,7 @@ async function limited(
     if (!page.more && taken === page.entries.length) return { items, revision };
     if (items.length < limit) continue;
     const remaining = selection.everything ? { remainingItemCount: page.count - taken } : {};
-    const issuedAt = place.issuedAt ?? Math.floor(registry.clock.now() / 1000);
+    const issuedAt = cursor.issuedAt ?? Math.floor(registry.clock.now() / 1000);
     return { items, revision, continue: continueToken(revision, from.slice(prefix.length), issuedAt), ...remaining };
   }
 }

@@ -1,7 +1,7 @@
 import { isRecord } from "../../../lib/record.ts";
 
 /** What strict field validation says of a body, in Kubernetes' words. */
-export function strictFault(
+export function strictDecodingError(
   body: unknown,
   /** What the decoder noticed: repeated keys, of JSON by their path, of YAML by their line. */
   decodeProblems: readonly string[],
@@ -9,32 +9,34 @@ export function strictFault(
   problems: readonly string[],
 ): string {
   const ofYaml = decodeProblems.some((problem) => problem.startsWith("line "));
-  const all = ofYaml ? [yamlFault(decodeProblems), ...problems] : inOrder(body, [...decodeProblems, ...problems]);
+  const all = ofYaml
+    ? [yamlDuplicateKeyError(decodeProblems), ...problems]
+    : inOrder(body, [...decodeProblems, ...problems]);
   return `strict decoding error: ${all.join(", ")}`;
 }
 
 /** Repeated keys of a YAML text, which Go's decoder says in one piece. */
-export function yamlFault(decodeProblems: readonly string[]): string {
+export function yamlDuplicateKeyError(decodeProblems: readonly string[]): string {
   return `yaml: unmarshal errors:\n${decodeProblems.map((problem) => `  ${problem}`).join("\n")}`;
 }
 
 /** `unknown field "spec.b"` and its like as the fields stand in the body. */
 function inOrder(body: unknown, problems: readonly string[]): string[] {
-  const places = new Places();
-  const placed = problems.map((problem) => {
+  const positions = new KeyPositions();
+  const positioned = problems.map((problem) => {
     const quoted = /"(?:[^"\\]|\\.)*"/.exec(problem)?.[0];
-    return { problem, place: quoted === undefined ? [] : places.find(body, String(JSON.parse(quoted))) };
+    return { problem, position: quoted === undefined ? [] : positions.find(body, String(JSON.parse(quoted))) };
   });
-  return placed.sort((a, b) => compare(a.place, b.place)).map(({ problem }) => problem);
+  return positioned.sort((a, b) => compare(a.position, b.position)).map(({ problem }) => problem);
 }
 
 function compare(a: readonly number[], b: readonly number[]): number {
-  const at = a.findIndex((place, depth) => place !== b[depth]);
+  const at = a.findIndex((position, depth) => position !== b[depth]);
   return at < 0 ? a.length - b.length : (a[at] ?? 0) - (b[at] ?? -1);
 }
 
 /** Where fields stand in a body. Each object's keys are counted once, however many paths lead through it. */
-class Places {
+class KeyPositions {
   readonly #byKey = new WeakMap<object, ReadonlyMap<string, number>>();
 
   /** Of `spec.containers[0].name`: which entry of the body, which one of that, and so on. A key may have dots. */
@@ -45,20 +47,20 @@ class Places {
       return start === "" ? [] : [Number(index), ...this.find(value[Number(index)], path.slice(start.length))];
     }
     if (!isRecord(value)) return [];
-    const places = this.#placesIn(value);
+    const positions = this.#positionsIn(value);
     for (const { index: end } of path.matchAll(/[.[]|$/g)) {
       const key = path.slice(0, end);
-      const at = places.get(key);
+      const at = positions.get(key);
       if (at !== undefined) return [at, ...this.find(value[key], path.slice(path[end] === "." ? end + 1 : end))];
     }
     return [];
   }
 
-  #placesIn(object: object): ReadonlyMap<string, number> {
+  #positionsIn(object: object): ReadonlyMap<string, number> {
     const present = this.#byKey.get(object);
     if (present) return present;
-    const places = new Map(Object.keys(object).map((key, at) => [key, at]));
-    this.#byKey.set(object, places);
-    return places;
+    const positions = new Map(Object.keys(object).map((key, at) => [key, at]));
+    this.#byKey.set(object, positions);
+    return positions;
   }
 }

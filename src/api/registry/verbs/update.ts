@@ -15,9 +15,9 @@ import { objectKey } from "../storage/keys.ts";
 import type { Entry } from "../storage/object_storage.ts";
 import { copyMetadata, statusMetadataRule, writableMetadata } from "../subresources/status_metadata.ts";
 import { commitObject, findObject } from "./commit.ts";
-import { fillParts, settleNamespace } from "./incoming.ts";
+import { ensureSpecAndStatus, resolveNamespace } from "./incoming.ts";
 import { entriesOf, type FieldManager, isUnchanged, ownersAfter } from "./managed_fields.ts";
-import { saidOptions, type WriteOptions } from "./query.ts";
+import { admissionOptions, type WriteOptions } from "./query.ts";
 
 /** Unconditional changes start again on the newest object this often before they give up. */
 const attempts = 50;
@@ -33,7 +33,7 @@ export interface Change {
    * What the object shall become. Called again on the newest object after a conflict, unless the wish names a
    * resourceVersion. What it may not change is put back afterwards.
    */
-  wish(old: StoredObject): ApiObject | Promise<ApiObject>;
+  desiredFrom(old: StoredObject): ApiObject | Promise<ApiObject>;
   /**
    * Which part the caller may change. "main": all but status. "status": status, and the metadata that
    * status_metadata.ts allows. "exact": the registry's own change of metadata or spec, which the kind does not validate.
@@ -62,42 +62,42 @@ export interface Changed {
 }
 
 /** Every change of an existing object. Rejects with NotFound, Conflict, Invalid, or what admission says. */
-export async function changeObject(registry: Registry, subject: Subject, change: Change): Promise<Changed> {
+export async function updateObject(registry: Registry, subject: Subject, change: Change): Promise<Changed> {
   const { kind, namespace } = subject;
   const key = objectKey(kind, namespace, change.name);
   let stored = await findObject(registry, kind, key);
   for (let attempt = 1; ; attempt++) {
     if (stored === undefined) throw notFound(kind, change.name);
     const old = registry.renewals.current(stored).object;
-    const object = await change.wish(old);
+    const object = await change.desiredFrom(old);
     const versioned = checkPreconditions(kind, change.name, object, old);
-    settleNamespace(kind, object, namespace);
+    resolveNamespace(kind, object, namespace);
     if ((object.metadata.name ?? "") === "") object.metadata.name = change.name;
     if (object.metadata.name !== change.name)
       throw badRequest(
         `the name of the object (${object.metadata.name}) does not match the name on the URL (${change.name})`,
       );
-    const wished = change.part === "status" ? withStatusOf(kind, object, old) : object;
-    if (change.manager === "wish") wished.metadata.managedFields = object.metadata.managedFields;
-    const conditions = await prepare(registry, subject, change, wished, old, attempt === 1);
-    if (isUnchanged(wished, old) && !stored.outdated) return { object: old, removed: false };
+    const desired = change.part === "status" ? withStatusOf(kind, object, old) : object;
+    if (change.manager === "wish") desired.metadata.managedFields = object.metadata.managedFields;
+    const conditions = await prepare(registry, subject, change, desired, old, attempt === 1);
+    if (isUnchanged(desired, old) && !stored.outdated) return { object: old, removed: false };
 
-    const removed = endsDeletion(kind, wished);
+    const removed = completesDeletion(kind, desired);
     // Identity was put back from the stored object.
-    const result = wished as StoredObject;
+    const result = desired as StoredObject;
     if (change.dryRun) {
-      await registry.quotas.check(kind, { key, put: wished, old });
+      await registry.quotas.check(kind, { key, put: desired, old });
       return { object: deepFreeze(result), removed };
     }
     const renewal = removed ? undefined : registry.renewals.take(stored, result);
     if (renewal) return { object: renewal.object, removed: false };
 
-    const plan = await claimsOf(registry, kind)?.plan(removed ? undefined : wished, old);
+    const plan = await claimsOf(registry, kind)?.plan(removed ? undefined : desired, old);
     const outcome = await commitObject(registry, kind, {
       key,
       basis: stored.modRevision,
       old,
-      ...(removed ? {} : { put: wished }),
+      ...(removed ? {} : { put: desired }),
       compare: [...conditions, ...(plan?.compare ?? [])],
       also: plan?.also ?? [],
     });
@@ -134,25 +134,26 @@ function checkPreconditions(kind: AnyKind, name: string, object: ApiObject, old:
   return true;
 }
 
-/** Metadata put back, defaults, admission, strategy, validation: `wished` becomes what may be stored. */
+/** Metadata put back, defaults, admission, strategy, validation: `desired` becomes what may be stored. */
 async function prepare(
   registry: Registry,
   subject: Subject,
   change: Change,
-  wished: ApiObject,
+  desired: ApiObject,
   old: StoredObject,
   first: boolean,
 ): Promise<AdmissionRequest["conditions"]> {
   const { kind } = subject;
   const { view } = change;
-  const asked = wished.metadata.managedFields;
-  keepIdentity(wished, old);
-  if (change.part === "main" && kind.status) wished.status = draftOf(old).status;
-  fillParts(kind, wished);
-  kind.defaults?.(wished);
+  const asked = desired.metadata.managedFields;
+  preserveIdentity(desired, old);
+  if (change.part === "main" && kind.status) desired.status = draftOf(old).status;
+  ensureSpecAndStatus(kind, desired);
+  kind.defaults?.(desired);
   const { manager } = change;
-  if (manager === "wish") wished.metadata.managedFields = asked;
-  else if (manager) wished.metadata.managedFields = await ownersAfter(registry, kind, { old, wished, asked }, manager);
+  if (manager === "wish") desired.metadata.managedFields = asked;
+  else if (manager)
+    desired.metadata.managedFields = await ownersAfter(registry, kind, { old, desired, asked }, manager);
   if (change.admitted) return [];
   const admission = admissionRequest(subject, {
     kind,
@@ -160,43 +161,43 @@ async function prepare(
     subresource: change.subresource,
     name: change.name,
     dryRun: change.dryRun,
-    ...(change.options ? { options: saidOptions(change.options) } : {}),
+    ...(change.options ? { options: admissionOptions(change.options) } : {}),
     ...(view ? { objectKind: view.kind } : {}),
     // Identity was put back above, which is all that a StoredObject promises beyond an ApiObject.
-    object: view ? draftOf(view.show(wished as StoredObject)) : wished,
+    object: view ? draftOf(view.show(desired as StoredObject)) : desired,
     old: view ? view.show(old) : old,
     warnings: first ? change.warnings : [],
   });
   await mutate(registry.admission, admission);
-  if (view && admission.object) view.take(wished, admission.object);
-  if (change.part === "status") copyMetadata(wished, old, statusMetadataRule(kind).reset);
+  if (view && admission.object) view.take(desired, admission.object);
+  if (change.part === "status") copyMetadata(desired, old, statusMetadataRule(kind).reset);
   if (change.part === "exact") {
     await validate(registry.admission, admission);
     return admission.conditions;
   }
-  if (change.part === "main") kind.prepareForUpdate?.(wished, old);
-  else kind.prepareForStatusUpdate?.(wished, old, registry.clock.now());
-  settleGeneration(kind, wished, old);
+  if (change.part === "main") kind.prepareForUpdate?.(desired, old);
+  else kind.prepareForStatusUpdate?.(desired, old, registry.clock.now());
+  settleGeneration(kind, desired, old);
   const context = { old, subresource: change.subresource, nowMs: registry.clock.now() };
   const errors = fieldErrors(() => [
-    ...validateMetadataUpdate(wished.metadata, old.metadata),
-    ...((change.part === "main" ? kind.validate?.(wished, context) : kind.validateStatus?.(wished, context)) ?? []),
+    ...validateMetadataUpdate(desired.metadata, old.metadata),
+    ...((change.part === "main" ? kind.validate?.(desired, context) : kind.validateStatus?.(desired, context)) ?? []),
   ]);
   if (errors.length > 0) throw invalid(kind, change.name, errors);
   await validate(registry.admission, admission);
   if (first && change.part === "main") {
-    const ofMetadata = metadataWarnings(wished.metadata);
+    const ofMetadata = metadataWarnings(desired.metadata);
     // Who applies the same again has heard them.
-    if (ofMetadata.length > 0 && !isUnchanged(wished, old)) change.warnings.push(...ofMetadata);
-    if (!kind.warnsOfNewGenerationsOnly || wished.metadata.generation !== old.metadata.generation)
-      change.warnings.push(...(kind.warnings?.(wished, old) ?? []));
+    if (ofMetadata.length > 0 && !isUnchanged(desired, old)) change.warnings.push(...ofMetadata);
+    if (!kind.warnsOfNewGenerationsOnly || desired.metadata.generation !== old.metadata.generation)
+      change.warnings.push(...(kind.warnings?.(desired, old) ?? []));
   }
   return admission.conditions;
 }
 
 /** What nobody may change by an update. */
-function keepIdentity(wished: ApiObject, old: StoredObject): void {
-  const { metadata } = wished;
+function preserveIdentity(desired: ApiObject, old: StoredObject): void {
+  const { metadata } = desired;
   metadata.uid = old.metadata.uid;
   metadata.creationTimestamp = old.metadata.creationTimestamp;
   metadata.resourceVersion = old.metadata.resourceVersion;
@@ -218,13 +219,13 @@ function keepIdentity(wished: ApiObject, old: StoredObject): void {
 }
 
 /** metadata.generation counts the changes of everything but metadata and status. */
-function settleGeneration(kind: AnyKind, wished: ApiObject, old: StoredObject): void {
+function settleGeneration(kind: AnyKind, desired: ApiObject, old: StoredObject): void {
   if (!kind.generation) return;
   const generation = Number(old.metadata.generation ?? 1);
   // Without a subresource of its own, status is a field like any other.
   const apart = kind.status ? { metadata: undefined, status: undefined } : { metadata: undefined };
-  const changed = !equalJson({ ...wished, ...apart }, { ...old, ...apart });
-  wished.metadata.generation = generation + (changed ? 1 : 0);
+  const changed = !equalJson({ ...desired, ...apart }, { ...old, ...apart });
+  desired.metadata.generation = generation + (changed ? 1 : 0);
 }
 
 function withStatusOf(kind: AnyKind, object: ApiObject, old: StoredObject): ApiObject {
@@ -235,10 +236,10 @@ function withStatusOf(kind: AnyKind, object: ApiObject, old: StoredObject): ApiO
 }
 
 /** An object on its way out, with no grace left, goes with its last finalizer; a namespace also waits for spec.finalizers. */
-export function endsDeletion(kind: AnyKind, wished: ApiObject): boolean {
-  const { deletionTimestamp, deletionGracePeriodSeconds, finalizers = [] } = wished.metadata;
+export function completesDeletion(kind: AnyKind, desired: ApiObject): boolean {
+  const { deletionTimestamp, deletionGracePeriodSeconds, finalizers = [] } = desired.metadata;
   if (deletionTimestamp === undefined || finalizers.length > 0) return false;
-  return isNamespace(kind) ? namespaceFinalizers(wished).length === 0 : deletionGracePeriodSeconds === 0;
+  return isNamespace(kind) ? namespaceFinalizers(desired).length === 0 : deletionGracePeriodSeconds === 0;
 }
 
 export function isNamespace(kind: AnyKind): boolean {

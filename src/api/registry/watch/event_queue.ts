@@ -8,7 +8,7 @@ const waitingBytes = 4 << 20;
 /** Who takes nothing for so long, although something waits, is given up. */
 const stallTimeoutMs = 30_000;
 
-export interface InboxOptions {
+export interface WatchEventQueueOptions {
   readonly clock: Clock;
   readonly signal: AbortSignal;
   /** 0: no end. */
@@ -22,7 +22,7 @@ export interface InboxOptions {
 }
 
 /** What waits for one client: ended by a signal, a time-out or an error. It does not refuse what is pushed when it is full. */
-export class Inbox {
+export class WatchEventQueue {
   #events: { readonly event: CoreEvent; readonly size: number }[] = [];
   #bytes = 0;
   #reminder: (() => CoreEvent) | undefined;
@@ -30,12 +30,12 @@ export class Inbox {
   #error: StatusError | undefined;
   #last = false;
   #wake: (() => void) | undefined;
-  readonly #options: InboxOptions;
+  readonly #options: WatchEventQueueOptions;
   readonly #timer: Timer | undefined;
   #stallTimer: Timer | undefined;
   readonly #finish = () => this.#end();
 
-  constructor(options: InboxOptions) {
+  constructor(options: WatchEventQueueOptions) {
     const { clock, signal, timeoutMs } = options;
     this.#options = options;
     this.#ended = signal.aborted;

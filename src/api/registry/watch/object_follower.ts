@@ -27,7 +27,7 @@ export interface FollowOptions {
  * tells of a change before it answers who made it: what was granted or taken away counts from then on, here. A server that
  * lags behind the others decides by what it has, which is also what it serves from memory.
  */
-export class FollowedObjects {
+export class ObjectFollower {
   /** Resolves when everything was read once. */
   readonly loaded: Promise<void>;
   readonly #options: FollowOptions;

@@ -15,9 +15,9 @@ export class PacedSubscription implements Subscription {
   readonly #resource: string;
   readonly #listener: PacedListener;
   #delivered: number;
-  #place: Subscription | undefined;
+  #subscription: Subscription | undefined;
   /** Counts the places at the hub: what is still told to one that was given up is not heard. */
-  #turn = 0;
+  #generation = 0;
   #isPaused = false;
   #isOver = false;
 
@@ -34,7 +34,7 @@ export class PacedSubscription implements Subscription {
   }
 
   revision(): number {
-    return this.#isPaused ? this.#delivered : Math.max(this.#delivered, this.#place?.revision() ?? 0);
+    return this.#isPaused ? this.#delivered : Math.max(this.#delivered, this.#subscription?.revision() ?? 0);
   }
 
   /** Goes on behind what was told last. */
@@ -46,30 +46,30 @@ export class PacedSubscription implements Subscription {
 
   cancel(): void {
     this.#isOver = true;
-    this.#turn++;
-    this.#place?.cancel();
+    this.#generation++;
+    this.#subscription?.cancel();
   }
 
   #listen(): void {
-    const turn = ++this.#turn;
-    const place = this.#hub.subscribe(this.#resource, this.#delivered, {
+    const generation = ++this.#generation;
+    const subscription = this.#hub.subscribe(this.#resource, this.#delivered, {
       event: (event) => {
-        if (turn === this.#turn) this.#take(event);
+        if (generation === this.#generation) this.#take(event);
       },
       ended: (reason) => {
-        if (turn === this.#turn) this.#listener.ended(reason);
+        if (generation === this.#generation) this.#listener.ended(reason);
       },
     });
     // What the hub keeps is told before it returns, and may have been enough.
-    if (turn === this.#turn) this.#place = place;
-    else place.cancel();
+    if (generation === this.#generation) this.#subscription = subscription;
+    else subscription.cancel();
   }
 
   #take(event: HubEvent): void {
     if (event.revision > this.#delivered && this.#listener.isFull()) {
-      this.#turn++;
+      this.#generation++;
       this.#isPaused = true;
-      this.#place?.cancel();
+      this.#subscription?.cancel();
       return;
     }
     this.#delivered = event.revision;

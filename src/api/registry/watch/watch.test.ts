@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { refusal, TestCluster, valueAt } from "../cluster.test_support.ts";
+import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
 
 const labelled = (name: string, app: string, data: Record<string, string> = {}) => ({
   metadata: { name, labels: { app } },
@@ -129,7 +129,7 @@ describe("a watch", () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", labelled("a", "x"));
     await cluster.store.compact(3);
-    const error = await refusal(cluster.watch("configmaps", { resourceVersion: "1" }).next());
+    const error = await rejectionOf(cluster.watch("configmaps", { resourceVersion: "1" }).next());
     expect([error.code, error.reason, error.message]).toEqual([410, "Expired", "too old resource version: 1 (3)"]);
   });
 
@@ -159,7 +159,7 @@ describe("a watch", () => {
     expect(await slow.names(1)).toEqual(["ADDED a"]);
     await change(cluster, 2_500);
     await cluster.store.compact(cluster.store.revision);
-    const error = await refusal(
+    const error = await rejectionOf(
       (async () => {
         for (let at = 0; at < 2_500; at++) await slow.next();
       })(),
@@ -205,7 +205,7 @@ describe("a watch", () => {
     const first = watch.next();
     await cluster.create("configmaps", labelled("a", "x"));
     expect((await first)?.type).toBe("ADDED");
-    const pending = refusal(watch.next());
+    const pending = rejectionOf(watch.next());
     await cluster.store.close();
     expect((await pending).code).toBe(503);
   });

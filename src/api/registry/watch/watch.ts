@@ -7,11 +7,11 @@ import type { CoreEvent } from "../../core.ts";
 import { deepFreeze, type StoredObject } from "../object.ts";
 import type { Registry, Subject } from "../registry.ts";
 import { collectionPrefix } from "../storage/keys.ts";
-import { checkWatchOptions, tooLarge } from "../verbs/list_cursor.ts";
+import { checkWatchOptions, resourceVersionTooLarge } from "../verbs/list_cursor.ts";
 import { integerOf, isTrue, type Query, revisionOf, type Selection, selectionOf } from "../verbs/query.ts";
 import { listObjects } from "../verbs/read.ts";
 import { ConvertedEvents } from "../versions.ts";
-import { Inbox } from "./event_queue.ts";
+import { WatchEventQueue } from "./event_queue.ts";
 import { atRevision, type HubEvent } from "./hub.ts";
 import { PacedSubscription } from "./paced_subscription.ts";
 
@@ -63,7 +63,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
   readonly #registry: Registry;
   readonly #subject: Subject;
   readonly #plan: WatchPlan;
-  readonly #inbox: Inbox;
+  readonly #inbox: WatchEventQueue;
   #begun: Promise<void> | undefined;
   #live = false;
   /** The present state, which comes before every change. */
@@ -77,7 +77,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
     this.#registry = registry;
     this.#subject = subject;
     this.#plan = plan;
-    this.#inbox = new Inbox({
+    this.#inbox = new WatchEventQueue({
       clock: registry.clock,
       signal,
       timeoutMs: plan.timeoutMs,
@@ -132,7 +132,7 @@ export class ObjectWatch implements AsyncIterableIterator<CoreEvent> {
     if (from === undefined) {
       const list = await listObjects(this.#registry, this.#subject, this.#plan.selectors);
       from = Number(list.metadata.resourceVersion);
-      if (atLeast > from) throw tooLarge(atLeast, from);
+      if (atLeast > from) throw resourceVersionTooLarge(atLeast, from);
       if (initial) for (const object of list.items) this.#initial.push({ type: "ADDED", object });
       if (marksEnd) this.#initial.push(bookmarkOf(kind, from, true));
     }
