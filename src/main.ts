@@ -122,8 +122,8 @@ async function commandLine(): Promise<number> {
     version,
     runningNode: async () => (await import("./server/process/host.ts")).runningNode(),
     uninstall: {
-      survey: async (node) => (await import("./server/process/uninstall.ts")).surveyMachine(node),
-      remove: async (node, say) => (await import("./server/process/uninstall.ts")).clearMachine(node, say),
+      survey: async (node) => (await import("./server/process/uninstall.ts")).surveyHost(node),
+      remove: async (node, say) => (await import("./server/process/uninstall.ts")).cleanHost(node, say),
     },
   });
 }

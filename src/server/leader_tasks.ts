@@ -10,22 +10,27 @@ import { startScheduler } from "../control/scheduler/scheduler.ts";
 import { describeError } from "../env/log.ts";
 import { idText } from "../store/membership/members_file.ts";
 import { alertFindings } from "./alerts/alert_findings.ts";
-import { keepAlerts } from "./alerts/alert_loop.ts";
+import { runAlerts } from "./alerts/alert_loop.ts";
 import type { ApiServer } from "./api/api_server.ts";
-import type { ApiFront } from "./api/request_filters.ts";
+import type { RequestFilters } from "./api/request_filters.ts";
 import { backupArchive } from "./datastore/backup_archive.ts";
-import { keepBackups } from "./datastore/backup_schedule.ts";
-import { whileLeading } from "./leadership.ts";
-import type { Parts } from "./lifecycle.ts";
-import { isMachineSilent } from "./members/host_probe.ts";
-import { membersSeenBy } from "./members/member_list.ts";
+import { runBackupSchedule } from "./datastore/backup_schedule.ts";
+import { runWhileLeader } from "./leadership.ts";
+import type { Lifecycle } from "./lifecycle.ts";
+import { isHostUnreachable } from "./members/host_probe.ts";
+import { listMembers } from "./members/member_list.ts";
 import type { Datastore } from "./members/membership.ts";
 import type { Config } from "./process/config.ts";
 import { serverPortsOf } from "./process/server_ports.ts";
 import type { ServerEnv } from "./server_env.ts";
 
 /** What lies in the store in the clear, or under an older key, is written anew. */
-export function keepEncrypted({ core }: ApiServer, { store }: Datastore, { log }: ServerEnv, parts: Parts): void {
+export function startReencryption(
+  { core }: ApiServer,
+  { store }: Datastore,
+  { log }: ServerEnv,
+  lifecycle: Lifecycle,
+): void {
   const reseal = async () => {
     try {
       const rewritten = await core.reseal();
@@ -36,68 +41,68 @@ export function keepEncrypted({ core }: ApiServer, { store }: Datastore, { log }
       });
     }
   };
-  parts.keep("encryption", whileLeading(store, parts.ending, reseal));
+  lifecycle.run("encryption", runWhileLeader(store, lifecycle.ending, reseal));
 }
 
 /** On the schedule that the cluster has, if it has one. */
-export function backUp(
+export function startScheduledBackups(
   api: ApiServer,
   { store, cluster }: Datastore,
   config: Config,
   env: ServerEnv,
-  parts: Parts,
+  lifecycle: Lifecycle,
 ): void {
   if (cluster === undefined) return;
   const { admin: client } = api;
-  const archive = () => backupArchive({ ...api, ...env, config, client, store: cluster });
+  const archive = () => backupArchive({ ...api, authority: api.ca, ...env, config, client, store: cluster });
   const incarnation = () => idText(cluster.status().clusterId);
   const log = env.log.with({ area: "backup" });
   const options = { ...env, client, archive, incarnation, nodeName: config.nodeName, log };
-  parts.keep(
+  lifecycle.run(
     "scheduled backups",
-    whileLeading(store, parts.ending, (_term, signal) => keepBackups(options, signal)),
+    runWhileLeader(store, lifecycle.ending, (_term, signal) => runBackupSchedule(options, signal)),
   );
 }
 
 /** Whom the cluster's Secret for it names hears of what is wrong. */
-export function alert(
+export function startAlerts(
   api: ApiServer,
   { store, cluster }: Datastore,
   kubelets: KubeletDirectory,
   { nodeName }: Config,
   env: ServerEnv,
-  parts: Parts,
+  lifecycle: Lifecycle,
 ): void {
-  const { admin: client, authority } = api;
+  const { admin: client, ca: authority } = api;
   const sources = {
     ...env,
     client,
     kubelets,
-    servers: () => cluster && membersSeenBy(cluster, env.clock),
+    servers: () => cluster && listMembers(cluster, env.clock),
     authorityPem: authority.certificatePem,
   };
   const log = env.log.with({ area: "alerts" });
   const options = { ...env, client, log, nodeName, findings: () => alertFindings(sources) };
-  parts.keep(
+  lifecycle.run(
     "alerts",
-    whileLeading(store, parts.ending, (_term, signal) => keepAlerts(options, signal)),
+    runWhileLeader(store, lifecycle.ending, (_term, signal) => runAlerts(options, signal)),
   );
 }
 
 /** Controllers and scheduler run where the lead is, and what they write counts in its term only. */
-export function lead(
+export function startControlLoops(
   api: ApiServer,
-  { checkExtension, readExtension }: ApiFront,
+  { checkExtension, readExtension }: RequestFilters,
   { store, servers }: Datastore,
   meters: ControllerMetrics,
   config: Config,
   env: ServerEnv,
-  parts: Parts,
+  lifecycle: Lifecycle,
 ): void {
   const { clock, random, log, pki } = env;
   const certificateAuthority: CertificateAuthority = {
     readRequest: (pem) => pki.readRequest(pem),
-    certify: (pem, certification) => pki.certify(api.authority, pem, certification),
+    certify: (pem, certification) => pki.certify(api.ca, pem, certification),
   };
   const { caFile, ...acme } = config.acme;
   const certificates: CertificateOptions = {
@@ -121,10 +126,10 @@ export function lead(
         clusterCidr: config.clusterCidr,
         clusterDomain: config.clusterDomain,
         clusterDns: config.disable.includes("dns") ? undefined : config.clusterDns,
-        clusterCaPem: api.authority.certificatePem,
+        clusterCaPem: api.ca.certificatePem,
         isServerReachable: (nodeName) => servers.reachability(nodeName),
         leaderName: config.nodeName,
-        isMachineSilent: (address) => isMachineSilent(env, address, config.httpsListenPort),
+        isMachineSilent: (address) => isHostUnreachable(env, address, config.httpsListenPort),
         checkExtension,
         readExtension,
         onlyApi: config.disable.includes("controllers"),
@@ -141,6 +146,7 @@ export function lead(
     );
   const schedule = (term: number, signal: AbortSignal) =>
     startScheduler({ client: api.leadersClient("system:kube-scheduler", term), clock, random, log }, signal);
-  parts.keep("controllers", whileLeading(store, parts.ending, startAllControllers));
-  if (!config.disable.includes("scheduler")) parts.keep("scheduler", whileLeading(store, parts.ending, schedule));
+  lifecycle.run("controllers", runWhileLeader(store, lifecycle.ending, startAllControllers));
+  if (!config.disable.includes("scheduler"))
+    lifecycle.run("scheduler", runWhileLeader(store, lifecycle.ending, schedule));
 }

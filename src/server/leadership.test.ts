@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { whileLeading } from "./leadership.ts";
+import { runWhileLeader } from "./leadership.ts";
 
 /** A store whose lead comes and goes as a test says. */
 function leading() {
@@ -27,7 +27,7 @@ test("work runs in each term that this server leads, one after the other, and en
   const { store, lead, listeners } = leading();
   const end = new AbortController();
   const story: string[] = [];
-  const done = whileLeading(store, end.signal, async (term, signal) => {
+  const done = runWhileLeader(store, end.signal, async (term, signal) => {
     story.push(`begin ${term}`);
     await new Promise<void>((resolve) => signal.addEventListener("abort", () => resolve(), { once: true }));
     await settle();
@@ -57,7 +57,7 @@ test("a server that leads already begins at once, and one that ends leaves nothi
   lead(1);
   const end = new AbortController();
   const terms: number[] = [];
-  const done = whileLeading(store, end.signal, async (term) => {
+  const done = runWhileLeader(store, end.signal, async (term) => {
     terms.push(term);
   });
   await settle();

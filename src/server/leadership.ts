@@ -4,7 +4,7 @@ import type { Store } from "../store/store.ts";
  * Runs `work` while this server leads: anew in each term, and only once that of the term before has ended. Resolves when `signal`
  * is aborted and the last one has ended. `work` ends when its own signal is aborted, and rejects for nothing.
  */
-export async function whileLeading(
+export async function runWhileLeader(
   store: Pick<Store, "onLeadership">,
   signal: AbortSignal,
   work: (term: number, signal: AbortSignal) => Promise<void>,

@@ -11,7 +11,7 @@ interface Closing {
 }
 
 /** What runs in a server, and how it ends: signals first, then connections, then the parts, the store last. */
-export class Parts {
+export class Lifecycle {
   readonly #env: Pick<Env, "clock" | "log">;
   readonly #ending = new AbortController();
   readonly #signals: (() => void)[] = [];
@@ -29,7 +29,7 @@ export class Parts {
   }
 
   /** Keeps a part running until the end; a part that fails by itself is a bug worth a line. */
-  keep(part: string, work: Promise<unknown>): void {
+  run(part: string, work: Promise<unknown>): void {
     const ended = work.catch((error: unknown) => {
       if (this.ending.aborted) return;
       this.#env.log.error("a server component stopped unexpectedly", { part, error: describeError(error) });

@@ -44,10 +44,10 @@ async function recorded({ clock, log }: Simulation) {
   const failed = (error: Error) => void events.push(`failed: ${error.message}`);
   // startRejoining uses only these three.
   const env = { clock, log, failed } as unknown as ServerEnv;
-  const server = await startRejoining(env, async (own, parts) => {
+  const server = await startRejoining(env, async (own, lifecycle) => {
     const run = runs.push(own);
     events.push(`start ${run}`);
-    parts.onStop(() => events.push(`stop ${run}`));
+    lifecycle.onStop(() => events.push(`stop ${run}`));
     return { url: "", ready: Promise.resolve() } as Server;
   });
   return { events, runs, server };

@@ -3,23 +3,23 @@
  * next start joins the cluster as a new member. That start happens here, in the same process.
  */
 import { RejoinRequiredError } from "../store/membership/members_file.ts";
-import { Parts } from "./lifecycle.ts";
+import { Lifecycle } from "./lifecycle.ts";
 import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
 
 /** Starts the parts of a server, and stops and restarts them whenever the store has lost its membership. */
 export async function startRejoining(
   env: ServerEnv,
-  startParts: (env: ServerEnv, parts: Parts) => Promise<Server>,
+  startParts: (env: ServerEnv, lifecycle: Lifecycle) => Promise<Server>,
 ): Promise<Server> {
   const ready = Promise.withResolvers<void>();
   ready.promise.catch(() => undefined);
-  let parts: Parts;
+  let lifecycle: Lifecycle;
   let isStopped = false;
 
   const start = async (): Promise<Server> => {
-    const own = new Parts(env);
-    parts = own;
+    const own = new Lifecycle(env);
+    lifecycle = own;
     const lost = Promise.withResolvers<void>();
     let isLost = false;
     const failed = (error: Error) => {
@@ -62,7 +62,7 @@ export async function startRejoining(
     },
     stop() {
       isStopped = true;
-      return parts.stop();
+      return lifecycle.stop();
     },
   };
 }

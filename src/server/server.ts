@@ -16,16 +16,16 @@ import { serveApi } from "./api/api_port.ts";
 import { openApiServer } from "./api/api_server.ts";
 import { serveKubelet } from "./api/kubelet_port.ts";
 import { kubeletDirectory } from "./api/kubelets.ts";
-import { openApiFront } from "./api/request_filters.ts";
-import { keepClusterUid } from "./datastore/cluster_uid.ts";
+import { createRequestFilters } from "./api/request_filters.ts";
+import { saveClusterUid } from "./datastore/cluster_uid.ts";
 import { openEmbeddedDatastore } from "./datastore/embedded_datastore.ts";
 import { serveEtcd } from "./datastore/etcd_port.ts";
-import { openSharedEtcd } from "./datastore/external_etcd.ts";
-import { keepLastWords } from "./history/crash_logs.ts";
-import { keepHistory } from "./history/run_history.ts";
-import { alert, backUp, keepEncrypted, lead } from "./leader_tasks.ts";
-import type { Parts } from "./lifecycle.ts";
-import { followPods, keepDiary, startKubelet, startLocalStorage } from "./node/start_kubelet.ts";
+import { openExternalEtcd } from "./datastore/external_etcd.ts";
+import { recordCrashLogs } from "./history/crash_logs.ts";
+import { runHistory } from "./history/run_history.ts";
+import { startAlerts, startControlLoops, startReencryption, startScheduledBackups } from "./leader_tasks.ts";
+import type { Lifecycle } from "./lifecycle.ts";
+import { startKubelet, startLocalStorage, startNodeStats, watchNodePods } from "./node/start_kubelet.ts";
 import { announceAddresses, startProxy } from "./node/start_proxy.ts";
 import type { Config } from "./process/config.ts";
 import { startRejoining } from "./rejoining.ts";
@@ -39,10 +39,10 @@ export type { Server };
  * was started until then is stopped again.
  */
 export function startServer(config: Config, env: ServerEnv): Promise<Server> {
-  return startRejoining(env, (ownEnv, parts) => startParts(config, ownEnv, parts));
+  return startRejoining(env, (ownEnv, lifecycle) => startParts(config, ownEnv, lifecycle));
 }
 
-async function startParts(config: Config, env: ServerEnv, parts: Parts): Promise<Server> {
+async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle): Promise<Server> {
   const { disk, random } = env;
   await disk.makeDirectory(config.dataDir);
   const credentials = { disk, random, dataDir: config.dataDir };
@@ -50,46 +50,46 @@ async function startParts(config: Config, env: ServerEnv, parts: Parts): Promise
   // The store: nothing is true that is not in it.
   const datastore =
     config.datastore === undefined
-      ? await openEmbeddedDatastore(config, env, credentials, parts.ending)
-      : await openSharedEtcd(config.datastore, config, env, credentials);
-  parts.atEnd("store", () => datastore.store.close());
-  parts.keep("membership", datastore.keepPlace(parts.ending));
+      ? await openEmbeddedDatastore(config, env, credentials, lifecycle.ending)
+      : await openExternalEtcd(config.datastore, config, env, credentials);
+  lifecycle.atEnd("store", () => datastore.store.close());
+  lifecycle.run("membership", datastore.maintainMembership(lifecycle.ending));
 
   const meters = new ControllerMetrics(env.clock);
   let kubelet: KubeletLink | undefined;
   let images: ImageService | undefined;
   let kubelets: KubeletDirectory = () => undefined;
-  const api = await openApiServer(datastore, config, env, credentials, (nodeName) => kubelets(nodeName), parts);
+  const api = await openApiServer(datastore, config, env, credentials, (nodeName) => kubelets(nodeName), lifecycle);
   kubelets = kubeletDirectory({ api, datastore }, () => kubelet, config, env);
   const clusterUid = (await api.admin.get(namespaceKind, { name: "kube-system" })).metadata.uid;
-  await keepClusterUid(disk, config.dataDir, clusterUid);
+  await saveClusterUid(disk, config.dataDir, clusterUid);
 
   // What clients reach from outside.
-  const front = await openApiFront({ api, store: datastore.store, credentials }, config, env, parts.ending);
-  parts.atEnd("audit log", () => front.close());
-  const history = keepHistory(api, datastore, config, env, parts);
+  const front = await createRequestFilters({ api, store: datastore.store, credentials }, config, env, lifecycle.ending);
+  lifecycle.atEnd("audit log", () => front.close());
+  const history = runHistory(api, datastore, config, env, lifecycle);
   const apiPort = await serveApi(
     { api, front, datastore, credentials, kubelets, meters, history, images: () => images },
     config,
     env,
-    parts,
+    lifecycle,
   );
   const { etcdPort } = config;
   if (etcdPort !== undefined && datastore.cluster !== undefined) {
-    const port = await serveEtcd(datastore.cluster, { ...config, etcdPort }, env, parts.ending);
-    parts.first("etcd's port", () => port.close());
-    parts.keep("etcd's certificates", port.renewing);
+    const port = await serveEtcd(datastore.cluster, { ...config, etcdPort }, env, lifecycle.ending);
+    lifecycle.first("etcd's port", () => port.close());
+    lifecycle.run("etcd's certificates", port.renewing);
   }
 
-  keepEncrypted(api, datastore, env, parts);
-  backUp(api, datastore, config, env, parts);
-  alert(api, datastore, kubelets, config, env, parts);
+  startReencryption(api, datastore, env, lifecycle);
+  startScheduledBackups(api, datastore, config, env, lifecycle);
+  startAlerts(api, datastore, kubelets, config, env, lifecycle);
   // Of a new cluster: what comes now has its rights by them.
   await api.defaultRoles;
-  lead(api, front, datastore, meters, config, env, parts);
+  startControlLoops(api, front, datastore, meters, config, env, lifecycle);
 
   // This node: the proxy carries Services, and the kubelet comes last, for it starts what the others have decided.
-  const pods = config.disable.includes("kubelet") ? undefined : followPods(api, config, env, parts);
+  const pods = config.disable.includes("kubelet") ? undefined : watchNodePods(api, config, env, lifecycle);
   let proxy: ProxyController | undefined;
   let httpFigures: ProxyLink["figures"];
   let http: HttpState | undefined;
@@ -99,10 +99,10 @@ async function startParts(config: Config, env: ServerEnv, parts: Parts): Promise
       http = state;
     });
     httpFigures = link.figures;
-    parts.onStop(() => connected.close());
+    lifecycle.onStop(() => connected.close());
     const withPorts = { ...env, machinePorts: portsOfOthers(env.machinePorts, link) };
-    proxy = startProxy(api, pods, apiPort, link, config, withPorts, parts);
-    if (!config.disable.includes("load-balancer")) announceAddresses(api, datastore, config, withPorts, parts);
+    proxy = startProxy(api, pods, apiPort, link, config, withPorts, lifecycle);
+    if (!config.disable.includes("load-balancer")) announceAddresses(api, datastore, config, withPorts, lifecycle);
   }
   let ready = Promise.resolve();
   if (pods !== undefined) {
@@ -115,20 +115,20 @@ async function startParts(config: Config, env: ServerEnv, parts: Parts): Promise
       httpFigures,
       http: () => http,
     };
-    const started = await startKubelet(needs, config, env, parts);
-    kubelet = keepDiary(started.link, needs, config, env, parts);
+    const started = await startKubelet(needs, config, env, lifecycle);
+    kubelet = startNodeStats(started.link, needs, config, env, lifecycle);
     images = started.images;
     if (history !== undefined) {
       const { nodeName } = config;
       const options = { ...env, pods, kubelet, store: datastore.store, nodeName };
-      parts.keep("last container log lines", keepLastWords(options, parts.ending));
+      lifecycle.run("last container log lines", recordCrashLogs(options, lifecycle.ending));
     }
-    parts.keep(
+    lifecycle.run(
       "kubelet metrics",
-      serveKubelet({ api, credentials }, () => kubelet, config, env, parts),
+      serveKubelet({ api, credentials }, () => kubelet, config, env, lifecycle),
     );
     ready = started.ready;
-    if (!config.disable.includes("local-storage")) startLocalStorage(api, config, env, parts);
+    if (!config.disable.includes("local-storage")) startLocalStorage(api, config, env, lifecycle);
   }
-  return { url: `https://${config.nodeIp}:${apiPort}`, client: api.admin, ready, stop: () => parts.stop() };
+  return { url: `https://${config.nodeIp}:${apiPort}`, client: api.admin, ready, stop: () => lifecycle.stop() };
 }

@@ -14,10 +14,10 @@ import type { ApiPortEnv } from "./api/api_port.ts";
 import type { KubeletsEnv } from "./api/kubelets.ts";
 import type { EmbeddedDatastoreEnv } from "./datastore/embedded_datastore.ts";
 import type { EtcdEnv } from "./datastore/etcd_port.ts";
-import type { SharedEtcdEnv } from "./datastore/external_etcd.ts";
+import type { ExternalEtcdEnv } from "./datastore/external_etcd.ts";
 
 /** Every effect of a node: what its parts need, and what the node itself does. */
-export interface ServerEnv extends ApiPortEnv, KubeletsEnv, EmbeddedDatastoreEnv, EtcdEnv, SharedEtcdEnv {
+export interface ServerEnv extends ApiPortEnv, KubeletsEnv, EmbeddedDatastoreEnv, EtcdEnv, ExternalEtcdEnv {
   /** The engine, speaking only of containers of this cluster. */
   readonly containerRuntime: (clusterUid: string) => ContainerRuntime;
   /** Absent where the runtime is not Docker. */

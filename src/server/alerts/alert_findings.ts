@@ -117,11 +117,11 @@ export async function servedCertificates(
       },
     ];
   };
-  const authority = await pki.inspect(authorityPem);
+  const ca = await pki.inspect(authorityPem);
   const own = {
     name: clusterCaName,
-    notBeforeMs: authority.notBefore,
-    notAfterMs: authority.notAfter,
+    notBeforeMs: ca.notBefore,
+    notAfterMs: ca.notAfter,
     command: "wherry doctor",
   };
   return [own, ...(await Promise.all(items.map(read))).flat()];

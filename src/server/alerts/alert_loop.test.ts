@@ -9,7 +9,7 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { simulate } from "../../sim/simulation.ts";
-import { keepAlerts } from "./alert_loop.ts";
+import { runAlerts } from "./alert_loop.ts";
 
 const minuteMs = 60_000;
 const settings = `
@@ -63,7 +63,7 @@ class World {
     };
     const mailer = { send: async (mail: Mail) => void this.mails.push(mail) };
     const options = { clock, client, log, httpClient, mailer, nodeName: "n1", findings: async () => this.findings };
-    void keepAlerts(options, AbortSignal.any([term.signal, sim.signal]));
+    void runAlerts(options, AbortSignal.any([term.signal, sim.signal]));
     return () => term.abort();
   }
 

@@ -13,7 +13,7 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 import { type Secret, secretKind } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import { Messenger } from "./notifier.ts";
+import { Notifier } from "./notifier.ts";
 
 export interface AlertOptions extends DeliveryContext {
   readonly client: Client;
@@ -29,7 +29,7 @@ const evaluationIntervalMs = 30_000;
 const deliveryGraceMs = 1000;
 
 /** As the leader, until `signal` is aborted. */
-export async function keepAlerts(options: AlertOptions, signal: AbortSignal): Promise<void> {
+export async function runAlerts(options: AlertOptions, signal: AbortSignal): Promise<void> {
   const { clock, log } = options;
   const loop = new AlertLoop(options);
   let failure = "";
@@ -49,7 +49,7 @@ export async function keepAlerts(options: AlertOptions, signal: AbortSignal): Pr
 class AlertLoop {
   readonly #options: AlertOptions;
   readonly #events: EventRecorder;
-  readonly #messenger: Messenger;
+  readonly #messenger: Notifier;
   /** What lies in the ConfigMap; undefined: it was not read yet. */
   #written: string | undefined;
   #report: AlertReport = { state: undefined, problem: undefined, trial: undefined };
@@ -64,7 +64,7 @@ class AlertLoop {
     const { client, clock, log, nodeName: host } = options;
     this.#options = options;
     this.#events = new EventRecorder({ client, clock, log, component: "wherry-alerts", host });
-    this.#messenger = new Messenger(options);
+    this.#messenger = new Notifier(options);
   }
 
   async sync(signal: AbortSignal): Promise<void> {

@@ -28,7 +28,7 @@ const stuckMs = 600_000;
 const longestRetryAfterMs = 3_600_000;
 
 /** Sends to each target in the background, so that a stuck target delays nothing else. */
-export class Messenger {
+export class Notifier {
   readonly #means: DeliveryContext;
   readonly #failures = new Map<string, Failure>();
   /** By target. An entry stays until `collect` has taken its result. */

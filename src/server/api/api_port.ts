@@ -23,16 +23,16 @@ import type { Env } from "../../env/env.ts";
 import type { Listening } from "../../env/http.ts";
 import { formatIpv4, ipv4ToNumber } from "../../lib/ipv4.ts";
 import { exposition } from "../../lib/prometheus_text.ts";
-import { clusterDiary } from "../console/cluster_stats.ts";
-import { sharedEtcdDesk } from "../datastore/external_etcd.ts";
-import type { Parts } from "../lifecycle.ts";
-import { createClusterDesk, type Datastore } from "../members/membership.ts";
+import { clusterStats } from "../console/cluster_stats.ts";
+import { externalEtcdClusterService } from "../datastore/external_etcd.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import { createClusterService, type Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
 import type { ApiServer } from "./api_server.ts";
 import { oidcSettings } from "./authentication.ts";
 import { clusterTraffic } from "./cluster_traffic.ts";
 import { healthChecks } from "./health_checks.ts";
-import type { ApiFront } from "./request_filters.ts";
+import type { RequestFilters } from "./request_filters.ts";
 
 export interface ApiPortEnv extends Env {
   /** Wherry's own: "0.1.0". */
@@ -43,7 +43,7 @@ export interface ApiPortEnv extends Env {
 
 export interface ApiPortOptions {
   readonly api: ApiServer;
-  readonly front: ApiFront;
+  readonly front: RequestFilters;
   readonly datastore: Datastore;
   readonly credentials: CredentialOptions;
   readonly kubelets: KubeletDirectory;
@@ -57,10 +57,10 @@ export async function serveApi(
   options: ApiPortOptions,
   config: Config,
   env: ApiPortEnv,
-  parts: Parts,
+  lifecycle: Lifecycle,
 ): Promise<number> {
   const { api, front, datastore } = options;
-  const { core, authority } = api;
+  const { core, ca: authority } = api;
   const { clock, disk, random, log } = env;
   const certificate = await loadCertificate(options, config, env);
   let isNew = true;
@@ -79,7 +79,7 @@ export async function serveApi(
     issuer: core.authentication,
     kubelets: options.kubelets,
     traffic: (isSeen) => clusterTraffic({ client: api.admin, kubelets: options.kubelets, clock }, isSeen),
-    stats: clusterDiary({
+    stats: clusterStats({
       ...env,
       client: api.admin,
       kubelets: options.kubelets,
@@ -90,8 +90,8 @@ export async function serveApi(
     build: { version: env.version },
     cluster:
       datastore.cluster === undefined
-        ? sharedEtcdDesk(authority)
-        : createClusterDesk({
+        ? externalEtcdClusterService(authority)
+        : createClusterService({
             store: datastore.cluster,
             config,
             client: api.admin,
@@ -110,7 +110,7 @@ export async function serveApi(
       problem: datastore.problem,
       isLoading: () => core.authorizer.loading !== undefined,
       isNew: () => isNew,
-      ending: parts.ending,
+      ending: lifecycle.ending,
     }),
     metrics: () => exposition([...options.meters.families(), ...api.requests.families(), ...front.families()]),
     jsonBytes: createJsonBytes(),
@@ -139,10 +139,10 @@ export async function serveApi(
     },
     served,
   );
-  parts.first("https", () => listening.close(1000));
-  parts.keep(
+  lifecycle.first("https", () => listening.close(1000));
+  lifecycle.run(
     "certificates",
-    renewCertificate(listening, certificate.certificatePem, options, config, env, parts.ending),
+    renewCertificate(listening, certificate.certificatePem, options, config, env, lifecycle.ending),
   );
 
   const local = config.bindAddress === "0.0.0.0" ? "127.0.0.1" : config.bindAddress;
@@ -165,7 +165,7 @@ async function writeKubeconfig(disk: Disk, path: string, access: KubeconfigOptio
 }
 
 interface CertificateOptions {
-  readonly api: Pick<ApiServer, "authority">;
+  readonly api: Pick<ApiServer, "ca">;
   readonly credentials: CredentialOptions;
 }
 
@@ -177,7 +177,7 @@ export function loadCertificate({ api, credentials }: CertificateOptions, config
     serviceIp: firstAddress(config.serviceCidr),
     clusterDomain: config.clusterDomain,
   };
-  return loadServerCertificate(pki, api.authority, names, { ...credentials, nowMs: clock.now() });
+  return loadServerCertificate(pki, api.ca, names, { ...credentials, nowMs: clock.now() });
 }
 
 /** Until `signal` is aborted. */

@@ -17,21 +17,21 @@ import { allKinds, fallbackKinds } from "../../kinds/all.ts";
 import { loadGatewayDefinitions } from "../../kinds/gateway/definitions.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { KeyRing, keyBytes, loadEncryptionKeys } from "../datastore/encryption.ts";
-import { noteChanges } from "../history/changes.ts";
-import { whileLeading } from "../leadership.ts";
-import type { Parts } from "../lifecycle.ts";
-import { type Datastore, keepApiAddresses } from "../members/membership.ts";
+import { recordChanges } from "../history/changes.ts";
+import { runWhileLeader } from "../leadership.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import { type Datastore, syncApiAddresses } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
 import { ApiFailover } from "./api_failover.ts";
-import { signInOptions } from "./authentication.ts";
-import { frontProxyAuthority } from "./front_proxy.ts";
+import { authenticationOptions } from "./authentication.ts";
+import { frontProxyCaKey } from "./front_proxy.ts";
 import { agentOf, componentIdentity, inProcessTransport } from "./in_process_transport.ts";
 
 export interface ApiServer {
   readonly core: RunningApiCore;
   readonly kinds: KindRegistry;
   /** Signs what clients and servers of the cluster are known by. */
-  readonly authority: KeyPair;
+  readonly ca: KeyPair;
   readonly adminToken: string;
   readonly cipher: ValueCipher;
   readonly encryption: KeyRing;
@@ -54,7 +54,7 @@ export async function openApiServer(
   env: Env,
   credentials: CredentialOptions,
   kubelets: KubeletDirectory,
-  parts: Parts,
+  lifecycle: Lifecycle,
 ): Promise<ApiServer> {
   const { clock, random, log } = env;
   // What is secret is encrypted before the store sees it.
@@ -62,7 +62,7 @@ export async function openApiServer(
   const encryptionKeys = await loadEncryptionKeys(credentials, authority.privateKeyPem);
   const cipher = new ValueCipher(random, keyBytes(encryptionKeys), [
     ...config.encryptResources.map((resource) => collectionPrefix(resource)),
-    frontProxyAuthority,
+    frontProxyCaKey,
     signingKeysStoreKey,
   ]);
   const adminToken = await loadAdminToken(credentials, config.server === undefined ? config.token : undefined);
@@ -80,11 +80,11 @@ export async function openApiServer(
     cipher,
     httpClient: env.httpClient,
     kubelets,
-    authentication: await signInOptions(config, adminToken, env),
+    authentication: await authenticationOptions(config, adminToken, env),
     builtInDefinitions: loadGatewayDefinitions,
-    changed: config.history.maxDays === 0 ? undefined : noteChanges(store, env),
+    changed: config.history.maxDays === 0 ? undefined : recordChanges(store, env),
   });
-  parts.onStop(() => core.close());
+  lifecycle.onStop(() => core.close());
   await core.refreshKinds();
 
   const ensureObjects = (addresses: readonly string[]) =>
@@ -96,14 +96,14 @@ export async function openApiServer(
     }),
   );
   await core.authorizer.loading;
-  parts.keep(
+  lifecycle.run(
     "api endpoints",
-    whileLeading(store, parts.ending, (_term, signal) => keepApiAddresses(servers, env, ensureObjects, signal)),
+    runWhileLeader(store, lifecycle.ending, (_term, signal) => syncApiAddresses(servers, env, ensureObjects, signal)),
   );
 
   const requests = new ClientMetrics(clock, `${config.nodeIp}:${config.httpsListenPort}`);
   const failover = new ApiFailover({ ...env, servers, caPem: authority.certificatePem, adminToken });
-  parts.keep("api failover", failover.run(parts.ending));
+  lifecycle.run("api failover", failover.run(lifecycle.ending));
   // Other servers' requests for logs and exec are verified with these keys, and a full disk would prevent reading them.
   core.authentication.keys.load().catch(() => undefined);
   const clientOf = (name: string, group?: string) => {
@@ -117,7 +117,7 @@ export async function openApiServer(
   return {
     core,
     kinds,
-    authority,
+    ca: authority,
     adminToken,
     cipher,
     encryption: new KeyRing(

@@ -10,7 +10,11 @@ import type { Config } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
 
 /** Rejects with ConfigError when a file that the settings name cannot be used. */
-export async function signInOptions(config: Config, adminToken: string, env: Env): Promise<AuthenticationOptions> {
+export async function authenticationOptions(
+  config: Config,
+  adminToken: string,
+  env: Env,
+): Promise<AuthenticationOptions> {
   const tokens = [
     knownToken(adminToken, { name: "wherry-admin", groups: ["system:masters"] }),
     ...(await staticTokens(config.tokenAuthFile, env.disk)),

@@ -7,12 +7,12 @@ import type { KeyPair } from "../../env/pki.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Store } from "../../store/store.ts";
-import { storedAuthority } from "../datastore/stored_ca.ts";
+import { loadStoredCa } from "../datastore/stored_ca.ts";
 
 /** Where its authority lies in the store. */
-export const frontProxyAuthority = "/wherry/front-proxy-authority";
+export const frontProxyCaKey = "/wherry/front-proxy-authority";
 const frontProxy = {
-  key: frontProxyAuthority,
+  key: frontProxyCaKey,
   commonName: "wherry-front-proxy-ca",
   of: "extension servers",
 };
@@ -30,9 +30,9 @@ export function frontProxyCertificate(
 ): () => Promise<KeyPair> {
   let kept: { readonly pair: Promise<KeyPair>; readonly until: number } | undefined;
   const load = async () => {
-    const authority = await storedAuthority(store, pki, frontProxy, cipher);
+    const ca = await loadStoredCa(store, pki, frontProxy, cipher);
     const options = { ...credentials, nowMs: clock.now() };
-    return loadCertificate(pki, authority, commonName, { commonName, usages: ["client"] }, options);
+    return loadCertificate(pki, ca, commonName, { commonName, usages: ["client"] }, options);
   };
   return () => {
     if (kept && clock.monotonicMs() < kept.until) return kept.pair;
@@ -53,7 +53,7 @@ export async function publishFrontProxy(
   client: Client,
   clientCaPem: string,
 ) {
-  const { certificatePem } = await storedAuthority(store, pki, frontProxy, cipher);
+  const { certificatePem } = await loadStoredCa(store, pki, frontProxy, cipher);
   const data = {
     "client-ca-file": clientCaPem,
     "requestheader-client-ca-file": certificatePem,

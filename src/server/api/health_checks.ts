@@ -1,7 +1,7 @@
 import type { HealthCheck } from "../../api/http/health.ts";
 import type { Store } from "../../store/store.ts";
 
-export interface HealthFacts {
+export interface HealthState {
   readonly store: Pick<Store, "status">;
   /** Of an external etcd: why it is not to be relied on. */
   readonly problem: (() => string | undefined) | undefined;
@@ -14,7 +14,7 @@ export interface HealthFacts {
 }
 
 /** What /readyz and /livez look at, by the names that Kubernetes has for it and people exclude. */
-export function healthChecks({ store, problem, isLoading, isNew, ending }: HealthFacts): HealthCheck[] {
+export function healthChecks({ store, problem, isLoading, isNew, ending }: HealthState): HealthCheck[] {
   return [
     problem === undefined
       ? {

@@ -5,7 +5,7 @@ import type { KubeletLink } from "../../api/kubelet_link.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
-import type { Parts } from "../lifecycle.ts";
+import type { Lifecycle } from "../lifecycle.ts";
 import type { Config } from "../process/config.ts";
 import { type ApiPortOptions, loadCertificate, renewCertificate } from "./api_port.ts";
 
@@ -17,10 +17,10 @@ export async function serveKubelet(
   kubelet: () => KubeletLink | undefined,
   config: Config,
   env: Env,
-  parts: Parts,
+  lifecycle: Lifecycle,
 ): Promise<void> {
-  const { core, authority } = options.api;
-  const { ending } = parts;
+  const { core, ca: authority } = options.api;
+  const { ending } = lifecycle;
   const handler = createKubeletHandler({
     nodeName: config.nodeName,
     authenticate: createAuthenticator(core.authentication.tokens),
@@ -33,7 +33,7 @@ export async function serveKubelet(
       const certificate = await loadCertificate(options, config, env);
       const tls = { ...certificate, clientCaPem: authority.certificatePem };
       const listening = await env.http.listen({ address: config.bindAddress, port: config.kubeletPort, tls }, handler);
-      parts.first("kubelet port", () => listening.close(1000));
+      lifecycle.first("kubelet port", () => listening.close(1000));
       await renewCertificate(listening, certificate.certificatePem, options, config, env, ending);
     } catch (error) {
       const { kubeletPort: port } = config;

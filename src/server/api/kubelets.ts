@@ -33,7 +33,7 @@ export function kubeletDirectory(
     if (nodeName === config.nodeName) return own();
     const server = datastore.servers.urlOf(nodeName);
     if (server === undefined) return undefined;
-    const { certificatePem: caPem } = api.authority;
+    const { certificatePem: caPem } = api.ca;
     return remoteKubelet({ nodeName, httpClient, webSocketClient, server, caPem, token, connect });
   };
 }

@@ -26,7 +26,7 @@ import type { ApiServer } from "./api_server.ts";
 import { openAudit } from "./audit.ts";
 import { frontProxyCertificate, publishFrontProxy } from "./front_proxy.ts";
 
-export interface ApiFront {
+export interface RequestFilters {
   /** For createHttpHandler. */
   readonly http: {
     readonly aggregator: Aggregator;
@@ -43,22 +43,22 @@ export interface ApiFront {
   close(): Promise<void>;
 }
 
-export interface ApiFrontOptions {
-  readonly api: Pick<ApiServer, "core" | "kinds" | "cipher" | "admin" | "authority">;
+export interface RequestFiltersOptions {
+  readonly api: Pick<ApiServer, "core" | "kinds" | "cipher" | "admin" | "ca">;
   readonly store: Store;
   readonly credentials: CredentialOptions;
 }
 
 /** Throws ConfigError when the audit policy is wrong. What it watches ends with `signal`. */
-export async function openApiFront(
-  { api, store, credentials }: ApiFrontOptions,
+export async function createRequestFilters(
+  { api, store, credentials }: RequestFiltersOptions,
   config: Pick<Config, "audit">,
   env: Env,
   signal: AbortSignal,
-): Promise<ApiFront> {
+): Promise<RequestFilters> {
   const { clock, random, log, pki } = env;
   const { core, cipher, admin: client } = api;
-  await publishFrontProxy(store, cipher, pki, client, api.authority.certificatePem);
+  await publishFrontProxy(store, cipher, pki, client, api.ca.certificatePem);
   const auditing = config.audit === undefined ? undefined : await openAudit(config.audit, core, env);
 
   // Objects that requests are judged by, kept at hand.

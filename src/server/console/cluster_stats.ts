@@ -9,7 +9,7 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import { formatTimeSeriesQuery, legacyForecastPath, legacyTimeSeriesPath } from "../../kinds/metrics/forecast.ts";
 import { servedCertificates } from "../alerts/alert_findings.ts";
 
-export interface ClusterDiaryOptions extends Pick<Env, "clock" | "pki"> {
+export interface ClusterStatsOptions extends Pick<Env, "clock" | "pki"> {
   readonly client: Client;
   readonly kubelets: KubeletDirectory;
   readonly authorityPem: string;
@@ -45,7 +45,7 @@ const NodeCourse = z.object({
 const answerLimitMs = 3000;
 const fromMemory = { resourceVersion: "0" };
 
-export function clusterDiary(options: ClusterDiaryOptions): StatsService {
+export function clusterStats(options: ClusterStatsOptions): StatsService {
   return {
     async forecast(maySeeSecrets) {
       const askedMs = options.clock.now();
@@ -69,7 +69,7 @@ export function clusterDiary(options: ClusterDiaryOptions): StatsService {
   };
 }
 
-async function askNodes<T>({ client, kubelets, clock }: ClusterDiaryOptions, path: string, form: z.ZodType<T>) {
+async function askNodes<T>({ client, kubelets, clock }: ClusterStatsOptions, path: string, form: z.ZodType<T>) {
   const names = (await client.list(nodeKind, fromMemory)).items.map(({ metadata }) => metadata.name);
   const limit = abortAfter(clock, answerLimitMs);
   // This process's own kubelet does not heed the signal.

@@ -37,7 +37,7 @@ export class DayCounts {
   }
 
   /** Of the keys that begin with `prefix`, named by the rest; the last step ends with `minute`. */
-  course(prefix: string, minute: number, stepMinutes: number, steps: number): CountSeries[] {
+  timeSeries(prefix: string, minute: number, stepMinutes: number, steps: number): CountSeries[] {
     return [...this.#grown].flatMap(([key, minutes]) => {
       if (!key.startsWith(prefix)) return [];
       const counts = new Array<number>(steps).fill(0);

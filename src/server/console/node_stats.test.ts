@@ -3,7 +3,7 @@ import type { KubeletLink } from "../../api/kubelet_link.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { VirtualClock } from "../../sim/clock.ts";
-import { NodeDiary } from "./node_stats.ts";
+import { NodeStatsRecorder } from "./node_stats.ts";
 
 const [minuteMs, giga] = [60_000, 1e9];
 
@@ -18,7 +18,7 @@ function node() {
     metadata: { namespace, name: "web" },
     status: { containerStatuses: [{ restartCount: now.restarts }] },
   });
-  const stats = new NodeDiary({
+  const stats = new NodeStatsRecorder({
     clock,
     kubelet: { serve } as unknown as KubeletLink,
     kernelFiles: {
@@ -38,7 +38,7 @@ function node() {
     revision: () => 42,
   });
   const { signal } = new AbortController();
-  void stats.keep(signal);
+  void stats.run(signal);
   const pass = async (minutes: number, each = () => {}) => {
     for (let minute = 0; minute < minutes; minute++) {
       await clock.advance(minuteMs / 2);
@@ -46,7 +46,13 @@ function node() {
       await clock.advance(minuteMs / 2);
     }
   };
-  return { stats, now, pass, signal, course: () => stats.course({ namespace: "shop", minutes: 15, steps: 3 }, signal) };
+  return {
+    stats,
+    now,
+    pass,
+    signal,
+    course: () => stats.timeSeries({ namespace: "shop", minutes: 15, steps: 3 }, signal),
+  };
 }
 
 test("a disk's growth is told after ten minutes, once for all folders on it, and follows the last day alone", async () => {
@@ -55,11 +61,11 @@ test("a disk's growth is told after ten minutes, once for all folders on it, and
     now.availableBytes -= 1e6;
   };
   await pass(5, fill);
-  expect((await stats.outlook()).disks).toMatchObject([{ path: "/data", growthBytesPerDay: undefined }]);
+  expect((await stats.forecast()).disks).toMatchObject([{ path: "/data", growthBytesPerDay: undefined }]);
   await pass(60, fill);
-  expect(await stats.outlook()).toMatchObject({ watchedMinutes: 65, disks: [{ growthBytesPerDay: 1440e6 }] });
+  expect(await stats.forecast()).toMatchObject({ watchedMinutes: 65, disks: [{ growthBytesPerDay: 1440e6 }] });
   await pass(1441);
-  expect(await stats.outlook()).toMatchObject({ watchedMinutes: 1440, disks: [{ growthBytesPerDay: 0 }] });
+  expect(await stats.forecast()).toMatchObject({ watchedMinutes: 1440, disks: [{ growthBytesPerDay: 0 }] });
 });
 
 test("bytes written are those of the last day", async () => {
@@ -67,7 +73,7 @@ test("bytes written are those of the last day", async () => {
   await pass(2000, () => {
     now.writtenBytes += 100;
   });
-  expect((await stats.outlook()).ownWrittenBytes).toBe(144_000);
+  expect((await stats.forecast()).ownWrittenBytes).toBe(144_000);
 });
 
 test("restarts and requests count when they happen: not those from before, nor a proxy's new beginning as fewer", async () => {

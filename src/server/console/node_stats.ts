@@ -21,7 +21,7 @@ import type { KernelFiles } from "../../node/metrics/kernel_files.ts";
 import { DayCounts, dayMinutes } from "./day_counts.ts";
 import { DiskGrowth } from "./disk_growth.ts";
 
-export interface NodeDiaryOptions {
+export interface NodeStatsRecorderOptions {
   readonly clock: Clock;
   readonly kubelet: KubeletLink;
   readonly kernelFiles: KernelFiles;
@@ -39,8 +39,8 @@ const minuteMs = 60_000;
 /** However many ask. */
 const freshMs = 2000;
 
-export class NodeDiary {
-  readonly #options: NodeDiaryOptions;
+export class NodeStatsRecorder {
+  readonly #options: NodeStatsRecorderOptions;
   readonly #beganMs: number;
   readonly #restarts = new DayCounts();
   readonly #requests = new DayCounts();
@@ -51,13 +51,13 @@ export class NodeDiary {
   #looking: Promise<void> | undefined;
   #lookedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(options: NodeDiaryOptions) {
+  constructor(options: NodeStatsRecorderOptions) {
     this.#options = options;
     this.#beganMs = options.clock.monotonicMs();
   }
 
   /** Until `signal` is aborted. */
-  async keep(signal: AbortSignal): Promise<void> {
+  async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       void this.#look();
       await sleep(this.#options.clock, minuteMs, signal);
@@ -74,15 +74,15 @@ export class NodeDiary {
       portForward: (...where) => kubelet.portForward(...where),
       serve: async (method, pathAndQuery, signal) => {
         const [path, query] = method === "GET" ? pathAndQuery.split("?") : [];
-        if (path === legacyForecastPath) return Response.json(await this.outlook());
-        const wish = path === legacyTimeSeriesPath ? parseTimeSeriesQuery(new URLSearchParams(query)) : undefined;
-        if (wish !== undefined) return Response.json(await this.course(wish, signal));
+        if (path === legacyForecastPath) return Response.json(await this.forecast());
+        const range = path === legacyTimeSeriesPath ? parseTimeSeriesQuery(new URLSearchParams(query)) : undefined;
+        if (range !== undefined) return Response.json(await this.timeSeries(range, signal));
         return kubelet.serve(method, pathAndQuery, signal);
       },
     };
   }
 
-  async outlook(): Promise<NodeForecast> {
+  async forecast(): Promise<NodeForecast> {
     const { clock, revision } = this.#options;
     await this.#look();
     return {
@@ -98,17 +98,22 @@ export class NodeDiary {
     };
   }
 
-  async course(wish: TimeSeriesQuery, signal: AbortSignal): Promise<NodeTimeSeries> {
+  async timeSeries(range: TimeSeriesQuery, signal: AbortSignal): Promise<NodeTimeSeries> {
     await this.#look();
     const answer = await this.#options.kubelet.serve(
       "GET",
-      `${usageTimeSeriesPath}?${formatTimeSeriesQuery(wish)}`,
+      `${usageTimeSeriesPath}?${formatTimeSeriesQuery(range)}`,
       signal,
     );
     // Sound: it is of this very process.
     const { stepMinutes, node, pods } = (await answer.json()) as UsageTimeSeries;
-    const steps = [`${wish.namespace}/`, this.#minute(), stepMinutes, node.cpuMillis.length] as const;
-    return { stepMinutes, pods, restarts: this.#restarts.course(...steps), requests: this.#requests.course(...steps) };
+    const steps = [`${range.namespace}/`, this.#minute(), stepMinutes, node.cpuMillis.length] as const;
+    return {
+      stepMinutes,
+      pods,
+      restarts: this.#restarts.timeSeries(...steps),
+      requests: this.#requests.timeSeries(...steps),
+    };
   }
 
   #minute(): number {

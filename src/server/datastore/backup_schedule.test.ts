@@ -8,7 +8,7 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { simulate } from "../../sim/simulation.ts";
-import { keepBackups } from "./backup_schedule.ts";
+import { runBackupSchedule } from "./backup_schedule.ts";
 import type { Attempt, BackupResult } from "./scheduled_backup.ts";
 
 const minuteMs = 60_000;
@@ -47,7 +47,7 @@ async function withSchedule(
       throw new Error("nothing here reads the archive");
     };
     const effects = { incarnation: unused, disk: unused as never, httpClient: { fetch: unused }, archive: unused };
-    const lead = () => void keepBackups({ ...effects, clock, client, log, save, nodeName: "n1" }, sim.signal);
+    const lead = () => void runBackupSchedule({ ...effects, clock, client, log, save, nodeName: "n1" }, sim.signal);
     await check(cluster, saved, place, lead);
   });
 }
@@ -140,7 +140,7 @@ describe("a destination that does not respond", () => {
       const effects = { incarnation: unused, disk: unused as never, httpClient: { fetch: unused }, archive: unused };
       const term = new AbortController();
       const signal = AbortSignal.any([term.signal, sim.signal]);
-      const running = keepBackups({ ...effects, clock, client, log, save, nodeName: "n1" }, signal);
+      const running = runBackupSchedule({ ...effects, clock, client, log, save, nodeName: "n1" }, signal);
       await clock.advance(minuteMs);
       await check(cluster, attempts, {
         moveTo: (to) => client.update(secretKind, secretFor(to)),

@@ -38,7 +38,7 @@ export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, 
  * Runs on the leader until `signal` is aborted. Missed backups are made up for by a single one. A failure is reported
  * as an event and in the state, and is retried every ten minutes.
  */
-export async function keepBackups(options: ScheduledBackupsOptions, signal: AbortSignal): Promise<void> {
+export async function runBackupSchedule(options: ScheduledBackupsOptions, signal: AbortSignal): Promise<void> {
   const scheduler = new Scheduler(options, signal);
   while (!signal.aborted) {
     try {

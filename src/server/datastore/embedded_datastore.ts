@@ -4,15 +4,15 @@ import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { EmbeddedStoreOptions } from "../../store/embedded_store.ts";
 import { containsStore, recovering } from "../../store/recovery/recovery.ts";
-import { placeOf, requestPlace, selfOf } from "../members/join.ts";
-import { type Datastore, memberServers, takePlace, tellLead } from "../members/membership.ts";
+import { joinAsServer, membershipOf, ownMemberDetails } from "../members/join.ts";
+import { type Datastore, logLeaderChanges, maintainMembership, memberServers } from "../members/membership.ts";
 import { serverRemoved, untilRemoved } from "../members/removal.ts";
-import { answerWhileWaiting } from "../members/startup_listener.ts";
+import { serveUntilStoreReady } from "../members/startup_listener.ts";
 import type { Config } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
 import { clusterUidPath } from "./cluster_uid.ts";
 import { saveEncryptionKeys } from "./encryption.ts";
-import { startWithMajority } from "./quorum_recovery.ts";
+import { startWithQuorumRecovery } from "./quorum_recovery.ts";
 
 export interface EmbeddedDatastoreEnv extends Env {
   /** Wherry's own: "0.1.0". */
@@ -38,7 +38,7 @@ export async function openEmbeddedDatastore(
   const grant =
     server === undefined || (await containsStore(disk, directory))
       ? undefined
-      : await requestPlace({ ...config, server }, env, identity.publicKeySha256, env.version, ending);
+      : await joinAsServer({ ...config, server }, env, identity.publicKeySha256, env.version, ending);
   if (grant !== undefined) await adoptCredentials(credentials, grant);
   if (grant?.encryptionKeys) await saveEncryptionKeys(credentials, grant.encryptionKeys);
   else await refuseToFoundAnother(disk, config.dataDir, directory);
@@ -54,14 +54,14 @@ export async function openEmbeddedDatastore(
       listen: { address: config.bindAddress, port: config.peerPort },
       identity,
       publicKey: identity.publicKeySha256,
-      self: selfOf(config),
+      self: ownMemberDetails(config),
     },
-    ...(grant === undefined ? {} : { slot: placeOf(grant) }),
+    ...(grant === undefined ? {} : { slot: membershipOf(grant) }),
     recover: config.recover === "snapshot" ? "snapshot" : undefined,
     onFailure: env.failed,
   };
-  const founder = { ...selfOf(config), publicKey: identity.publicKeySha256 };
-  const cluster = await startWithMajority(
+  const founder = { ...ownMemberDetails(config), publicKey: identity.publicKeySha256 };
+  const cluster = await startWithQuorumRecovery(
     options,
     founder,
     { ...config, isWanted: config.recover === "majority" },
@@ -69,7 +69,7 @@ export async function openEmbeddedDatastore(
   );
   const removed = untilRemoved(cluster, env, ending);
   const settled = Promise.race([cluster.ready, removed]);
-  const isPortFree = answerWhileWaiting(cluster, config, env, credentials, settled, ending);
+  const isPortFree = serveUntilStoreReady(cluster, config, env, credentials, settled, ending);
   // A server that nobody lets in any more would wait for the others for ever.
   const isRemoved = await settled
     .finally(() => isPortFree)
@@ -86,10 +86,14 @@ export async function openEmbeddedDatastore(
     store: cluster,
     cluster,
     servers: memberServers(cluster, config.nodeIp),
-    async keepPlace(signal) {
+    async maintainMembership(signal) {
       const told = { clock, log: log.with({ area: "store" }) };
       const leave = removed.then((isOver) => isOver && env.failed(serverRemoved(config, cluster.members())));
-      await Promise.all([takePlace(cluster, config, env, signal), tellLead(cluster, told, signal), leave]);
+      await Promise.all([
+        maintainMembership(cluster, config, env, signal),
+        logLeaderChanges(cluster, told, signal),
+        leave,
+      ]);
     },
   };
 }

@@ -11,7 +11,7 @@ import type { ClusterStore } from "../../store/cluster.ts";
 import type { EtcdServerOptions } from "../../store/etcd/server/server.ts";
 import type { Store } from "../../store/store.ts";
 import type { Config } from "../process/config.ts";
-import { storedAuthority } from "./stored_ca.ts";
+import { loadStoredCa } from "./stored_ca.ts";
 
 type EtcdConfig = Pick<Config, "dataDir" | "nodeName" | "nodeIp" | "bindAddress"> & { readonly etcdPort: number };
 type CredentialEnv = Pick<Env, "disk" | "random" | "pki" | "clock">;
@@ -75,9 +75,9 @@ export async function loadEtcdCredentials(
   { dataDir, nodeName, nodeIp, bindAddress }: Omit<EtcdConfig, "etcdPort">,
   { disk, random, pki, clock }: CredentialEnv,
 ): Promise<GrpcServerTls> {
-  const authority = await storedAuthority(store, pki, etcdClients);
+  const issuer = await loadStoredCa(store, pki, etcdClients);
   const caPath = `${dataDir}/pki/etcd/ca.crt`;
-  const ca = new TextEncoder().encode(authority.certificatePem);
+  const ca = new TextEncoder().encode(issuer.certificatePem);
   // Written last: where it is another one, or none, so may be who has signed what lies beside it.
   const known = (await disk.exists(caPath)) && Buffer.compare(await disk.readFile(caPath), ca) === 0;
   if (!known) for (const name of ["server", "client"]) await disk.remove(`${dataDir}/pki/etcd/${name}.crt`);
@@ -85,7 +85,7 @@ export async function loadEtcdCredentials(
   const bound = bindAddress === "0.0.0.0" ? [] : [bindAddress];
   const server = await loadCertificate(
     pki,
-    authority,
+    issuer,
     "etcd/server",
     {
       commonName: "wherry-etcd",
@@ -97,7 +97,7 @@ export async function loadEtcdCredentials(
   );
   await loadCertificate(
     pki,
-    authority,
+    issuer,
     "etcd/client",
     { commonName: `wherry-etcd-client:${nodeName}`, usages: ["client"] },
     options,
@@ -106,6 +106,6 @@ export async function loadEtcdCredentials(
   return {
     certificate: server.certificatePem,
     key: server.privateKeyPem,
-    clientAuthority: authority.certificatePem,
+    clientAuthority: issuer.certificatePem,
   };
 }

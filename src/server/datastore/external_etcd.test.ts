@@ -14,7 +14,7 @@ import type { EtcdStoreOptions } from "../../store/etcd/client/store.ts";
 import { silentLog } from "../../store/log.test_support.ts";
 import type { Store } from "../../store/store.ts";
 import { type Config, readConfig } from "../process/config.ts";
-import { EtcdServers, openSharedEtcd, sharedEtcdDesk } from "./external_etcd.ts";
+import { EtcdServers, externalEtcdClusterService, openExternalEtcd } from "./external_etcd.ts";
 
 const pki = realPki(realClock, realRandom);
 /** What they meet in; how it is reached does not matter here. */
@@ -69,7 +69,7 @@ async function openAs(config: Config, log: Log = silentLog) {
       });
     },
   };
-  return openSharedEtcd(datastore, config, env, { disk: realDisk, random: realRandom, dataDir });
+  return openExternalEtcd(datastore, config, env, { disk: realDisk, random: realRandom, dataDir });
 }
 
 const pkiFile = (nodeName: string, name: string) => readFileSync(join(directory, nodeName, "pki", name), "utf8");
@@ -141,8 +141,8 @@ test("servers know of each other as long as they live", async () => {
   const [a, b] = [await openAs(configOf("a")), await openAs(configOf("b"))];
   const bEnds = new AbortController();
   expect(a.servers.reachability("b")).toBeUndefined();
-  const aKept = a.keepPlace(ending.signal);
-  const bKept = b.keepPlace(bEnds.signal);
+  const aKept = a.maintainMembership(ending.signal);
+  const bKept = b.maintainMembership(bEnds.signal);
   await until(() => a.servers.reachability("b") === true && b.servers.reachability("a") === true);
   expect(a.servers.urlOf("b")).toBe("https://192.0.2.98:6443");
   expect(b.servers.apiAddresses()).toEqual(["192.0.2.97", "192.0.2.98"]);
@@ -207,7 +207,7 @@ test("files of certificates are read; one that is missing, or is none, is named"
 });
 
 test("what is of the embedded store's members says where to go instead", async () => {
-  const desk = sharedEtcdDesk({ certificatePem: "ca", privateKeyPem: "" });
+  const desk = externalEtcdClusterService({ certificatePem: "ca", privateKeyPem: "" });
   for (const work of [
     () => desk.members(),
     () => desk.remove("a"),

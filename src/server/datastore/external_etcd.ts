@@ -20,13 +20,13 @@ import type { KeyPair } from "../../env/pki.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { EtcdStoreOptions } from "../../store/etcd/client/store.ts";
 import { type KeyValue, type Store, StoreError } from "../../store/store.ts";
-import { disagreement, JoinError, settingsOf } from "../members/join.ts";
+import { JoinError, settingsMismatch, settingsOf } from "../members/join.ts";
 import type { Datastore, Servers } from "../members/membership.ts";
 import type { Config, DatastoreConfig } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
 import { clusterUidPath } from "./cluster_uid.ts";
 
-export interface SharedEtcdEnv extends Pick<Env, "disk" | "clock" | "random" | "log" | "pki"> {
+export interface ExternalEtcdEnv extends Pick<Env, "disk" | "clock" | "random" | "log" | "pki"> {
   /** Real I/O, and loaded only where it is wanted. */
   readonly openEtcdStore: (options: EtcdStoreOptions) => Promise<Store>;
 }
@@ -39,10 +39,10 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (value: Uint8Array) => new TextDecoder().decode(value);
 
 /** Rejects when etcd cannot be used, and when this server is not one of the cluster that is in it. */
-export async function openSharedEtcd(
+export async function openExternalEtcd(
   datastore: DatastoreConfig,
   config: Config,
-  env: SharedEtcdEnv,
+  env: ExternalEtcdEnv,
   credentials: CredentialOptions,
 ): Promise<Datastore> {
   const { clock, random, disk } = env;
@@ -81,7 +81,7 @@ export async function openSharedEtcd(
       cluster: undefined,
       servers,
       problem: () => servers.problem(),
-      keepPlace: (signal) => servers.run(signal),
+      maintainMembership: (signal) => servers.run(signal),
     };
   } catch (error) {
     await store.close();
@@ -111,7 +111,7 @@ async function readPem(disk: Disk, flag: string, path: string | undefined): Prom
 async function shareCredentials(
   store: Store,
   config: Config,
-  { disk, pki }: SharedEtcdEnv,
+  { disk, pki }: ExternalEtcdEnv,
   credentials: CredentialOptions,
 ): Promise<void> {
   const key = bytes(credentialsKey);
@@ -138,7 +138,7 @@ async function shareCredentials(
       throw new StoreError("Unavailable", `The key ${credentialsKey} was modified concurrently: try again`);
   }
   const { authority, adminToken, settings } = parseCredentials(shared);
-  const difference = disagreement(settingsOf(config), settings);
+  const difference = settingsMismatch(settingsOf(config), settings);
   if (difference !== undefined) throw new JoinError(`Cannot use the cluster in that etcd: ${difference}`);
   if (config.token !== undefined && config.token !== adminToken)
     throw new JoinError("--token does not match the token of the cluster in that etcd: omit --token");
@@ -306,11 +306,11 @@ export class EtcdServers implements Servers {
 }
 
 /** There are no members to look after: etcd has its own, and servers join by being started with the same endpoint. */
-export function sharedEtcdDesk(authority: KeyPair): ClusterService {
-  const refusal = (what: string) =>
+export function externalEtcdClusterService(authority: KeyPair): ClusterService {
+  const rejection = (what: string) =>
     new StatusError(409, "Conflict", `the store is an external etcd (--datastore-endpoint): ${what}`);
   const refuse = async (what: string): Promise<never> => {
-    throw refusal(what);
+    throw rejection(what);
   };
   const join = "to add a server, start it with the same --datastore-endpoint; no token is needed";
   return {
@@ -319,7 +319,7 @@ export function sharedEtcdDesk(authority: KeyPair): ClusterService {
     createToken: () => refuse(join),
     members: () => refuse("list its members with etcdctl member list"),
     backup: () => {
-      throw refusal("back it up with etcdctl snapshot save");
+      throw rejection("back it up with etcdctl snapshot save");
     },
     rotateEncryptionKey: () =>
       refuse("the encryption key comes from the cluster's CA key, which is also stored in etcd"),

@@ -7,7 +7,7 @@ import { containsStore, findDamage } from "../../store/recovery/recovery.ts";
 /** Others that were started at the same moment are there by then. */
 const peerWaitMs = 30_000;
 
-export interface MajorityOptions {
+export interface QuorumRecoveryOptions {
   readonly dataDir: string;
   /** The flag is given. */
   readonly isWanted: boolean;
@@ -19,10 +19,10 @@ export interface MajorityOptions {
  *
  * The flag counts once, until a start without it: forgotten in a unit file it would divide the cluster the next time that all servers start.
  */
-export async function startWithMajority(
+export async function startWithQuorumRecovery(
   options: EmbeddedStoreOptions,
   founder: FoundingMember,
-  { dataDir, isWanted }: MajorityOptions,
+  { dataDir, isWanted }: QuorumRecoveryOptions,
   ending: AbortSignal,
 ): ReturnType<typeof startEmbeddedStore> {
   const { disk, clock, log, directory } = options;

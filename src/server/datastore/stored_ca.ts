@@ -7,7 +7,7 @@ import type { Store } from "../../store/store.ts";
 
 const Authority = z.object({ certificatePem: z.string(), privateKeyPem: z.string() });
 
-export interface StoredAuthority {
+export interface StoredCa {
   /** Where it lies. */
   readonly key: string;
   readonly commonName: string;
@@ -16,12 +16,7 @@ export interface StoredAuthority {
 }
 
 /** The one in the store, encrypted when `cipher` covers it. Two servers that find none at the same time agree on whose is taken. */
-export async function storedAuthority(
-  store: Store,
-  pki: Pki,
-  which: StoredAuthority,
-  cipher?: ValueCipher,
-): Promise<KeyPair> {
+export async function loadStoredCa(store: Store, pki: Pki, which: StoredCa, cipher?: ValueCipher): Promise<KeyPair> {
   const key = new TextEncoder().encode(which.key);
   const present = (await store.range({ key })).kvs[0];
   if (present !== undefined) return parse(present.value, which, cipher);
@@ -38,7 +33,7 @@ export async function storedAuthority(
   return others === undefined ? made : parse(others.value, which, cipher);
 }
 
-function parse(value: Uint8Array, { key, of }: StoredAuthority, cipher: ValueCipher | undefined): KeyPair {
+function parse(value: Uint8Array, { key, of }: StoredCa, cipher: ValueCipher | undefined): KeyPair {
   try {
     const plain = value[0] === encryptedValueVersion && cipher ? cipher.decrypt(key, value) : value;
     return Authority.parse(JSON.parse(new TextDecoder().decode(plain)));

@@ -12,12 +12,12 @@ import type { HistoryEvent } from "../../history/history_event.ts";
 import { changeReason } from "../../kinds/core/event_history.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Store } from "../../store/store.ts";
-import { keepForHistory } from "./recent_events.ts";
+import { storeHistoryRecord } from "./recent_events.ts";
 
 const workloads = new Set(["deployments.apps", "statefulsets.apps", "daemonsets.apps", "cronjobs.batch"]);
 const mostFields = 8;
 
-export function noteChanges(store: Store, { clock, log }: Pick<Env, "clock" | "log">): ChangeListener {
+export function recordChanges(store: Store, { clock, log }: Pick<Env, "clock" | "log">): ChangeListener {
   const expiry = new TtlLeases(store, clock);
   return ({ kind, identity: { name: user } }, old, now) => {
     if (!workloads.has(`${kind.plural}.${kind.group}`) || isPartOfCluster(user)) return;
@@ -40,7 +40,7 @@ export function noteChanges(store: Store, { clock, log }: Pick<Env, "clock" | "l
       count: 1,
       before: 0,
     };
-    keepForHistory(store, expiry, event).catch((error: unknown) =>
+    storeHistoryRecord(store, expiry, event).catch((error: unknown) =>
       log.debug("cannot record the author of a change in the event history", { error: describeError(error) }),
     );
   };

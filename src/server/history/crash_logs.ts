@@ -17,9 +17,9 @@ import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { keyBytes } from "../../store/bytes.ts";
 import type { Store } from "../../store/store.ts";
-import { keepForHistory, keptSeconds, lastWordsPrefix } from "./recent_events.ts";
+import { crashLogPrefix, retentionSeconds, storeHistoryRecord } from "./recent_events.ts";
 
-export interface LastWordsOptions extends Pick<Env, "clock" | "log"> {
+export interface CrashLogOptions extends Pick<Env, "clock" | "log"> {
   readonly pods: Informer<Pod>;
   readonly kubelet: Pick<KubeletLink, "logs">;
   readonly store: Store;
@@ -30,12 +30,12 @@ const [mostLines, longestLine] = [10, 300];
 const readLimitMs = 10_000;
 
 /** Follows the node's pods until `signal` is aborted. */
-export function keepLastWords(options: LastWordsOptions, signal: AbortSignal): Promise<void> {
+export function recordCrashLogs(options: CrashLogOptions, signal: AbortSignal): Promise<void> {
   const { clock, log, pods, store } = options;
   const expiry = new TtlLeases(store, clock);
   let last: Promise<void> = Promise.resolve();
   const look = (pod: Observed<Pod>, before?: Observed<Pod>) => {
-    for (const crash of newCrashes(pod, before, clock.now() - keptSeconds * 1000))
+    for (const crash of newCrashes(pod, before, clock.now() - retentionSeconds * 1000))
       last = last
         .then(() => (signal.aborted ? undefined : tell(options, expiry, pod, crash, signal)))
         .catch((error: unknown) =>
@@ -59,7 +59,7 @@ export function newCrashes(pod: Observed<Pod>, before: Observed<Pod> | undefined
 }
 
 async function tell(
-  options: LastWordsOptions,
+  options: CrashLogOptions,
   expiry: TtlLeases,
   { metadata }: Observed<Pod>,
   status: Status,
@@ -69,7 +69,7 @@ async function tell(
   const ending = lastTermination(status);
   if (ending === undefined) return;
   const { namespace = "default", name, uid } = metadata;
-  const key = keyBytes(`${lastWordsPrefix}${uid}/${status.name}`);
+  const key = keyBytes(`${crashLogPrefix}${uid}/${status.name}`);
   const endedMs = timeMs(ending.finishedAt) ?? clock.now();
   const { kvs } = await store.range({ key, serializable: true });
   const told = kvs[0] && (JSON.parse(new TextDecoder().decode(kvs[0].value)) as HistoryEvent);
@@ -91,11 +91,11 @@ async function tell(
     before: 0,
     lastLines: await lastLines(options, { namespace, name, uid }, status, signal).catch(() => []),
   };
-  await keepForHistory(store, expiry, event);
+  await storeHistoryRecord(store, expiry, event);
 }
 
 async function lastLines(
-  { clock, kubelet }: LastWordsOptions,
+  { clock, kubelet }: CrashLogOptions,
   pod: { readonly namespace: string; readonly name: string; readonly uid: string },
   status: Status,
   signal: AbortSignal,

@@ -8,7 +8,7 @@ import { historyPath } from "../../kinds/core/event_history.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
 import type { Observed } from "../../kinds/kind.ts";
 
-export interface HistoryDeskOptions extends Pick<Env, "clock" | "httpClient"> {
+export interface HistoryServiceOptions extends Pick<Env, "clock" | "httpClient"> {
   readonly history: History;
   /** The APIs of the other servers. */
   readonly others: () => readonly string[];
@@ -22,7 +22,7 @@ const waitMs = 2000;
 const most = 5000;
 
 /** What all servers know: one that was away for a while has gaps. */
-export function historyDesk(options: HistoryDeskOptions): HistoryService {
+export function historyService(options: HistoryServiceOptions): HistoryService {
   const { history, others } = options;
   return {
     async read(query) {
@@ -45,7 +45,7 @@ export function historyDesk(options: HistoryDeskOptions): HistoryService {
 const Events = z.object({ items: z.array(z.custom<Observed<Event>>((item) => typeof item === "object")) });
 
 async function ask(
-  { clock, httpClient, caPem, token }: HistoryDeskOptions,
+  { clock, httpClient, caPem, token }: HistoryServiceOptions,
   server: string,
   { namespace, sinceMs }: HistoryQuery,
 ): Promise<HistoryEvent[]> {

@@ -8,16 +8,16 @@ import { keyBytes } from "../../store/bytes.ts";
 import type { Store } from "../../store/store.ts";
 
 /** POD-UID/CONTAINER behind it, or WORKLOAD-UID/GENERATION. */
-export const lastWordsPrefix = "/wherry/last-words/";
-const lastWordsEnd = "/wherry/last-words0";
+export const crashLogPrefix = "/wherry/last-words/";
+const crashLogEnd = "/wherry/last-words0";
 
-export const keptSeconds = 3600;
+export const retentionSeconds = 3600;
 const pageSize = 500;
 
 /** What is no Event, and belongs into every server's history. */
-export async function keepForHistory(store: Store, expiry: TtlLeases, event: HistoryEvent): Promise<void> {
-  const [key, value] = [keyBytes(lastWordsPrefix + event.uid), new TextEncoder().encode(JSON.stringify(event))];
-  const lease = await expiry.lease(keptSeconds);
+export async function storeHistoryRecord(store: Store, expiry: TtlLeases, event: HistoryEvent): Promise<void> {
+  const [key, value] = [keyBytes(crashLogPrefix + event.uid), new TextEncoder().encode(JSON.stringify(event))];
+  const lease = await expiry.lease(retentionSeconds);
   await store.txn({ compare: [], success: [{ type: "put", key, value, lease }], failure: [] });
 }
 
@@ -27,8 +27,8 @@ export async function recentEvents(client: Client, store: Store, afterRevision: 
   const revision = Number(first.resourceVersion);
   async function* events(): AsyncGenerator<readonly HistoryEvent[]> {
     const { kvs } = await store.range({
-      key: keyBytes(lastWordsPrefix),
-      end: keyBytes(lastWordsEnd),
+      key: keyBytes(crashLogPrefix),
+      end: keyBytes(crashLogEnd),
       minModRevision: afterRevision + 1,
       serializable: true,
     });

@@ -1,13 +1,13 @@
 import { expect, test } from "bun:test";
 import { openNode, twoIdentities } from "../../env/real/peer/link.test_support.ts";
 import { until } from "../../env/real/real.test_support.ts";
-import { alsoElsewhere, withOtherPlaces } from "./fallback_addresses.ts";
+import { linkWithFallbackAddresses, withFallbackAddresses } from "./fallback_addresses.ts";
 
 test("a member is looked for where it was last, then by its name, then at the server that was given", () => {
   const peer = { publicKey: "k", addresses: ["192.0.2.7:2390"], name: "boat" };
   const places = { peerPort: 2380, server: "https://198.51.100.7:6443" };
-  expect(withOtherPlaces(peer, places).addresses).toEqual(["192.0.2.7:2390", "boat:2390", "198.51.100.7:2390"]);
-  expect(withOtherPlaces({ ...peer, addresses: [] }, places).addresses).toEqual([]);
+  expect(withFallbackAddresses(peer, places).addresses).toEqual(["192.0.2.7:2390", "boat:2390", "198.51.100.7:2390"]);
+  expect(withFallbackAddresses({ ...peer, addresses: [] }, places).addresses).toEqual([]);
 });
 
 test.each([
@@ -17,7 +17,7 @@ test.each([
   const [one, other] = await twoIdentities();
   const moved = await openNode(other, [one.publicKeySha256]);
   const seeking = await openNode(one, [other.publicKeySha256]);
-  const link = alsoElsewhere({ open: async () => seeking.network }, { peerPort: 2380, server });
+  const link = linkWithFallbackAddresses({ open: async () => seeking.network }, { peerPort: 2380, server });
   const network = await link.open({ listen: undefined, identity: one, clusterId: () => 7n }, neverCalled);
   // Nobody listens there.
   network.setPeers([{ publicKey: other.publicKeySha256, addresses: [`127.0.0.9:${moved.network.port}`], name }]);

@@ -4,13 +4,13 @@
  */
 import type { PeerLink, PeerTarget } from "../../env/peer_link.ts";
 
-export interface OtherPlaces {
+export interface FallbackAddressOptions {
   readonly peerPort: number;
   /** "https://192.0.2.7:6443": as it was given at the start, also when the cluster was joined long ago. */
   readonly server: string | undefined;
 }
 
-export function alsoElsewhere(link: PeerLink, places: OtherPlaces): PeerLink {
+export function linkWithFallbackAddresses(link: PeerLink, fallbacks: FallbackAddressOptions): PeerLink {
   return {
     async open(options, handler) {
       const network = await link.open(options, handler);
@@ -18,7 +18,7 @@ export function alsoElsewhere(link: PeerLink, places: OtherPlaces): PeerLink {
         get port() {
           return network.port;
         },
-        setPeers: (peers) => network.setPeers(peers.map((peer) => withOtherPlaces(peer, places))),
+        setPeers: (peers) => network.setPeers(peers.map((peer) => withFallbackAddresses(peer, fallbacks))),
         send: (to, frame) => network.send(to, frame),
         queuedBytes: (to) => network.queuedBytes(to),
         status: () => network.status(),
@@ -28,7 +28,7 @@ export function alsoElsewhere(link: PeerLink, places: OtherPlaces): PeerLink {
   };
 }
 
-export function withOtherPlaces(peer: PeerTarget, { peerPort, server }: OtherPlaces): PeerTarget {
+export function withFallbackAddresses(peer: PeerTarget, { peerPort, server }: FallbackAddressOptions): PeerTarget {
   const { addresses, name } = peer;
   // Behind NAT: it calls us.
   if (addresses.length === 0) return peer;

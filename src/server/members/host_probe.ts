@@ -8,7 +8,7 @@ const probeTimeoutMs = 500;
  * Whether a machine does not answer at all: it has lost its power or its network. One whose `wherry up` has ended, or begins anew, refuses the
  * connection at once; its pods go on.
  */
-export async function isMachineSilent(
+export async function isHostUnreachable(
   { dialer, clock }: { readonly dialer: Pick<Dialer, "connect">; readonly clock: Clock },
   address: string,
   port: number,

@@ -4,7 +4,7 @@ import { describeError } from "../../env/log.ts";
 import { caHash, formatJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { silentLog } from "../../store/log.test_support.ts";
-import { askToJoin } from "./join.ts";
+import { requestJoin } from "./join.ts";
 
 const authority = "-----BEGIN CERTIFICATE-----";
 const token = formatJoinToken({
@@ -31,7 +31,7 @@ async function join(
       return next(join);
     },
   };
-  const joining = askToJoin(
+  const joining = requestJoin(
     {
       server: "https://192.0.2.7:6443",
       token,

@@ -11,11 +11,11 @@ import { etcdScheme, type MemberDetails, type MemberSlot } from "../../store/clu
 import { readIdText, readMemberText } from "../../store/membership/members_file.ts";
 import type { Config } from "../process/config.ts";
 
-const longestAuthority = 64 * 1024;
+const maxCaBytes = 64 * 1024;
 const attemptTimeoutMs = 45_000;
 
 /** What a server says of itself to the others. */
-export function selfOf(config: Config): MemberDetails {
+export function ownMemberDetails(config: Config): MemberDetails {
   return {
     name: config.nodeName,
     peerAddresses: [`${config.nodeIp}:${config.peerPort}`],
@@ -50,7 +50,7 @@ export interface JoinRequest<T> {
  * Asks the server at `server` for a place in its cluster, and waits while it cannot be reached. Throws JoinError when it refuses, and
  * when it is not the one that the token is of.
  */
-export async function askToJoin<T>(
+export async function requestJoin<T>(
   { server, token: text, applicant, answer }: JoinRequest<T>,
   env: Pick<Env, "httpClient" | "clock" | "log">,
   signal: AbortSignal,
@@ -74,16 +74,16 @@ export async function askToJoin<T>(
       attempt.abort(new Error(`no response within ${attemptTimeoutMs / 1000} s`)),
     );
     try {
-      const authority = await env.httpClient.fetch(`${server}/cacerts`, {
+      const caResponse = await env.httpClient.fetch(`${server}/cacerts`, {
         tls: { insecureSkipVerify: true },
         signal: attempt.signal,
       });
       // Anybody may answer here.
-      const caPem = await readBodyText(authority.body, longestAuthority);
-      if (authority.status >= 500) throw new Error(`/cacerts returned HTTP status ${authority.status}`);
-      if (!authority.ok)
+      const caPem = await readBodyText(caResponse.body, maxCaBytes);
+      if (caResponse.status >= 500) throw new Error(`/cacerts returned HTTP status ${caResponse.status}`);
+      if (!caResponse.ok)
         throw new JoinError(
-          `Cannot join ${server}: /cacerts returned HTTP status ${authority.status}, so this is not a Wherry server. Check the address`,
+          `Cannot join ${server}: /cacerts returned HTTP status ${caResponse.status}, so this is not a Wherry server. Check the address`,
         );
       if (caHash(caPem) !== token.caSha256)
         throw new JoinError(
@@ -128,7 +128,7 @@ function readGrant<T>(body: string, answer: z.ZodType<T>, server: string): T {
 }
 
 /** As a server; refused too when its settings are not the cluster's. */
-export function requestPlace(
+export function joinAsServer(
   config: Config & { readonly server: string },
   env: Pick<Env, "httpClient" | "clock" | "log">,
   publicKey: string,
@@ -136,7 +136,7 @@ export function requestPlace(
   signal: AbortSignal,
 ): Promise<JoinGrant> {
   const { server, token } = config;
-  const { peerAddresses, clientUrls } = selfOf(config);
+  const { peerAddresses, clientUrls } = ownMemberDetails(config);
   const applicant: JoiningMember = {
     nodeName: config.nodeName,
     publicKey,
@@ -146,7 +146,7 @@ export function requestPlace(
     role: "server",
     settings: settingsOf(config),
   };
-  return askToJoin({ server, token, applicant, answer: JoinGrant }, env, signal);
+  return requestJoin({ server, token, applicant, answer: JoinGrant }, env, signal);
 }
 
 function messageOf(body: string): string {
@@ -160,7 +160,7 @@ function messageOf(body: string): string {
 }
 
 /** How a server's own settings are not the cluster's, to who started it; undefined when they are. */
-export function disagreement(own: ClusterSettings, cluster: ClusterSettings): string | undefined {
+export function settingsMismatch(own: ClusterSettings, cluster: ClusterSettings): string | undefined {
   const flags = {
     clusterCidr: "--cluster-cidr",
     serviceCidr: "--service-cidr",
@@ -174,7 +174,7 @@ export function disagreement(own: ClusterSettings, cluster: ClusterSettings): st
   return undefined;
 }
 
-export function placeOf({ clusterId, memberId, members }: MemberGrant): MemberSlot {
+export function membershipOf({ clusterId, memberId, members }: MemberGrant): MemberSlot {
   return {
     clusterId: readIdText(clusterId),
     memberId: readIdText(memberId),

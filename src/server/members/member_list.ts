@@ -4,7 +4,7 @@ import { type Clock, rfc3339 } from "../../env/clock.ts";
 import type { ClusterStore } from "../../store/cluster.ts";
 import { idText, memberText } from "../../store/membership/members_file.ts";
 
-export function membersSeenBy(
+export function listMembers(
   store: Pick<ClusterStore, "status" | "members" | "connections" | "fullDisks">,
   clock: Clock,
 ): ClusterMembers {

@@ -6,7 +6,7 @@ import { SeededRandom } from "../../sim/random.ts";
 import type { Member } from "../../store/cluster.ts";
 import { containsStore } from "../../store/recovery/recovery.ts";
 import type { StoreStatus } from "../../store/store.ts";
-import { tellLead } from "./membership.ts";
+import { logLeaderChanges } from "./membership.ts";
 
 const member = (id: bigint, name: string): Member => ({
   id,
@@ -58,7 +58,7 @@ test("the log hears by name who leads and that nobody does, each once; not of a 
   const lines: string[] = [];
   const ending = new AbortController();
   const store = { status: () => now, members: () => members, wasRemoved: () => wasRemoved, connections };
-  const done = tellLead(store, { clock, log: recorder(lines) }, ending.signal);
+  const done = logLeaderChanges(store, { clock, log: recorder(lines) }, ending.signal);
   await clock.advance(10_000);
   expect(lines.splice(0)).toEqual(['info the cluster has a leader {"leader":"two","term":2}']);
 

@@ -26,10 +26,10 @@ import { type Store, StoreError } from "../../store/store.ts";
 import { type BackupSource, backupArchive } from "../datastore/backup_archive.ts";
 import type { KeyRing } from "../datastore/encryption.ts";
 import type { Config } from "../process/config.ts";
-import { disagreement, selfOf, settingsOf } from "./join.ts";
-import { membersSeenBy } from "./member_list.ts";
+import { ownMemberDetails, settingsMismatch, settingsOf } from "./join.ts";
+import { listMembers } from "./member_list.ts";
 
-export interface DeskOptions extends BackupSource {
+export interface ClusterServiceOptions extends BackupSource {
   /** Reads the tokens. */
   readonly client: Client;
   readonly random: Env["random"];
@@ -38,7 +38,7 @@ export interface DeskOptions extends BackupSource {
 }
 
 /** What a server does for those who want to join, and for who looks after the members. */
-export function createClusterDesk(options: DeskOptions): ClusterService {
+export function createClusterService(options: ClusterServiceOptions): ClusterService {
   const { store, config, log, authority, adminToken, encryption } = options;
   return {
     caPem: authority.certificatePem,
@@ -58,21 +58,21 @@ export function createClusterDesk(options: DeskOptions): ClusterService {
           {},
         );
       // Before there is a place: nobody would take it.
-      const difference = applicant.settings && disagreement(applicant.settings, settingsOf(config));
+      const difference = applicant.settings && settingsMismatch(applicant.settings, settingsOf(config));
       if (difference !== undefined) throw new StatusError(409, "Conflict", difference, {});
       const member = await asStatus(store.memberAdd({ name, publicKey, peerAddresses, clientUrls, role }));
       log.info(role === "witness" ? "a witness is joining" : "a server is joining", {
         member: name,
         id: idText(member.id),
       });
-      const place: MemberGrant = {
+      const memberGrant: MemberGrant = {
         clusterId: idText(store.status().clusterId),
         memberId: idText(member.id),
         members: store.members().map(memberText),
       };
-      if (role === "witness") return place;
+      if (role === "witness") return memberGrant;
       return {
-        ...place,
+        ...memberGrant,
         authority,
         adminToken,
         encryptionKeys: [...encryption.keys],
@@ -90,7 +90,7 @@ export function createClusterDesk(options: DeskOptions): ClusterService {
       return { token: formatJoinToken({ caSha256, id, secret }), expiresAt };
     },
 
-    members: async () => membersSeenBy(store, options.clock),
+    members: async () => listMembers(store, options.clock),
 
     backup: () => backupArchive(options),
     rotateEncryptionKey: () => encryption.rotate(),
@@ -105,7 +105,7 @@ export function createClusterDesk(options: DeskOptions): ClusterService {
   };
 }
 
-async function checkToken({ client, clock }: DeskOptions, text: string): Promise<void> {
+async function checkToken({ client, clock }: ClusterServiceOptions, text: string): Promise<void> {
   const token = parseJoinToken(text);
   const refused = (why: string) => new StatusError(401, "Unauthorized", why);
   if (token === undefined) throw refused("this is not a join token: create one with wherry token create");
@@ -129,13 +129,13 @@ async function asStatus<T>(work: Promise<T>): Promise<T> {
 }
 
 /** Keeps what the cluster knows of this server true, and gives it its vote once it has caught up. Resolves when both are done. */
-export async function takePlace(
+export async function maintainMembership(
   store: ClusterStore,
   config: Config,
   env: Pick<Env, "clock" | "log">,
   signal: AbortSignal,
 ): Promise<void> {
-  const self = selfOf(config);
+  const self = ownMemberDetails(config);
   while (!signal.aborted) {
     const { memberId } = store.status();
     const known = store.members().find(({ id }) => id === memberId);
@@ -152,7 +152,7 @@ export async function takePlace(
 }
 
 /** Tells the log what an operator looks for first: who leads, or that nobody does. Until `signal` is aborted. */
-export async function tellLead(
+export async function logLeaderChanges(
   store: Pick<ClusterStore, "status" | "members" | "wasRemoved" | "connections">,
   { clock, log }: Pick<Env, "clock" | "log">,
   signal: AbortSignal,
@@ -181,7 +181,7 @@ export async function tellLead(
   }
 }
 
-function same(member: Member, self: ReturnType<typeof selfOf>): boolean {
+function same(member: Member, self: ReturnType<typeof ownMemberDetails>): boolean {
   return (
     member.name === self.name &&
     member.peerAddresses.join() === self.peerAddresses.join() &&
@@ -198,7 +198,7 @@ export interface Datastore {
   /** Why requests fail now, for who asks whether this server is ready; undefined: nothing is known to be wrong. */
   readonly problem?: () => string | undefined;
   /** Keeps what the others know of this server true. Resolves when there is nothing more to do, or with the signal. */
-  readonly keepPlace: (signal: AbortSignal) => Promise<void>;
+  readonly maintainMembership: (signal: AbortSignal) => Promise<void>;
 }
 
 /** What this server knows of all that serve the cluster. */
@@ -265,7 +265,7 @@ export function memberServers(store: ClusterStore, own: string): Servers {
 }
 
 /** As the leader: calls `write` whenever the cluster's API answers elsewhere than before, until `signal` is aborted. */
-export async function keepApiAddresses(
+export async function syncApiAddresses(
   servers: Servers,
   env: Pick<Env, "clock" | "log">,
   write: (addresses: readonly string[]) => Promise<void>,

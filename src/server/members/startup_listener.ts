@@ -8,7 +8,7 @@ import { describeError } from "../../env/log.ts";
 import type { ClusterStore } from "../../store/cluster.ts";
 import { type ApiPortEnv, loadCertificate } from "../api/api_port.ts";
 import type { Config } from "../process/config.ts";
-import { membersSeenBy } from "./member_list.ts";
+import { listMembers } from "./member_list.ts";
 
 /** A start with all servers there takes less. */
 const soonMs = 2000;
@@ -21,7 +21,7 @@ type Waiting = Pick<ClusterStore, "status" | "members" | "connections" | "fullDi
  * Resolves when the store is ready, or cannot become so, and the port is free for the API. Until then every request is answered with 503 and words; who
  * shows the administrator's token is told of the members too.
  */
-export async function answerWhileWaiting(
+export async function serveUntilStoreReady(
   store: Waiting,
   config: Config,
   env: ApiPortEnv,
@@ -38,19 +38,19 @@ export async function answerWhileWaiting(
   );
   if (await Promise.race([isOver, sleep(clock, soonMs).then(() => false)])) return;
   try {
-    const authority = await loadCa(env.pki, credentials);
+    const ca = await loadCa(env.pki, credentials);
     const token = await loadAdminToken(credentials, config.server === undefined ? config.token : undefined);
-    const certificate = await loadCertificate({ api: { authority }, credentials }, config, env);
+    const certificate = await loadCertificate({ api: { ca }, credentials }, config, env);
     const listening = await env.http.listen(
       {
         address: config.bindAddress,
         dualStack: true,
         port: config.httpsListenPort,
-        tls: { ...certificate, clientCaPem: authority.certificatePem },
+        tls: { ...certificate, clientCaPem: ca.certificatePem },
       },
       {
         fetch: (request) => answer(request, store, token, env),
-        upgrade: async () => refusal("This server is waiting for the other servers"),
+        upgrade: async () => rejection("This server is waiting for the other servers"),
       },
     );
     await isOver;
@@ -79,28 +79,28 @@ async function answer(
   if (health === "healthz" || health === "livez" || health === "readyz") {
     if (check === undefined) return healthResponse(health, url, checks);
     return (
-      (await healthCheckResponse(health, check, checks)) ?? refusal("This server is waiting for the other servers")
+      (await healthCheckResponse(health, check, checks)) ?? rejection("This server is waiting for the other servers")
     );
   }
   if (pathname === "/version") return Response.json(versionInfo({ version }));
   const isAdmin = holds(request.headers.get("authorization") ?? "", `Bearer ${token}`);
   if (!isAdmin)
-    return refusal(
+    return rejection(
       "This server is waiting for the other servers of its cluster. Run wherry status on it to see which are unreachable",
     );
-  if (pathname === "/wherry/v1/members") return Response.json(membersSeenBy(store, clock));
+  if (pathname === "/wherry/v1/members") return Response.json(listMembers(store, clock));
   const fullDisk = store.fullDisks().get(store.status().memberId);
   const why =
     fullDisk === undefined || store.status().leaderId === 0n
       ? store.noLeaderReason()
       : `The disk of ${fullDisk} is full, so this server cannot catch up and start: free up disk space, or use another server`;
   // Of a refusal to say which kinds there are kubectl shows no word; of warnings it does.
-  if (/^\/apis?$/.test(pathname)) return refusal(why, { warning: `299 - ${JSON.stringify(why)}` });
-  return refusal(why);
+  if (/^\/apis?$/.test(pathname)) return rejection(why, { warning: `299 - ${JSON.stringify(why)}` });
+  return rejection(why);
 }
 
 /** Without Retry-After: kubectl would ask ten times before it says a word. */
-function refusal(message: string, headers: HeadersInit = {}): Response {
+function rejection(message: string, headers: HeadersInit = {}): Response {
   const status = {
     kind: "Status",
     apiVersion: "v1",

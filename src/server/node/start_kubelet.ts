@@ -26,23 +26,23 @@ import { requestsByService } from "../../proxy/traffic/http_requests.ts";
 import { NodeTrafficCollector } from "../../proxy/traffic/node_traffic.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import { imagePeers } from "../api/image_peers.ts";
-import { NodeDiary } from "../console/node_stats.ts";
-import type { Parts } from "../lifecycle.ts";
+import { NodeStatsRecorder } from "../console/node_stats.ts";
+import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { nodeClient } from "./node_client.ts";
 
 /** This node's pods, for the kubelet, and for the proxy because of their host ports. */
-export function followPods(
+export function watchNodePods(
   api: ApiServer,
   config: Config,
   { clock, random, log }: ServerEnv,
-  parts: Parts,
+  lifecycle: Lifecycle,
 ): Informer<Pod> {
   const select = { fieldSelector: `spec.nodeName=${config.nodeName}` };
   const pods = new Informer(podKind, { client: nodeClient(api, config), clock, random, log, select });
-  parts.keep("pod informer", pods.run(parts.ending));
+  lifecycle.run("pod informer", pods.run(lifecycle.ending));
   return pods;
 }
 
@@ -61,7 +61,7 @@ export async function startKubelet(
   { api, datastore, pods, proxy, runtime, httpFigures, http }: KubeletNeeds,
   config: Config,
   env: ServerEnv,
-  parts: Parts,
+  lifecycle: Lifecycle,
 ) {
   const podCidr = await podCidrOf(api.admin, config);
   const figures = async () => (await httpFigures?.()) ?? {};
@@ -73,15 +73,15 @@ export async function startKubelet(
     client: nodeClient(api, config),
     pods,
     networkClient: api.clientOf("system:kube-proxy"),
-    runtime: await withImageVolumes({ api, pods, runtime }, config, env, parts),
+    runtime: await withImageVolumes({ api, pods, runtime }, config, env, lifecycle),
     imagePeers: imagePeers({
       ...env,
       others: () => datastore.servers.others(),
-      caPem: api.authority.certificatePem,
+      caPem: api.ca.certificatePem,
       token: () => api.core.authentication.servers.issue(config.nodeName),
     }),
     podNetwork: env.podNetwork,
-    policies: followPolicies(api, podCidr, proxy, config, env, parts),
+    policies: followPolicies(api, podCidr, proxy, config, env, lifecycle),
     power: env.machinePower,
     files: env.podFiles,
     plugins: env.plugins,
@@ -113,7 +113,7 @@ export async function startKubelet(
     kubeletPort: config.kubeletPort,
     kubeletVersion: gitVersion({ version: env.version }),
   });
-  parts.keep("kubelet", kubelet.run(parts.ending));
+  lifecycle.run("kubelet", kubelet.run(lifecycle.ending));
   return kubelet;
 }
 
@@ -122,15 +122,18 @@ async function withImageVolumes(
   { api, pods, runtime }: Pick<KubeletNeeds, "api" | "pods" | "runtime">,
   { nodeName }: Config,
   { clock, random, log, dockerVolumes }: ServerEnv,
-  parts: Parts,
+  lifecycle: Lifecycle,
 ): Promise<ContainerRuntime> {
   if (dockerVolumes === undefined) return runtime;
   const { admin: client } = api;
   const docker = dockerVolumes((await client.get(namespaceKind, { name: "kube-system" })).metadata.uid);
   const options = { client, docker, pods, nodeName, clock, random, log: log.with({ area: "image-volumes" }) };
   const volumes = new ImageVolumes(options);
-  const running = Promise.all([volumes.adoptExisting(parts.ending), reclaimImageVolumes(options, parts.ending)]);
-  parts.keep(
+  const running = Promise.all([
+    volumes.adoptExisting(lifecycle.ending),
+    reclaimImageVolumes(options, lifecycle.ending),
+  ]);
+  lifecycle.run(
     "image volumes",
     running.then(() => undefined),
   );
@@ -138,16 +141,16 @@ async function withImageVolumes(
 }
 
 /** What the console shows of this node's last day. Returns the kubelet, answering for that too. */
-export function keepDiary(
+export function startNodeStats(
   kubelet: KubeletLink,
   { datastore: { store }, pods, runtime, http, httpFigures }: KubeletNeeds,
   { dataDir, localStoragePath }: Config,
   env: ServerEnv,
-  parts: Parts,
+  lifecycle: Lifecycle,
 ): KubeletLink {
   if (env.consoleApp === undefined) return kubelet;
   let engineDir: string | undefined;
-  const stats = new NodeDiary({
+  const stats = new NodeStatsRecorder({
     ...env,
     kubelet,
     async folders() {
@@ -162,7 +165,7 @@ export function keepDiary(
     },
     revision: () => store.status().revision,
   });
-  parts.keep("node statistics", stats.keep(parts.ending));
+  lifecycle.run("node statistics", stats.run(lifecycle.ending));
   return stats.link;
 }
 
@@ -173,7 +176,7 @@ function followPolicies(
   proxy: ProxyController | undefined,
   config: Config,
   env: ServerEnv,
-  parts: Parts,
+  lifecycle: Lifecycle,
 ): PolicyController {
   const { clock, random, log, policyLink: link } = env;
   const policies = new PolicyController({
@@ -187,12 +190,12 @@ function followPolicies(
     clusterDns: config.disable.includes("dns") ? undefined : config.clusterDns,
     restricted: (addresses, admitted) => proxy?.restrict(addresses, admitted),
   });
-  parts.keep("network policies", policies.run(parts.ending));
+  lifecycle.run("network policies", policies.run(lifecycle.ending));
   return policies;
 }
 
 /** Volumes on this node's own disk. */
-export function startLocalStorage(api: ApiServer, config: Config, env: ServerEnv, parts: Parts): void {
+export function startLocalStorage(api: ApiServer, config: Config, env: ServerEnv, lifecycle: Lifecycle): void {
   const { clock, random, log, podFiles, storageFolders } = env;
   const { pods: podsDir } = new KubeletRoot(config.dataDir);
   const running = runLocalPathProvisioner(
@@ -206,9 +209,9 @@ export function startLocalStorage(api: ApiServer, config: Config, env: ServerEnv
       baseDirectory: config.localStoragePath,
       isInUse: (volumeName) => isLocalVolumeInUse(podFiles, podsDir, volumeName),
     },
-    parts.ending,
+    lifecycle.ending,
   );
-  parts.keep("local volumes", running);
+  lifecycle.run("local volumes", running);
 }
 
 /** This node's share of the pods' network: the one that it has, else the first that no node has. */

@@ -15,7 +15,7 @@ import { withHttpPortStatus } from "../../proxy/http_ports.ts";
 import type { DnsOptions } from "../../proxy/observed_dns.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import type { ApiServer } from "../api/api_server.ts";
-import type { Parts } from "../lifecycle.ts";
+import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
 import { serverPortsOf } from "../process/server_ports.ts";
@@ -30,7 +30,7 @@ export function startProxy(
   link: ProxyLink,
   config: Config,
   env: ServerEnv,
-  parts: Parts,
+  lifecycle: Lifecycle,
 ): ProxyController {
   const { clock, random, log } = env;
   const client = api.clientOf("system:kube-proxy");
@@ -41,15 +41,15 @@ export function startProxy(
       informers,
       pods,
       isPoliced: pods !== undefined,
-      dns: config.disable.includes("dns") ? undefined : followNames(api, events, config, env, parts),
+      dns: config.disable.includes("dns") ? undefined : followNames(api, events, config, env, lifecycle),
       http: config.disable.includes("ingress")
         ? undefined
-        : { ...followRoutes(api, env, parts), clusterDomain: config.clusterDomain },
+        : { ...followRoutes(api, env, lifecycle), clusterDomain: config.clusterDomain },
       httpSettings: config.ingress,
       link: withHttpPortStatus(
         link,
         { client: api.admin, events, clock, log: log.with({ area: "ingress" }), nodeName: config.nodeName },
-        parts.ending,
+        lifecycle.ending,
       ),
       clock,
       log: log.with({ area: "proxy" }),
@@ -62,9 +62,9 @@ export function startProxy(
       serverPorts: serverPortsOf(config, apiPort),
       machinePorts: env.machinePorts,
     },
-    parts.ending,
+    lifecycle.ending,
   );
-  informers.start(parts.ending);
+  informers.start(lifecycle.ending);
   return gate;
 }
 
@@ -74,7 +74,7 @@ export function announceAddresses(
   { store, servers }: Datastore,
   config: Config,
   env: ServerEnv,
-  parts: Parts,
+  lifecycle: Lifecycle,
 ) {
   const announcing = runAddressAnnouncer(
     {
@@ -91,12 +91,12 @@ export function announceAddresses(
           : api.admin.get(namespaceKind, { name: "default" }),
       neighbours: () => servers.others().map((url) => new URL(url).hostname),
     },
-    parts.ending,
+    lifecycle.ending,
   );
-  parts.keep("load balancer addresses", announcing);
+  lifecycle.run("load balancer addresses", announcing);
   const { machinePorts, machineNetworks, clock, log } = env;
   const machine = { machinePorts, machineNetworks, clock, log, nodeName: config.nodeName, nodeIp: config.nodeIp };
-  parts.keep("host information", runHostReport({ ...machine, client: nodeClient(api, config) }, parts.ending));
+  lifecycle.run("host information", runHostReport({ ...machine, client: nodeClient(api, config) }, lifecycle.ending));
 }
 
 /** What has a name in the cluster besides Services: the proxy is its DNS server too. */
@@ -105,24 +105,24 @@ function followNames(
   events: EventRecorder,
   config: Config,
   { clock, random, log }: ServerEnv,
-  parts: Parts,
+  lifecycle: Lifecycle,
 ): DnsOptions {
   const options = { client: api.admin, clock, random, log };
   const informers = new Informers(options);
   const namespaces = informers.of(namespaceKind);
   const nodes = informers.of(nodeKind);
-  informers.start(parts.ending);
+  informers.start(lifecycle.ending);
   const select = { fieldSelector: "metadata.namespace=kube-system" };
   const configMaps = new Informer(configMapKind, { ...options, select });
-  parts.keep("custom DNS records", configMaps.run(parts.ending));
+  lifecycle.run("custom DNS records", configMaps.run(lifecycle.ending));
   const { clusterDomain: domain, clusterDns: address, dnsForward: forwards } = config;
   return { domain, address, forwards, namespaces, nodes, configMaps, log: log.with({ area: "dns" }), events };
 }
 
 /** What the proxy serves as HTTP. */
-function followRoutes(api: ApiServer, { clock, random, log }: ServerEnv, parts: Parts): RouteSources {
+function followRoutes(api: ApiServer, { clock, random, log }: ServerEnv, lifecycle: Lifecycle): RouteSources {
   const options = { client: api.admin, clock, random, log };
   const informers = new Informers(options);
-  informers.start(parts.ending);
+  informers.start(lifecycle.ending);
   return { ...options, informers };
 }

@@ -2,7 +2,7 @@
 import { basename, join } from "node:path";
 import type { AppFiles } from "../../console/app_files.ts";
 
-const folder = join(import.meta.dirname, "../../console/app");
+const directory = join(import.meta.dirname, "../../console/app");
 
 export async function bundleConsole(): Promise<AppFiles> {
   if (typeof Bun === "undefined")
@@ -10,7 +10,7 @@ export async function bundleConsole(): Promise<AppFiles> {
       "running the console from source requires Bun; build the executable with ./scripts/build.sh instead",
     );
   const { outputs } = await Bun.build({
-    entrypoints: [join(folder, "main.tsx"), join(folder, "style.css")],
+    entrypoints: [join(directory, "main.tsx"), join(directory, "style.css")],
     target: "browser",
     format: "esm",
     minify: true,

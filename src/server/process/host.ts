@@ -33,7 +33,7 @@ export function hostAddress(): string | undefined {
 }
 
 /** Calls `read` until the machine has an address; says once that it waits. A signal ends the process meanwhile. */
-export async function onceThereIsAnAddress<T>(read: () => T, clock: Clock, say: (line: string) => void): Promise<T> {
+export async function waitForAddress<T>(read: () => T, clock: Clock, say: (line: string) => void): Promise<T> {
   for (let told = false; ; told = true) {
     try {
       return read();
@@ -51,7 +51,7 @@ const addressCheckMs = 500;
  * Resolves with another address once `present` has left its interface for that (DHCP, another router). A link that is down for a while, or another
  * interface beside it, changes nothing.
  */
-export async function untilAddressIsOther(
+export async function waitForAddressChange(
   present: string,
   clock: Clock,
   interfaces: typeof networkInterfaces,
@@ -205,8 +205,10 @@ async function holdsSocket(pid: string, name: string): Promise<boolean> {
   const shown = ` ${name.replace("\0", "@")}`;
   const rows = (await readFile("/proc/net/unix", "utf8")).split("\n").filter((row) => row.endsWith(shown));
   const sockets = new Set(rows.map((row) => `socket:[${row.split(/\s+/)[6]}]`));
-  const folder = `/proc/${pid}/fd`;
-  const links = await Promise.all((await readdir(folder)).map((fd) => readlink(`${folder}/${fd}`).catch(() => "")));
+  const directory = `/proc/${pid}/fd`;
+  const links = await Promise.all(
+    (await readdir(directory)).map((fd) => readlink(`${directory}/${fd}`).catch(() => "")),
+  );
   return links.some((link) => sockets.has(link));
 }
 

@@ -40,14 +40,14 @@ const ownEntries = [
 const containerGraceSeconds = 2;
 
 /** What would be removed, in words. Empty: there is nothing. */
-export async function surveyMachine(node: LocalNode): Promise<string[]> {
+export async function surveyHost(node: LocalNode): Promise<string[]> {
   const files = node.program ? await installedFiles() : [];
   const program = files.length === 0 ? [] : [`the service wherry, and the program: ${files.join(", ")}`];
   return [...(await surveyNode(node)), ...program];
 }
 
 /** As `removeNode`; the program last, so that it can be called again when the node cannot be removed. */
-export async function clearMachine(node: LocalNode, say: (line: string) => Promise<void>): Promise<void> {
+export async function cleanHost(node: LocalNode, say: (line: string) => Promise<void>): Promise<void> {
   const isInstalled = node.program && (await installedFiles()).length > 0;
   if (isInstalled) await stopService();
   if ((await surveyNode(node)).length > 0) await removeNode(node, say);

@@ -31,7 +31,7 @@ import { countFlows, readKernelFlows } from "../../proxy/dataplane/conntrack/flo
 import { connectProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { bootedPath } from "../../proxy/dataplane/systemd_scope.ts";
-import { alsoElsewhere } from "../members/fallback_addresses.ts";
+import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import { type Server, startServer } from "../server.ts";
 import { type Config, readConfig, upCommand } from "./config.ts";
 import {
@@ -41,8 +41,8 @@ import {
   lockDataDirectory,
   lockNetwork,
   NetworkInUse,
-  onceThereIsAnAddress,
-  untilAddressIsOther,
+  waitForAddress,
+  waitForAddressChange,
 } from "./host.ts";
 import { ConfigError, serverHelp } from "./settings.ts";
 
@@ -66,7 +66,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   };
   let config: Config;
   try {
-    config = await onceThereIsAnAddress(() => readConfig(sources), realClock, say);
+    config = await waitForAddress(() => readConfig(sources), realClock, say);
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     say(`error: ${error.message}`);
@@ -117,7 +117,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   const start = (present: Config): Promise<Server> =>
     startServer(present, {
       ...env,
-      peers: alsoElsewhere(env.peers, config),
+      peers: linkWithFallbackAddresses(env.peers, config),
       version,
       consoleApp: async () =>
         (await import("../../console/app_files.ts")).builtApp ?? (await import("./bundled_console.ts")).bundleConsole(),
@@ -181,7 +181,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       );
       const moved = config.isNodeIpGiven
         ? ended.promise
-        : untilAddressIsOther(present.nodeIp, env.clock, cachedInterfaces);
+        : waitForAddressChange(present.nodeIp, env.clock, cachedInterfaces);
       const next = await Promise.race([ended.promise, moved]);
       if (typeof next === "number") return next;
       env.log.warn("the host's IP address has changed; restarting the server with the new address", {

@@ -10,10 +10,10 @@ import { realEnv } from "../../env/real/env.ts";
 import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
 import type { MemberSlot } from "../../store/cluster.ts";
 import { containsWitness, startWitness, type Witness, WitnessRemoved } from "../../store/witness/witness.ts";
-import { alsoElsewhere } from "../members/fallback_addresses.ts";
-import { askToJoin, JoinError, placeOf } from "../members/join.ts";
+import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
+import { JoinError, membershipOf, requestJoin } from "../members/join.ts";
 import { untilRemoved, witnessRemoved } from "../members/removal.ts";
-import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, onceThereIsAnAddress } from "./host.ts";
+import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, waitForAddress } from "./host.ts";
 import { ConfigError, serverHelp } from "./settings.ts";
 import { readWitnessConfig, type WitnessConfig, witnessCommand } from "./witness_config.ts";
 
@@ -34,7 +34,7 @@ export async function witness(argv: readonly string[], version: string): Promise
       hostName,
       hostAddress,
     };
-    config = await onceThereIsAnAddress(() => readWitnessConfig(sources), realClock, say);
+    config = await waitForAddress(() => readWitnessConfig(sources), realClock, say);
     unlock = await lockDataDirectory(config.dataDir);
   } catch (error) {
     if (!(error instanceof ConfigError || error instanceof DataDirectoryInUse)) throw error;
@@ -83,7 +83,7 @@ export async function witness(argv: readonly string[], version: string): Promise
       log: log.with({ area: "witness" }),
       directory,
       cluster: {
-        link: alsoElsewhere(env.peers, config),
+        link: linkWithFallbackAddresses(env.peers, config),
         listen: { address: config.bindAddress, port: config.peerPort },
         identity,
         publicKey,
@@ -123,5 +123,5 @@ async function join(
       "this witness has not joined a cluster yet: start it with --server https://ADDRESS:6443 and --token TOKEN. " +
         'To get a token, run "wherry token create" on that server',
     );
-  return placeOf(await askToJoin({ server, token, applicant, answer: MemberGrant }, env, signal));
+  return membershipOf(await requestJoin({ server, token, applicant, answer: MemberGrant }, env, signal));
 }

@@ -61,7 +61,7 @@ function closeFirewall(): string | undefined {
       `${v4} -A INPUT -m conntrack --ctstate ESTABLISHED -j ACCEPT`,
       `${v4} -I INPUT -d 169.254.43.1/32 -m conntrack --ctstate DNAT ${proxy}`,
       ...["INPUT", "FORWARD"].map((chain) => `${v4} -I ${chain} -m connmark --mark 0x8000/0x8000 ${proxy}`),
-      ...["-i", "-o"].map((way) => `${v4} -I FORWARD ${way} wherry0 ${pods}`),
+      ...["-i", "-o"].map((direction) => `${v4} -I FORWARD ${direction} wherry0 ${pods}`),
     );
     return `${v4} -A INPUT -s 192.0.2.1 -j ACCEPT; ${v4} -A FORWARD -s 192.0.2.1 -j ACCEPT`;
   }

@@ -13,7 +13,7 @@ import type { ApiObject, StoredObject } from "../object.ts";
 import type { ClaimPlan, Claims } from "../registry.ts";
 import { collectionPrefix, keyBytes, keyText, prefixEnd } from "../storage/keys.ts";
 import { encodeStored } from "../storage/stored_value.ts";
-import { type NumberRange, serviceAddresses, dynamicBand } from "./address_range.ts";
+import { dynamicBand, type NumberRange, serviceAddresses } from "./address_range.ts";
 
 /** The IPAddress object of an address is the claim of it: whoever has it, Services and others, holds this one key. */
 const addressPrefix = collectionPrefix({ group: ipAddressKind.group, plural: ipAddressKind.plural });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { formatIpv4, parseIpv4 } from "../../../lib/ipv4.ts";
 import { rejectionOf, TestCluster, valueAt } from "../cluster.test_support.ts";
-import { serviceAddresses, dynamicBand } from "./address_range.ts";
+import { dynamicBand, serviceAddresses } from "./address_range.ts";
 
 const service = (name: string, spec: object = {}) => ({
   metadata: { name },
