@@ -1,7 +1,7 @@
 /**
- * The API without HTTP: what the HTTP layer (http/) and in-process clients both call. Implemented in registry/.
- * Everything that Kubernetes promises about an object happens behind this face: authorization, decoding against the
- * kind's schema, defaults, admission, validation, optimistic concurrency, storage, watch.
+ * The API without HTTP, called by both the HTTP layer (http/) and in-process clients, and implemented in registry/. All
+ * of Kubernetes' object semantics are behind this interface: authorization, decoding against the kind's schema,
+ * defaulting, admission, validation, optimistic concurrency, storage and watch.
  */
 export interface ApiCore {
   /** Rejects with StatusError, and with nothing else. */

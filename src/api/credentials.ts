@@ -1,6 +1,6 @@
 /**
- * The cluster's own credentials under DATA-DIR/pki: the authority made at the first start, the server's certificate,
- * renewed before it ends, and the administrator's token. Private keys and tokens are files of mode 0600.
+ * The cluster's credentials in DATA-DIR/pki: the CA, which is created at the first start; the server certificate, which
+ * is renewed before it expires; and the admin token. Private keys and tokens are stored with mode 0600.
  */
 import type { Disk } from "../env/disk.ts";
 import type { CertificateRequest, KeyPair, PeerIdentity, Pki } from "../env/pki.ts";

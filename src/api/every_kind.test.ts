@@ -1,6 +1,7 @@
 /**
- * Every served kind goes through the API with its example: src/kinds/examples/GROUP/PLURAL.VERSION[.GROUP].yaml. The last document is the
- * example, with a status where the kind has one; what must be there before it stands before it. A kind without an example fails.
+ * Runs every served kind through the API with its example, src/kinds/examples/GROUP/PLURAL.VERSION[.GROUP].yaml. The
+ * last document in the file is the example, with a status if the kind has one. Earlier documents are its prerequisites.
+ * A kind without an example fails the test.
  */
 import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** What the API needs of this server's node to give its images to the other servers (node/images/DESIGN.md). */
+/** The interface through which the API serves this node's images to other servers (node/images/DESIGN.md). */
 export interface ImageService {
   /** undefined: it is not here, or not to be given. */
   offer(image: string): Promise<{ readonly id: string; readonly isPublic: boolean } | undefined>;

@@ -1,4 +1,4 @@
-/** Questions about who somebody is and what they may do: authentication.k8s.io and authorization.k8s.io. */
+/** The review APIs of authentication.k8s.io and authorization.k8s.io, such as TokenReview and SubjectAccessReview. */
 
 import { type SelfSubjectReview, selfSubjectReviewKind } from "../kinds/authentication/self_subject_review.ts";
 import { tokenReviewKind, type UserInfo } from "../kinds/authentication/token_review.ts";

@@ -1,6 +1,7 @@
 /**
- * What comes from outside becomes a value or the clear error of its reader, never a crash: each reader gets what is nearly right. Readers that have more
- * to promise have properties of their own, beside them; api/http/any_request.test.ts does the same to the whole API. `bun run fuzz` tries all for longer.
+ * Fuzzes the parsers of untrusted input with almost valid data. Each must return a value or throw its own error, and
+ * never crash. Parsers with stronger guarantees have their own property tests, and api/http/any_request.test.ts fuzzes
+ * the API as a whole. `bun run fuzz` runs them all for longer.
  */
 import { test } from "bun:test";
 import fc from "fast-check";

@@ -1,4 +1,4 @@
-/** The kubelet's and the proxy's rules together in a closed firewall, in network namespaces: the host is not touched. */
+/** Tests the kubelet's and the proxy's rules behind a default-deny firewall, isolated in network namespaces. */
 import { expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";

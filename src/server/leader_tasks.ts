@@ -1,4 +1,4 @@
-/** What runs on one server alone: the one that has the lead. */
+/** The tasks that run only on the leader. */
 
 import type { KubeletDirectory } from "../api/kubelet_link.ts";
 import type { ControllerMetrics } from "../client/controller_meters.ts";

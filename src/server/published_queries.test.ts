@@ -1,4 +1,4 @@
-/** What the dashboards, rules and alerts of kube-prometheus (kubernetes-mixin) ask for, against what a node serves. */
+/** Checks that a node serves the metrics used by kube-prometheus' (kubernetes-mixin) dashboards, rules and alerts. */
 import { describe, expect, test } from "bun:test";
 import { persistentVolumeKind } from "../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../kinds/core/persistent_volume_claim.ts";

@@ -1,6 +1,6 @@
 /**
- * The composition root: one node, from its store to its kubelet. Reads from top to bottom as the node starts. The simulator
- * starts the same function with simulated effects.
+ * The composition root: starts one node, from its store to its kubelet, in the order written here. The simulator calls
+ * the same function with simulated effects.
  */
 
 import type { ImageService } from "../api/image_service.ts";

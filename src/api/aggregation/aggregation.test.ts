@@ -1,4 +1,6 @@
-/** An extension server as real ones are: HTTPS, a certificate for its Service's name, and it believes only who shows the front proxy's. */
+/**
+ * Uses a realistic extension server: HTTPS, a certificate for its Service name, and front-proxy client authentication.
+ */
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { createServer, type Server } from "node:https";

@@ -1,4 +1,4 @@
-/** What other servers add to this API: their groups in discovery, their documents in OpenAPI, their answers. */
+/** The aggregation layer: adds extension servers' groups to discovery and OpenAPI, and proxies requests to them. */
 import type { Peer, ProtocolSwitch } from "../../env/http.ts";
 import type { APIService } from "../../kinds/apiregistration/api_service.ts";
 import type { Observed } from "../../kinds/kind.ts";

@@ -1,4 +1,4 @@
-/** A server behind a Service that answers for a version of a group: how it is reached, and how it knows who asks. */
+/** Connects to the extension server behind an APIService, and passes the client's identity to it. */
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import {
   type HttpRelay,

@@ -1,4 +1,4 @@
-/** What a request leaves in the audit log: events of audit.k8s.io/v1, a line of JSON each. */
+/** Builds a request's audit events (audit.k8s.io/v1), one line of JSON each. */
 
 import { type Clock, rfc3339Micro } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";

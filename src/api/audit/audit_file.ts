@@ -1,4 +1,4 @@
-/** The audit log's files: one that is written, and those before it, as kube-apiserver names and keeps them. */
+/** Writes and rotates the audit log, with kube-apiserver's file names and retention. */
 import type { Clock } from "../../env/clock.ts";
 import type { Disk, DiskFile } from "../../env/disk.ts";
 import { describeError, type Log } from "../../env/log.ts";

@@ -1,4 +1,4 @@
-/** Which requests leave how much in the audit log: audit.k8s.io/v1, kind Policy. */
+/** The audit.k8s.io/v1 Policy, which decides which requests are audited and at which level. */
 import { z } from "zod";
 import type { Attributes } from "../authorization.ts";
 

@@ -1,7 +1,7 @@
 /**
- * A number of seats, and who waits for one. Each flow (a user, mostly) has a queue of its own, and a seat that becomes free goes to the flow
- * that holds the fewest: however many requests one client sends, another one's next request waits for one seat, not for all of them.
- * Some seats are never one flow's: who sends its bodies byte by byte holds what it has for a minute, and others must not wait so long.
+ * A fixed number of seats with fair queuing. Each flow (usually a user) has a separate queue, and a free seat goes to
+ * the flow that holds the fewest. However many requests one client sends, another client's next request waits for only
+ * one seat. No flow can hold all the seats, because a client that sends its bodies slowly can hold them for a minute.
  */
 import type { Clock } from "../../env/clock.ts";
 

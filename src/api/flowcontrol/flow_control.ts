@@ -1,4 +1,4 @@
-/** Priority and fairness (KEP-1040) in its simple form: levels with seats of their own, fair queues within a level. */
+/** A simple form of API Priority and Fairness (KEP-1040): each priority level has dedicated seats and fair queues. */
 import type { Clock } from "../../env/clock.ts";
 import { defaultFlowSchemas, defaultPriorityLevels } from "../../kinds/flowcontrol/default_objects.ts";
 import type { FlowSchema } from "../../kinds/flowcontrol/flow_schema.ts";

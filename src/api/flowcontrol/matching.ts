@@ -1,4 +1,4 @@
-/** Whether a FlowSchema speaks of a request. */
+/** Matches requests against a FlowSchema. */
 import type { FlowSchema, PolicyRulesWithSubjects, Subject } from "../../kinds/flowcontrol/flow_schema.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { Attributes } from "../authorization.ts";

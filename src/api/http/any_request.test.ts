@@ -1,6 +1,6 @@
 /**
- * Requests that are nearly right, to a real core: each gets an answer of Kubernetes', never "internal error". Paths, queries, headers and bodies of ordinary
- * requests are taken apart and put together anew. `bun run fuzz any_request` goes on for longer.
+ * Fuzzes a real core with almost valid requests, built by recombining the paths, queries, headers and bodies of
+ * ordinary ones. Each must get a Kubernetes response, never "internal error". `bun run fuzz any_request` runs longer.
  */
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync } from "node:fs";

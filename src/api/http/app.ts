@@ -322,7 +322,11 @@ async function elsewhere(
 function unswitched(answer: Response | ProtocolSwitch | undefined): Response {
   if (answer === undefined) return pathNotFound();
   if (answer instanceof Response) return answer;
-  throw new StatusError(502, "InternalError", "the server behind this one switched protocols unasked");
+  throw new StatusError(
+    502,
+    "InternalError",
+    "the upstream server switched protocols although no upgrade was requested",
+  );
 }
 
 async function serveFound(options: HttpContext, found: ResourceRequest, peer: Peer): Promise<Response> {

@@ -1,4 +1,4 @@
-/** "A request without rights learns nothing about what exists": whatever it asks, and however wrongly, one answer is as good as another. */
+/** An unauthorized request must not reveal what exists: the response is the same whatever it requests, valid or not. */
 import { expect, test } from "bun:test";
 import { TestCluster } from "../registry/cluster.test_support.ts";
 import { testServer } from "./http.test_support.ts";

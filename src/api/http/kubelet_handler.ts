@@ -1,6 +1,6 @@
 /**
- * The kubelet's own port, where monitoring looks for it: who asks is known and authorised as at the API, by the rights to nodes/metrics,
- * nodes/stats and so on. Logs and streams of pods go through the API alone.
+ * Serves the kubelet port for monitoring. Clients are authenticated as at the API server, and authorized for
+ * nodes/metrics, nodes/stats and so on. Pod logs and streams are served only by the API server.
  */
 import type { HttpHandler } from "../../env/http.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";

@@ -1,7 +1,4 @@
-/**
- * What holds for every request, whatever it asks for: it waits for a seat, ends in time, is counted, and leaves its traces in the audit
- * log and, when it was slow, in the server's own.
- */
+/** Handling common to every request: flow control, timeouts, metrics, audit events and logging of slow requests. */
 import { type ProtocolSwitch, type WebSocketAccept, whenWritten } from "../../env/http.ts";
 import { uuid } from "../../env/random.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";

@@ -1,4 +1,4 @@
-/** What a path under /api or /apis names, as Kubernetes reads it. */
+/** The parts of a resource path under /api or /apis, parsed as Kubernetes parses it. */
 export interface ResourcePath {
   readonly group: string;
   readonly version: string;

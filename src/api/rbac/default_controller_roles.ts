@@ -1,6 +1,7 @@
 /**
- * What each controller of Kubernetes may do, for a ServiceAccount of its name in kube-system. Ours do not use them; charts and audits
- * look for them, and a controller that is run as a pod has its rights.
+ * The default roles of Kubernetes' controllers, each bound to the ServiceAccount of the same name in kube-system.
+ * Wherry's controllers do not use them, but charts and audits expect them, and a controller that runs as a pod needs
+ * them.
  */
 import { rbacGroup } from "../../kinds/rbac/subject.ts";
 import { eventsRule, on, onNamed, type RuleSpec, read } from "./rule_builders.ts";

@@ -1,4 +1,4 @@
-/** The roles and bindings that every Kubernetes 1.35 cluster has from the start. */
+/** The default roles and bindings of a Kubernetes 1.35 cluster. */
 import type { ClusterRole } from "../../kinds/rbac/cluster_role.ts";
 import type { ClusterRoleBinding } from "../../kinds/rbac/cluster_role_binding.ts";
 import type { Role } from "../../kinds/rbac/role.ts";

@@ -1,4 +1,4 @@
-/** Short words to write rules with. Lists are texts, separated by spaces; a rule is made when it is asked for. */
+/** Shorthand for writing RBAC rules. Lists are space-separated strings, and rules are built on demand. */
 import type { PolicyRule } from "../../kinds/rbac/policy_rule.ts";
 
 /** Makes the rule anew, so that who gets it may keep and change it. */

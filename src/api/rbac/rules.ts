@@ -1,4 +1,4 @@
-/** What a rule allows a request to do, and how Kubernetes prints rules. */
+/** Matches RBAC rules against requests, and formats rules as Kubernetes does. */
 import { coversPath, coversResource, has, type Rule } from "../../kinds/rbac/grants.ts";
 import type { Attributes } from "../authorization.ts";
 

@@ -1,6 +1,6 @@
 /**
- * metrics.k8s.io: what pods and nodes use, asked of each node's server when somebody wants to know. A node that does not answer in time is
- * left out, as a pod that nobody has looked at yet.
+ * Serves metrics.k8s.io by querying each node's server on demand. Nodes that do not respond in time are omitted, as are
+ * pods that have not been sampled yet.
  */
 import { abortAfter, rfc3339 } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";

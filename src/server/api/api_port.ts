@@ -1,4 +1,4 @@
-/** The API's port: HTTPS with credentials of our own, and the ways to the pods of every node. */
+/** Serves the API over HTTPS with the cluster's credentials, and connects it to the pods of every node. */
 import {
   type CredentialOptions,
   certificateCheckMs,

@@ -1,4 +1,4 @@
-/** The API over the store, without HTTP: everything in this process talks to it directly. */
+/** Sets up the API on top of the store, without HTTP. In-process components call it directly. */
 
 import { signingKeysStoreKey } from "../../api/authentication/signing_keys.ts";
 import { type CredentialOptions, loadAdminToken, loadCa } from "../../api/credentials.ts";

@@ -1,4 +1,4 @@
-/** The audit log of a server that was given a policy. */
+/** Opens the audit log if the server has an audit policy. */
 import { parse as parseYaml } from "yaml";
 import { Audit } from "../../api/audit/audit.ts";
 import { AuditFile } from "../../api/audit/audit_file.ts";

@@ -1,4 +1,4 @@
-/** Who signs in at the API besides ServiceAccounts: the administrator, users of a file, people of an OpenID Connect issuer. */
+/** Configures authentication other than ServiceAccounts: the admin token, the token file and OpenID Connect. */
 import type { AuthenticationOptions } from "../../api/authentication/authentication.ts";
 import { type KnownToken, knownToken, type TokenVerifier } from "../../api/authentication/bearer_tokens.ts";
 import { type OidcSettings, OidcUsers } from "../../api/authentication/oidc_users.ts";

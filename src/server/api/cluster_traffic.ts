@@ -1,4 +1,4 @@
-/** Who calls whom in the whole cluster, asked of each node while somebody looks. */
+/** Collects the connections between workloads from every node, on demand. */
 import type { KubeletDirectory } from "../../api/kubelet_link.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter, type Clock } from "../../env/clock.ts";

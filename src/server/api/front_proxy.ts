@@ -1,4 +1,7 @@
-/** How extension servers know this one: by a certificate of an authority that signs nothing else, as the ConfigMap for them says. */
+/**
+ * The front-proxy client certificate, with which this server authenticates to extension servers. Its CA signs nothing
+ * else, and is published in the extension-apiserver-authentication ConfigMap.
+ */
 import { type CredentialOptions, loadCertificate } from "../../api/credentials.ts";
 import type { ValueCipher } from "../../api/registry/storage/encryption.ts";
 import type { Client } from "../../client/client.ts";

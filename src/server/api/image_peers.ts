@@ -1,4 +1,4 @@
-/** The other servers' images, through their APIs. */
+/** Fetches images from the other servers through their APIs. */
 import { z } from "zod";
 import { imagePath } from "../../api/image_service.ts";
 import { abortAfter } from "../../env/clock.ts";

@@ -1,4 +1,4 @@
-/** The port on which monitoring expects each kubelet, with the API's certificate and the API's users. */
+/** Serves the kubelet port for monitoring, with the API server's certificate and authentication. */
 import { createAuthenticator } from "../../api/http/authentication.ts";
 import { createKubeletHandler } from "../../api/http/kubelet_handler.ts";
 import type { KubeletLink } from "../../api/kubelet_link.ts";

@@ -1,4 +1,4 @@
-/** The ways to the kubelets of all nodes: to the one in this process directly, to others through the servers there. */
+/** Finds a node's kubelet: the local one is called directly, and the others through their servers. */
 import type { KubeletDirectory, KubeletLink, PodRef } from "../../api/kubelet_link.ts";
 import { remoteKubelet } from "../../api/remote_kubelet.ts";
 import type { Client } from "../../client/client.ts";

@@ -1,4 +1,4 @@
-/** What stands before the API's objects: other servers' groups, priority and fairness, the audit log. Composed for server.ts. */
+/** Sets up the layers in front of the API's objects: aggregation, API Priority and Fairness, and the audit log. */
 
 import { Aggregator } from "../../api/aggregation/aggregator.ts";
 import {

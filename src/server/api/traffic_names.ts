@@ -1,4 +1,4 @@
-/** Addresses in what nodes count become workloads and Services. Pure. */
+/** Maps the IP addresses in the nodes' traffic counts to workloads and Services. Pure. */
 import { isDone } from "../../diagnosis/pod_view.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";

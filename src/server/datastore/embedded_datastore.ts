@@ -1,4 +1,4 @@
-/** The embedded store, as a member of its cluster: when it is told to join one, the others make room for it first. */
+/** Opens the embedded store as a cluster member. A joining server is first added to the membership by the cluster. */
 import { adoptCredentials, type CredentialOptions, loadPeerIdentity } from "../../api/credentials.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";

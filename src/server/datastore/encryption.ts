@@ -1,6 +1,6 @@
 /**
- * The cluster's keys for what is encrypted in the store: DATA-DIR/pki/encryption.keys, mode 0600, one a line in base64. The first seals, all
- * open. A server that joins is given them with the cluster's other secrets.
+ * The cluster's keys for encryption at rest, in DATA-DIR/pki/encryption.keys (mode 0600, one base64 key per line). The
+ * first key encrypts, and every key decrypts. A joining server receives them with the cluster's other secrets.
  */
 import { EncryptionKeys } from "../../api/cluster_service.ts";
 import type { CredentialOptions } from "../../api/credentials.ts";

@@ -1,6 +1,6 @@
 /**
- * The port for etcd's clients. What they may do is everything, around the API's rights, so that they need a certificate of an
- * authority that the API knows nothing of. It is made once and kept in the store, for all servers of the cluster to share.
+ * Serves the etcd API. Its clients have full access and bypass RBAC, so they need a certificate from a separate CA that
+ * the API server does not trust. That CA is created once and stored in the store, so that all servers share it.
  */
 import { certificateCheckMs, loadCertificate } from "../../api/credentials.ts";
 import { sleep } from "../../env/clock.ts";

@@ -1,6 +1,6 @@
 /**
- * Servers whose store is an etcd of somebody else's (--datastore-endpoint). They share it, and meet in it: their credentials and who
- * lives are keys under /wherry/, which the API does not serve. Whoever reads that etcd is an administrator of the cluster.
+ * Servers that use an external etcd (--datastore-endpoint). They share credentials and discover each other through keys
+ * under /wherry/, which the API does not serve. Read access to that etcd amounts to admin access to the cluster.
  */
 import { z } from "zod";
 import { type ClusterService, SharedCredentials } from "../../api/cluster_service.ts";

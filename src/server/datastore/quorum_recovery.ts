@@ -1,4 +1,4 @@
-/** `wherry up --recover majority`: a server goes on alone when most of its cluster is gone for good. */
+/** `wherry up --recover majority`: continues as a single-server cluster after quorum is permanently lost. */
 import { sleep } from "../../env/clock.ts";
 import { type EmbeddedStoreOptions, startEmbeddedStore } from "../../store/embedded_store.ts";
 import { type ForcedClusterResult, type FoundingMember, forceNewCluster } from "../../store/recovery/new_cluster.ts";

@@ -1,4 +1,4 @@
-/** Certificate authorities that lie in the store, so that all servers share them without a further way to hand on secrets. */
+/** CAs that are stored in the store, so that all servers share them without a separate way to distribute secrets. */
 import { z } from "zod";
 import { createCa } from "../../api/credentials.ts";
 import { encryptedValueVersion, type ValueCipher } from "../../api/registry/storage/encryption.ts";

@@ -1,6 +1,7 @@
 /**
- * A member is who holds its key, and its address is only where it was last. Where all of them have moved (another router, a move to another
- * building) none would find another: so each is also looked for by its name, and at the server that --server names.
+ * A member is identified by its key, and its address is only the last known one. If every address changes at once (a
+ * new router, or a move), no member could find another. Each member is therefore also tried at its name and at the host
+ * in --server.
  */
 import type { PeerLink, PeerTarget } from "../../env/peer_link.ts";
 

@@ -1,4 +1,7 @@
-/** How a server, or a witness, joins a cluster: it proves itself by a token, the cluster by the hash of its authority in that token. */
+/**
+ * Joins a server or a witness to a cluster. The new member authenticates with a token, and verifies the cluster by the
+ * CA hash in that token.
+ */
 import type { z } from "zod";
 import { type ClusterSettings, JoinGrant, type JoiningMember, type MemberGrant } from "../../api/cluster_service.ts";
 import { sleep } from "../../env/clock.ts";

@@ -1,4 +1,4 @@
-/** The members of the cluster as one server sees them, for who asks by HTTP. */
+/** The cluster's members as this server sees them, for the HTTP API. */
 import type { ClusterMembers } from "../../api/cluster_service.ts";
 import { type Clock, rfc3339 } from "../../env/clock.ts";
 import type { ClusterStore } from "../../store/cluster.ts";

@@ -1,6 +1,6 @@
 /**
- * Servers as members of one cluster: what they do for one that joins (join.ts), and for who looks after the members. Afterwards they know
- * each other by their peer keys.
+ * Cluster membership: admits joining members (see join.ts) and serves the member administration API. After joining,
+ * members authenticate each other by their peer keys.
  */
 
 import type { ClusterService, MemberGrant } from "../../api/cluster_service.ts";

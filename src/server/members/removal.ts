@@ -1,4 +1,6 @@
-/** A member that was removed from its cluster has nothing left to do: its process ends, and says what becomes of its machine. */
+/**
+ * Detects that this member was removed from its cluster. The process then exits and explains how to clean up the host.
+ */
 
 import { nextAlignedTick, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";

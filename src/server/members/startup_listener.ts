@@ -1,4 +1,4 @@
-/** The API's port while this server waits for the others: who asks is told so, where nobody would answer. */
+/** Listens on the API port while this server waits for the others, so that clients learn why it is not ready. */
 import { createHash, timingSafeEqual } from "node:crypto";
 import { type CredentialOptions, loadAdminToken, loadCa } from "../../api/credentials.ts";
 import { type HealthCheck, healthCheckResponse, healthResponse } from "../../api/http/health.ts";

@@ -1,4 +1,4 @@
-/** What runs this node's pods: the kubelet, with their policies, local volumes and diary. */
+/** Starts the kubelet, together with network policies, local volumes and the node's 24-hour statistics. */
 
 import { gitVersion } from "../../api/http/version.ts";
 import type { KubeletLink } from "../../api/kubelet_link.ts";

@@ -1,4 +1,4 @@
-/** This node's share of the network: Services, names, the way in, and load balancers' addresses. */
+/** Starts this node's networking: Services, DNS, the ingress proxy and load balancer addresses. */
 
 import { EventRecorder } from "../../client/events.ts";
 import { Informer } from "../../client/informer.ts";

@@ -56,7 +56,7 @@ test("of a witness its directory is removed, and nothing that a node beside it m
   const dataDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
   for (const entry of ["pki", "witness"]) mkdirSync(join(dataDir, entry));
   const node = { dataDir, dockerHost: undefined };
-  expect(await surveyNode(node)).toEqual([`${dataDir} (pki, witness), with the witness's vote`]);
+  expect(await surveyNode(node)).toEqual([`${dataDir} (pki, witness), including the witness's voting state`]);
   const said: string[] = [];
   await removeNode(node, async (line) => void said.push(line));
   expect(said).toEqual([`Removed ${dataDir}.`]);
@@ -76,7 +76,7 @@ test("the folder of volumes goes when it is empty, and stays with a word when it
   expect(await uninstalled()).toEqual({ said: ["Removed DIR."], left: undefined });
   expect(await uninstalled("storage/pvc-1")).toEqual({
     said: [
-      "The data of volumes stays in DIR/storage: remove that folder if nobody needs it any more.",
+      "Volume data was kept in DIR/storage. Delete that directory if you no longer need it.",
       "Removed the node's other data.",
     ],
     left: ["storage", "storage/pvc-1"],

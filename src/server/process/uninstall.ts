@@ -1,4 +1,4 @@
-/** `wherry uninstall`: takes away from a machine what a node put there. Composition, as up.ts is. */
+/** `wherry uninstall`: removes what a node put on the host. Like up.ts, it wires up real I/O. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { rm, rmdir } from "node:fs/promises";
 import { join } from "node:path";
@@ -42,7 +42,7 @@ const containerGraceSeconds = 2;
 /** What would be removed, in words. Empty: there is nothing. */
 export async function surveyHost(node: LocalNode): Promise<string[]> {
   const files = node.program ? await installedFiles() : [];
-  const program = files.length === 0 ? [] : [`the service wherry, and the program: ${files.join(", ")}`];
+  const program = files.length === 0 ? [] : [`the wherry service and its binary: ${files.join(", ")}`];
   return [...(await surveyNode(node)), ...program];
 }
 
@@ -53,19 +53,19 @@ export async function cleanHost(node: LocalNode, say: (line: string) => Promise<
   if ((await surveyNode(node)).length > 0) await removeNode(node, say);
   if (!isInstalled) return;
   await removeInstallation();
-  await say("Removed the service and the program.");
+  await say("Removed the service and the binary.");
 }
 
 /** Empty: there is no node. */
 export async function surveyNode({ dataDir }: Pick<LocalNode, "dataDir">): Promise<string[]> {
   const present = ownEntriesIn(dataDir);
   if (present.length === 0) return [];
-  if (isOfWitness(dataDir)) return [`${dataDir} (${present.join(", ")}), with the witness's vote`];
+  if (isOfWitness(dataDir)) return [`${dataDir} (${present.join(", ")}), including the witness's voting state`];
   return [
-    "every container of its pods",
+    "all containers of this node's pods",
     "the proxy process, its nftables rules and its private address",
-    `the bridge ${bridgeName}, the pods' links, and the rules that let them out`,
-    `${dataDir} (${present.join(", ")}), with every object of the cluster`,
+    `the bridge ${bridgeName}, the pods' network interfaces, and the rules for their outbound traffic`,
+    `${dataDir} (${present.join(", ")}), including every object of the cluster`,
   ];
 }
 
@@ -87,12 +87,14 @@ export async function removeNode(
   const volumes = existsSync(storage) ? readdirSync(storage).length : undefined;
   if (volumes === 0) await removeEmpty(storage);
   const others = readdirSync(dataDir).filter((name) => name !== "storage");
-  if (volumes) await say(`The data of volumes stays in ${storage}: remove that folder if nobody needs it any more.`);
+  if (volumes) await say(`Volume data was kept in ${storage}. Delete that directory if you no longer need it.`);
   if (others.length > 0)
-    await say(`Removed the node's data; ${dataDir} stays, because others put things there: ${others.join(", ")}.`);
+    await say(
+      `Removed the node's data; ${dataDir} was kept because it contains files that Wherry did not create: ${others.join(", ")}.`,
+    );
   else if (existsSync(storage)) await say("Removed the node's other data.");
   else if (await removeEmpty(dataDir)) await say(`Removed ${dataDir}.`);
-  else await say(`Removed the node's data; ${dataDir} stays, because it is a mount point.`);
+  else await say(`Removed the node's data; ${dataDir} was kept because it is a mount point.`);
 }
 
 /** What is not in the data directory: containers, the proxy, the pods' network and volumes. */

@@ -1,4 +1,4 @@
-/** Two servers and a witness by their commands, in a network namespace of their own. */
+/** Runs two servers and a witness from the command line, in a separate network namespace. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readlinkSync, rmSync } from "node:fs";

@@ -1,7 +1,7 @@
 /**
- * Run by firewall.test.ts as `unshare -n bun firewall_scenario.ts BACKEND`: a node with the kubelet's and the proxy's kernel
- * rules, a pod, and a neighbour on its link, behind a closed firewall that has the rules of release 0.1.0. Prints "done"
- * or throws. BACKEND "firewalld" needs one that runs in this network namespace.
+ * Run by firewall.test.ts as `unshare -n bun firewall_scenario.ts BACKEND`. Sets up a node with the kubelet's and the
+ * proxy's kernel rules, a pod, and a neighbour on the same link, behind a default-deny firewall that has the rules of
+ * release 0.1.0. Prints "done" or throws. BACKEND "firewalld" requires firewalld to run in this network namespace.
  */
 import { strict as assert } from "node:assert";
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";

@@ -1,7 +1,8 @@
 /**
- * Reads the YAML that tools and people write for Kubernetes, some fifty times faster than a reader that knows all of YAML: blocks, texts in every
- * style, lists and objects on one line, comments. Whatever else there is (anchors, tags, several documents, odd keys, and everything that is wrong)
- * it leaves to that one: what it reads, it reads to the same value, which a test of generated texts compares.
+ * A fast path for the YAML that is commonly written for Kubernetes, about fifty times faster than a full parser. It
+ * reads blocks, all scalar styles, single-line flow collections and comments. Everything else (anchors, tags, multiple
+ * documents, unusual keys and all invalid input) is left to the full parser. A property test checks that both parsers
+ * produce the same value.
  */
 
 /** What a plain word is: a text, a number, a boolean or null. */

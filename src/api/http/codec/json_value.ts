@@ -1,4 +1,4 @@
-/** Reads the few fields that the HTTP layer needs from the core's untyped objects. */
+/** Accessors for the few fields that the HTTP layer reads from the core's untyped objects. */
 import { isRecord } from "../../../lib/record.ts";
 
 export function recordAt(value: unknown, key: string): Readonly<Record<string, unknown>> {

@@ -1,7 +1,6 @@
 /**
- * Three megabytes from anybody who may send a request must not hold up everybody else. Each input here is short enough for a body or a URL,
- * and long in the one place where a careless reader needs the square of its length, or worse. What is new and reads bytes from
- * outside gets its line.
+ * A 3 MB request from one client must not block the others. Each input here fits in a body or a URL, but is long where
+ * a naive parser would take quadratic time or worse. Add a case for every new parser of untrusted input.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { parseDouble } from "../../../cel/numbers.ts";

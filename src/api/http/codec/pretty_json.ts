@@ -1,6 +1,6 @@
 /**
- * JSON over several lines for who asks by `?pretty=true`. Kubernetes guesses it besides, from the names of curl, wget and browsers: scripts that search
- * a line of curl's output would find nothing any more.
+ * Indents JSON for `?pretty=true`. Kubernetes also indents for the user agents of curl, wget and browsers. Wherry does
+ * not, because that would break scripts that search a single line of curl's output.
  */
 const spoken = /^(1|t|true)$/i;
 

@@ -1,6 +1,6 @@
 /**
- * Kubernetes' protobuf request bodies, decoded into the JSON that the same object would have. Only decoding: answers may
- * stay JSON for every client. Field numbers come from the kinds' descriptors.
+ * Decodes Kubernetes protobuf request bodies into the equivalent JSON, with field numbers from the kinds' descriptors.
+ * There is no encoder, because every client accepts JSON responses.
  */
 
 import { isZero, omitsZero } from "../../../kinds/machinery/omitted_zeroes.ts";

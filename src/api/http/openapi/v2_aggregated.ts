@@ -1,4 +1,4 @@
-/** What extension servers define in their own OpenAPI v2, made fit to stand in ours. */
+/** Adapts the OpenAPI v2 definitions of extension servers for inclusion in this server's document. */
 
 import { isRecord } from "../../../lib/record.ts";
 import { arrayAt, recordAt } from "../codec/json_value.ts";

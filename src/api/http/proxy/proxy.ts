@@ -1,4 +1,4 @@
-/** pods/proxy, services/proxy and nodes/proxy: any request goes on to what runs there, and its answer comes back. */
+/** pods/proxy, services/proxy and nodes/proxy: forwards any request to the target and returns its response. */
 
 import { wantsUpgrade } from "../../../env/hop_by_hop.ts";
 import type { Peer, ProtocolSwitch } from "../../../env/http.ts";

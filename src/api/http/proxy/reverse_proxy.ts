@@ -1,4 +1,4 @@
-/** A request handed on to another server, as a reverse proxy does: for the proxy subresources and for aggregated APIs. */
+/** Forwards a request to another server. Used by the proxy subresources and aggregated APIs. */
 
 import { splice, wantsUpgrade, withoutHopByHop } from "../../../env/hop_by_hop.ts";
 import type { HttpRelay, ProtocolSwitch, RelayedRequest, RelayedResponse } from "../../../env/http.ts";

@@ -1,6 +1,6 @@
 /**
- * Pages behind the proxy believe that they are at the root of their host. Locations of redirects, and links in HTML that begin
- * with "/", get the proxy's path before them, as Kubernetes does it.
+ * Proxied pages assume that they are at the root of their host. As in Kubernetes, the proxy's path is prepended to
+ * redirect locations and to HTML links that start with "/".
  */
 import { pipeline, Readable } from "node:stream";
 import { bodyChunks, type RelayedResponse } from "../../../env/http.ts";

@@ -1,4 +1,4 @@
-/** What the server itself looks up to reach a Service: whoever asks it to need not be allowed to read that. */
+/** Looks up a Service's endpoints as the server, so the client needs no permission to read them. */
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { ApiCore } from "../../core.ts";
 import { arrayAt, recordAt, stringAt } from "../codec/json_value.ts";

@@ -1,4 +1,4 @@
-/** Where pods/proxy, services/proxy and nodes/proxy lead to. */
+/** Resolves the target of pods/proxy, services/proxy and nodes/proxy. */
 
 import { badRequest } from "../../../kinds/meta/status_error.ts";
 import { formatIp, parseIp } from "../../../lib/ip.ts";

@@ -1,7 +1,7 @@
 /**
- * Kubernetes' remote command protocol over WebSocket: the first byte of a frame is its channel. The oldest, which is also
- * spoken where no subprotocol is asked for, has the words of a failure on the error channel and nothing for success; v4 has a
- * Status as JSON there; v5 adds [255, channel], the half-close that lets `cat` see end of file.
+ * Kubernetes' remote command protocol over WebSocket, in which the first byte of a frame is its channel. The oldest
+ * version, also used if the client requests no subprotocol, sends an error message on the error channel and nothing on
+ * success. v4 sends a JSON Status there. v5 adds [255, channel], the half-close that lets `cat` see end of file.
  */
 import type { WebSocketConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";

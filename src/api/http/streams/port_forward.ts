@@ -1,6 +1,6 @@
 /**
- * pods/portforward over WebSocket, in its two forms: kubectl 1.31 and later tunnels SPDY ("SPDY/3.1+portforward.k8s.io"),
- * with a pair of streams for each connection; other clients use channels, two for each port that they name.
+ * pods/portforward over WebSocket, in two forms. kubectl 1.31 and later tunnels SPDY ("SPDY/3.1+portforward.k8s.io"),
+ * with a pair of streams for each connection. Other clients use two channels for each requested port.
  */
 import type { WebSocketConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";

@@ -1,6 +1,6 @@
 /**
- * exec, attach and port-forward by SPDY/3.1, for kubectl 1.30 and older, and for client-go programs of their time: the client opens one
- * stream for each standard stream, and names it in a header.
+ * exec, attach and port-forward over SPDY/3.1, for kubectl 1.30 and earlier and client-go of the same age. The client
+ * opens one SPDY stream for each standard stream, and identifies it in a header.
  */
 import type { ProtocolSwitch, RawConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";

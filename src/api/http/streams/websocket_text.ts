@@ -1,6 +1,6 @@
 /**
- * What Kubernetes sends in frames of text, for browsers: watches, and the base64 forms of the protocols of pods. There a frame of a
- * channel begins with its number as a digit, and all else is base64.
+ * Kubernetes' WebSocket text frames for browsers: watches, and the base64 variants of the pod stream protocols. In
+ * those variants a frame starts with the channel number as a digit, and the rest is base64.
  */
 import {
   notifyWritten,

@@ -1,9 +1,10 @@
 /**
- * Encryption of stored values. Each process draws a data key of its own and puts it, wrapped by the cluster's key, before each value that
- * it seals: whoever has the cluster's key can read all, and servers need not agree on anything more.
+ * Envelope encryption of stored values. Each process generates a data key, wraps it with the cluster key, and stores it
+ * in front of each value that it encrypts. The cluster key therefore decrypts every value, and the servers need no
+ * other shared state.
  *
- * A sealed value: version (2), then 4 bytes that name the cluster's key, the wrapped data key (60), the value (AES-256-GCM). The object's
- * key in the store is authenticated with it, so that no value can be put in another one's place.
+ * Format: version (2), cluster key ID (4 bytes), wrapped data key (60 bytes), value (AES-256-GCM). The object's store
+ * key is authenticated with the value, so a value cannot be moved to another key.
  */
 import { createCipheriv, createDecipheriv, createHash, hkdfSync } from "node:crypto";
 import type { Random } from "../../../env/random.ts";
