@@ -125,7 +125,7 @@ async function main(): Promise<void> {
   try {
     const self = [process.execPath, import.meta.filename];
     writeFileSync(join(directory, "state.json"), JSON.stringify(wherryState()));
-    const wherry = await namespaces.started([...self, "server", directory], /Proxy serving/);
+    const wherry = await namespaces.started([...self, "server", directory], /proxy started/);
     const targets = [{ name: "Wherry", address: serverAddress, port: 53, pid: wherry.pid }];
     if (hasCoreDns) {
       const peer = await namespaces.started([coreDns, "-conf", coreDnsFiles(directory)], /CoreDNS-/);

@@ -258,7 +258,7 @@ describe("the way in", () => {
         eventsOf("misfit"),
       );
       await comes(`Secret "absent" does not exist: create it with "kubectl create secret tls"`, eventsOf("bare"));
-      const outside = "198.51.100.1 is not in the pool 192.0.2.100-192.0.2.103: ask for one that is";
+      const outside = "198.51.100.1 is not in the pool 192.0.2.100-192.0.2.103: request an address from the pool";
       await comes(outside, eventsOf("far"));
       await comes(outside, () => kubectl(["get", "service/far", "-o=jsonpath={.status.conditions[*].message}"]));
       const taken = new RegExp(`port 80 .*${squatter.pid}.*: stop that process, or start this node with --disable`);

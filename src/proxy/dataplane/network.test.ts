@@ -490,7 +490,7 @@ describeBoth("the proxy in network namespaces, forwarding in the %s (needs root,
     ip("-n", host, "route", "del", "10.43.0.0/16");
     ip("-n", host, "address", "del", "169.254.43.1/32", "dev", "lo");
     // A round of upkeep may fall between these, so that each is told of in a line of its own.
-    await until(() => [/Restored .*nft table /, /Restored .*route /].every((told) => told.test(log().slice(earlier))));
+    await until(() => [/restored .*nft table /, /restored .*route /].every((told) => told.test(log().slice(earlier))));
     await until(() => ip("-n", host, "route", "show", "10.43.0.0/16").includes("src 169.254.43.1"));
     for (const from of [host, pod]) expect(ask(from, "tcp", "10.43.0.9", 80)).toBe("web hello");
   }, 120_000);
