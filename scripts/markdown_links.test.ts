@@ -31,7 +31,7 @@ test("a path in text or in a code block must exist, unless it is a pattern or is
   const problems = problemsOf({
     "src/store/wal/log.ts": "",
     "src/store/DESIGN.md": [
-      "`log.ts`, `store/wal/log.ts`, `wal/`, `*.test.ts`, `src/*/log.ts` and `/etc/docs/x` are in src/store.",
+      "`log.ts`, `store/wal/log.ts`, `wal/`, `*.test.ts`, `NAME.ts`, `dist/`, `src/*/log.ts` and `/etc/docs/x` are in src/store.",
       "`store/log.ts` and `mvcc/`",
       "```sh\n./scripts/gone.sh\n```",
       "<!-- external paths -->\n`docs/theirs.md`",

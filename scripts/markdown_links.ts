@@ -16,6 +16,8 @@ const linkPattern = /\]\(([^()\s]+)(?: "[^"]*")?\)|^\[[^\]]+\]: (\S+)|\b(?:src|h
 /** A path from the root, or the name of a source file or a page. Placeholders such as `*.test.ts` are not matched. */
 const pathPattern =
   /(?<![\w./*<>{}$-])(?:\.\/)?((?:src|scripts|docs|test|bench|packaging|\.github)\/[\w./-]*|(?:\.\.\/)*\w[\w./-]*\.(?:tsx?|md|sh)\b)(?![\w/-]|\.?[*{<])/g;
+/** Source files are snake_case, so a name such as `NAME.test.ts` is a placeholder. */
+const placeholderPattern = /[A-Z].*\.tsx?$/;
 /** A relative directory in a code span. */
 const directoryPattern = /`([a-z][\w/]*\/)`/g;
 
@@ -90,7 +92,10 @@ function pathsOf({ text, isExternal }: Line): string[] {
   if (isExternal) return [];
   const withoutLinks = text.replaceAll(linkPattern, "]");
   const matches = [...withoutLinks.matchAll(pathPattern), ...withoutLinks.matchAll(directoryPattern)];
-  return [...new Set(matches.map(([, path = ""]) => path.replace(/\.+$/, "")))];
+  const paths = new Set(matches.map(([, path = ""]) => path.replace(/\.+$/, "")));
+  return [...paths].filter(
+    (path) => !placeholderPattern.test(path) && !ignoredDirectories.has(path.split("/")[0] ?? ""),
+  );
 }
 
 /** The anchors that GitHub generates. A repeated heading gets "-1", "-2" and so on. */
