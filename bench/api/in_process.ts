@@ -1,11 +1,18 @@
 /**
- * Measures the API handler without a socket. `bun bench/api/in_process.ts CHECKOUT` runs that checkout's handler with a
- * store on the real disk. It prints JSON: the rate, p50 and p99 of each request type with 64 clients, and of events
- * delivered to 1,000 watchers.
+ * Measures the API handler without a socket, with a store on the real disk. It prints JSON: the rate, p50 and p99 of
+ * each request type with 64 clients, and of events delivered to 1,000 watchers.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { createHttpHandler } from "../../src/api/http/app.ts";
+import { createApiCore } from "../../src/api/registry/api_core.ts";
+import { createJsonBytes } from "../../src/api/registry/storage/json_bytes.ts";
+import { ensureSystemObjects } from "../../src/api/registry/system_objects.ts";
+import { realEnv } from "../../src/env/real/env.ts";
+import { allKinds } from "../../src/kinds/all.ts";
+import { KindRegistry } from "../../src/kinds/registry.ts";
+import { openEmbeddedStore } from "../../src/store/embedded_store.ts";
 
 const clients = 64;
 const roundMs = 1000;
@@ -27,8 +34,8 @@ class Span {
   /** Rate and times depend on who else is busy; the processor time hardly does. */
   note(name: string, done: number, times: number[]): void {
     const { user, system } = process.cpuUsage(this.#before);
-    figures[`${name} a second`] = (done / this.ms) * 1000;
-    figures[`${name} processor`] = (user + system) / done;
+    figures[`${name} rate`] = (done / this.ms) * 1000;
+    figures[`${name} CPU`] = (user + system) / done;
     spread(name, times);
   }
 }
@@ -55,24 +62,15 @@ async function measure(name: string, operation: () => Promise<unknown>, atOnce =
   }
 }
 
-async function main(checkout: string): Promise<void> {
-  const source = (path: string) => import(join(checkout, "src", path));
-  const { realEnv } = await source("env/real/env.ts");
-  const { openEmbeddedStore } = await source("store/embedded_store.ts");
-  const { createApiCore } = await source("api/registry/api_core.ts");
-  const { ensureSystemObjects } = await source("api/registry/system_objects.ts");
-  const { createJsonBytes } = await source("api/registry/json_bytes.ts");
-  const { createHttpHandler } = await source("api/http/app.ts");
-  const { KindRegistry } = await source("kinds/registry.ts");
-  const { allKinds } = await source("kinds/all.ts");
+async function main(): Promise<void> {
   const env = realEnv({ logLevel: "warn", logFormat: "text" });
   const directory = mkdtempSync(join(tmpdir(), "wherry-bench-api-"));
   const store = await openEmbeddedStore({ ...env, directory: join(directory, "store"), onFailure: () => {} });
   const kinds = new KindRegistry(allKinds);
-  const authorizer = { decide: () => ({ allowed: true }) };
+  const authorizer = { decide: () => ({ allowed: true }), rulesOf: () => ({ rules: [], problems: [] }) };
   const serviceCidr = "10.43.0.0/16";
   const nodePortRange = { first: 30000, last: 32767 };
-  const core = createApiCore({ ...env, store, kinds, authorizer, serviceCidr, nodePortRange });
+  const core = createApiCore({ ...env, store, kinds, serviceCidr, nodePortRange });
   await ensureSystemObjects(core, { serviceCidr, addresses: ["192.0.2.7"], port: 6443 });
   const handler = createHttpHandler({
     ...env,
@@ -177,5 +175,5 @@ async function watch(
   for (const reader of readers) await reader.cancel();
 }
 
-await main(process.argv[2] ?? join(import.meta.dirname, "..", ".."));
+await main();
 process.exit(0);

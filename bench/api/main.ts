@@ -130,7 +130,7 @@ const fill = (client: Child, namespace: string, size: number) =>
 
 function measureInProcess(checkout: string): Promise<Record<string, number>> {
   return new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [join(import.meta.dirname, "in_process.ts"), checkout], {
+    const child = spawn(process.execPath, [join(checkout, "bench", "api", "in_process.ts")], {
       stdio: ["ignore", "pipe", "inherit"],
     });
     let text = "";
