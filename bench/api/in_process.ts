@@ -80,6 +80,7 @@ async function main(): Promise<void> {
     authorizer,
     kubelets: () => undefined,
     build: { version: "0.0.0" },
+    relay: env.httpRelay,
     jsonBytes: createJsonBytes(),
   });
 
