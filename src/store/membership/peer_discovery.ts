@@ -146,7 +146,7 @@ export class PeerDiscovery {
   /**
    * A member that was away may not know who leads now, and would not let it in: it hears of the newcomers from those that it knows, also when
    * they have just started themselves. The index says which word is newer. Not a witness: it may have forgotten what it heard last, and take an
-   * old list for its removal (`tellWitness`).
+   * old list for its removal (`notifyWitness`).
    */
   tell(id: bigint): void {
     const role = this.#known().find((member) => member.id === id)?.role;

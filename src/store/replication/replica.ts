@@ -507,7 +507,7 @@ export class Replica {
     return this.raft.role === "leader" && this.raft.term === term && this.stopped === undefined;
   }
 
-  /** Resolves when the state is at least as new as everything acknowledged before the call (§6.4). Throws as `checkLed` does. */
+  /** Resolves when the state is at least as new as everything acknowledged before the call (§6.4). Throws as `checkHasLeader` does. */
   readBarrier(): Promise<void> {
     this.checkHasLeader();
     this.#checkSpace();

@@ -69,7 +69,7 @@ export function expectedHistoricalRead(known: KnownHistory, { revision = 0, sort
   return (limit > 0 ? keys.slice(0, limit) : keys).map(lineOf);
 }
 
-/** An answered key as `expectedPast` has it. */
+/** An answered key as `expectedHistoricalRead` has it. */
 export function lineOfKey({ key, value, createRevision, modRevision, version }: KeyValue): string {
   return lineOf({ key: textOf(key), value: textOf(value), create: createRevision, mod: modRevision, version });
 }
