@@ -1,5 +1,8 @@
 import { describe, expect, test } from "bun:test";
-import { blank, check, checkLock, parse } from "./tidy.ts";
+import { checkLock } from "./tidy/lock_file.ts";
+import { blank, parse } from "./tidy/source.ts";
+import { checkMarkdownWording } from "./tidy/wording.ts";
+import { check } from "./tidy.ts";
 
 const rulesOf = (...files: [string, string][]) =>
   check(files.map(([path, text]) => parse(path, text))).map(({ file, rule }) => `${file}: ${rule}`);
@@ -14,7 +17,7 @@ describe("tidy", () => {
     expect(rules).toEqual(["src/kinds/pod.ts: kinds may import nothing, not store"]);
   });
 
-  test("finds a circle, and a file that nobody imports", () => {
+  test("finds an import cycle and an unused file", () => {
     const rules = rulesOf(
       ["src/main.ts", `import "./store/a.ts";`],
       ["src/store/a.ts", `import "./b.ts";`],
@@ -22,8 +25,8 @@ describe("tidy", () => {
       ["src/store/lonely.ts", ""],
     );
     expect(rules).toEqual([
-      "src/store/a.ts: imports in a circle: src/store/a.ts -> src/store/b.ts -> src/store/a.ts",
-      "src/store/lonely.ts: nobody imports this file",
+      "src/store/a.ts: import cycle: src/store/a.ts -> src/store/b.ts -> src/store/a.ts",
+      "src/store/lonely.ts: no file imports this file",
     ]);
   });
 
@@ -32,7 +35,7 @@ describe("tidy", () => {
       ["src/main.ts", `import "./store/a.ts";`],
       ["src/store/a.ts", ["// Date.now", `const a = "Date.now";`, `const b = \`\${Date.now()}\`;`].join("\n")],
     );
-    expect(rules).toEqual(["src/store/a.ts: Date.now is an effect: ask env"]);
+    expect(rules).toEqual(["src/store/a.ts: Date.now is an effect: inject it through env"]);
   });
 
   test("finds an effect under another name, through the global object, and as a statement of its own", () => {
@@ -83,10 +86,43 @@ describe("tidy", () => {
       ["src/sim/clock.ts", ""],
     );
     expect(rules).toEqual([
-      "src/node/a.ts: node:fs is I/O: ask env for the effect",
-      "src/node/a.ts: nothing imports the simulator",
-      "src/server/server.ts: src/node/docker/real/runtime.ts does real I/O: hand it in through env",
+      "src/node/a.ts: only tests may import the simulator",
+      "src/node/a.ts: node:fs does I/O: inject the effect through env",
+      "src/server/server.ts: src/node/docker/real/runtime.ts does real I/O: inject it from a composition root",
     ]);
+  });
+
+  test("finds non-standard terms in messages and JSX text, but not in keys, comments or tests", () => {
+    const violations = (path: string, text: string) =>
+      rulesOf(["src/main.ts", `import "../${path}";`], [path, text]).filter((rule) => rule.includes("standard term"));
+    expect(violations("src/node/a.ts", `fail("The image cannot be had");`)).toEqual([
+      'src/node/a.ts: "cannot be had" is not the standard term: use "cannot be pulled" or "is unavailable"',
+    ]);
+    expect(violations("src/node/a.ts", `log(\`🙂 \${pod} starts anew\`);`)).toHaveLength(1);
+    expect(violations("src/console/app/a.tsx", "const a = <p>{name} is away</p>;")).toHaveLength(1);
+    expect(violations("src/node/a.ts", `// made anew\nconst gravity = json["gravity"];`)).toEqual([]);
+    expect(violations("src/node/a.test.ts", `fail("The image cannot be had");`)).toEqual([]);
+  });
+
+  test("finds non-standard terms in Markdown, also across a line break, but not in code spans", () => {
+    const text = "Use `gravity` with Sealed Secrets.\nThe server is gone for\ngood.\n```\nmend it\n```\n";
+    expect(checkMarkdownWording("a.md", text).map(({ line }) => line)).toEqual([5, 2]);
+  });
+
+  test("finds a directory with too many files", () => {
+    const files = (count: number) =>
+      Array.from({ length: count }, (_, n): [string, string] => [`src/lib/a${n}.test.ts`, ""]);
+    expect(rulesOf(...files(50))).toEqual([]);
+    expect(rulesOf(...files(51))).toEqual([expect.stringContaining("src/lib: the directory has 51 files")]);
+  });
+
+  test("finds a cycle through a .tsx file", () => {
+    const rules = rulesOf(
+      ["src/console/app/main.tsx", `import "./parts.tsx";`],
+      ["src/console/app/parts.tsx", `import type { A } from "./a.ts";\nconst b = <p>it's</p>;`],
+      ["src/console/app/a.ts", `import { b } from "./parts.tsx";`],
+    );
+    expect(rules).toEqual([expect.stringContaining("import cycle")]);
   });
 
   test("blanking keeps lines and leaves code alone", () => {
@@ -113,11 +149,11 @@ describe("tidy", () => {
       },
     ).map(({ file, rule }) => `${file}: ${rule}`);
     expect(rules).toEqual([
-      'package.json: loose "^1.0.0" is not one exact version',
+      'package.json: loose "^1.0.0" is not an exact version',
       "package-lock.json: loose ^1.0.0 of package.json is not locked: run npm install",
       "package-lock.json: fresh 2.0.0 of package.json is not locked: run npm install",
       "package-lock.json: dropped is not in package.json: run npm install",
-      "package-lock.json: node_modules/dropped is locked, and nobody needs it",
+      "package-lock.json: node_modules/dropped is locked but unused",
     ]);
   });
 });

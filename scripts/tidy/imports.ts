@@ -1,0 +1,96 @@
+/** The import rules of docs/ARCHITECTURE.md: allowed dependencies between modules, no cycles and no unused files. */
+import { dirname, join } from "node:path";
+import { compositionRoots, isRealIo } from "./effects.ts";
+import { isTest, type SourceFile, type Violation } from "./source.ts";
+
+/** The modules that each module may import, besides itself, `lib` and (unless it is pure) `protocols`. */
+const mayImport: Readonly<Record<string, readonly string[]>> = {
+  lib: [],
+  protocols: ["env"],
+  raft: [],
+  env: [],
+  kinds: [],
+  cel: ["kinds"],
+  store: ["raft", "env"],
+  api: ["store", "cel", "kinds", "env"],
+  backup: ["api", "store", "kinds", "env"],
+  client: ["kinds", "env"],
+  control: ["client", "ingress", "kinds", "env"],
+  node: ["client", "kinds", "env"],
+  dns: ["kinds", "env"],
+  ingress: ["client", "kinds", "env"],
+  policy: ["client", "kinds", "env"],
+  proxy: ["client", "dns", "ingress", "kinds", "env"],
+  diagnosis: ["kinds", "env"],
+  history: ["kinds", "env"],
+  alerts: ["diagnosis", "kinds", "env"],
+  compose: ["kinds"],
+  cli: ["client", "kinds", "env", "backup", "diagnosis", "compose", "alerts", "ingress"],
+  console: ["client", "kinds", "env", "diagnosis", "backup"],
+};
+const pureModules = ["lib", "raft", "kinds", "cel"];
+const entryPoints = ["src/main.ts", "src/console/app/main.tsx"];
+
+const moduleOf = (path: string): string => (path.split("/").length > 2 ? (path.split("/")[1] ?? "") : path);
+
+function importViolation(from: string, to: string): string | undefined {
+  const [source, target] = [moduleOf(from), moduleOf(to)];
+  if (target === "sim" && source !== "sim") return "only tests may import the simulator";
+  if (compositionRoots.includes(from)) return undefined;
+  const isShared = target === "lib" || (target === "protocols" && !pureModules.includes(source));
+  if (source !== target && !isShared && source !== "sim" && source !== "server") {
+    const allowed = mayImport[source];
+    if (allowed === undefined) return `${source} has no import rule: add one here and to docs/ARCHITECTURE.md`;
+    if (!allowed.includes(target)) return `${source} may import ${allowed.join(", ") || "nothing"}, not ${target}`;
+  }
+  return isRealIo(to) && !isRealIo(from) ? `${to} does real I/O: inject it from a composition root` : undefined;
+}
+
+/** Finds at least one cycle in every group of files that import each other. */
+function cycles(graph: ReadonlyMap<string, readonly string[]>): string[][] {
+  const found: string[][] = [];
+  const state = new Map<string, "open" | "done">();
+  const path: string[] = [];
+  const visit = (file: string) => {
+    state.set(file, "open");
+    path.push(file);
+    for (const next of graph.get(file) ?? []) {
+      if (state.get(next) === "open") found.push([...path.slice(path.indexOf(next)), next]);
+      else if (!state.has(next)) visit(next);
+    }
+    path.pop();
+    state.set(file, "done");
+  };
+  for (const file of [...graph.keys()].sort()) if (!state.has(file)) visit(file);
+  return found;
+}
+
+export function checkImports(files: readonly SourceFile[]): Violation[] {
+  const violations: Violation[] = [];
+  const paths = new Set(files.map(({ path }) => path));
+  const used = new Set(entryPoints);
+  const graph = new Map<string, string[]>();
+  for (const { path: file, imports } of files) {
+    const targets: string[] = [];
+    for (const { specifier, line } of imports) {
+      if (!specifier.startsWith(".") || /\.(json|txt)$/.test(specifier)) continue;
+      const target = join(dirname(file), specifier);
+      if (!paths.has(target)) {
+        violations.push({ file, line, rule: `imports ${specifier}, which does not exist` });
+        continue;
+      }
+      // The simulator exists for tests, so a test's import counts as a use there.
+      if (!isTest(file) || target.startsWith("src/sim/")) used.add(target);
+      if (isTest(file)) continue;
+      targets.push(target);
+      const rule = importViolation(file, target);
+      if (rule !== undefined) violations.push({ file, line, rule });
+    }
+    graph.set(file, targets);
+  }
+  for (const cycle of cycles(graph))
+    violations.push({ file: cycle[0] ?? "", line: 1, rule: `import cycle: ${cycle.join(" -> ")}` });
+  for (const file of paths)
+    if (!used.has(file) && !isTest(file)) violations.push({ file, line: 1, rule: "no file imports this file" });
+  return violations;
+}
