@@ -418,7 +418,7 @@ export class SimulatedDisk implements Disk {
   }
 
   async makeDirectory(path: string): Promise<void> {
-    this.#check("create folder", path);
+    this.#check("create directory", path);
     for (let at = path; at !== "/"; at = directoryOf(at)) this.#directories.add(at);
   }
 
@@ -465,9 +465,9 @@ export class SimulatedDisk implements Disk {
   }
 
   async syncDirectory(path: string): Promise<void> {
-    const cut = this.#change("sync folder", path);
-    if (!this.#directories.has(path)) throw new DiskError("sync folder", path, "ENOENT");
-    if (cut) this.#interrupted("sync folder", path);
+    const cut = this.#change("sync directory", path);
+    if (!this.#directories.has(path)) throw new DiskError("sync directory", path, "ENOENT");
+    if (cut) this.#interrupted("sync directory", path);
     if (this.syncsAreLies) return;
     const kept: NameChange[] = [];
     for (const change of this.#nameChanges) {

@@ -148,7 +148,7 @@ class StoreWorkload {
       throw error;
     });
     this.#isOver = true;
-    await clock.complete(Promise.all(clients), clientTimeoutMs + 10_000, "the clients' last words");
+    await clock.complete(Promise.all(clients), clientTimeoutMs + 10_000, "the clients' last requests");
     const revision = await this.#agree();
     const faultCounts = Object.fromEntries([...this.#faults.counts].sort());
     return {
