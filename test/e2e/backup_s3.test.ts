@@ -116,7 +116,7 @@ test.skipIf(weed === null)(
       expect(await prune(place, retention, new AbortController().signal)).toEqual({ unadopted: 0 });
       expect((await listBackups(place)).map(({ name }) => name)).toEqual([latest]);
       const stranger = s3Destination(realHttpClient, "s3://harbour", { ...access, secretAccessKey: "wrong" });
-      await expect(stranger.list()).rejects.toThrow(/refuses GET s3:\/\/harbour: 403, /);
+      await expect(stranger.list()).rejects.toThrow(/rejected GET s3:\/\/harbour: 403, /);
       await expect(s3Destination(realHttpClient, "s3://nobody", access).list()).rejects.toThrow(/404, /);
     });
   },

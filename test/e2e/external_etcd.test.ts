@@ -201,13 +201,16 @@ test("an etcd that is not trusted, and flags that do not go together, are named"
     expect.stringMatching(/Cannot use the etcd at https:.*certificate/),
   ]);
   const clash = await start(...flags, "--server", "https://192.0.2.1:6443");
-  expect([clash.code, clash.stderr]).toEqual([2, expect.stringContaining("--server does not go together with")]);
+  expect([clash.code, clash.stderr]).toEqual([
+    2,
+    expect.stringContaining("--server cannot be used with --datastore-endpoint"),
+  ]);
   const namesake = await capture(executable, [
     ...["up", "--data-dir", file("data"), "--node-name", "second", "--disable", "kubelet,proxy"],
     ...flags,
   ]);
   expect([namesake.code, namesake.stderr]).toEqual([
     1,
-    expect.stringContaining('A server named "second" uses that etcd'),
+    expect.stringContaining('A server named "second" with a different data directory already uses that etcd'),
   ]);
 });

@@ -70,8 +70,8 @@ describe("three servers", () => {
           value,
         );
       for (const [value, why] of [
-        [wrong, "the token is not known"],
-        [other, "it is not the cluster that the token is of"],
+        [wrong, "the token is unknown"],
+        [other, "the token is for a different cluster"],
         ["0123456789abcdef", "not a join token"],
       ] as const) {
         const { code, stderr } = await join(value);
@@ -250,7 +250,7 @@ describe("three servers", () => {
     await eventually("the dead server's Node to be NotReady", async () => {
       return new RegExp(`^${leader} +NotReady`, "m").test(await must(other, "get", "nodes"));
     });
-    expect((await other.wherry("status")).stdout).toContain("2 of 3 servers");
+    expect((await other.wherry("status")).stdout).toContain("2 of 3 voting members connected");
     await victim.startNode();
     await eventually("the server to be back", async () =>
       new RegExp(`^${leader} +Ready`, "m").test(await must(victim, "get", "nodes")),
