@@ -75,8 +75,8 @@ test("a stream that breaks off is an error, not an end", async () => {
   const read = async () => {
     for await (const _ of stream.output);
   };
-  expect(await read().catch((error: unknown) => String(error))).toContain("broke");
-  expect(await stream.exitCode.catch((error: unknown) => String(error))).toContain("broke");
+  expect(await read().catch((error: unknown) => String(error))).toContain("lost the connection");
+  expect(await stream.exitCode.catch((error: unknown) => String(error))).toContain("lost the connection");
 });
 
 test("logs are passed on as they come, and a refusal keeps its code and reason", async () => {

@@ -1,5 +1,5 @@
-import { abortedWith } from "../lib/abort.ts";
 import type { Kind, KubeObject } from "../kinds/kind.ts";
+import { abortedWith } from "../lib/abort.ts";
 import { Informer, type InformerOptions } from "./informer.ts";
 
 /**

@@ -1,8 +1,8 @@
 /** Where the cluster's Ingresses and Gateways are served. Pure. */
 import type { Node } from "../kinds/core/node.ts";
 import type { Gateway } from "../kinds/gateway/gateway.ts";
-import { ipFamily } from "../lib/ip.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { ipFamily } from "../lib/ip.ts";
 import type { Frontend } from "./ingress_proxy.ts";
 
 /** None unless the node's proxy has its ports, because another program might be listening there. */

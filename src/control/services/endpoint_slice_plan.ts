@@ -1,8 +1,8 @@
 import type { Node } from "../../kinds/core/node.ts";
 import type { Endpoint, EndpointPort, EndpointSlice } from "../../kinds/discovery/endpoint_slice.ts";
-import { ipFamily } from "../../lib/ip.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { ipFamily } from "../../lib/ip.ts";
 import { controllerReference } from "../ownership.ts";
 import { isPodReady, isPodTerminal, type ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";

@@ -93,7 +93,8 @@ const machines: Readonly<Record<string, { readonly elfMachine: number; readonly 
 /** The program as a static ELF file: header, one loadable segment, code. */
 export function pauseProgram(architecture: string): Uint8Array {
   const machine = machines[architecture];
-  if (machine === undefined) throw new Error(`Cannot build the pause image for ${architecture}: only amd64 and arm64 are supported`);
+  if (machine === undefined)
+    throw new Error(`Cannot build the pause image for ${architecture}: only amd64 and arm64 are supported`);
   const code = assemble(machine.listing);
   const headerSize = 64 + 56;
   const base = 0x400000n;

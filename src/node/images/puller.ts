@@ -112,7 +112,8 @@ export class ImagePuller {
       const known = await logins(image);
       await this.#pullByAny(image, signal, known);
       const pulled = await this.#runtime.imageStatus(image);
-      if (pulled === undefined) throw new RuntimeError("ImageNotFound", `the image "${image}" was removed right after it was pulled`);
+      if (pulled === undefined)
+        throw new RuntimeError("ImageNotFound", `the image "${image}" was removed right after it was pulled`);
       if (known.length === 0) await this.#exchange.pulledOpenly(image, pulled);
       return this.#pulled(key, `"${image}"`, pulled, startedMs, event);
     } catch (error) {

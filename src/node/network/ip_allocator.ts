@@ -19,7 +19,8 @@ export class IpAllocator {
   take(podUid: string): string {
     const taken = new Set([...this.#held().keys(), ...this.#given.values()]);
     const address = nextAddress(this.#podCidr, taken, this.#last);
-    if (address === undefined) throw new Error(`no free IP address in ${this.#podCidr}: delete some pods from this node`);
+    if (address === undefined)
+      throw new Error(`no free IP address in ${this.#podCidr}: delete some pods from this node`);
     this.#given.set(podUid, address);
     this.#last = address;
     return address;

@@ -24,7 +24,9 @@ test("two nodes on one network need no tunnel, unless one is wished for", () => 
   expect([text("auto", { isOnLink: false }), text("vxlan")]).toEqual([tunnel, tunnel]);
   expect(text("wireguard")).toBe("10.42.1.0/24 dev wherry-wg src 10.42.0.1 proto 199 mtu 1440");
   expect(() => text("routes", { isOnLink: false })).toThrow("node b (198.51.100.2) is on another network");
-  expect(() => nodePathOf({ ...route, mode: "wireguard" }, underlay)).toThrow("node b has not published a WireGuard key");
+  expect(() => nodePathOf({ ...route, mode: "wireguard" }, underlay)).toThrow(
+    "node b has not published a WireGuard key",
+  );
 });
 
 test("a way that takes less than its first link is limited to that", () => {

@@ -37,7 +37,9 @@ export function nodePathOf(route: NodeRoute, { isOnLink, mtu, linkMtu }: Underla
     );
   const kind = mode === "auto" ? (isOnLink ? "direct" : "vxlan") : mode === "routes" ? "direct" : mode;
   if (kind === "wireguard" && route.publicKey === undefined)
-    throw new Error(`node ${route.nodeName} has not published a WireGuard key: start it with --pod-network wireguard too`);
+    throw new Error(
+      `node ${route.nodeName} has not published a WireGuard key: start it with --pod-network wireguard too`,
+    );
   return { ...route, kind, mtu: mtu - overhead[kind], linkMtu: linkMtu - overhead[kind] };
 }
 

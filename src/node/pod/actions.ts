@@ -196,7 +196,12 @@ export function planPod(input: PlanInput): PodPlan {
       // Somebody started it by hand, or it was taken for gone: two of them would be in each other's way for ever.
       for (const { id, state, sandboxId } of older)
         if (state === "running" && sandboxId === sandbox?.id)
-          kill.push({ id, name, message: `Container ${name} has two running instances, stopping the older one`, replace: false });
+          kill.push({
+            id,
+            name,
+            message: `Container ${name} has two running instances, stopping the older one`,
+            replace: false,
+          });
       if (latest === undefined || latest.state !== "running" || fresh || latest.sandboxId !== sandbox.id) continue;
       const { id } = latest;
       const failed = input.probes(latest).failed;

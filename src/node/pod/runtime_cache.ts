@@ -134,7 +134,10 @@ export class RuntimeCache {
         else this.refresh().catch(() => undefined);
       }
     } catch (error) {
-      if (!signal.aborted) log.error("the container runtime's event stream ended; falling back to polling", { error: describeError(error) });
+      if (!signal.aborted)
+        log.error("the container runtime's event stream ended; falling back to polling", {
+          error: describeError(error),
+        });
     }
   }
 

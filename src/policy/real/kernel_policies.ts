@@ -11,7 +11,8 @@ export class KernelPolicies implements PolicyLink {
     const current = this.#current;
     if (view === undefined) {
       if (current !== "nothing") await runOrThrow("nft", ["-f", "-"], removeTable);
-    } else if (current === undefined || current === "nothing") await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
+    } else if (current === undefined || current === "nothing")
+      await runOrThrow("nft", ["-f", "-"], fullTableScript(view));
     else {
       const change = tableDiffScript(current, view);
       // The table may be gone, or not be what it was: then all of it.

@@ -1,10 +1,10 @@
 /** Stream states, malformed requests and resource limits of a connection that faces the internet. */
 import { describe, expect, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
-import { encodeHeaderList } from "./hpack.ts";
-import { frame, greetedServer, requestHeaders, settingsPayload, uint32 } from "./http2.test_support.ts";
 import { connectionHighWaterBytes, discardMs, type Http2Options, type Http2Stream } from "./connection.ts";
 import { errorCode, flag, frameType, readUint32, setting } from "./frames.ts";
+import { encodeHeaderList } from "./hpack.ts";
+import { frame, greetedServer, requestHeaders, settingsPayload, uint32 } from "./http2.test_support.ts";
 import { readRequestHead } from "./request_head.ts";
 
 const { data, headers, priority, rstStream, settings, windowUpdate } = frameType;

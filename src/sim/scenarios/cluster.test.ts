@@ -107,7 +107,7 @@ test("a server with other networks is refused before it has a place among the me
     const second = new SimulatedNode(sim, { name: "n2", address: "192.0.2.2", sharedNetwork, flags: other });
     const outcome = await sim.clock.complete(second.start().catch(String), 60_000, "the refusal");
     expect(outcome).toContain(
-      "Cannot join https://192.0.2.1:6443: this server has --cluster-cidr 10.99.0.0/16, the cluster 10.42.0.0/16. Start it with --cluster-cidr 10.42.0.0/16",
+      "Cannot join https://192.0.2.1:6443: this server has --cluster-cidr 10.99.0.0/16, but the cluster has 10.42.0.0/16. Start this server with --cluster-cidr 10.42.0.0/16",
     );
     const { members } = await membersAt(first, sim);
     expect(members.map(({ name }) => name)).toEqual(["n1"]);

@@ -54,7 +54,8 @@ export class AutoCompaction {
     if (target <= compactRevision || target > revision) return undefined;
     const now = this.#clock.monotonicMs();
     // A record and a sync to forget a few revisions would be most of what an idle cluster writes.
-    if (target - compactRevision < maxRevisions / 100 && now - this.#dueAtMs < maxAgeMs * smallBacklogAgeFactor) return undefined;
+    if (target - compactRevision < maxRevisions / 100 && now - this.#dueAtMs < maxAgeMs * smallBacklogAgeFactor)
+      return undefined;
     this.#dueAtMs = now;
     return target;
   }

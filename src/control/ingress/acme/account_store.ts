@@ -3,8 +3,8 @@ import { z } from "zod";
 import type { Client } from "../../../client/client.ts";
 import type { Clock } from "../../../env/clock.ts";
 import type { Pki } from "../../../env/pki.ts";
-import { mergeIntoSecret, readSecret, secretText } from "../secret_data.ts";
 import { backoffDelayMs } from "../../../lib/backoff.ts";
+import { mergeIntoSecret, readSecret, secretText } from "../secret_data.ts";
 
 const Backoff = z.object({
   /** "refused": the CA rejected the request, which counts against its rate limits. "failed": anything else. */

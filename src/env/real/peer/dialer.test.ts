@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../../sim/clock.ts";
 import { createLog } from "../log.ts";
-import { Dialer } from "./dialer.ts";
 import { realRandom } from "../random.ts";
+import { Dialer } from "./dialer.ts";
 
 test("a peer that cannot be reached is told of once for each reason, though they take turns, and anew after it was there", () => {
   const clock = new VirtualClock();

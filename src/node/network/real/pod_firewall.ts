@@ -65,7 +65,8 @@ export async function openForPods(network: Omit<FirewallNames, "ipv6Ports">): Pr
     }
     isFirewalldLocked ||= table === firewalldTable;
     if (mentionsPods((await run("nft", ["list", "table", family, table])).stdout, names)) continue;
-    if (table === firewalldTable && (await trust(names.clusterCidr))) opened.push("pod network in firewalld's trusted zone");
+    if (table === firewalldTable && (await trust(names.clusterCidr)))
+      opened.push("pod network in firewalld's trusted zone");
     else problems.push(manualFixFor(chain, change.missing, names));
   }
   if (isFirewalldLocked && (await openFirewalldIpv6(names.ipv6Ports))) opened.push("IPv6 ports in firewalld");

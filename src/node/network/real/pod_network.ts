@@ -242,7 +242,10 @@ class LinuxPodNetwork implements PodNetwork {
     } catch (error) {
       // Half of an earlier attempt may be there; the host's end takes the pod's end with it.
       if (await this.#isAttached(veth, pid, address)) return;
-      this.#log.debug("attaching a pod to the network failed; retrying from the start", { podUid, error: describeError(error) });
+      this.#log.debug("attaching a pod to the network failed; retrying from the start", {
+        podUid,
+        error: describeError(error),
+      });
       await this.#unwire(veth);
       try {
         await this.#attach(veth, pid, address);
