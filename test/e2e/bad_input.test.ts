@@ -170,7 +170,7 @@ describe("bad input", () => {
     expect(second.stderr).toContain(`process ${node.pid} with the data directory ${node.dataDir}`);
     const same = await node.wherry(["up", "--data-dir", node.dataDir, "--https-listen-port", port]);
     expect(same.code).toBe(1);
-    expect(same.stderr).toContain(`process ${node.pid} uses it`);
+    expect(same.stderr).toContain(`process ${node.pid} is using it`);
     const typo = await node.wherry(["up", "--data-dri", "/x"]);
     expect(typo.code).toBe(2);
     expect(typo.stderr).toContain('did you mean "data-dir"?');
