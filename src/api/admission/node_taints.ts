@@ -1,18 +1,18 @@
-import { addDefaultTolerations } from "../../kinds/core/pod/admission.ts";
+import { addDefaultTolerations, type TolerationSeconds } from "../../kinds/core/pod/admission.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { AdmissionPlugin } from "./admission.ts";
 import { newPodSpec } from "./new_pod.ts";
 
 const notReady = { key: "node.kubernetes.io/not-ready", effect: "NoSchedule" };
 
-/** Pods stay five minutes on a node that is not heard of. Written here so that webhooks see it. */
-export const defaultTolerationSeconds: AdmissionPlugin = {
+/** Limits how long new pods stay on a failed node. This is a plugin so that webhooks see the tolerations. */
+export const defaultTolerationSeconds = (seconds: TolerationSeconds | undefined): AdmissionPlugin => ({
   name: "DefaultTolerationSeconds",
   mutate(request) {
     const spec = newPodSpec(request);
-    if (spec !== undefined) addDefaultTolerations(spec);
+    if (spec !== undefined) addDefaultTolerations(spec, seconds);
   },
-};
+});
 
 /** No pod is sent to a new node before that is ready. */
 export const taintNewNodes: AdmissionPlugin = {

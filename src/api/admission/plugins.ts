@@ -6,6 +6,7 @@ import { mutatingWebhookConfigurationKind } from "../../kinds/admissionregistrat
 import { validatingWebhookConfigurationKind } from "../../kinds/admissionregistration/validating_webhook_configuration.ts";
 import { limitRangeKind } from "../../kinds/core/limit_range.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
+import type { TolerationSeconds } from "../../kinds/core/pod/admission.ts";
 import type { ResourceName } from "../../kinds/meta/status_error.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { runtimeClassKind } from "../../kinds/node/runtime_class.ts";
@@ -50,6 +51,8 @@ export interface PluginOptions {
   readonly kinds: KindRegistry;
   /** For expressions that ask it. */
   readonly authorizer: Authorizer;
+  /** For new pods. Default: 300 each. */
+  readonly tolerationSeconds?: TolerationSeconds | undefined;
 }
 
 /** In the order of Kubernetes (DESIGN.md): each one sees what those before it wrote. `others` run before the webhooks. */
@@ -68,7 +71,7 @@ export function standardPlugins(options: PluginOptions, others: readonly Admissi
     new PodSecurity(storage, watched(namespaceKind)),
     taintNewNodes,
     new Priority(watched(priorityClassKind)),
-    defaultTolerationSeconds,
+    defaultTolerationSeconds(options.tolerationSeconds),
     new DefaultClass(storageClassUse, storageClasses),
     storageObjectInUseProtection,
     new ClaimResize(storageClasses),

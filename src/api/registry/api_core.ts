@@ -2,6 +2,7 @@ import type { Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
+import type { TolerationSeconds } from "../../kinds/core/pod/admission.ts";
 import { resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { selectedName } from "../../kinds/meta/field_selector.ts";
@@ -62,6 +63,8 @@ export interface ApiCoreOptions {
   readonly serviceCidr: string;
   /** Both ends belong to it. */
   readonly nodePortRange: { readonly first: number; readonly last: number };
+  /** For new pods. Default: 300 each. */
+  readonly tolerationSeconds?: TolerationSeconds | undefined;
   /** Whether the node, a server of the cluster, is connected to this one now. */
   readonly isServerReachable?: (nodeName: string) => boolean | undefined;
   /** Run after the built-in ones, but before the webhooks. */
@@ -95,7 +98,7 @@ export interface RunningApiCore extends ApiCore {
 }
 
 export function createApiCore(options: ApiCoreOptions): RunningApiCore {
-  const { store, clock, random, log } = options;
+  const { store, clock, random, log, kinds, tolerationSeconds } = options;
   const storage = new ObjectStorage(store, clock, options.cipher);
   const hub = new WatchHub(storage, log);
   const httpClient = options.httpClient ?? noHttpClient;
@@ -113,7 +116,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
     random,
     log,
     authorizer,
-    admission: standardPlugins({ storage, hub, clock, random, log, httpClient, kinds: options.kinds, authorizer }, [
+    admission: standardPlugins({ storage, hub, clock, random, log, httpClient, kinds, authorizer, tolerationSeconds }, [
       ...(options.admission ?? []),
       new RoleEscalation(authorizer, roles.index),
       new CertificateRequests(authorizer),

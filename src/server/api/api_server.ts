@@ -76,6 +76,7 @@ export async function openApiServer(
     log: log.with({ area: "api" }),
     serviceCidr: config.serviceCidr,
     nodePortRange: { first: config.nodePortRange.from, last: config.nodePortRange.to },
+    tolerationSeconds: config.tolerationSeconds,
     isServerReachable: (nodeName) => servers.reachability(nodeName),
     cipher,
     httpClient: env.httpClient,

@@ -32,6 +32,17 @@ describe("readConfig", () => {
     expect(config.logLevel).toBe("warn");
   });
 
+  test("the default toleration seconds are 300, and come from a flag, a variable or the file", () => {
+    expect(read([]).tolerationSeconds).toEqual({ notReady: 300, unreachable: 300 });
+    const environment = { WHERRY_DEFAULT_UNREACHABLE_TOLERATION_SECONDS: "0" };
+    const flag = "--default-not-ready-toleration-seconds";
+    expect(read([flag, "30"], environment).tolerationSeconds).toEqual({ notReady: 30, unreachable: 0 });
+    const file = { "default-unreachable-toleration-seconds": 45 };
+    expect(read(["--config", "/etc/w.yaml"], {}, file).tolerationSeconds).toEqual({ notReady: 300, unreachable: 45 });
+    for (const bad of ["-1", "1.5", "30s", " "])
+      expect(() => read([`${flag}=${bad}`])).toThrow(`${flag} "${bad}" must be a whole number of seconds`);
+  });
+
   test("an unknown flag gets the nearest word", () => {
     expect(() => read(["--data-dri", "/x"])).toThrow(
       new ConfigError('unknown setting --data-dri; did you mean "data-dir"? (see wherry up --help)'),

@@ -1,6 +1,8 @@
 /** The settings of `wherry up`: their help, their validation, and the resulting Config. */
+
 import { z } from "zod";
 import type { OidcSettings } from "../../api/authentication/oidc_users.ts";
+import type { TolerationSeconds } from "../../kinds/core/pod/admission.ts";
 import type { NodeSettings } from "../../node/node_settings.ts";
 import { type AcmeSettings, acmeFlagShapes, acmeFlags, acmeSettingsOf } from "./acme_flags.ts";
 import { evictionFlags } from "./eviction_flags.ts";
@@ -172,6 +174,23 @@ export const upCommand: ServerCommand = {
       ],
     },
     { title: "Pods", settings: nodeFlags },
+    {
+      title: "Node failure",
+      settings: [
+        {
+          name: "default-not-ready-toleration-seconds",
+          value: "SECONDS",
+          help: "Time that new pods stay on a node that is not ready before they are evicted, unless they have their own toleration; set it on every server",
+          default: "300",
+        },
+        {
+          name: "default-unreachable-toleration-seconds",
+          value: "SECONDS",
+          help: "Time that new pods stay on a node that is unreachable before they are evicted, unless they have their own toleration; set it on every server",
+          default: "300",
+        },
+      ],
+    },
     { title: "Eviction and image garbage collection", settings: evictionFlags },
     {
       title: "Audit log",
@@ -240,6 +259,14 @@ const endpoint = z
   .regex(/^https?:\/\/(\[[0-9a-fA-F:.]+\]|[^/:@[\]]+):\d{1,5}\/?$/, "must be URLs such as https://192.0.2.7:2379")
   .transform((url) => url.replace(/\/$/, ""));
 
+const wholeSeconds = "must be a whole number of seconds from 0 to 999999999, such as 30";
+/** Not z.coerce, which reads an empty value as 0 and would evict pods immediately. */
+const tolerationSeconds = z
+  .union([z.string(), z.number()], { error: wholeSeconds })
+  .refine((value) => /^\d{1,9}$/.test(String(value)), wholeSeconds)
+  .transform(Number)
+  .default(300);
+
 const Settings = z.strictObject({
   ...memberShapes,
   "data-dir": absolutePath.default("/var/lib/wherry"),
@@ -290,6 +317,8 @@ const Settings = z.strictObject({
   "audit-log-maxsize": z.coerce.number().int().min(1).default(100),
   "history-maxage": z.coerce.number().int().min(0).max(365).default(7),
   "history-maxsize": z.coerce.number().int().min(1).default(32),
+  "default-not-ready-toleration-seconds": tolerationSeconds,
+  "default-unreachable-toleration-seconds": tolerationSeconds,
   ...nodeFlagShapes,
 });
 
@@ -348,6 +377,7 @@ export interface Config extends NetworkSettings {
     | undefined;
   /** Of what happened in the cluster; 0 days: none is kept. */
   readonly history: { readonly maxDays: number; readonly maxSizeMb: number };
+  readonly tolerationSeconds: TolerationSeconds;
   readonly node: NodeSettings;
   readonly logLevel: "debug" | "info" | "warn" | "error";
   readonly logFormat: "text" | "json";
@@ -454,6 +484,10 @@ export function readConfig(sources: ConfigSources): Config {
             maxSizeMb: values["audit-log-maxsize"],
           },
     history: { maxDays: values["history-maxage"], maxSizeMb: values["history-maxsize"] },
+    tolerationSeconds: {
+      notReady: values["default-not-ready-toleration-seconds"],
+      unreachable: values["default-unreachable-toleration-seconds"],
+    },
     node,
     logLevel: values["log-level"],
     logFormat: values["log-format"],

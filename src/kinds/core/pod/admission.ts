@@ -60,15 +60,32 @@ export function preparePodUpdate(
   if (pod.spec === undefined) return;
   pod.spec.priority ??= old.spec.priority;
   pod.spec.preemptionPolicy ??= old.spec.preemptionPolicy;
-  addDefaultTolerations(pod.spec);
+  // The pod keeps the times that it was created with, which depend on the server's settings.
+  const before = (key: string) =>
+    Number(
+      old.spec.tolerations?.find((one) => one.key === key && covers(one, key))?.tolerationSeconds ?? standardSeconds,
+    );
+  addDefaultTolerations(pod.spec, { notReady: before(notReadyTaint), unreachable: before(unreachableTaint) });
 }
 
-/** A pod stays five minutes on a node that is not heard of, unless it says otherwise. */
-export function addDefaultTolerations(spec: PodSpec): void {
-  for (const key of ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"]) {
+/** How long a pod stays on a node that is not ready or unreachable, unless it has its own toleration. */
+export interface TolerationSeconds {
+  readonly notReady: number;
+  readonly unreachable: number;
+}
+
+const standardSeconds = 300;
+const notReadyTaint = "node.kubernetes.io/not-ready";
+const unreachableTaint = "node.kubernetes.io/unreachable";
+
+export function addDefaultTolerations(spec: PodSpec, seconds?: TolerationSeconds): void {
+  for (const [key, tolerationSeconds = standardSeconds] of [
+    [notReadyTaint, seconds?.notReady],
+    [unreachableTaint, seconds?.unreachable],
+  ] as const) {
     if (spec.tolerations?.some((toleration) => covers(toleration, key)) === true) continue;
     spec.tolerations ??= [];
-    spec.tolerations.push({ key, operator: "Exists", effect: "NoExecute", tolerationSeconds: 300 });
+    spec.tolerations.push({ key, operator: "Exists", effect: "NoExecute", tolerationSeconds });
   }
 }
 
