@@ -1,5 +1,7 @@
 import type { Lease } from "../kinds/coordination/lease.ts";
+import type { Event } from "../kinds/core/event_versions.ts";
 import type { Node } from "../kinds/core/node.ts";
+import type { PersistentVolume } from "../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../kinds/core/persistent_volume_claim.ts";
 import { podSummary } from "../kinds/core/pod/columns.ts";
 import type { Pod } from "../kinds/core/pod.ts";
@@ -10,6 +12,8 @@ import { type CertificateView, certificateFindings } from "./certificate_finding
 import { command, quoted } from "./command_text.ts";
 import type { Finding } from "./finding.ts";
 import { isDone, isPodFailing, isReady } from "./pod_view.ts";
+import { stuckPodFindings } from "./stuck_pods.ts";
+import { volumeFindings } from "./volume_problems.ts";
 
 /** The input of the cluster checks. Data that could not be read is undefined or empty. */
 export interface ClusterSnapshot {
@@ -30,6 +34,9 @@ export interface ClusterSnapshot {
   readonly leases: readonly Observed<Lease>[];
   readonly pods: readonly Observed<Pod>[];
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
+  readonly volumes?: readonly Observed<PersistentVolume>[];
+  /** Only those that match `mountFailureSelector` are needed. */
+  readonly events?: readonly Observed<Event>[];
   readonly services: readonly Observed<Service>[];
   /** "none": nobody has set one up. undefined: it may not be read. */
   readonly backups: "none" | { readonly problem: string | undefined } | undefined;
@@ -38,11 +45,16 @@ export interface ClusterSnapshot {
 
 export type { CertificateView };
 
+/** The field selector for the events of a snapshot. */
+export const mountFailureSelector = "reason=FailedMount";
+
 export function clusterFindings(snapshot: ClusterSnapshot): Finding[] {
   return [
     ...memberFindings(snapshot),
     ...fullStoreFindings(snapshot),
     ...snapshot.nodes.flatMap(nodeFindings),
+    ...volumeFindings(snapshot),
+    ...stuckPodFindings(snapshot),
     ...clockFindings(snapshot),
     ...backupFindings(snapshot),
     ...snapshot.certificates.flatMap((one) => certificateFindings(one, snapshot.nowMs)),

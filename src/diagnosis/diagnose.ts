@@ -11,7 +11,9 @@ import type { Observation } from "./observation.ts";
 import { isDone, isPodFailing, isReady } from "./pod_view.ts";
 import { creationCauses, schedulingCauses } from "./scheduling_causes.ts";
 import { serviceCauses } from "./service_causes.ts";
+import { stuckPodCauses } from "./stuck_pods.ts";
 import { timelineOf } from "./timeline.ts";
+import { volumeCauses } from "./volume_problems.ts";
 
 /**
  * Diagnoses an application, a pod or a node from API objects. Pure, so the CLI and the console show the same result.
@@ -21,21 +23,32 @@ export function diagnose(observation: Observation): Diagnosis {
   const { subject, workload, pods, lastLogLines, nowMs } = observation;
   const waited = pods.filter((pod) => !isDone(pod));
   const worst = waited.find((pod) => isPodFailing(pod, nowMs));
+  const wanted = workload?.replicas ?? waited.length;
+  const ready = waited.filter(isReady).length;
+  const volumes = volumeCauses(observation);
+  // A stuck pod does not harm a workload that has already replaced it.
+  const isReplaced = subject.kind !== "Pod" && subject.kind !== "Node" && ready > 0 && ready >= wanted;
+  const stuck = isReplaced ? [] : stuckPodCauses(observation);
+  // If the replacement exists and fails, its own problem comes first.
+  const isBlocking = waited.length < Math.max(1, wanted);
+  const isStranded = volumes.some(({ id }) => id !== "VolumeDirectoryMissing");
   const found =
     subject.kind === "Node"
       ? // What is on a node that is lost fails because of it.
-        firstOf(nodeCauses(observation), failingPods(observation))
+        firstOf([...nodeCauses(observation), ...volumes, ...stuck], failingPods(observation))
       : [
+          ...volumes,
+          ...(isBlocking ? stuck : []),
           ...nodeCauses(observation),
           ...creationCauses(observation),
-          ...schedulingCauses(observation),
+          // The scheduler only reports a node affinity conflict, which no change to the workload can fix.
+          ...(isStranded ? [] : schedulingCauses(observation)),
           ...containerCauses(observation),
+          ...(isBlocking ? [] : stuck),
           ...serviceCauses(observation),
           ...closedRouteCauses(observation.closedRoutes ?? []),
         ];
   const words = lastLogLines.filter(({ pod }) => pod === worst?.metadata.name);
-  const wanted = workload?.replicas ?? waited.length;
-  const ready = waited.filter(isReady).length;
   const healthy = found.length === 0 && worst === undefined && ready >= wanted;
   return {
     subject: `${subject.word}/${subject.name}`,

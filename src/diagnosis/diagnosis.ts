@@ -18,6 +18,10 @@ export interface Diagnosis {
 
 export type CauseId =
   | "NodeLost"
+  | "PodStuckOnLostNode"
+  | "VolumeOnLostNode"
+  | "VolumeOnRemovedNode"
+  | "VolumeDirectoryMissing"
   | "DiskFull"
   | "WrongImage"
   | "RegistryAway"

@@ -26,6 +26,11 @@ export function nodeCauses(observation: Observation): Cause[] {
 
 const condition = ({ status }: Observed<Node>, type: string) => status.conditions?.find((one) => one.type === type);
 
+/** True if the node has stopped sending heartbeats. */
+export function isUnreachable(node: Observed<Node>): boolean {
+  return condition(node, "Ready")?.status === "Unknown";
+}
+
 function lost(node: Observed<Node>): Cause[] {
   const { name } = node.metadata;
   const ready = condition(node, "Ready");

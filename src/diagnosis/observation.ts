@@ -1,5 +1,6 @@
 import type { Event } from "../kinds/core/event_versions.ts";
 import type { Node } from "../kinds/core/node.ts";
+import type { PersistentVolume } from "../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../kinds/core/persistent_volume_claim.ts";
 import type { PodSpec } from "../kinds/core/pod/spec.ts";
 import type { Pod } from "../kinds/core/pod.ts";
@@ -25,6 +26,7 @@ export interface Observation {
   /** In front of those Services. */
   readonly closedRoutes?: readonly ClosedRoute[];
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
+  readonly volumes?: readonly Observed<PersistentVolume>[];
   readonly storageClasses: readonly Observed<StorageClass>[];
   /** ConfigMaps and Secrets that the pods name and that are there. */
   readonly settings: readonly Setting[];

@@ -1,8 +1,10 @@
 import { backupProblem } from "../../backup/backup_problem.ts";
 import { clusterCaName, isRenewedAutomatically } from "../../diagnosis/certificate_findings.ts";
-import type { CertificateView, ClusterSnapshot } from "../../diagnosis/cluster_findings.ts";
+import { type CertificateView, type ClusterSnapshot, mountFailureSelector } from "../../diagnosis/cluster_findings.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
+import { eventKind } from "../../kinds/core/event.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
@@ -23,11 +25,13 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
   // No server knows then whether what it has is the newest: lists would only fail, after a while.
   if (servers?.hasQuorum === false) return { ...nothing, nowMs, servers };
   const none = () => [];
-  const [nodes, leases, pods, claims, services, backups, certificates] = await Promise.all([
+  const [nodes, leases, pods, claims, volumes, events, services, backups, certificates] = await Promise.all([
     readList(api, nodeKind, undefined).catch(none),
     readList(api, leaseKind, "kube-node-lease").catch(none),
     readList(api, podKind, undefined).catch(none),
     readList(api, persistentVolumeClaimKind, undefined).catch(none),
+    readList(api, persistentVolumeKind, undefined).catch(none),
+    readList(api, eventKind, undefined, { fieldSelector: mountFailureSelector }).catch(none),
     readList(api, serviceKind, undefined).catch(none),
     findBackupState(api).then(
       (state) => (state === undefined ? "none" : { problem: backupProblem(state, nowMs) }),
@@ -35,7 +39,7 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
     ),
     servedCertificates(cli).catch(none),
   ]);
-  return { nowMs, servers, nodes, leases, pods, claims, services, backups, certificates };
+  return { nowMs, servers, nodes, leases, pods, claims, volumes, events, services, backups, certificates };
 }
 
 /** Those that applications show to the world. Their keys come along, and are not looked at. */

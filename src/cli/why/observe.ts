@@ -7,6 +7,7 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podReferences } from "../../kinds/core/pod/references.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
@@ -40,10 +41,11 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
   const isNode = kind === nodeKind;
   const name = object.metadata?.name ?? "";
   const namespace = isNode ? undefined : session.namespace;
-  const [past, nodes, storageClasses, claims, services, events, allPods, parts] = await Promise.all([
+  const [past, nodes, storageClasses, volumes, claims, services, events, allPods, parts] = await Promise.all([
     pastEvents(api, namespace, cli.env.clock.now()),
     allowed(readList(api, nodeKind, undefined)),
     allowed(readList(api, storageClassKind, undefined)),
+    allowed(readList(api, persistentVolumeKind, undefined)),
     isNode ? [] : allowed(readList(api, persistentVolumeClaimKind, namespace)),
     isNode ? [] : allowed(readList(api, serviceKind, namespace)),
     allowed(readList(api, eventKind, namespace, isNode ? { fieldSelector: `involvedObject.name=${name}` } : {})),
@@ -90,6 +92,7 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
     claims: claims.filter(({ metadata }) =>
       pods.some(({ spec }) => spec.volumes?.some((one) => one.persistentVolumeClaim?.claimName === metadata.name)),
     ),
+    volumes,
     storageClasses,
     settings,
     lastLogLines,

@@ -7,7 +7,12 @@ import { BackupState, scheduleObject } from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
 import { applicationFindings } from "../../diagnosis/application_findings.ts";
 import { clusterCaName, isRenewedAutomatically } from "../../diagnosis/certificate_findings.ts";
-import { type CertificateView, type ClusterSnapshot, clusterFindings } from "../../diagnosis/cluster_findings.ts";
+import {
+  type CertificateView,
+  type ClusterSnapshot,
+  clusterFindings,
+  mountFailureSelector,
+} from "../../diagnosis/cluster_findings.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { diskFindings } from "../../diagnosis/host_findings.ts";
 import { abortAfter } from "../../env/clock.ts";
@@ -18,7 +23,9 @@ import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
+import { eventKind } from "../../kinds/core/event.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
@@ -35,19 +42,33 @@ export interface FindingSources extends Pick<Env, "clock" | "pki"> {
 /** Rejects when the cluster cannot be read. */
 export async function alertFindings(sources: FindingSources): Promise<Finding[]> {
   const { client, clock, servers } = sources;
-  const [nodes, leases, pods, claims, deployments, statefulSets, daemonSets, jobs, backups, certificates] =
-    await Promise.all([
-      client.list(nodeKind),
-      client.list(leaseKind, { namespace: "kube-node-lease" }),
-      client.list(podKind),
-      client.list(persistentVolumeClaimKind),
-      client.list(deploymentKind),
-      client.list(statefulSetKind),
-      client.list(daemonSetKind),
-      client.list(jobKind),
-      backupState(client, clock.now()),
-      servedCertificates(sources),
-    ]);
+  const [
+    nodes,
+    leases,
+    pods,
+    claims,
+    volumes,
+    events,
+    deployments,
+    statefulSets,
+    daemonSets,
+    jobs,
+    backups,
+    certificates,
+  ] = await Promise.all([
+    client.list(nodeKind),
+    client.list(leaseKind, { namespace: "kube-node-lease" }),
+    client.list(podKind),
+    client.list(persistentVolumeClaimKind),
+    client.list(persistentVolumeKind),
+    client.list(eventKind, { fieldSelector: mountFailureSelector }),
+    client.list(deploymentKind),
+    client.list(statefulSetKind),
+    client.list(daemonSetKind),
+    client.list(jobKind),
+    backupState(client, clock.now()),
+    servedCertificates(sources),
+  ]);
   const facts: ClusterSnapshot = {
     nowMs: clock.now(),
     servers: servers(),
@@ -55,6 +76,8 @@ export async function alertFindings(sources: FindingSources): Promise<Finding[]>
     leases: leases.items,
     pods: pods.items,
     claims: claims.items,
+    volumes: volumes.items,
+    events: events.items,
     services: [],
     backups,
     certificates: certificates,

@@ -1,5 +1,10 @@
 import { Command } from "@commander-js/extra-typings";
+import { localVolumes } from "../../../diagnosis/local_volumes.ts";
+import { describeError } from "../../../env/log.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { Cli } from "../../cli.ts";
+import { readList } from "../../client/object.ts";
+import { printable } from "../../output/table.ts";
 import { readMembers } from "../../status/members.ts";
 
 export function define(cli: Cli) {
@@ -13,12 +18,40 @@ export function define(cli: Cli) {
       const { api } = await cli.session();
       // Needed only for the advice below. If there is a problem, the removal request reports it.
       const known = await readMembers(api).catch(() => undefined);
+      const removed = known?.members.find(({ id, name }) => id === member || name === member);
+      // Read before the removal, because the removed server may be the one that serves this command.
+      const warning =
+        removed?.role === "witness" || known?.hasQuorum === false
+          ? undefined
+          : await volumeWarning(cli, removed?.name ?? member);
       await api.json({ method: "DELETE", path: `/wherry/v1/members/${encodeURIComponent(member)}` });
       await cli.print(`member "${member}" removed`);
-      const removed = known?.members.find(({ id, name }) => id === member || name === member);
+      if (warning !== undefined) await cli.warn(warning);
       if (removed === undefined || removed.role === "witness") return;
       await cli.print(
         `Its pods keep running until you run wherry uninstall on that host.\nTo replace them on other nodes now, run: wherry delete node ${removed.name}`,
       );
     });
+}
+
+/** Lists the local volumes that the cluster loses with this server. Undefined if there are none. */
+async function volumeWarning(cli: Cli, node: string): Promise<string | undefined> {
+  const { api } = await cli.session();
+  try {
+    const all = localVolumes(await readList(api, persistentVolumeKind, undefined));
+    const lines = all
+      .filter(({ nodeNames }) => nodeNames.includes(node))
+      .map(({ name, claim, size = "unknown size", path }) => {
+        const owner = claim === undefined ? `${name} (no claim)` : `${claim.namespace}/${claim.name}`;
+        return printable(`  ${owner}  ${size}  ${path}`);
+      });
+    if (lines.length === 0) return undefined;
+    return [
+      `Warning: the cluster loses these local volumes, because their data is only on ${node} (claim, size, path):`,
+      ...lines,
+      "Pods that use them cannot run on other nodes. Copy the data that you need before you run wherry uninstall there.",
+    ].join("\n");
+  } catch (error) {
+    return `Warning: cannot list the local volumes on ${node}: ${describeError(error)}. Check "wherry get pv" before you run wherry uninstall there.`;
+  }
 }

@@ -1,7 +1,9 @@
 /** Builds the input of an app's diagnosis from the objects that the page has loaded. */
+
 import type { Observation } from "../../../diagnosis/observation.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Node } from "../../../kinds/core/node.ts";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { App } from "./apps.ts";
@@ -12,6 +14,7 @@ export interface RelatedObjects {
   readonly past: readonly Observed<Event>[];
   readonly nodes: readonly Observed<Node>[];
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
+  readonly volumes: readonly Observed<PersistentVolume>[];
 }
 
 /** The app as a diagnosis names it. */
@@ -22,7 +25,11 @@ export function subjectOf(app: App): Pick<Observation, "subject" | "workload"> {
   return { subject, workload: word === "pod" ? undefined : workload };
 }
 
-export function observationOf(app: App, { events, past, nodes, claims }: RelatedObjects, nowMs: number): Observation {
+export function observationOf(
+  app: App,
+  { events, past, nodes, claims, volumes }: RelatedObjects,
+  nowMs: number,
+): Observation {
   const mounted = new Set(
     app.pods.flatMap(({ spec }) => spec.volumes?.flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? [])),
   );
@@ -35,6 +42,7 @@ export function observationOf(app: App, { events, past, nodes, claims }: Related
     nodes,
     services: app.services,
     claims: claims.filter(({ metadata }) => mounted.has(metadata.name)),
+    volumes,
     storageClasses: [],
     settings: [],
     lastLogLines: [],

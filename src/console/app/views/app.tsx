@@ -5,6 +5,7 @@ import type { ControllerRevision } from "../../../kinds/apps/controller_revision
 import { historyPath } from "../../../kinds/core/event_history.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Node } from "../../../kinds/core/node.ts";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import { podSummary } from "../../../kinds/core/pod/columns.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
@@ -39,6 +40,7 @@ export function AppView({ cluster, nowMs, namespace, word, name }: AppViewProps)
   const events = useLive<Observed<Event>>(pathOf("v1", "events", namespace));
   const nodes = useLive<Observed<Node>>(pathOf("v1", "nodes", undefined));
   const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", namespace));
+  const volumes = useLive<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined));
   const history = usePolled<{ readonly items: readonly Observed<Event>[] }>(
     `${historyPath}?namespace=${encodeURIComponent(namespace)}`,
     30_000,
@@ -57,7 +59,7 @@ export function AppView({ cluster, nowMs, namespace, word, name }: AppViewProps)
   const past = history.value?.items ?? [];
   const own = useMemo(() => (app ? eventsOf(app, events.items, past) : []), [uid, events.items, history.value]);
   if (app === undefined) return <p class="empty">{cluster.loaded ? strings.app.gone : strings.home.wait}</p>;
-  const around = { events: events.items, past, nodes: nodes.items, claims: claims.items };
+  const around = { events: events.items, past, nodes: nodes.items, claims: claims.items, volumes: volumes.items };
   return (
     <>
       <h1>

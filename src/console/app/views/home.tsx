@@ -1,7 +1,9 @@
 import { type BackupView, backupProblem } from "../../../backup/backup_problem.ts";
-import { type ClusterSnapshot, clusterFindings } from "../../../diagnosis/cluster_findings.ts";
+import { type ClusterSnapshot, clusterFindings, mountFailureSelector } from "../../../diagnosis/cluster_findings.ts";
 import { type Finding, severities } from "../../../diagnosis/finding.ts";
+import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Node } from "../../../kinds/core/node.ts";
+import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { type Forecast, legacyForecastPath } from "../../../kinds/metrics/forecast.ts";
@@ -28,6 +30,11 @@ interface HomeProps {
 export function Home({ cluster, members, nowMs }: HomeProps) {
   const nodes = useLive<Observed<Node>>(pathOf("v1", "nodes", undefined));
   const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", undefined));
+  const volumes = useLive<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined));
+  const mountFailures = usePolled<{ readonly items: readonly Observed<Event>[] }>(
+    `${pathOf("v1", "events", undefined)}?fieldSelector=${encodeURIComponent(mountFailureSelector)}`,
+    30_000,
+  );
   const backup = usePolled<ConfigMapView>(anyState(pathOf("v1", "configmaps", "kube-system", "wherry-backup")), 60_000);
   const { value: forecast, failure: noForecast } = usePolled<Forecast>(legacyForecastPath, 30_000);
   // Sound: whoever writes this ConfigMap writes these keys.
@@ -43,6 +50,8 @@ export function Home({ cluster, members, nowMs }: HomeProps) {
     leases: [],
     pods: cluster.objects.pods,
     claims: claims.items,
+    volumes: volumes.items,
+    events: mountFailures.value?.items ?? [],
     services: cluster.objects.services,
     backups:
       lastBackup !== undefined

@@ -1,0 +1,43 @@
+import { expect, test } from "bun:test";
+import { type Answer, wherry } from "../../cluster.test_support.ts";
+
+const volume = (name: string, node: string, phase: string) => ({
+  metadata: { name },
+  spec: {
+    capacity: { storage: "2Gi" },
+    claimRef: { namespace: "shop", name },
+    local: { path: `/srv/${name}` },
+    nodeAffinity: {
+      required: {
+        nodeSelectorTerms: [{ matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: [node] }] }],
+      },
+    },
+  },
+  status: { phase },
+});
+
+function remove(volumes: object) {
+  const member = { id: "b1", name: "b", role: "voter", peerAddresses: [], isLeader: false, connected: true };
+  const answer: Answer = ({ method, path }) => {
+    if (method === "DELETE") return {};
+    if (path === "/wherry/v1/members") return { members: [member], tolerates: 0, hasQuorum: true };
+    return path.startsWith("/api/v1/persistentvolumes") ? volumes : undefined;
+  };
+  return wherry(["member", "remove", "b1"], { answer });
+}
+
+test("member remove lists the server's local volumes on standard error only", async () => {
+  const without = await remove({ items: [] });
+  expect([without.code, without.err]).toEqual([0, ""]);
+  const items = [volume("db", "b", "Bound"), volume("old", "b", "Released"), volume("other", "a", "Bound")];
+  const { code, out, err } = await remove({ items });
+  expect([code, out]).toEqual([0, without.out]);
+  expect(err).toContain("  shop/db  2Gi  /srv/db\n  old (no claim)  2Gi  /srv/old\n");
+  expect(err).not.toContain("/srv/other");
+});
+
+test("member remove succeeds with a warning if the volumes cannot be listed", async () => {
+  const forbidden = { kind: "Status", status: "Failure", code: 403, message: "forbidden" };
+  const { code, err } = await remove(Response.json(forbidden, { status: 403 }));
+  expect([code, err]).toEqual([0, expect.stringContaining("cannot list the local volumes on b")]);
+});

@@ -1,0 +1,126 @@
+import { expect, test } from "bun:test";
+import { type ClusterSnapshot, clusterFindings } from "./cluster_findings.ts";
+import { diagnose } from "./diagnose.ts";
+import type { Observation } from "./observation.ts";
+
+const at = (minute: number) => `2026-12-19T03:0${minute}:00Z`;
+const node = (name: string, status: string) => ({
+  metadata: { name, labels: { "kubernetes.io/hostname": name } },
+  spec: {},
+  status: { conditions: [{ type: "Ready", status }] },
+});
+const [n1, n2, lostN2] = [node("n1", "True"), node("n2", "True"), node("n2", "Unknown")];
+const pod = (name: string, spec: object, metadata: object = {}, status: object = {}) => ({
+  metadata: { name, namespace: "shop", uid: name, creationTimestamp: at(0), ...metadata },
+  spec: { containers: [{ name: "app" }], ...spec },
+  status: { phase: "Pending", conditions: [{ type: "PodScheduled", status: "False" }], ...status },
+});
+const stuck = (kind: string, spec: object = {}) =>
+  pod("db-0", { nodeName: "n2", ...spec }, { deletionTimestamp: at(1), ownerReferences: [{ kind }] });
+const mounts = { volumes: [{ name: "data", persistentVolumeClaim: { claimName: "ledger" } }] };
+const volume = (phase = "Bound") => ({
+  metadata: { name: "pv1" },
+  spec: {
+    claimRef: { namespace: "shop", name: "ledger" },
+    local: { path: "/srv/db" },
+    nodeAffinity: {
+      required: {
+        nodeSelectorTerms: [{ matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: ["n2"] }] }],
+      },
+    },
+  },
+  status: { phase },
+});
+
+function examine(given: object) {
+  const subject = { kind: "Deployment", word: "deployment", name: "db", namespace: "shop" };
+  const state = {
+    nowMs: Date.parse(at(9)),
+    subject,
+    workload: { ...subject, replicas: 1, parts: [], revisions: [], labels: {}, template: { containers: [] } },
+    claims: [{ metadata: { namespace: "shop", name: "ledger" }, spec: {}, status: { phase: "Bound" } }],
+    nodes: [n1, lostN2],
+    volumes: [volume("Released")],
+    ...{ events: [], past: [], services: [], storageClasses: [], settings: [], lastLogLines: [], closedPorts: [] },
+    ...{ usage: [], leases: [], certificates: [], pods: [] },
+    ...given,
+  };
+  // Sound: no other fields are read.
+  const { causes } = diagnose(state as unknown as Observation);
+  const findings = clusterFindings(state as unknown as ClusterSnapshot).filter(({ id }) => /Stuck|Volume/.test(id));
+  return { cause: causes[0], ids: causes.map(({ id }) => id), findings };
+}
+
+test("a StatefulSet's pod that is stuck on a lost node is named, with a warning about two writers", () => {
+  const { cause, findings } = examine({ pods: [stuck("StatefulSet")] });
+  expect(cause?.summary).toBe("the pod shop/db-0 is stuck in Terminating on the node n2, which is unreachable");
+  expect(cause?.remedy.command).toBe("wherry taint node n2 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute");
+  expect(cause?.remedy.text).toContain("powered off");
+  expect(findings).toMatchObject([{ id: "PodStuckOnLostNode", severity: "high", autoFixable: false }]);
+  expect(findings[0]?.command).toContain("only if n2 is powered off");
+  expect(examine({ pods: [stuck("StatefulSet")], nodes: [n1, n2] }).findings).toEqual([]);
+});
+
+test("a stuck pod whose nodeSelector fits no other node is reported as such", () => {
+  const pinned = stuck("StatefulSet", { nodeSelector: { "kubernetes.io/hostname": "n2" } });
+  expect(examine({ pods: [pinned] }).cause?.evidence).toContain("No other node matches");
+});
+
+test("a stuck pod is not blamed for a Deployment that has replaced it", () => {
+  const ready = pod("db-1", { nodeName: "n1" }, {}, { conditions: [{ type: "Ready", status: "True" }] });
+  const { ids, findings } = examine({ pods: [stuck("ReplicaSet"), ready] });
+  expect(ids).toEqual([]);
+  expect(findings).toMatchObject([{ id: "PodStuckOnLostNode", severity: "medium" }]);
+  expect(examine({ pods: [stuck("ReplicaSet"), pod("db-1", {})] }).ids).toEqual([
+    "Unschedulable",
+    "PodStuckOnLostNode",
+  ]);
+});
+
+test("a volume on a lost node explains both the stuck pod and its replacement", () => {
+  const [old, replacement] = [stuck("ReplicaSet", mounts), pod("db-1", mounts)];
+  for (const pods of [[old], [replacement], [old, replacement]]) {
+    const { ids, cause, findings } = examine({ pods, volumes: [volume()] });
+    expect(ids).toEqual(["VolumeOnLostNode"]);
+    for (const { metadata } of pods) expect(cause?.evidence).toContain(metadata.name);
+    expect(findings).toMatchObject([{ id: "VolumeOnLostNode", about: "shop/ledger", severity: "high" }]);
+  }
+});
+
+test("a volume on a removed node is named, with a warning that a new volume is empty", () => {
+  const given = { pods: [pod("db-0", mounts)], nodes: [n1], volumes: [volume()] };
+  const { ids, cause, findings } = examine(given);
+  expect(ids).toEqual(["VolumeOnRemovedNode"]);
+  expect(cause?.summary).toMatch(/shop\/ledger is on the node n2/);
+  expect(cause?.remedy).toMatchObject({
+    text: expect.stringContaining("empty"),
+    command: expect.stringContaining("--node-name n2"),
+  });
+  expect(findings).toMatchObject([{ id: "VolumeOnRemovedNode", severity: "high" }]);
+  expect(examine({ ...given, pods: [] }).findings).toMatchObject([{ severity: "medium" }]);
+  for (const other of [{ nodes: [] }, { nodes: [n1, n2] }, { volumes: [volume("Released")] }])
+    expect(examine({ ...given, ...other }).findings).toEqual([]);
+});
+
+test("a missing volume directory is named, unless the event is outdated or about another pod", () => {
+  const event = (uid: string) => ({
+    metadata: { name: "db-0.1", creationTimestamp: at(2) },
+    involvedObject: { kind: "Pod", namespace: "shop", name: "db-0", uid },
+    reason: "FailedMount",
+    message: 'MountVolume.NewMounter initialization failed for volume "pv1" : path "/srv/db" does not exist',
+  });
+  const withState = (state: object, uid = "db-0") =>
+    examine({
+      nodes: [n1, n2],
+      volumes: [volume()],
+      events: [event(uid)],
+      pods: [pod("db-0", { nodeName: "n2", ...mounts }, {}, { containerStatuses: [{ name: "app", state }] })],
+    });
+  const creating = { waiting: { reason: "ContainerCreating" } };
+  const { cause, findings } = withState(creating);
+  expect(cause?.summary).toBe("the directory /srv/db of the PVC shop/ledger is missing on the node n2");
+  expect(cause?.remedy.text).toContain("empty volume");
+  expect(findings).toMatchObject([{ id: "VolumeDirectoryMissing", about: "shop/ledger" }]);
+  expect(withState({ running: { startedAt: at(3) } }).findings).toEqual([]);
+  expect(withState(creating, "earlier").findings).toEqual([]);
+});

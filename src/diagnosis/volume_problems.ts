@@ -1,0 +1,174 @@
+/** Finds local volumes that pods cannot use: their node is unreachable or removed, or their directory is missing. */
+import type { Event } from "../kinds/core/event_versions.ts";
+import type { Node } from "../kinds/core/node.ts";
+import type { PersistentVolume } from "../kinds/core/persistent_volume.ts";
+import type { Pod } from "../kinds/core/pod.ts";
+import type { Observed } from "../kinds/kind.ts";
+import { timeMs } from "../kinds/meta/timestamp.ts";
+import { command, quoted } from "./command_text.ts";
+import type { Cause } from "./diagnosis.ts";
+import type { Finding } from "./finding.ts";
+import { hostnameLabel, type LocalVolume, localVolumes, usesVolume } from "./local_volumes.ts";
+import { isUnreachable } from "./node_causes.ts";
+import { eventsOf, isDone, isReady, lastSeenMs, statusesOf } from "./pod_view.ts";
+
+export interface StorageState {
+  readonly nodes: readonly Observed<Node>[];
+  readonly pods: readonly Observed<Pod>[];
+  readonly volumes?: readonly Observed<PersistentVolume>[];
+  readonly events?: readonly Observed<Event>[];
+}
+
+/** Explains why the pods cannot get their local volumes. */
+export function volumeCauses(state: StorageState): Cause[] {
+  return [...strandedVolumes(state).filter(({ pods }) => pods.length > 0), ...missingDirectories(state)].map(
+    ({ cause }) => cause,
+  );
+}
+
+/** Unlike `volumeCauses`, this includes claims that no pod uses at the moment. */
+export function volumeFindings(state: StorageState): Finding[] {
+  return [...strandedVolumes(state), ...missingDirectories(state)].map(({ cause, about, pods, risk, hint }) => ({
+    id: cause.id,
+    about,
+    severity: pods.length > 0 ? "high" : "medium",
+    finding: cause.summary,
+    risk: `${pods.length > 0 ? pods.map(({ metadata }) => metadata.name).join(", ") : "pods that use it"} cannot run${risk}`,
+    command: `${cause.remedy.command}   # ${hint}`,
+    autoFixable: false,
+  }));
+}
+
+interface Problem {
+  readonly cause: Cause;
+  readonly about: string;
+  /** The pods that need the volume. */
+  readonly pods: readonly Observed<Pod>[];
+  /** Continues "db-0 cannot run". */
+  readonly risk: string;
+  /** Where and when to run the command. */
+  readonly hint: string;
+}
+
+function strandedVolumes({ nodes, pods, volumes = [] }: StorageState): Problem[] {
+  // The user may not list nodes, so a missing node proves nothing.
+  if (nodes.length === 0) return [];
+  return localVolumes(volumes).flatMap((volume) => {
+    const holders = nodes.filter(({ metadata: { name, labels } }) =>
+      volume.nodeNames.some((wanted) => wanted === name || wanted === labels?.[hostnameLabel]),
+    );
+    if (volume.claim === undefined || !holders.every(isUnreachable)) return [];
+    const users = pods.filter(
+      (pod) => pod.status.phase !== "Succeeded" && pod.status.phase !== "Failed" && usesVolume(pod, volume),
+    );
+    const [holder] = holders;
+    return holder === undefined
+      ? onRemovedNode(volume, volume.claim, users)
+      : onLostNode(volume, volume.claim, users, holder.metadata.name);
+  });
+}
+
+type Claim = NonNullable<LocalVolume["claim"]>;
+
+function onLostNode({ path }: LocalVolume, claim: Claim, pods: Problem["pods"], node: string): Problem {
+  const about = `${claim.namespace}/${claim.name}`;
+  const states = pods.map(({ metadata: { name, deletionTimestamp }, spec }) => {
+    if (!spec.nodeName) return `${name} cannot be scheduled on another node`;
+    return deletionTimestamp === undefined ? `${name} cannot move to another node` : `${name} is stuck in Terminating`;
+  });
+  return {
+    about,
+    pods,
+    cause: {
+      id: "VolumeOnLostNode",
+      summary: `the data of the PVC ${about} is on the node ${node}, which is unreachable`,
+      evidence: [`the volume is ${path} on ${node}`, ...states].join("; "),
+      remedy: {
+        text:
+          `Only ${node} has this data, so deleting the pod does not help. If ${node} is permanently lost, run ` +
+          `"${command(["delete", "node", node])}" and diagnose again. Otherwise check its power and network. ` +
+          `On ${node}, run`,
+        command: "systemctl restart wherry",
+      },
+    },
+    risk: ` until ${node} is back, because no other node has ${path}`,
+    hint: `on ${node}, after you check its power and network`,
+  };
+}
+
+function onRemovedNode({ path, nodeNames: [node = ""] }: LocalVolume, claim: Claim, pods: Problem["pods"]): Problem {
+  const about = `${claim.namespace}/${claim.name}`;
+  const giveUp = command(["delete", "pvc", claim.name], claim.namespace);
+  return {
+    about,
+    pods,
+    cause: {
+      id: "VolumeOnRemovedNode",
+      summary: `the data of the PVC ${about} is on the node ${node}, which is no longer in the cluster`,
+      evidence: `the volume is ${path} on ${node}`,
+      remedy: {
+        text:
+          `If the data is lost, run "${giveUp}" and re-create the PVC and its pod: the new volume is empty. ` +
+          `If you still have the data, copy it to a safe place, join a host under the name ${node} ` +
+          `("wherry token create" prints a token), and move the data to ${path} there. To join, run`,
+        command: command(["up", "--server", "URL", "--token", "TOKEN", "--node-name", node]),
+      },
+    },
+    risk: `; if the data is lost, "${giveUp}" lets you start again with an empty volume`,
+    hint: `save a copy of the data first, then move it to ${path} on that host`,
+  };
+}
+
+/** The node's message mirrors the kubelet's. */
+const missingPath = /for volume "([^"]+)" : path "(.+)" does not exist$/;
+const mountWaits = new Set(["ContainerCreating", "PodInitializing", "CrashLoopBackOff"]);
+
+function missingDirectories({ pods, volumes = [], events = [] }: StorageState): Problem[] {
+  const blocked = pods.flatMap((pod) => {
+    const { name, namespace, uid } = pod.metadata;
+    const node = pod.spec.nodeName;
+    if (!node || isReady(pod) || isDone(pod)) return [];
+    // A StatefulSet reuses pod names, and events outlive their pods.
+    const event = eventsOf({ events }, "Pod", name, "FailedMount").find(
+      ({ involvedObject }) => involvedObject.namespace === namespace && (involvedObject.uid ?? uid) === uid,
+    );
+    const [evidence, volume, path] = missingPath.exec(event?.message ?? "") ?? [];
+    if (event === undefined || evidence === undefined || volume === undefined || path === undefined) return [];
+    return hasMountedSince(pod, lastSeenMs(event)) ? [] : [{ pod, node, volume, path, evidence: event.message }];
+  });
+  return [...Map.groupBy(blocked, ({ volume }) => volume).values()].flatMap((group): Problem[] => {
+    const [first] = group;
+    if (first === undefined) return [];
+    const { node, volume, path, evidence } = first;
+    const claim = localVolumes(volumes).find(({ name }) => name === volume)?.claim;
+    const about = claim === undefined ? volume : `${claim.namespace}/${claim.name}`;
+    return [
+      {
+        about,
+        pods: group.map(({ pod }) => pod),
+        cause: {
+          id: "VolumeDirectoryMissing",
+          summary: `the directory ${path} of the ${claim === undefined ? "volume" : "PVC"} ${about} is missing on the node ${node}`,
+          evidence,
+          remedy: {
+            text:
+              "The pod starts when the directory is back. If it was deleted, move a copy of the data there; " +
+              `creating it with mkdir gives the pod an empty volume. If its disk is not mounted, run on ${node}`,
+            command: `mount -a && ls -ld ${quoted(path)}`,
+          },
+        },
+        risk: "; creating the directory with mkdir would give an empty volume",
+        hint: `on ${node}; if the directory was deleted, move a copy of the data there`,
+      },
+    ];
+  });
+}
+
+/** True if a container has got past mounting its volumes, so that an event of that time is outdated. */
+function hasMountedSince(pod: Observed<Pod>, atMs: number): boolean {
+  return statusesOf(pod).some(({ state, lastState }) => {
+    const reason = state?.waiting?.reason;
+    const started = state?.running ?? state?.terminated ?? lastState?.terminated;
+    return (reason !== undefined && !mountWaits.has(reason)) || (timeMs(started?.startedAt) ?? 0) > atMs;
+  });
+}
