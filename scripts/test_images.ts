@@ -107,7 +107,7 @@ export function busyboxLayer(scratch: string): TarEntry[] {
 }
 
 function lddOutput(path: string, root: string): string {
-  const folders = root === "/" ? [] : libraryFolders(root);
+  const folders = root === "/" ? [] : libraryDirectories(root);
   try {
     return execFileSync("ldd", [path], {
       encoding: "utf8",
@@ -119,7 +119,7 @@ function lddOutput(path: string, root: string): string {
   }
 }
 
-function libraryFolders(root: string): string[] {
+function libraryDirectories(root: string): string[] {
   return ["lib", "usr/lib"]
     .map((folder) => join(root, folder))
     .filter(existsSync)

@@ -89,7 +89,7 @@ export async function startWherry(count: number, directory: string, credentials:
         identity,
         peerPort,
         place,
-        face: { port, tls: { certificate, key, clientAuthority: authority } },
+        face: { port, tls: { certificate, key, clientCa: authority } },
       });
       members.push(member);
       await member.request({ ask: "ready" }, nothing);

@@ -13,6 +13,6 @@ export const MemberSetup = z.object({
   place: MemberSlotJson.optional(),
   /** Where and how it serves gRPC. */
   face: z
-    .object({ port: z.int(), tls: z.object({ certificate: z.string(), key: z.string(), clientAuthority: z.string() }) })
+    .object({ port: z.int(), tls: z.object({ certificate: z.string(), key: z.string(), clientCa: z.string() }) })
     .optional(),
 });

@@ -6,7 +6,7 @@ import type { Disk } from "../env/disk.ts";
 import type { CertificateRequest, KeyPair, PeerIdentity, Pki } from "../env/pki.ts";
 import type { Random } from "../env/random.ts";
 
-const authorityDays = 3650;
+const caValidityDays = 3650;
 const serverDays = 365;
 const dayMs = 86_400_000;
 /** Before this program was written: a clock that says less is not set. */
@@ -63,8 +63,8 @@ export async function loadCa(pki: Pki, options: CredentialOptions): Promise<KeyP
 
 /** Throws CaError while the machine's clock is not set. */
 export async function createCa(pki: Pki, commonName: string): Promise<KeyPair> {
-  const made = await pki.createCa(commonName, authorityDays);
-  const madeMs = (await pki.inspect(made.certificatePem)).notAfter - authorityDays * dayMs;
+  const made = await pki.createCa(commonName, caValidityDays);
+  const madeMs = (await pki.inspect(made.certificatePem)).notAfter - caValidityDays * dayMs;
   // A machine without a battery starts in 1970: an authority of then has ended when the clock is set, and is never replaced.
   if (madeMs < clockIsSetMs)
     throw new CaError(

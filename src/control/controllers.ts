@@ -74,7 +74,7 @@ export interface ControllersOptions {
   /** See node_lifecycle.ts. */
   readonly leaderName?: string;
   /** See node_lifecycle.ts. */
-  readonly isMachineSilent?: (address: string) => Promise<boolean>;
+  readonly isHostUnresponsive?: (address: string) => Promise<boolean>;
   /** See api_service.ts; without it nobody looks after APIServices. */
   readonly checkExtension?: ApiServiceContext["checkExtension"];
   /** See metrics.ts; without it autoscalers know no metrics of other servers. */

@@ -65,7 +65,7 @@ export interface Pki {
   /** A certificate for the subject, the names and the key of a request that was read before. PEM. */
   certify(authority: KeyPair, requestPem: string, certification: SigningOptions): Promise<string>;
   /** Whether that authority has signed the certificate. Also false when one of them cannot be read. */
-  isIssuedBy(certificatePem: string, authorityPem: string): Promise<boolean>;
+  isIssuedBy(certificatePem: string, caPem: string): Promise<boolean>;
   /** Whether the key is the certificate's. Also false when one of them cannot be read. */
   matches(pair: KeyPair): Promise<boolean>;
 }

@@ -36,7 +36,7 @@ export class NodeInTest {
   readonly plugins = new SimPlugins(this.clock);
   readonly dialer = new SimDialer();
   readonly kernelFiles: SimKernelFiles;
-  readonly diskFigures = new SimDiskStats();
+  readonly diskStats = new SimDiskStats();
   readonly logLines: string[] = [];
   /** Those of the log's lines. */
   readonly warnings: string[] = [];
@@ -97,7 +97,7 @@ export class NodeInTest {
       hostInfo: simHostInfo,
       resolvConf: async () => this.resolvConf,
       kernelFiles: this.kernelFiles,
-      disks: this.diskFigures,
+      disks: this.diskStats,
       gate: {
         withdrawn: (address, signal, uid) => this.gate.withdrawn(address, signal, uid),
         problem: () => this.gate.problem?.(),

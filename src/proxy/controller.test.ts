@@ -284,12 +284,12 @@ describe("the proxy's controller", () => {
       spec: { containers: [{ name: "git", image: "x", ports: [{ containerPort: 2222, hostPort: 22 }] }] },
       status: { phase: "Running", podIP: "10.42.0.5" },
     });
-    let machinePorts: HostListeningPort[] = [];
+    let listeningPorts: HostListeningPort[] = [];
     const events = new EventRecorder({ client, clock, log: silent, component: "kube-proxy" });
-    world.start({ pods: world.pods(), events, machinePorts: async () => machinePorts });
+    world.start({ pods: world.pods(), events, listeningPorts: async () => listeningPorts });
     await world.until(() => world.link.endpoints.length === 1, "the pod's port");
     // The SSH server came up after Wherry.
-    machinePorts = [{ protocol: "TCP", address: "0.0.0.0", port: 22 }];
+    listeningPorts = [{ protocol: "TCP", address: "0.0.0.0", port: 22 }];
     await clock.advance(31_000);
     expect(world.link.endpoints).toEqual([]);
     await clock.advance(90_000);
@@ -301,7 +301,7 @@ describe("the proxy's controller", () => {
         1,
       ],
     ]);
-    machinePorts = [];
+    listeningPorts = [];
     await clock.advance(31_000);
     expect(world.link.endpoints).toEqual(["10.42.0.5"]);
     world.stop();

@@ -33,7 +33,7 @@ export interface ProxyControllerOptions extends RuleOptions {
   /** TCP, where this server listens: no pod's host port takes their place. */
   readonly serverPorts?: readonly number[];
   /** Where other programs of the machine listen now: nor theirs. */
-  readonly machinePorts?: () => Promise<readonly HostListeningPort[]>;
+  readonly listeningPorts?: () => Promise<readonly HostListeningPort[]>;
   /** Tells of host ports that do not lead to their pods. */
   readonly events?: EventRecorder;
   readonly link: ProxyLink;
@@ -80,7 +80,7 @@ const longestPauseMs = 5000;
 /** So many in a row take three seconds: longer than a proxy that is being replaced is away. */
 const lastingFailures = 6;
 /** A program of the machine that begins to listen after a pod got its port has it back after so long. */
-const machinePortsMs = 30_000;
+const listeningPortsMs = 30_000;
 
 interface Waiter {
   readonly address: string;
@@ -305,14 +305,14 @@ class Controller implements ProxyController {
   }
 
   async #hostPorts(): Promise<Pick<HostPorts, "listeners" | "kept">> {
-    const { clock, pods, machinePorts, serviceCidr, serverPorts } = this.#options;
+    const { clock, pods, listeningPorts, serviceCidr, serverPorts } = this.#options;
     this.#lookAgain?.cancel();
     const asking = pods?.list().filter(hasHostPorts) ?? [];
-    const ofMachine = asking.length === 0 ? [] : await machinePorts?.();
-    const { refused, ...found } = hostPorts(asking, { serviceCidr, serverPorts, machinePorts: ofMachine });
+    const ofMachine = asking.length === 0 ? [] : await listeningPorts?.();
+    const { refused, ...found } = hostPorts(asking, { serviceCidr, serverPorts, listeningPorts: ofMachine });
     this.#tell(refused);
     if (asking.length > 0 && !this.#signal.aborted)
-      this.#lookAgain = clock.schedule(machinePortsMs, () => this.#changed());
+      this.#lookAgain = clock.schedule(listeningPortsMs, () => this.#changed());
     return found;
   }
 

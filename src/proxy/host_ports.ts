@@ -15,7 +15,7 @@ export interface HostPortOptions {
   readonly serviceCidr: string;
   /** TCP, where this server itself listens. */
   readonly serverPorts?: readonly number[] | undefined;
-  readonly machinePorts?: readonly HostListeningPort[] | undefined;
+  readonly listeningPorts?: readonly HostListeningPort[] | undefined;
 }
 
 export interface RejectedHostPort {
@@ -41,7 +41,7 @@ export interface HostPorts {
  */
 export function hostPorts(
   pods: Iterable<Observed<Pod>>,
-  { serviceCidr, serverPorts = [], machinePorts = [] }: HostPortOptions,
+  { serviceCidr, serverPorts = [], listeningPorts = [] }: HostPortOptions,
 ): HostPorts {
   const services = parseCidr(serviceCidr);
   const isOfService = (address: string): boolean => {
@@ -59,7 +59,7 @@ export function hostPorts(
       for (const { containerPort, hostIP = "", hostPort, protocol = "TCP" } of ports) {
         if (!hostPort || (protocol !== "TCP" && protocol !== "UDP") || hostIP.includes(":")) continue;
         const key = `${namespace}/${name}:${hostIP === "0.0.0.0" ? "" : hostIP}.${hostPort}/${protocol}/host`;
-        const programs = machinePorts.filter((one) => one.protocol === protocol && one.port === hostPort);
+        const programs = listeningPorts.filter((one) => one.protocol === protocol && one.port === hostPort);
         const refuse = (why: string) => refused.push({ pod, port: `${hostPort}/${protocol}`, why });
         if (protocol === "TCP" && serverPorts.includes(hostPort)) refuse("the Wherry server listens on that port");
         else if (isOfService(hostIP)) refuse("the address belongs to a Service");

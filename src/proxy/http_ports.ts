@@ -71,13 +71,13 @@ export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, s
  * another Ingress controller wants just that.
  */
 export function portsOfOthers(
-  machinePorts: () => Promise<readonly HostListeningPort[]>,
+  listeningPorts: () => Promise<readonly HostListeningPort[]>,
   link: ProxyLink,
 ): () => Promise<readonly HostListeningPort[]> {
   return async () => {
     const status = await link.status?.().catch(() => undefined);
     const own = status?.http?.listeners.filter(({ problem }) => problem === undefined).map(({ port }) => port) ?? [];
-    return (await machinePorts()).filter(({ protocol, port }) => protocol !== "TCP" || !own.includes(port));
+    return (await listeningPorts()).filter(({ protocol, port }) => protocol !== "TCP" || !own.includes(port));
   };
 }
 

@@ -400,8 +400,8 @@ test("a pod's host port takes no calls from a program of the machine, but for on
       spec: { containers: [{ name: "main", image: "x", ports }] },
       status: { phase: "Running", podIP: "10.42.0.5" },
     };
-    const machinePorts = [{ protocol: "TCP", address, port: 22 }] as const;
-    const { listeners, refused, kept } = hostPorts([pod], { serviceCidr: "10.43.0.0/16", machinePorts });
+    const listeningPorts = [{ protocol: "TCP", address, port: 22 }] as const;
+    const { listeners, refused, kept } = hostPorts([pod], { serviceCidr: "10.43.0.0/16", listeningPorts });
     expect(listeners).toHaveLength(1 - refused.length);
     return [...refused.map(({ why }) => why), ...kept.map((one) => `its own calls stay at ${one.address}`)];
   };

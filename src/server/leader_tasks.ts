@@ -79,7 +79,7 @@ export function startAlerts(
     client,
     kubelets,
     servers: () => cluster && listMembers(cluster, env.clock),
-    authorityPem: authority.certificatePem,
+    caPem: authority.certificatePem,
   };
   const log = env.log.with({ area: "alerts" });
   const options = { ...env, client, log, nodeName, findings: () => alertFindings(sources) };
@@ -129,7 +129,7 @@ export function startControlLoops(
         clusterCaPem: api.ca.certificatePem,
         isServerReachable: (nodeName) => servers.reachability(nodeName),
         leaderName: config.nodeName,
-        isMachineSilent: (address) => isHostUnreachable(env, address, config.httpsListenPort),
+        isHostUnresponsive: (address) => isHostUnreachable(env, address, config.httpsListenPort),
         checkExtension,
         readExtension,
         onlyApi: config.disable.includes("controllers"),

@@ -91,16 +91,16 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   // This node: the proxy carries Services, and the kubelet comes last, for it starts what the others have decided.
   const pods = config.disable.includes("kubelet") ? undefined : watchNodePods(api, config, env, lifecycle);
   let proxy: ProxyController | undefined;
-  let httpFigures: ProxyLink["figures"];
+  let httpMetrics: ProxyLink["figures"];
   let http: HttpState | undefined;
   if (!config.disable.includes("proxy")) {
     const connected = await env.connectProxy();
     const link = withHttpObserver(connected, (state) => {
       http = state;
     });
-    httpFigures = link.figures;
+    httpMetrics = link.figures;
     lifecycle.onStop(() => connected.close());
-    const withPorts = { ...env, machinePorts: portsOfOthers(env.machinePorts, link) };
+    const withPorts = { ...env, listeningPorts: portsOfOthers(env.listeningPorts, link) };
     proxy = startProxy(api, pods, apiPort, link, config, withPorts, lifecycle);
     if (!config.disable.includes("load-balancer")) announceAddresses(api, datastore, config, withPorts, lifecycle);
   }
@@ -112,7 +112,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
       pods,
       proxy,
       runtime: env.containerRuntime(clusterUid),
-      httpFigures,
+      httpMetrics,
       http: () => http,
     };
     const started = await startKubelet(needs, config, env, lifecycle);

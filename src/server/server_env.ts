@@ -26,19 +26,19 @@ export interface ServerEnv extends ApiPortEnv, KubeletsEnv, EmbeddedDatastoreEnv
   /** Load balancers' addresses that this machine answers for. */
   readonly addressLink: AddressLink;
   readonly policyLink: PolicyLink;
-  readonly machinePower: ShutdownInhibitor;
+  readonly shutdownInhibitor: ShutdownInhibitor;
   readonly podFiles: PodFiles;
   readonly plugins: PluginLink;
-  readonly storageFolders: StorageDirectories;
-  readonly hostFacts: () => Promise<HostInfo>;
+  readonly storageDirectories: StorageDirectories;
+  readonly readHostInfo: () => Promise<HostInfo>;
   readonly kernelFiles: KernelFiles;
-  readonly diskFigures: DiskStats;
+  readonly diskStats: DiskStats;
   /** What DNS says of a host outside; none when it does not know it. */
   readonly addressesOf: (host: string) => Promise<readonly string[]>;
   /** Where programs of the machine listen now. */
-  readonly machinePorts: () => Promise<readonly HostListeningPort[]>;
+  readonly listeningPorts: () => Promise<readonly HostListeningPort[]>;
   /** That the machine is on now: "192.0.2.0/24", sorted. */
-  readonly machineNetworks: () => readonly string[];
+  readonly localNetworks: () => readonly string[];
   /** The kernel's count of connections; absent where there is none. */
   readonly readFlows?: ReadFlows;
   /** Finds or starts the proxy process. */

@@ -85,7 +85,7 @@ export class SimulatedNode {
   readonly plugins: SimPlugins;
   readonly folders = new SimStorageDirectories(this.files);
   readonly kernelFiles: SimKernelFiles;
-  readonly diskFigures = new SimDiskStats();
+  readonly diskStats = new SimDiskStats();
   readonly proxy: SimulatedProxy;
   readonly http = new SimulatedHttp();
   readonly address: string;
@@ -194,20 +194,20 @@ export class SimulatedNode {
         podNetwork: lifetime.bind(this.network),
         addressLink: lifetime.bind(this.addresses),
         policyLink: lifetime.bind(this.policies),
-        machinePower: new SimPower(),
+        shutdownInhibitor: new SimPower(),
         podFiles: lifetime.bind(this.files),
         plugins: lifetime.bind(this.plugins),
-        storageFolders: lifetime.bind(this.folders),
+        storageDirectories: lifetime.bind(this.folders),
         dialer: lifetime.bind(this.#dialer),
         openEtcdStore: () => Promise.reject(new Error("There is no gRPC in the simulator")),
         startEtcdServer: () => Promise.reject(new Error("There is no gRPC in the simulator")),
         webSocketClient: { connect: () => Promise.reject(new Error("There are no WebSockets in the simulator")) },
         mailer: { send: () => Promise.reject(new Error("There is no mail in the simulator")) },
-        hostFacts: async () => simHostInfo,
+        readHostInfo: async () => simHostInfo,
         kernelFiles: this.kernelFiles,
-        diskFigures: this.diskFigures,
-        machinePorts: async () => [],
-        machineNetworks: () => ["192.0.2.0/24"],
+        diskStats: this.diskStats,
+        listeningPorts: async () => [],
+        localNetworks: () => ["192.0.2.0/24"],
         addressesOf: async () => [],
         connectProxy: async () => lifetime.bind(this.proxy),
         failed: (error) => {

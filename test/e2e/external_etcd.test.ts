@@ -41,7 +41,7 @@ beforeAll(async () => {
     await write(`${name}.key`, pair.privateKeyPem);
   }
   etcd = await RealEtcd.start({
-    tls: { certificate: file("server.crt"), key: file("server.key"), clientAuthority: file("ca.crt") },
+    tls: { certificate: file("server.crt"), key: file("server.key"), clientCa: file("ca.crt") },
   });
   flags = [
     ...["--datastore-endpoint", etcd.url, "--datastore-cafile", file("ca.crt")],

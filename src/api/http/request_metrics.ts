@@ -8,7 +8,7 @@ const buckets = [0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1, 1.25, 1.5, 2, 3
 
 const terminations: ReadonlySet<number> = new Set([429, 504]);
 
-interface Figures {
+interface RequestCounters {
   /** Answers by their status. */
   readonly codes: Map<number, number>;
   /** Of `buckets`, each count without those of the buckets before it; the last one is beyond all. */
@@ -19,7 +19,7 @@ interface Figures {
 /** Counts for /metrics, under the API server's own names and labels, which dashboards ask for. */
 export class RequestMetrics {
   /** By their labels. */
-  readonly #requests = new Map<string, Figures>();
+  readonly #requests = new Map<string, RequestCounters>();
   #inFlight = 0;
 
   started(): void {

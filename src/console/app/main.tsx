@@ -66,7 +66,7 @@ function Views({ user }: { readonly user: string }) {
     15_000,
   );
   const members = usePolled<Members>("/wherry/v1/members", 5000);
-  const isAway = members.failure?.status === 0 || cluster.failure?.status === 0;
+  const isUnreachable = members.failure?.status === 0 || cluster.failure?.status === 0;
   const leave = () => call("/console/session", { method: "DELETE" }).then(() => location.reload());
   return (
     <>
@@ -100,8 +100,8 @@ function Views({ user }: { readonly user: string }) {
       <main>
         {members.value?.hasQuorum === false && <p class="failure">{strings.noQuorum}</p>}
         {cluster.failure?.status === 403 && namespace === undefined && <p class="failure">{strings.forbidden}</p>}
-        {isAway && <Unreachable members={members.value} />}
-        {!isAway && (cluster.failure?.status !== 403 || namespace !== undefined) && (
+        {isUnreachable && <Unreachable members={members.value} />}
+        {!isUnreachable && (cluster.failure?.status !== 403 || namespace !== undefined) && (
           <Failure failure={cluster.failure} />
         )}
         <View view={view} rest={rest} namespace={namespace} cluster={cluster} members={members} nowMs={nowMs} />

@@ -159,7 +159,7 @@ test.concurrent("certificates are reissued when the CA changes", async () => {
   const staging = await world.cluster.issued("web");
   world.cluster.startLeader({ directoryUrl: production.directoryUrl });
   const { pem } = await world.cluster.issued("web", staging.pem);
-  expect(await pki.isIssuedBy(pem, production.authorityPem)).toBe(true);
+  expect(await pki.isIssuedBy(pem, production.caPem)).toBe(true);
 });
 
 test.concurrent("a Secret of an older version is kept if the CA knows its certificate, and reissued if not", async () => {

@@ -12,12 +12,12 @@ const withdrawnAfter = (isSilent: boolean) =>
     const cluster = testCluster(sim);
     let reachable = true;
     const asked: string[] = [];
-    const isMachineSilent = async (address: string) => {
+    const isHostUnresponsive = async (address: string) => {
       asked.push(address);
       return isSilent;
     };
     cluster.run((context, signal) =>
-      runNodeLifecycleController({ ...context, isServerReachable: () => reachable, isMachineSilent }, signal),
+      runNodeLifecycleController({ ...context, isServerReachable: () => reachable, isHostUnresponsive }, signal),
     );
     const { client, clock } = cluster;
     const conditions = [{ type: "Ready", status: "True" }];

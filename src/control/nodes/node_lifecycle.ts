@@ -84,11 +84,11 @@ export function runNodeLifecycleController(
     /** The server on which this runs: it does not lose sight of itself. */
     readonly leaderName?: string | undefined;
     /** Whether the machine at the address of a node does not even refuse a connection. */
-    readonly isMachineSilent?: ((address: string) => Promise<boolean>) | undefined;
+    readonly isHostUnresponsive?: ((address: string) => Promise<boolean>) | undefined;
   },
   signal: AbortSignal,
 ): Promise<void> {
-  const { client, informers, clock, isServerReachable = () => undefined, isMachineSilent } = context;
+  const { client, informers, clock, isServerReachable = () => undefined, isHostUnresponsive } = context;
   const nodes = informers.of(nodeKind);
   const pods = informers.of(podKind);
   const byNode = "everyPodOfNode";
@@ -134,7 +134,7 @@ export function runNodeLifecycleController(
     else await askForLease(name);
     const silentMs = clock.monotonicMs() - (heard.get(name) ?? 0);
     const address = node.status.addresses?.find(({ type }) => type === "InternalIP")?.address;
-    const isGone = async () => address !== undefined && (await isMachineSilent?.(address)) === true;
+    const isGone = async () => address !== undefined && (await isHostUnresponsive?.(address)) === true;
     const isLost = reachable === false ? silentMs >= lostGraceMs || (await isGone()) : silentMs >= graceMs;
     if (isLost) {
       const conditions = unknownConditions(node, clock.now());

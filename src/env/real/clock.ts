@@ -3,7 +3,7 @@ import type { Clock, Timer } from "../clock.ts";
 /** Longest delay that setTimeout keeps; a longer one would fire at once. */
 const longestDelayMs = 2 ** 31 - 1;
 
-let machineZone: string | undefined;
+let hostTimeZone: string | undefined;
 
 export const realClock: Clock = {
   now: () => Date.now(),
@@ -14,7 +14,7 @@ export const realClock: Clock = {
   },
   // Asked late: it loads tables that a command and the proxy have no use for.
   get timeZone() {
-    machineZone ??= new Intl.DateTimeFormat().resolvedOptions().timeZone;
-    return machineZone;
+    hostTimeZone ??= new Intl.DateTimeFormat().resolvedOptions().timeZone;
+    return hostTimeZone;
   },
 };

@@ -72,9 +72,9 @@ test("a disk that is full loses what has ended and images that pods brought firs
   const tags = () => node.engine.images().flatMap((image) => image.tags);
   expect(tags()).toContain("tool:1");
   // It is the image that fills the disk.
-  const stats = node.diskFigures.stats;
+  const stats = node.diskStats.stats;
   const full = { ...stats, availableBytes: stats.sizeBytes / 100 };
-  node.diskFigures.fileSystem = async () => (tags().includes("tool:1") ? full : stats);
+  node.diskStats.fileSystem = async () => (tags().includes("tool:1") ? full : stats);
   await node.until(() => !tags().includes("tool:1"), "the image's end");
   expect(node.containers().some((container) => container.endsWith("exited"))).toBe(false);
   await node.clock.advance(60_000);
@@ -93,7 +93,7 @@ test("a pod that writes more than its volume may hold ends, whatever the disk ha
   await node.until(() => node.isReady("writer"), "a ready pod");
   await node.clock.advance(60_000);
   expect(node.isReady("writer")).toBe(true);
-  node.diskFigures.bytes.set(`/data/kubelet/pods/${uid}/volumes/kubernetes.io~empty-dir/cache`, 6 * 2 ** 20);
+  node.diskStats.bytes.set(`/data/kubelet/pods/${uid}/volumes/kubernetes.io~empty-dir/cache`, 6 * 2 ** 20);
   await node.until(() => node.pod("writer")?.status.phase === "Failed", "the end of the pod");
   expect(node.pod("writer")?.status).toMatchObject({
     reason: "Evicted",

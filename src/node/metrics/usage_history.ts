@@ -43,7 +43,7 @@ export class UsageHistory {
       if (podNamespace !== namespace || minutes.end <= from) continue;
       pods.set(pod, [...(pods.get(pod) ?? []), minutes]);
     }
-    const course = (all: readonly MinuteSamples[]) => courseOf(all, minute, stepMinutes * parts, parts);
+    const course = (all: readonly MinuteSamples[]) => seriesOf(all, minute, stepMinutes * parts, parts);
     return {
       stepMinutes,
       node: course([this.#node]),
@@ -84,7 +84,7 @@ export class UsageHistory {
 }
 
 /** The averages of `steps` parts of the last `count` minutes before `to`. */
-function courseOf(all: readonly MinuteSamples[], to: number, count: number, steps: number): UsageSeries {
+function seriesOf(all: readonly MinuteSamples[], to: number, count: number, steps: number): UsageSeries {
   const size = count / steps;
   const parts = Array.from({ length: steps }, (_, step) =>
     pastOf(all, to - count + 1 + step * size, to - count + (step + 1) * size),

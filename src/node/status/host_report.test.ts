@@ -24,7 +24,7 @@ test("a Node says where programs of its machine are reached, and writes only wha
     const start = () => {
       life.abort();
       life = new AbortController();
-      const machine = { machinePorts: async () => ports, machineNetworks: () => ["192.0.2.0/24"] };
+      const machine = { listeningPorts: async () => ports, localNetworks: () => ["192.0.2.0/24"] };
       const until = AbortSignal.any([signal, life.signal]);
       runHostReport({ client, clock, log, nodeName: "a", nodeIp: "192.0.2.7", ...machine }, until);
     };

@@ -4,7 +4,7 @@ import { describeError, type Log } from "../../env/log.ts";
 import { type HostReport, hostReportOf, reportAnnotations } from "../../kinds/core/host_report.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 
-interface MachinePort {
+interface ListeningPort {
   readonly protocol: string;
   /** IPv4; 0.0.0.0 is each of the machine's. */
   readonly address: string;
@@ -14,9 +14,9 @@ interface MachinePort {
 export interface HostReportOptions {
   /** Writes to the own Node. */
   readonly client: Client;
-  readonly machinePorts: () => Promise<readonly MachinePort[]>;
+  readonly listeningPorts: () => Promise<readonly ListeningPort[]>;
   /** "192.0.2.0/24", sorted. */
-  readonly machineNetworks: () => readonly string[];
+  readonly localNetworks: () => readonly string[];
   readonly clock: Clock;
   readonly log: Log;
   readonly nodeName: string;
@@ -33,7 +33,7 @@ const keptForMs = 60_000;
 const keptAtStartMs = 300_000;
 
 /** "22/TCP", of those that others reach at the node's address. */
-function reachedPorts(ports: readonly MachinePort[], nodeIp: string): string[] {
+function reachedPorts(ports: readonly ListeningPort[], nodeIp: string): string[] {
   const reached = ports.filter(({ address }) => address === "0.0.0.0" || address === nodeIp);
   return reached.map(({ port, protocol }) => `${port}/${protocol}`);
 }
@@ -46,7 +46,7 @@ const inOrder = (ports: Iterable<string>) =>
  * Writes only on a change.
  */
 export async function runHostReport(options: HostReportOptions, signal: AbortSignal): Promise<void> {
-  const { client, machinePorts, machineNetworks, clock, log, nodeName, nodeIp } = options;
+  const { client, listeningPorts, localNetworks, clock, log, nodeName, nodeIp } = options;
   /** By port, until when it is kept. */
   const kept = new Map<string, number>();
   let told: string | undefined;
@@ -58,10 +58,10 @@ export async function runHostReport(options: HostReportOptions, signal: AbortSig
         for (const port of before?.ports ?? []) kept.set(port, nowMs + keptAtStartMs);
         told = JSON.stringify(before ?? "nothing");
       }
-      for (const port of reachedPorts(await machinePorts(), nodeIp))
+      for (const port of reachedPorts(await listeningPorts(), nodeIp))
         kept.set(port, Math.max(kept.get(port) ?? 0, nowMs + keptForMs));
       for (const [port, untilMs] of kept) if (nowMs > untilMs) kept.delete(port);
-      const report: HostReport = { ports: inOrder(kept.keys()), networks: machineNetworks() };
+      const report: HostReport = { ports: inOrder(kept.keys()), networks: localNetworks() };
       if (JSON.stringify(report) !== told) {
         const body = { metadata: { annotations: reportAnnotations(report) } };
         await client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);

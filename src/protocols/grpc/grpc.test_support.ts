@@ -26,7 +26,7 @@ export interface Credentials {
 }
 
 export interface TestPki {
-  readonly server: { readonly certificate: string; readonly key: string; readonly clientAuthority: string };
+  readonly server: { readonly certificate: string; readonly key: string; readonly clientCa: string };
   readonly client: Credentials;
   /** Of another authority; it trusts the server all the same. */
   readonly stranger: Credentials;
@@ -49,7 +49,7 @@ export function testPki(): Promise<TestPki> {
     const [client, stranger] = [await pki.issue(ours, request), await pki.issue(foreign, request)];
     const authority = ours.certificatePem;
     return {
-      server: { certificate: server.certificatePem, key: server.privateKeyPem, clientAuthority: authority },
+      server: { certificate: server.certificatePem, key: server.privateKeyPem, clientCa: authority },
       client: { authority, certificate: client.certificatePem, key: client.privateKeyPem },
       stranger: { authority, certificate: stranger.certificatePem, key: stranger.privateKeyPem },
     };

@@ -100,7 +100,7 @@ export type GrpcMethods = ReadonlyMap<string, UnaryMethod | StreamMethod>;
 export interface ServeGrpcOptions {
   /** Port 0: any free one. `path`: a Unix socket, which must not be there yet. */
   readonly listen: { readonly address: string; readonly port: number } | { readonly path: string };
-  /** PEM. Clients must show a certificate of `clientAuthority`'s; TLS 1.2 or later. Undefined: plain text, for tests. */
+  /** PEM. Clients must show a certificate of `clientCa`'s; TLS 1.2 or later. Undefined: plain text, for tests. */
   readonly tls: GrpcServerTls | undefined;
   readonly methods: GrpcMethods;
   /**
@@ -121,7 +121,7 @@ export interface ServeGrpcOptions {
 export interface GrpcServerTls {
   readonly certificate: string;
   readonly key: string;
-  readonly clientAuthority: string;
+  readonly clientCa: string;
 }
 
 export interface GrpcServer {

@@ -338,7 +338,7 @@ describe("TLS", () => {
     server.setTls({
       certificate: next.certificatePem,
       key: next.privateKeyPem,
-      clientAuthority: authority.certificatePem,
+      clientCa: authority.certificatePem,
     });
     expect(text(await old.unary("/t.T/Echo", bytes("old")))).toBe("old");
     await failure(open().unary("/t.T/Echo", bytes("")));

@@ -231,7 +231,7 @@ function strangerKey(socket: Socket): string | Socket {
 }
 
 function serverContext(tls: GrpcServerTls) {
-  return { cert: tls.certificate, key: tls.key, ca: tls.clientAuthority, minVersion: "TLSv1.2" } as const;
+  return { cert: tls.certificate, key: tls.key, ca: tls.clientCa, minVersion: "TLSv1.2" } as const;
 }
 
 /** Where a channel connects to. */

@@ -36,7 +36,7 @@ export interface FindingSources extends Pick<Env, "clock" | "pki"> {
   readonly kubelets: KubeletDirectory;
   readonly servers: () => ClusterSnapshot["servers"];
   /** Of the cluster; its servers renew their own certificates. */
-  readonly authorityPem: string;
+  readonly caPem: string;
 }
 
 /** Rejects when the cluster cannot be read. */
@@ -121,7 +121,7 @@ interface CertificateQuery {
 
 /** The cluster's authority, and those in Secrets. */
 export async function servedCertificates(
-  { client, pki, authorityPem }: Pick<FindingSources, "client" | "pki" | "authorityPem">,
+  { client, pki, caPem }: Pick<FindingSources, "client" | "pki" | "caPem">,
   { isSeen = () => true, ...from }: CertificateQuery = {},
 ): Promise<CertificateView[]> {
   const secrets = await client.list(secretKind, { ...from, fieldSelector: "type=kubernetes.io/tls" });
@@ -140,7 +140,7 @@ export async function servedCertificates(
       },
     ];
   };
-  const ca = await pki.inspect(authorityPem);
+  const ca = await pki.inspect(caPem);
   const own = {
     name: clusterCaName,
     notBeforeMs: ca.notBefore,

@@ -83,7 +83,7 @@ export async function serveApi(
       ...env,
       client: api.admin,
       kubelets: options.kubelets,
-      authorityPem: authority.certificatePem,
+      caPem: authority.certificatePem,
     }),
     clock,
     log: log.with({ area: "api" }),

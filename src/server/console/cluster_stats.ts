@@ -12,10 +12,10 @@ import { servedCertificates } from "../alerts/alert_findings.ts";
 export interface ClusterStatsOptions extends Pick<Env, "clock" | "pki"> {
   readonly client: Client;
   readonly kubelets: KubeletDirectory;
-  readonly authorityPem: string;
+  readonly caPem: string;
 }
 
-const NodeOutlook = z.object({
+const NodeForecastResponse = z.object({
   watchedMinutes: z.number(),
   disks: z.array(
     z.object({
@@ -35,7 +35,7 @@ const NodeOutlook = z.object({
 
 const figures = z.array(z.number().nullable());
 const counted = z.array(z.object({ name: z.string(), counts: z.array(z.number()) }));
-const NodeCourse = z.object({
+const NodeTimeSeriesResponse = z.object({
   stepMinutes: z.number(),
   pods: z.array(z.object({ name: z.string(), cpuMillis: figures, memoryBytes: figures })),
   restarts: counted,
@@ -50,7 +50,7 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
     async forecast(maySeeSecrets) {
       const askedMs = options.clock.now();
       const [{ told, silent }, certificates] = await Promise.all([
-        askNodes(options, legacyForecastPath, NodeOutlook),
+        askNodes(options, legacyForecastPath, NodeForecastResponse),
         servedCertificates(options, { ...fromMemory, isSeen: maySeeSecrets }),
       ]);
       const answeredMs = options.clock.now();
@@ -62,7 +62,7 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
       const { told, silent } = await askNodes(
         options,
         `${legacyTimeSeriesPath}?${formatTimeSeriesQuery(query)}`,
-        NodeCourse,
+        NodeTimeSeriesResponse,
       );
       return { nodes: told.map(({ report }) => report), silent };
     },

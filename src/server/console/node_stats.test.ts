@@ -26,7 +26,7 @@ function node() {
         path === "/proc/self/io" ? `write_bytes: ${now.writtenBytes}\ncancelled_write_bytes: 1\n` : undefined,
       directories: () => [],
     },
-    diskFigures: {
+    diskStats: {
       fileSystem: async (path) =>
         path === "/gone"
           ? undefined

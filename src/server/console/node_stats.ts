@@ -25,7 +25,7 @@ export interface NodeStatsRecorderOptions {
   readonly clock: Clock;
   readonly kubelet: KubeletLink;
   readonly kernelFiles: KernelFiles;
-  readonly diskFigures: Pick<DiskStats, "fileSystem">;
+  readonly diskStats: Pick<DiskStats, "fileSystem">;
   /** Where the store, images and volumes lie. */
   readonly folders: () => Promise<readonly string[]>;
   /** This node's; undefined: not known yet. */
@@ -150,10 +150,10 @@ export class NodeStatsRecorder {
 
   /** Folders on file systems of the same size to the byte are taken to lie on one. */
   async #fileSystems() {
-    const { folders, diskFigures } = this.#options;
+    const { folders, diskStats } = this.#options;
     const found = new Map<number, FileSystemStats & { readonly path: string }>();
     for (const path of await folders()) {
-      const figures = await diskFigures.fileSystem(path);
+      const figures = await diskStats.fileSystem(path);
       if (figures?.sizeBytes && !found.has(figures.sizeBytes)) found.set(figures.sizeBytes, { path, ...figures });
     }
     return [...found.values()];

@@ -15,10 +15,10 @@ const requestTimeoutMs = 20_000;
 const pathOf = (dataDir: string) => `${dataDir}/pki/encryption.keys`;
 
 /** The keys of this server; at the first start the one that every server derives from the cluster's authority. */
-export async function loadEncryptionKeys(options: CredentialOptions, authorityKeyPem: string): Promise<string[]> {
+export async function loadEncryptionKeys(options: CredentialOptions, caKeyPem: string): Promise<string[]> {
   const path = pathOf(options.dataDir);
   if (!(await options.disk.exists(path))) {
-    const keys = [Buffer.from(derivedKey(authorityKeyPem)).toString("base64")];
+    const keys = [Buffer.from(derivedKey(caKeyPem)).toString("base64")];
     await saveEncryptionKeys(options, keys);
     return keys;
   }

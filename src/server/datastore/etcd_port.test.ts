@@ -54,8 +54,8 @@ const read = (node: string, name: string) => readFileSync(fileOf(node, name), "u
 
 test("servers that start at once share one authority, and each has a certificate for its own names", async () => {
   const [one, two] = await Promise.all([load("n1"), load("n2")]);
-  expect(one.clientAuthority).toBe(two.clientAuthority);
-  expect(read("n2", "ca.crt")).toBe(one.clientAuthority);
+  expect(one.clientCa).toBe(two.clientCa);
+  expect(read("n2", "ca.crt")).toBe(one.clientCa);
   const facts = await pki.inspect(one.certificate);
   expect(facts.dnsNames).toEqual(["localhost", "n1"]);
   expect(facts.ipAddresses).toEqual(expect.arrayContaining(["127.0.0.1", "192.0.2.7"]));
@@ -72,16 +72,16 @@ test("certificates are kept until they end soon, and are made again for another 
   const later = { ...realClock, now: () => realClock.now() + 300 * dayMs };
   const renewed = await load("n1", later);
   expect(renewed.certificate).not.toBe(first.certificate);
-  expect(renewed.clientAuthority).toBe(first.clientAuthority);
+  expect(renewed.clientCa).toBe(first.clientCa);
   expect(read("n1", "client.crt")).not.toBe(client);
 
   const before = read("n1", "client.crt");
   await store.txn({ compare: [], success: [{ type: "deleteRange", key }], failure: [] });
   const other = await load("n1");
-  expect(other.clientAuthority).not.toBe(first.clientAuthority);
+  expect(other.clientCa).not.toBe(first.clientCa);
   expect(other.certificate).not.toBe(renewed.certificate);
   expect(read("n1", "client.crt")).not.toBe(before);
-  expect(read("n1", "ca.crt")).toBe(other.clientAuthority);
+  expect(read("n1", "ca.crt")).toBe(other.clientCa);
 });
 
 test("a damaged authority is named, with what to do, and nothing of it is told", async () => {

@@ -106,6 +106,6 @@ export async function loadEtcdCredentials(
   return {
     certificate: server.certificatePem,
     key: server.privateKeyPem,
-    clientAuthority: issuer.certificatePem,
+    clientCa: issuer.certificatePem,
   };
 }

@@ -5,7 +5,7 @@ import { encryptedValueVersion, type ValueCipher } from "../../api/registry/stor
 import type { KeyPair, Pki } from "../../env/pki.ts";
 import type { Store } from "../../store/store.ts";
 
-const Authority = z.object({ certificatePem: z.string(), privateKeyPem: z.string() });
+const StoredCaSchema = z.object({ certificatePem: z.string(), privateKeyPem: z.string() });
 
 export interface StoredCa {
   /** Where it lies. */
@@ -36,7 +36,7 @@ export async function loadStoredCa(store: Store, pki: Pki, which: StoredCa, ciph
 function parse(value: Uint8Array, { key, of }: StoredCa, cipher: ValueCipher | undefined): KeyPair {
   try {
     const plain = value[0] === encryptedValueVersion && cipher ? cipher.decrypt(key, value) : value;
-    return Authority.parse(JSON.parse(new TextDecoder().decode(plain)));
+    return StoredCaSchema.parse(JSON.parse(new TextDecoder().decode(plain)));
   } catch {
     // Not with the cause: it may quote what is secret.
     throw new Error(

@@ -52,19 +52,19 @@ interface KubeletNeeds {
   readonly pods: Informer<Pod>;
   readonly proxy: ProxyController | undefined;
   readonly runtime: ContainerRuntime;
-  readonly httpFigures: ProxyLink["figures"];
+  readonly httpMetrics: ProxyLink["figures"];
   /** What the proxy was told to serve as HTTP. */
   readonly http: () => HttpState | undefined;
 }
 
 export async function startKubelet(
-  { api, datastore, pods, proxy, runtime, httpFigures, http }: KubeletNeeds,
+  { api, datastore, pods, proxy, runtime, httpMetrics, http }: KubeletNeeds,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
 ) {
   const podCidr = await podCidrOf(api.admin, config);
-  const figures = async () => (await httpFigures?.()) ?? {};
+  const figures = async () => (await httpMetrics?.()) ?? {};
   const { readFlows, clock } = env;
   const traffic =
     readFlows && new NodeTrafficCollector({ readFlows, clock, figures, http, networks: { podCidr, ...config } });
@@ -82,7 +82,7 @@ export async function startKubelet(
     }),
     podNetwork: env.podNetwork,
     policies: followPolicies(api, podCidr, proxy, config, env, lifecycle),
-    power: env.machinePower,
+    power: env.shutdownInhibitor,
     files: env.podFiles,
     plugins: env.plugins,
     dialer: env.dialer,
@@ -91,10 +91,10 @@ export async function startKubelet(
     clock: env.clock,
     random: env.random,
     log: env.log,
-    hostInfo: await env.hostFacts(),
-    resolvConf: async () => (await env.hostFacts()).resolvConf,
+    hostInfo: await env.readHostInfo(),
+    resolvConf: async () => (await env.readHostInfo()).resolvConf,
     kernelFiles: env.kernelFiles,
-    disks: env.diskFigures,
+    disks: env.diskStats,
     nodeName: config.nodeName,
     nodeIp: config.nodeIp,
     dataDir: config.dataDir,
@@ -108,7 +108,7 @@ export async function startKubelet(
     // A proxy that is being replaced tells nothing for a moment.
     requestMetrics: async () => [
       ...api.requests.families(),
-      ...httpFamilies((await httpFigures?.().catch(() => undefined)) ?? {}),
+      ...httpFamilies((await httpMetrics?.().catch(() => undefined)) ?? {}),
     ],
     kubeletPort: config.kubeletPort,
     kubeletVersion: gitVersion({ version: env.version }),
@@ -143,7 +143,7 @@ async function withImageVolumes(
 /** What the console shows of this node's last day. Returns the kubelet, answering for that too. */
 export function startNodeStats(
   kubelet: KubeletLink,
-  { datastore: { store }, pods, runtime, http, httpFigures }: KubeletNeeds,
+  { datastore: { store }, pods, runtime, http, httpMetrics }: KubeletNeeds,
   { dataDir, localStoragePath }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -160,7 +160,7 @@ export function startNodeStats(
     pods: () => (pods.hasSynced ? pods.list() : undefined),
     async requests() {
       const routes = http();
-      const figures = routes && (await httpFigures?.());
+      const figures = routes && (await httpMetrics?.());
       return figures && new Map([...requestsByService(routes, figures)].map(([key, { requests }]) => [key, requests]));
     },
     revision: () => store.status().revision,
@@ -196,7 +196,7 @@ function followPolicies(
 
 /** Volumes on this node's own disk. */
 export function startLocalStorage(api: ApiServer, config: Config, env: ServerEnv, lifecycle: Lifecycle): void {
-  const { clock, random, log, podFiles, storageFolders } = env;
+  const { clock, random, log, podFiles, storageDirectories } = env;
   const { pods: podsDir } = new KubeletRoot(config.dataDir);
   const running = runLocalPathProvisioner(
     {
@@ -204,7 +204,7 @@ export function startLocalStorage(api: ApiServer, config: Config, env: ServerEnv
       clock,
       random,
       log,
-      directories: storageFolders,
+      directories: storageDirectories,
       nodeName: config.nodeName,
       baseDirectory: config.localStoragePath,
       isInUse: (volumeName) => isLocalVolumeInUse(podFiles, podsDir, volumeName),

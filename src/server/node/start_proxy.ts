@@ -60,7 +60,7 @@ export function startProxy(
       nodeName: config.nodeName,
       apiServer: { address: config.nodeIp, port: apiPort },
       serverPorts: serverPortsOf(config, apiPort),
-      machinePorts: env.machinePorts,
+      listeningPorts: env.listeningPorts,
     },
     lifecycle.ending,
   );
@@ -94,8 +94,8 @@ export function announceAddresses(
     lifecycle.ending,
   );
   lifecycle.run("load balancer addresses", announcing);
-  const { machinePorts, machineNetworks, clock, log } = env;
-  const machine = { machinePorts, machineNetworks, clock, log, nodeName: config.nodeName, nodeIp: config.nodeIp };
+  const { listeningPorts, localNetworks, clock, log } = env;
+  const machine = { listeningPorts, localNetworks, clock, log, nodeName: config.nodeName, nodeIp: config.nodeIp };
   lifecycle.run("host information", runHostReport({ ...machine, client: nodeClient(api, config) }, lifecycle.ending));
 }
 

@@ -77,7 +77,7 @@ export async function removeNode(
   const unlock = await lockDataDirectory(dataDir);
   try {
     // On the machine of a witness there may be a node too, with a data directory of its own: what is shared is that one's.
-    if (!isOfWitness(dataDir)) await removeFromMachine(dataDir, dockerHost, say);
+    if (!isOfWitness(dataDir)) await removeFromHost(dataDir, dockerHost, say);
     for (const entry of ownEntriesIn(dataDir).filter((name) => name !== "lock"))
       await removeUnlessMounted(join(dataDir, entry));
   } finally {
@@ -98,7 +98,7 @@ export async function removeNode(
 }
 
 /** What is not in the data directory: containers, the proxy, the pods' network and volumes. */
-async function removeFromMachine(
+async function removeFromHost(
   dataDir: string,
   dockerHost: string | undefined,
   say: (line: string) => Promise<void>,

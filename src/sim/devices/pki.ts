@@ -73,8 +73,8 @@ export class SimulatedPki implements Pki {
     return this.#pair(request).certificatePem;
   }
 
-  async isIssuedBy(certificatePem: string, authorityPem: string): Promise<boolean> {
-    const [certificate, authority] = [await this.inspect(certificatePem), await this.inspect(authorityPem)];
+  async isIssuedBy(certificatePem: string, caPem: string): Promise<boolean> {
+    const [certificate, authority] = [await this.inspect(certificatePem), await this.inspect(caPem)];
     return certificate.notBefore >= authority.notBefore;
   }
 

@@ -13,7 +13,7 @@ import { methods } from "./protocol/services.ts";
 export interface EtcdTls {
   readonly certificate: string;
   readonly key: string;
-  readonly clientAuthority: string;
+  readonly clientCa: string;
 }
 
 /** An etcd of the distribution's, alone, in a directory of its own. */
@@ -81,7 +81,7 @@ export class RealEtcd {
       ["--heartbeat-interval", "20", "--election-timeout", "200"],
       tls === undefined
         ? []
-        : ["--cert-file", tls.certificate, "--key-file", tls.key, "--trusted-ca-file", tls.clientAuthority],
+        : ["--cert-file", tls.certificate, "--key-file", tls.key, "--trusted-ca-file", tls.clientCa],
       tls === undefined ? [] : ["--client-cert-auth"],
       this.#flags,
     ].flat();

@@ -24,8 +24,8 @@ const keptKeys = 1000;
 const wrapping = new TextEncoder().encode("wherry data key");
 
 /** The key of a cluster that was never given one: all of its servers have the authority's. */
-export function derivedKey(authorityKeyPem: string): Uint8Array {
-  return new Uint8Array(hkdfSync("sha256", authorityKeyPem, "", "wherry encryption at rest 1", keyBytes));
+export function derivedKey(caKeyPem: string): Uint8Array {
+  return new Uint8Array(hkdfSync("sha256", caKeyPem, "", "wherry encryption at rest 1", keyBytes));
 }
 
 export class EncryptionError extends Error {

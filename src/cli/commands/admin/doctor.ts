@@ -35,7 +35,7 @@ export function define(cli: Cli) {
       if (yes === true && fix !== true) throw new UsageError("--yes requires --fix");
       const dataDir = await dataDirectory(cli, flags.dataDir);
       if (beforeInstall === true) return checkBeforeInstall(cli, dataDir, flags.dockerHost);
-      const machine = await machineFacts(cli, dataDir, flags.dockerHost);
+      const machine = await inspectLocalHost(cli, dataDir, flags.dockerHost);
       const cluster = await readClusterInfo(cli).catch((error: unknown) => formatError(error));
       const canList = typeof cluster !== "string" && cluster.servers?.hasQuorum !== false;
       const findings = bySeverity([
@@ -66,7 +66,7 @@ async function checkBeforeInstall(cli: Cli, dataDir: string, dockerHost: string 
 }
 
 /** Undefined: there is no node on this machine, whose state then matters to nobody. */
-async function machineFacts(cli: Cli, dataDir: string, dockerHost?: string): Promise<HostDiagnostics | undefined> {
+async function inspectLocalHost(cli: Cli, dataDir: string, dockerHost?: string): Promise<HostDiagnostics | undefined> {
   return (await cli.env.disk.exists(dataDir)) ? inspect(cli, dataDir, dockerHost) : undefined;
 }
 

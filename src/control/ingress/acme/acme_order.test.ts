@@ -49,7 +49,7 @@ test("an order survives stale nonces and a 503, and the account is created once"
   world.ca.busyOrders = 1;
   const pair = await world.order(...hosts);
   expect(await pki.inspect(pair.certificatePem)).toMatchObject({ dnsNames: hosts });
-  expect(await pki.isIssuedBy(pair.certificatePem, world.ca.authorityPem)).toBe(true);
+  expect(await pki.isIssuedBy(pair.certificatePem, world.ca.caPem)).toBe(true);
   expect(await pki.matches(pair)).toBe(true);
   await world.order(...hosts);
   expect(world.ca.calls).toEqual(["newAccount 201", ...Array(3).fill(`newOrder ${hosts}`)]);

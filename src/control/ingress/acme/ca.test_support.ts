@@ -15,7 +15,7 @@ interface Head {
 
 export interface TestCa extends AsyncDisposable {
   readonly directoryUrl: string;
-  readonly authorityPem: string;
+  readonly caPem: string;
   /** "newOrder shop.example.com" and so on. */
   readonly calls: string[];
   /** What the next order is refused with. */
@@ -160,7 +160,7 @@ export async function startTestCa(
   base = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const made: TestCa = {
     directoryUrl: `${base}/directory`,
-    authorityPem: authority.certificatePem,
+    caPem: authority.certificatePem,
     calls: [],
     refuse: undefined,
     staleNonces: 0,

@@ -9,7 +9,7 @@ const pathOnlyFlags = 0o10000000 | 0o400000;
 /** As the kernel allows in one path. */
 const mostLinks = 40;
 
-const placeOf = ({ fd }: FileHandle) => `/proc/self/fd/${fd}`;
+const pathOfDescriptor = ({ fd }: FileHandle) => `/proc/self/fd/${fd}`;
 
 /** For directories that are missing on the way. */
 export interface NewDirectoryOptions {
@@ -36,7 +36,7 @@ export async function openBeneath(base: string, path: string, directories: NewDi
       }
       const [parent] = opened.slice(-1);
       if (parent === undefined) throw leaves();
-      const place = `${placeOf(parent)}/${part}`;
+      const place = `${pathOfDescriptor(parent)}/${part}`;
       const found = await openOrMake(place, directories);
       if (!(await found.stat()).isSymbolicLink()) {
         opened.push(found);
@@ -66,8 +66,8 @@ async function openOrMake(place: string, { mode, group }: NewDirectoryOptions): 
   const made = await open(place, pathOnlyFlags);
   // What stands at the place may be another's by now: only the directory that is open here gets the rights.
   if (!(await made.stat()).isDirectory()) return made;
-  if (group !== undefined) await chown(placeOf(made), -1, group);
+  if (group !== undefined) await chown(pathOfDescriptor(made), -1, group);
   // The umask may have taken bits away.
-  await chmod(placeOf(made), mode);
+  await chmod(pathOfDescriptor(made), mode);
   return made;
 }

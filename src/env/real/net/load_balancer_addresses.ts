@@ -80,14 +80,14 @@ export class LoadBalancerAddresses {
     const present = this.#present();
     if (addresses.length === 0 && present.length === 0) return;
     /** As `ip address` takes it. */
-    const placeOf = ({ address }: Held) => `${address}/32 dev ${deviceFor(interfaceFor(address))}`;
-    const places = addresses.map(placeOf);
+    const addressArguments = ({ address }: Held) => `${address}/32 dev ${deviceFor(interfaceFor(address))}`;
+    const places = addresses.map(addressArguments);
     const stale = present.filter((place) => !places.includes(place));
     const missing = places.filter((place) => !present.includes(place));
     const labelled = (place: string) => `address add ${place} label ${place.replace(/.* dev /, "")}:${label}`;
     const lines = [...stale.map((place) => `address del ${place}`), ...missing.map(labelled)];
     // Before they are there: what dies in between must not leave them.
-    this.#watchOver(addresses.filter(({ isShared }) => isShared).map(placeOf));
+    this.#watchOver(addresses.filter(({ isShared }) => isShared).map(addressArguments));
     if (lines.length > 0) await runOrThrow("ip", ["-batch", "-"], batch(lines));
     await this.#listen();
     for (const place of missing) this.announce(place.replace(/\/.*/, ""));

@@ -25,7 +25,7 @@ export function realPki(clock: Clock, random: Random): Pki {
     certify: async (authority, requestPem, certification) =>
       (await maker()).certify(authority, requestPem, certification),
     inspect: async (certificatePem) => inspect(certificatePem),
-    isIssuedBy: async (certificatePem, authorityPem) => isIssuedBy(certificatePem, authorityPem),
+    isIssuedBy: async (certificatePem, caPem) => isIssuedBy(certificatePem, caPem),
     matches: async (pair) => matches(pair),
   };
 }
@@ -52,9 +52,9 @@ export function publicKeySha256(certificate: X509Certificate): string {
   return createHash("sha256").update(publicKey).digest("base64");
 }
 
-function isIssuedBy(certificatePem: string, authorityPem: string): boolean {
+function isIssuedBy(certificatePem: string, caPem: string): boolean {
   try {
-    return new X509Certificate(certificatePem).verify(new X509Certificate(authorityPem).publicKey);
+    return new X509Certificate(certificatePem).verify(new X509Certificate(caPem).publicKey);
   } catch {
     return false;
   }

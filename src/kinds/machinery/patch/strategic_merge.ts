@@ -233,11 +233,11 @@ function ordered(
   before: readonly unknown[],
   nameOf: NameOf,
 ): unknown[] {
-  const [placeInOrder, placeBefore] = [indexesIn(order, nameOf), indexesIn(before, nameOf)];
+  const [indexInOrder, indexBefore] = [indexesIn(order, nameOf), indexesIn(before, nameOf)];
   const named: { readonly item: unknown; readonly place: number }[] = [];
   const others: unknown[] = [];
   for (const item of items) {
-    const place = placeInOrder(item);
+    const place = indexInOrder(item);
     if (place < 0) others.push(item);
     else named.push({ item, place });
   }
@@ -245,10 +245,10 @@ function ordered(
   const result: unknown[] = [];
   let next = 0;
   for (const { item } of named) {
-    const was = placeBefore(item);
+    const was = indexBefore(item);
     // What only the server knows goes first where it stood first.
     for (; next < others.length && was >= 0; next++) {
-      const other = placeBefore(others[next]);
+      const other = indexBefore(others[next]);
       if (other < 0 || other > was) break;
       result.push(others[next]);
     }

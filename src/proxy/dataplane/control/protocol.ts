@@ -87,7 +87,7 @@ export function parseReply(line: string): Reply {
     ok: true,
     ...(reply.generation === undefined ? {} : { generation: integer(reply.generation, "generation", 0) }),
     ...(reply.status === undefined ? {} : { status: checkStatus(reply.status) }),
-    ...(reply.figures === undefined ? {} : { figures: checkFigures(reply.figures) }),
+    ...(reply.figures === undefined ? {} : { figures: checkMetrics(reply.figures) }),
   };
 }
 
@@ -169,7 +169,7 @@ function checkStatus(value: unknown): DataplaneStatus {
   };
 }
 
-function checkFigures(value: unknown): Readonly<Record<string, HttpMetrics>> {
+function checkMetrics(value: unknown): Readonly<Record<string, HttpMetrics>> {
   const numbers = (list: unknown, at: string) => array(list, at).map((item) => integer(item, at, 0));
   const checked = Object.entries(object(value, "figures")).map(([key, item]): [string, HttpMetrics] => {
     const at = `figures of ${key}`;

@@ -54,7 +54,7 @@ export class StoreFaults {
   /** Resolves after `untilMs` of virtual time, with everything mended. */
   async run(untilMs: number): Promise<void> {
     const sequences = [this.#ofMachines(), this.#ofMachines(), this.#ofNetwork()];
-    if (this.#cluster.options.reads === "lease") sequences.push(this.#leaderIsAway());
+    if (this.#cluster.options.reads === "lease") sequences.push(this.#leaderIsUnreachable());
     if (this.#cluster.hasWitness) sequences.push([this.#oneAfterTheOther()]);
     const ends = sequences.map((faults) => this.#sequence(untilMs, faults));
     const random = this.#sim.random.fork();
@@ -274,7 +274,7 @@ export class StoreFaults {
   }
 
   /** What a lease must not be fooled by: the leader does nothing for a while, or its connections break and it goes on. */
-  #leaderIsAway(): readonly [Fault, ...Fault[]] {
+  #leaderIsUnreachable(): readonly [Fault, ...Fault[]] {
     const { network, machines, all } = this.#cluster;
     const leader = () => machines.find((machine) => machine.isUp && machine.store.status().isLeader);
     const away = (how: (machine: StoreMachine) => void) => () => {

@@ -111,8 +111,8 @@ export class EtcdClient {
         return answer;
       } catch (cause) {
         this.checkOpen();
-        const { error, again, isLate, isAway } = failureOf(cause, what);
-        if (isLate || isAway) this.leave();
+        const { error, again, isLate, isUnreachable } = failureOf(cause, what);
+        if (isLate || isUnreachable) this.leave();
         // Why it could not be done says more than that the time was over.
         if (failure === undefined || !isLate) failure = error;
         if (error.code === "Unavailable") this.#noteSilence(failure);

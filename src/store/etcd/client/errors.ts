@@ -12,7 +12,7 @@ export interface CallFailure {
   /** There was no answer in time. */
   readonly isLate: boolean;
   /** The member has lost the others, or is about to end. */
-  readonly isAway: boolean;
+  readonly isUnreachable: boolean;
 }
 
 /** etcd's own texts (api/v3rpc/rpctypes), of errors that a code alone does not tell apart. */
@@ -50,7 +50,7 @@ export function failureOf(error: unknown, what: string): CallFailure {
       error: new StoreError("Unavailable", `Cannot ${what}`, { cause: error }),
       again: "never",
       isLate: false,
-      isAway: false,
+      isUnreachable: false,
     };
   const { code, message } = error;
   const fail = (storeCode: StoreErrorCode, again: CallFailure["again"]): CallFailure => ({
@@ -58,7 +58,7 @@ export function failureOf(error: unknown, what: string): CallFailure {
     error: new StoreError(storeCode, `Cannot ${what}: ${message}`, { cause: error.cause }),
     again,
     isLate: code === grpcCodes.deadlineExceeded,
-    isAway: isUnavailable(error),
+    isUnreachable: isUnavailable(error),
   });
   const known = byText.find(([wanted, text]) => wanted === code && message.includes(text));
   if (known !== undefined) return fail(known[2], "never");

@@ -465,7 +465,7 @@ describe.skipIf(Bun.which("etcd") === null)("An etcd with TLS (needs etcd)", () 
       tls: {
         certificate: file("server.crt", server.certificatePem),
         key: file("server.key", server.privateKeyPem),
-        clientAuthority: file("ca.crt", authority.certificatePem),
+        clientCa: file("ca.crt", authority.certificatePem),
       },
     });
   });

@@ -11,7 +11,7 @@ export interface EtcdServerOptions {
   readonly store: ClusterStore;
   /** Port 0: any free one. */
   readonly listen: { readonly address: string; readonly port: number };
-  /** Clients must show a certificate of `clientAuthority`'s. Undefined: plain text, for tests. */
+  /** Clients must show a certificate of `clientCa`'s. Undefined: plain text, for tests. */
   readonly tls: GrpcServerTls | undefined;
   readonly clock: Clock;
   readonly log: Log;
