@@ -107,6 +107,12 @@ describe("who is a member of a store", () => {
       } else await cluster.wait(gone.start());
       await cluster.until(() => gone.store.wasRemoved());
       expect(leader.store.wasRemoved()).toBe(false);
+
+      // Disaster recovery here would create a second cluster beside the healthy one.
+      await cluster.clock.advance(10_000);
+      const error = await cluster.wait(gone.store.range({ key: new Uint8Array([0]) }).catch(String));
+      expect(error).toContain("it has probably been removed from the cluster");
+      expect(error).not.toContain("--recover");
     });
 
   for (const [first, snapshotBytes] of [

@@ -18,7 +18,7 @@ import type { Wal, WalContents } from "../wal/wal.ts";
 import { type Command, decodeProposal, encodeProposal } from "./command.ts";
 import type { StatePoint } from "./corruption_check.ts";
 import { FullDisks } from "./full_disks.ts";
-import { lostQuorumText, roundedDuration } from "./lost_quorum.ts";
+import { lostQuorumText, rejectedByPeersText, roundedDuration } from "./lost_quorum.ts";
 import type { PeerFrame, PeerRequest, PeerResponse } from "./peer_message.ts";
 import type { Peers } from "./peers.ts";
 import { type Proposal, ProposalDeduplicator, Proposals, type Rejection } from "./proposals.ts";
@@ -297,8 +297,9 @@ export class Replica {
       throw new StoreError("Unavailable", this.noLeaderReason());
   }
 
-  /** For who is told that there is no leader. */
+  /** Explains to a client why there is no leader, and what to do. */
   noLeaderReason(): string {
+    if (this.peers?.isShutOut === true) return rejectedByPeersText;
     const forMs = this.#options.clock.monotonicMs() - this.#leaderlessSinceMs;
     const reached = lostQuorumText(this.state.members.list(), this.peers?.connections() ?? [], this.memberId);
     return `There has been no leader for ${roundedDuration(forMs)}, so writes and consistent reads fail: ${reached}`;
