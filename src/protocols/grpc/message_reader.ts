@@ -101,7 +101,8 @@ export class MessageReader {
     if (this.#length > this.#maxMessageBytes)
       throw new GrpcError(
         grpcCodes.resourceExhausted,
-        `A message has ${this.#length} bytes; the limit is ${this.#maxMessageBytes}`,
+        // The etcd clients of all releases recognise this error by the words "are allowed".
+        `A message has ${this.#length} bytes, but only ${this.#maxMessageBytes} are allowed`,
       );
   }
 

@@ -78,7 +78,7 @@ describe.each([false, true])("calls (TLS: %p)", (isSecure) => {
     expect(text(await channel.unary("/t.T/Size", new Uint8Array(3_000_000)))).toBe("3000000");
     expect(await failure(channel.unary("/t.T/Size", new Uint8Array(3_000_001)))).toMatchObject({
       code: grpcCodes.resourceExhausted,
-      message: "A message has 3000001 bytes; the limit is 3000000",
+      message: "A message has 3000001 bytes, but only 3000000 are allowed",
     });
     expect(await failure(channel.unary("/t.T/Echo", new Uint8Array(3_000_000)))).toMatchObject({
       code: grpcCodes.resourceExhausted,

@@ -94,7 +94,7 @@ test.skipIf(!canCut)("wherry witness joins two servers by a token, and the loss 
   expect(await startWitness(...server).exited).toBe(2);
 
   await ready(startServer("b", 2, ...server, ...token));
-  await listed("a", /2 of 2 servers with a vote/);
+  await listed("a", /2 of 2 voting members connected/);
   const witness = startWitness(...server, ...token);
   expect(await ready(witness)).toBe("ready witness=w port=2380\n");
   expect(await listed("b", /tolerates the loss of 1 more/)).toMatch(/^w +[0-9a-f]+ +witness +connected /m);
@@ -114,7 +114,7 @@ test.skipIf(!canCut)("wherry witness joins two servers by a token, and the loss 
   first.kill("SIGKILL");
   const written = await wherry("b", "create", "configmap", "after", "--from-literal=a=b");
   expect([written.code, written.out, written.error]).toEqual([0, "configmap/after created\n", ""]);
-  await listed("b", /2 of 3 servers with a vote: the loss of one stops changes/);
+  await listed("b", /2 of 3 voting members connected: the next failure blocks writes/);
   await ready(startServer("a", 1));
   await listed("a", /tolerates the loss of 1 more/);
   expect((await wherry("a", "get", "configmap", "after")).code).toBe(0);
@@ -135,7 +135,7 @@ test.skipIf(!canCut)("who was removed ends, says what to do, and ends again when
   };
   const second = startServer("b", 2, ...(await joining()));
   await ready(second);
-  await listed("a", /2 of 2 servers with a vote/);
+  await listed("a", /2 of 2 voting members connected/);
   const witness = startWitness(...(await joining()));
   await ready(witness);
 
@@ -147,5 +147,5 @@ test.skipIf(!canCut)("who was removed ends, says what to do, and ends again when
   await endsAgain(second, () => startServer("b", 2), told);
   rmSync(join(directory, "b"), { recursive: true });
   await ready(startServer("b", 2, ...(await joining())));
-  await listed("a", /2 of 2 servers with a vote/);
+  await listed("a", /2 of 2 voting members connected/);
 });
