@@ -50,7 +50,8 @@ for (const form of [
     const { code, stdout, stderr } = await node.kubectl(["get", resources.join(","), "-A", ...form]);
     expect([code, stderr.replace(/^Warning: .*\n/gm, "")]).toEqual([0, ""]);
     expect(stdout).toContain("system-node-critical");
-    expect(stdout).not.toMatch(/undefined|\[object|NaN/);
+    // Kubernetes' event for a PodDisruptionBudget with unmanaged pods mentions "undefined behavior".
+    expect(stdout).not.toMatch(/undefined(?!\s+behavior)|\[object|NaN/);
   });
 
 test("kubectl explain has the descriptions, of a kind and of its fields", async () => {
