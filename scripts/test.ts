@@ -12,7 +12,7 @@ Without a PART, runs what CI runs: check, unit, sim and e2e. This needs root, an
 packages if they are missing.
 
 Parts:
-  quick     Run check, the unit and simulator tests that need neither root nor Docker, and two fleet seeds
+  quick     Run check, the unit and simulator tests that need neither root nor Docker, with few seeds
   check     Check types, formatting, lint and import rules
   unit      Run the unit and contract tests, including those that need root or Docker
   sim       Run the simulator tests and fleet seeds 1 to 10
@@ -71,9 +71,10 @@ async function runFiles(batch: readonly TestFile[], { idle = false, quick = fals
   const paths = batch.map(({ path }) => path);
   const name = paths.length === 1 ? `${paths[0]}` : `${paths.length} files from ${paths[0]}`;
   // Long enough for a busy host; a test that hangs still fails.
-  const timeout = ["--timeout", batch[0]?.kind === "sim" ? "600000" : "120000"];
+  const timeout = ["--timeout", batch[0]?.kind === "sim" ? "900000" : "120000"];
   const filter = quick ? ["--pass-with-no-tests", "-t", unprivilegedTests] : [];
-  const command = [bun, "test", ...timeout, ...filter, ...paths.map((path) => `./${path}`)];
+  const seeds = quick ? ["env", "SEEDS=1..4"] : [];
+  const command = [...seeds, bun, "test", ...timeout, ...filter, ...paths.map((path) => `./${path}`)];
   const result = await run(command, { cwd: root, idle });
   return report(name, result, suiteOutcome(name, result));
 }

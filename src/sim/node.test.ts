@@ -5,11 +5,11 @@ import { nodeKind } from "../kinds/core/node.ts";
 import { podKind } from "../kinds/core/pod.ts";
 import { serviceKind } from "../kinds/core/service.ts";
 import { editable, type Observed } from "../kinds/kind.ts";
+import { simulationTimeoutMs } from "./limits.test_support.ts";
 import { SimulatedNode, type SimulatedNodeOptions } from "./node.ts";
 import { type Simulation, simulate } from "./simulation.ts";
 
-// Virtual time costs real time, and more of it on a busy machine.
-setDefaultTimeout(60_000);
+setDefaultTimeout(simulationTimeoutMs);
 
 const web = { namespace: "default", name: "web" };
 const podLabels = { app: "web" };

@@ -6,10 +6,11 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { composeProjectLabel, composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
 import type { DockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
 
-setDefaultTimeout(60_000);
+setDefaultTimeout(simulationTimeoutMs);
 
 const namespace = "default";
 const db = { namespace, name: "db" };

@@ -1,11 +1,11 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { fleet } from "../fleet.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
 import type { SimulatedNode } from "../node.ts";
 import { simulate } from "../simulation.ts";
 
-// Virtual time costs real time, and more of it on a busy machine.
-setDefaultTimeout(60_000);
+setDefaultTimeout(simulationTimeoutMs);
 
 const address = "192.0.2.100";
 const holders = (nodes: readonly SimulatedNode[]) =>

@@ -7,10 +7,11 @@ import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Kind, KubeObject } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode, type SimulatedNodeOptions } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
 
-setDefaultTimeout(60_000);
+setDefaultTimeout(simulationTimeoutMs);
 
 const namespace = "default";
 const data = { namespace, name: "data" };
@@ -281,4 +282,4 @@ test("wherever the node is cut off, no volume is without its folder, no folder w
       expect((await files.list(base)).map((folder) => `${base}/${folder}`)).toEqual([...paths].sort());
       for (const path of paths) expect(await files.list(path)).toEqual(["file"]);
     });
-}, 120_000);
+});

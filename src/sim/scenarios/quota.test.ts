@@ -1,4 +1,4 @@
-import { expect, test } from "bun:test";
+import { expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import { createApiCore } from "../../api/registry/api_core.ts";
 import { Client } from "../../client/client.ts";
@@ -11,8 +11,11 @@ import { editable } from "../../kinds/kind.ts";
 import { isConflict, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { componentIdentity, inProcessTransport } from "../../server/api/in_process_transport.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { simulate } from "../simulation.ts";
 import { startControlPlane } from "./control_plane.test_support.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
 
 const namespace = "default";
 const pods = { group: "", plural: "pods" };
@@ -137,4 +140,4 @@ test("however many servers write at once, a quota is never exceeded, and its boo
     }),
     { numRuns: 25 },
   );
-}, 120_000);
+});

@@ -13,10 +13,11 @@ import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kin
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { localPathProvisioner } from "../../kinds/storage/local_path.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
 
-setDefaultTimeout(60_000);
+setDefaultTimeout(simulationTimeoutMs);
 
 const namespace = "shop";
 const storage = { storage: "1Gi" };

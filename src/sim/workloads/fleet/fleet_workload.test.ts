@@ -1,12 +1,15 @@
-import { expect, test } from "bun:test";
+import { expect, setDefaultTimeout, test } from "bun:test";
 import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { fleet } from "../../fleet.ts";
+import { simulationTimeoutMs } from "../../limits.test_support.ts";
 import { simulate } from "../../simulation.ts";
 import { Violation } from "../../violation.ts";
 import { Model } from "../node/model.ts";
 import { FleetChecker } from "./checker.ts";
 import { type FleetWorkloadOptions, runFleetWorkload } from "./fleet_workload.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
 
 const run = (seed: number, options: FleetWorkloadOptions) => simulate(seed, (sim) => runFleetWorkload(sim, options));
 
@@ -14,14 +17,14 @@ test("three servers keep their promises to a hundred workloads of all kinds, wha
   const { value } = await run(1, { workloads: 100, minutes: 2 });
   expect(value.changes).toBeGreaterThan(10);
   expect(value.evictions).toBeGreaterThan(5);
-}, 600_000);
+});
 
 // scripts/test.ts runs more seeds with a hundred workloads.
 for (let seed = 1; seed <= 3; seed++)
   test(`three servers keep their promises to one workload of each kind, whatever fails, with seed ${seed}`, async () => {
     const { value } = await run(seed, { workloads: 6, minutes: 0.5 });
     expect(value.changes + value.evictions).toBeGreaterThan(0);
-  }, 300_000);
+  });
 
 test("the servers of a simulation that is over leave the memory", async () => {
   const clocks: WeakRef<object>[] = [];
@@ -34,7 +37,7 @@ test("the servers of a simulation that is over leave the memory", async () => {
   Bun.gc(true);
   // Compiled code may still hold one or two.
   expect(clocks.filter((clock) => clock.deref() === undefined)).not.toEqual([]);
-}, 120_000);
+});
 
 test("who removes pods by force breaks what was promised, which the checks notice", async () => {
   // Not in every run does somebody hit a workload that has too few pods.
@@ -42,7 +45,7 @@ test("who removes pods by force breaks what was promised, which the checks notic
   for (let seed = 1; !(outcome instanceof Violation) && seed <= 20; seed++)
     outcome = await run(seed, { workloads: 6, minutes: 0.5, forces: true }).catch((error: Error) => error.cause);
   expect(outcome).toMatchObject({ kind: "correctness" });
-}, 600_000);
+});
 
 test(
   "a StatefulSet's pod on a server that is cut off starts nowhere else, until somebody forces it and it lives twice",

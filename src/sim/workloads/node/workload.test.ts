@@ -1,15 +1,18 @@
-import { expect, test } from "bun:test";
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { lastSeed, simulationTimeoutMs } from "../../limits.test_support.ts";
 import type { SimulatedNode } from "../../node.ts";
 import { simulate } from "../../simulation.ts";
 import { Violation } from "../../violation.ts";
 import { runWorkload } from "./workload.ts";
 
-for (let seed = 1; seed <= 10; seed++)
+setDefaultTimeout(simulationTimeoutMs);
+
+for (let seed = 1; seed <= Math.min(10, lastSeed); seed++)
   test(`a node under load and faults keeps its promises with seed ${seed}`, async () => {
     const { value } = await simulate(seed, (sim) => runWorkload(sim, { minutes: 2 }));
     expect(value.acknowledged).toBeGreaterThan(50);
     expect(Object.keys(value.faults).length).toBeGreaterThan(2);
-  }, 120_000);
+  });
 
 test("a run under load and faults is the same for the same seed", async () => {
   const run = () => simulate(11, (sim) => runWorkload(sim, { minutes: 1 }));
@@ -17,7 +20,7 @@ test("a run under load and faults is the same for the same seed", async () => {
   const second = await run();
   expect(second.lines).toEqual(first.lines);
   expect(second.value).toEqual(first.value);
-}, 120_000);
+});
 
 /** What the checks say of a machine that is not what it seems. */
 async function verdictOn(seed: number, prepare: (node: SimulatedNode) => void): Promise<Violation["kind"] | undefined> {
@@ -39,11 +42,11 @@ test("a disk whose syncs do nothing is caught as a loss", async () => {
       disk.syncsAreLies = true;
     });
   expect(verdict).toBe("correctness");
-}, 120_000);
+});
 
 test("a proxy that forgets what it is told is caught as something that never comes true", async () => {
   const verdict = await verdictOn(1, ({ proxy }) => {
     proxy.apply = async () => undefined;
   });
   expect(verdict).toBe("liveness");
-}, 120_000);
+});

@@ -1,4 +1,4 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { PeerLink } from "../../../env/peer_link.ts";
 import { emptyWitnessRecord, Raft } from "../../../raft/raft.ts";
 import type { Message } from "../../../raft/types.ts";
@@ -8,19 +8,20 @@ import { WatchHub } from "../../../store/mvcc/watch_hub.ts";
 import { decodeFrame, encodeFrame } from "../../../store/replication/peer_message.ts";
 import { TickMonitor } from "../../../store/replication/tick_monitor.ts";
 import { WitnessFile, witnessFilePath } from "../../../store/witness/record_file.ts";
+import { firstSeed, lastSeed, simulationTimeoutMs } from "../../limits.test_support.ts";
 import { simulate } from "../../simulation.ts";
 import { StoreMachine, type WitnessMachine } from "../../store_cluster.ts";
 import { runStoreWorkload, type StoreWorkloadOptions } from "./store_workload.ts";
 
+setDefaultTimeout(simulationTimeoutMs);
+
 const run = (seed: number, options: StoreWorkloadOptions) => simulate(seed, (sim) => runStoreWorkload(sim, options));
 
-/** By hand: SEEDS=1001..3000 bun test src/sim/workloads/store/store_workload.test.ts, or bun run simulate --store --seeds A..B. */
-const [first = 1, last = 200] = (process.env.SEEDS ?? "1..200").split("..").map(Number);
-
+// To run other seeds: SEEDS=1001..3000 bun test with this file, or bun run simulate --store --seeds A..B.
 describe("a store of several members under faults", () => {
-  test(`three members, or two and a witness, are one strictly serialisable store, for every seed from ${first} to ${last}`, async () => {
+  test(`three members, or two and a witness, are one strictly serialisable store, for every seed from ${firstSeed} to ${lastSeed}`, async () => {
     let acknowledged = 0;
-    for (let seed = first; seed <= last; seed++) {
+    for (let seed = firstSeed; seed <= lastSeed; seed++) {
       const witness = seed % 8 === 4 ? "register" : seed % 4 === 0;
       const reads = seed % 4 === 1 || seed % 16 > 11 ? "lease" : "quorum";
       const compacts = seed % 3 === 0;
@@ -28,29 +29,29 @@ describe("a store of several members under faults", () => {
       acknowledged += value.acknowledged;
     }
     // A workload that gets nothing done would find nothing.
-    expect(acknowledged).toBeGreaterThan(100 * (last - first + 1));
-  }, 600_000);
+    expect(acknowledged).toBeGreaterThan(100 * (lastSeed - firstSeed + 1));
+  });
 
   test("one member, and five, too", async () => {
-    for (let seed = 1; seed <= 10; seed++) {
+    for (let seed = 1; seed <= Math.min(10, lastSeed); seed++) {
       await run(seed, { members: 1, seconds: 12 });
       await run(seed, { members: 5, seconds: 12 });
     }
-  }, 120_000);
+  });
 
   test("members that are removed, and join again with nothing, too", async () => {
-    for (let seed = 1; seed <= 40; seed++) {
+    for (let seed = 1; seed <= Math.min(40, lastSeed); seed++) {
       const witness = seed % 4 === 0;
       await run(seed, { members: witness ? 2 : 3, witness, changes: true, compacts: seed % 2 === 0, seconds: 15 });
     }
-  }, 300_000);
+  });
 
   test("a seed gives the same trace each time", async () => {
     const options = { members: 3, seconds: 10 };
     const [one, other] = [await run(42, options), await run(42, options)];
     expect(other.hash).toBe(one.hash);
     expect((await run(43, options)).hash).not.toBe(one.hash);
-  }, 120_000);
+  });
 });
 
 /**
@@ -137,7 +138,7 @@ describe("a build that is broken on purpose is caught", () => {
       machine.disk.syncsAreLies = true;
     };
     expect(await caught(/is damaged at byte|is missing/, { ...options, prepare })).toBe("caught");
-  }, 120_000);
+  });
 
   test("one that commits without a quorum", async () => {
     const { advance } = Raft.prototype;
@@ -146,7 +147,7 @@ describe("a build that is broken on purpose is caught", () => {
       if (this.role === "leader") this.log.commit = Math.max(this.log.commit, this.log.stable);
     };
     expect(await patched(Raft.prototype, { advance: hasty }, () => caught(seenWrong, options))).toBe("caught");
-  }, 120_000);
+  });
 
   test("one that votes twice in a term", async () => {
     const prepare = forging((message, direction) =>
@@ -165,7 +166,7 @@ describe("a build that is broken on purpose is caught", () => {
         : [],
     );
     expect(await caught(diverged, { ...options, prepare }, 80)).toBe("caught");
-  }, 120_000);
+  });
 
   test("one that applies out of order", async () => {
     const { apply } = StateMachine.prototype;
@@ -188,7 +189,7 @@ describe("a build that is broken on purpose is caught", () => {
     };
     const wrong = /has the alarm CORRUPT|disagree on the state/;
     expect(await patched(StateMachine.prototype, { apply: outOfOrder }, () => caught(wrong, options))).toBe("caught");
-  }, 120_000);
+  });
 
   test("one that loses an event of a watch", async () => {
     const { publish } = WatchHub.prototype;
@@ -198,7 +199,7 @@ describe("a build that is broken on purpose is caught", () => {
     };
     const wrong = /was told of revision/;
     expect(await patched(WatchHub.prototype, { publish: forgetful }, () => caught(wrong, options))).toBe("caught");
-  }, 120_000);
+  });
 
   test("one that forgets more of its history than it is told to", async () => {
     const { compact } = Mvcc.prototype;
@@ -209,7 +210,7 @@ describe("a build that is broken on purpose is caught", () => {
     const wrong = /at revision \d+: .*; it was/;
     const broken = () => caught(wrong, { ...options, compacts: true });
     expect(await patched(Mvcc.prototype, { compact: greedy }, broken)).toBe("caught");
-  }, 120_000);
+  });
 
   test("one of whose members remembers another value than it was told", async () => {
     const turned: Promise<void>[] = [];
@@ -225,13 +226,13 @@ describe("a build that is broken on purpose is caught", () => {
     const wrong = /has the alarm CORRUPT about member [1-9]/;
     expect(await caught(wrong, { ...options, faults: false, prepare })).toBe("caught");
     expect(turned.length).toBeGreaterThan(0);
-  }, 120_000);
+  });
 
   test("one that reads by a lease which it has slept over", async () => {
     const slipped = () => false;
     const stale = () => caught(seenWrong, { ...options, reads: "lease" }, 80);
     expect(await patched(TickMonitor.prototype, { slipped }, stale)).toBe("caught");
-  }, 120_000);
+  });
 
   test("one whose leases are not respected once the leader's connection has gone", async () => {
     const { step } = Raft.prototype;
@@ -240,7 +241,7 @@ describe("a build that is broken on purpose is caught", () => {
     };
     const stale = () => caught(seenWrong, { ...options, reads: "lease" }, 200);
     expect(await patched(Raft.prototype, { step: deaf }, stale)).toBe("caught");
-  }, 120_000);
+  });
 
   const withWitness = { members: 2, witness: true, seconds: 20 };
 
@@ -252,7 +253,7 @@ describe("a build that is broken on purpose is caught", () => {
       return file;
     };
     expect(await patched(WitnessFile, { open: forgetful }, () => caught(diverged, withWitness, 80))).toBe("caught");
-  }, 120_000);
+  });
 
   test("one whose witness acknowledges without fsync", async () => {
     const prepare = (machine: StoreMachine | WitnessMachine) => {
@@ -264,7 +265,7 @@ describe("a build that is broken on purpose is caught", () => {
       };
     };
     expect(await caught(diverged, { ...withWitness, prepare }, 80)).toBe("caught");
-  }, 120_000);
+  });
 
   test("one whose witness votes for whoever asks first in a term", async () => {
     const votes = new Map<number, bigint>();
@@ -283,7 +284,7 @@ describe("a build that is broken on purpose is caught", () => {
     // Who asks at its start may get by; then the acknowledged write that is gone is noticed in the history.
     const lost = new RegExp(`${diverged.source}|was acknowledged at revision`);
     expect(await caught(lost, { ...withWitness, prepare }, 80)).toBe("caught");
-  }, 120_000);
+  });
 
   test("one whose followers answer reads without asking the leader", async () => {
     // Not while the cluster is being founded: who joins must learn who the others are.
@@ -307,5 +308,5 @@ describe("a build that is broken on purpose is caught", () => {
       impatient(machine);
     };
     expect(await caught(seenWrong, { ...options, faults: false, prepare })).toBe("caught");
-  }, 120_000);
+  });
 });
