@@ -140,9 +140,13 @@ async function endToEnd(): Promise<void> {
     }
   };
   // Only one node can use the host's network. Files that bring their own network and Docker run in a second lane.
-  const overlaps = (file: TestFile) => file.isIsolated && !isSerial;
-  const all = filesOf("e2e");
-  await Promise.all([inOrder(all.filter((file) => !overlaps(file))), inOrder(all.filter(overlaps))]);
+  // The package test starts no node and spends minutes in npm, so it gets a third.
+  const laneOf = ({ path, isIsolated }: TestFile) => {
+    if (isSerial) return "host";
+    if (path.endsWith("/packages.test.ts")) return "packages";
+    return isIsolated ? "isolated" : "host";
+  };
+  await Promise.all([...Map.groupBy(filesOf("e2e"), laneOf).values()].map(inOrder));
   const retriable = [...results].filter(([file, { failed }]) => failed.length > 0 && file.mayRetry);
   for (const [index, [file, { failed }]] of retriable.slice(0, maxRetries).entries()) {
     log(`retry ${index + 1} of at most ${maxRetries}: ${file.path}`);
