@@ -1,7 +1,7 @@
 /** Tests the workload and storage kinds with kubectl 1.30 and 1.35. Runs no containers, so it does not need Docker. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { readdirSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { type Release, stockTool } from "../../scripts/stock_kubectl.ts";
 import { eventually } from "./support/command.ts";
 import { DockerInNamespace } from "./support/docker_in_namespace.ts";
@@ -63,7 +63,7 @@ for (const release of ["v30", "v35"] as const satisfies readonly Release[])
       expect(files.length).toBeGreaterThan(12);
       for (const file of files) {
         // Revisions are owned by nothing that there is, and collected at once; a volume belongs to who claims it.
-        if (/^(controllerrevisions|persistentvolumes)\./.test(file)) continue;
+        if (/^(controllerrevisions|persistentvolumes)\./.test(basename(file))) continue;
         const path = join(examples, file);
         await kubectl("delete --ignore-not-found -f", path);
         expect(await kubectl("apply --server-side -f", path)).toEndWith(" serverside-applied\n");
@@ -71,7 +71,7 @@ for (const release of ["v30", "v35"] as const satisfies readonly Release[])
         const isSame = async () => (await run("diff", "--server-side", "-f", path)).code === 0;
         await eventually(`an unchanged ${file}`, isSame, 30_000);
         expect(await kubectl("describe -f", path)).toMatch(/^Name: /);
-        expect(await kubectl(`explain ${file.split(".")[0]}`)).toContain("FIELDS:");
+        expect(await kubectl(`explain ${basename(file).split(".")[0]}`)).toContain("FIELDS:");
       }
     });
 
