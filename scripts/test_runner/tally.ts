@@ -53,10 +53,18 @@ export function counts({ passed, failed, skipped }: Outcome): string {
   return `${passed} passed, ${failed.length} failed, ${skipped.length} skipped`;
 }
 
+/** Tests that are skipped with their whole group share one line, which ends at the group's reason. */
+function skipLines(skipped: readonly string[]): string[] {
+  const groups = Map.groupBy(skipped, (test) => /^.*\(needs [^)]*\)/.exec(test)?.[0] ?? `${test} (no reason given)`);
+  return [...groups]
+    .map(([name, tests]) => `SKIPPED: ${name}${tests.length > 1 ? `: ${tests.length} tests` : ""}`)
+    .sort();
+}
+
 /** The last lines of a run. `retried`: the first failures of the files that were run again. */
 export function summary(outcome: Outcome, retried: readonly string[]): string {
   return [
-    ...outcome.skipped.map((test) => `SKIPPED: ${test}${test.includes("(needs ") ? "" : " (no reason given)"}`).sort(),
+    ...skipLines(outcome.skipped),
     ...retried.map((test) => `RETRIED: ${test}`),
     ...outcome.failed.map((test) => `FAILED: ${test}`),
     counts(outcome),

@@ -16,18 +16,18 @@ async function outcomeOf(source: string, ...flags: string[]) {
   return suiteOutcome("batch", result);
 }
 
-test("the summary lists each skip and failure once, and ends with the counts", async () => {
+test("the summary lists each reason to skip and each failure once, and ends with the counts", async () => {
   const outcome = await outcomeOf(`
     for (let i = 0; i < 30; i++) test("passes", () => {});
     test("breaks", () => { throw new Error("broken"); });
-    describe.skip("a server (needs etcd)", () => { beforeAll(() => {}); test("starts", () => {}); });
+    describe.skip("a server (needs etcd)", () => { beforeAll(() => {}); test("starts", () => {}); test("stops", () => {}); });
     test.skip("forgotten", () => {});`);
   expect(summary(outcome, ["b.test.ts: flaky"]).split("\n")).toEqual([
-    "SKIPPED: a.test.ts: a server (needs etcd) > starts",
+    "SKIPPED: a.test.ts: a server (needs etcd): 2 tests",
     "SKIPPED: a.test.ts: forgotten (no reason given)",
     "RETRIED: b.test.ts: flaky",
     expect.stringMatching(/^FAILED: a.test.ts: breaks/),
-    "30 passed, 1 failed, 2 skipped",
+    "30 passed, 1 failed, 3 skipped",
   ]);
 });
 
