@@ -25,7 +25,8 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   history: ["kinds", "env"],
   alerts: ["diagnosis", "kinds", "env"],
   compose: ["kinds"],
-  cli: ["client", "kinds", "env", "backup", "diagnosis", "compose", "alerts", "ingress"],
+  volumes: ["backup", "client", "node", "kinds", "env"],
+  cli: ["client", "kinds", "env", "backup", "diagnosis", "compose", "alerts", "ingress", "volumes"],
   console: ["client", "kinds", "env", "diagnosis", "backup"],
 };
 const pureModules = ["lib", "raft", "kinds", "cel"];

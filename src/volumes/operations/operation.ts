@@ -1,0 +1,66 @@
+/**
+ * Operations on one node's volumes, which the CLI, the leader or another node requests through any server's API.
+ * The caller and the node share a definition; `handlers.ts` serves it and `caller.ts` calls it.
+ */
+import type { z } from "zod";
+
+/** A request with a JSON result. It may run for hours and report progress; it is aborted if the caller disconnects. */
+export interface Operation<Request, Result, Progress = never> {
+  /** Part of the URL, such as "backup". Servers of different releases call each other, so a name never changes. */
+  readonly name: string;
+  /** "admins" includes the servers. */
+  readonly allowed: "admins" | "servers";
+  readonly request: z.ZodType<Request>;
+  readonly result: z.ZodType<Result>;
+  readonly progress?: z.ZodType<Progress>;
+}
+
+/** A request whose response is a stream of bytes. Data is always pulled by the node that stores it. */
+export interface Download<Request> {
+  readonly name: string;
+  readonly allowed: "admins" | "servers";
+  readonly request: z.ZodType<Request>;
+}
+
+export interface OperationContext<Progress> {
+  /** Aborted if the caller disconnects or the server stops. */
+  readonly signal: AbortSignal;
+  report(progress: Progress): void;
+}
+
+/** The operations that this node serves. A StatusError from a handler reaches the caller with its code and message. */
+export interface OperationHandlers {
+  handle<Request, Result, Progress>(
+    operation: Operation<Request, Result, Progress>,
+    handler: (request: Request, context: OperationContext<Progress>) => Promise<Result>,
+  ): void;
+  serve<Request>(
+    download: Download<Request>,
+    handler: (request: Request, signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>,
+  ): void;
+}
+
+export interface CallOptions<Progress> {
+  readonly signal?: AbortSignal;
+  readonly onProgress?: (progress: Progress) => void;
+}
+
+/**
+ * Calls a node. Rejects with StatusError: the handler's own, 503 if the node is unreachable or stops responding, or 501
+ * if its release does not have the operation.
+ */
+export interface NodeCaller {
+  call<Request, Result, Progress>(
+    nodeName: string,
+    operation: Operation<Request, Result, Progress>,
+    request: Request,
+    options?: CallOptions<Progress>,
+  ): Promise<Result>;
+  /** The iteration throws if the stream is cut short or the handler fails, so a stream that ends is complete. */
+  download<Request>(
+    nodeName: string,
+    download: Download<Request>,
+    request: Request,
+    signal: AbortSignal,
+  ): Promise<AsyncIterable<Uint8Array>>;
+}
