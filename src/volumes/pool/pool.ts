@@ -1,0 +1,130 @@
+/**
+ * One node's btrfs pool. A volume in it has up to three parts: its data (the writable subvolume that pods mount), its
+ * read-only snapshots, and an epoch marker. A standby has snapshots but no data.
+ *
+ * Every change is on disk when its promise resolves. After a power cut, a change has happened completely or not at all.
+ * Methods mount an existing pool on first use, and reject with PoolError "NoPool" if it is missing. Only `create` and
+ * `receive` create a pool, and only on a node that never had one.
+ */
+
+export interface Snapshot {
+  readonly name: string;
+  /** Equal in a snapshot and in all of its received copies, so it identifies the common parent of an increment. */
+  readonly id: string;
+  /** When it was taken, or for a copy, received. In milliseconds since 1970, with a resolution of one second. */
+  readonly createdAtMs: number;
+}
+
+export interface VolumeUsage {
+  readonly usedBytes: number;
+  readonly limitBytes: number;
+  /** The smaller of what the limit leaves and what the pool has free. */
+  readonly availableBytes: number;
+}
+
+export interface PoolSpace {
+  readonly totalBytes: number;
+  readonly freeBytes: number;
+}
+
+export interface Pool {
+  /** Whether this node has ever had a pool, even if it is missing now. It is cheap, and does not mount anything. */
+  isInitialized(): Promise<boolean>;
+  /** Why this node cannot have a pool, such as a missing btrfs-progs, and what to do. Undefined if it can. */
+  unsupportedReason(): Promise<string | undefined>;
+  /** Grows an image that is running out of space, and returns the result. Rejects with "NoSpace" if the disk is full. */
+  ensureHeadroom(): Promise<PoolSpace>;
+
+  /** The names of the volumes that have any part here. Empty on a node that never had a pool. */
+  volumes(): Promise<string[]>;
+  /** The directory that contains all parts of a volume. */
+  directoryOf(volume: string): string;
+  dataPath(volume: string): string;
+  snapshotPath(volume: string, snapshot: string): string;
+
+  /** Creates empty data, writable by every user. Existing data is kept. Only the provisioner may call this. */
+  create(volume: string, limitBytes: number): Promise<void>;
+  /** False on a node that never had a pool. */
+  hasData(volume: string): Promise<boolean>;
+  /** Writes beyond the limit fail with EDQUOT. Snapshots do not count towards it. */
+  setLimit(volume: string, limitBytes: number): Promise<void>;
+  /** May lag behind the latest writes by 30 s. */
+  usage(volume: string): Promise<VolumeUsage>;
+  /** Subvolumes that were created inside the data, as relative paths. Their files are missing from every snapshot. */
+  nestedSubvolumes(volume: string): Promise<string[]>;
+  /** Permanently deletes all parts of a volume. It is not an error if there are none. */
+  remove(volume: string): Promise<void>;
+
+  /** Takes a snapshot of the data, including writes that were not synced. Rejects with "Exists" if the name is taken. */
+  snapshot(volume: string, name: string): Promise<Snapshot>;
+  /** Complete snapshots only, oldest first. Empty for an unknown volume, and on a node that never had a pool. */
+  snapshots(volume: string): Promise<Snapshot[]>;
+  /** It is not an error if there is no such snapshot. */
+  deleteSnapshot(volume: string, name: string): Promise<void>;
+  /**
+   * False only if the data equals this snapshot, which was taken of it. Unsynced writes count as changes. On an idle
+   * volume, it writes nothing to the disk.
+   */
+  hasChangedSince(volume: string, snapshot: string): Promise<boolean>;
+
+  /**
+   * The snapshot as a stream: complete, or as an increment on `parent`, which the receiver must also have. The iteration
+   * throws on any failure, so a stream that ends is complete.
+   */
+  send(volume: string, snapshot: string, parent: string | undefined, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /**
+   * Stores a stream from `send` under the snapshot's original name. If the stream is cut or damaged, or its parent is
+   * missing, it rejects ("BadStream", "NoSpace" or the stream's own error) and leaves nothing behind.
+   */
+  receive(volume: string, snapshot: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<Snapshot>;
+
+  /**
+   * Replaces the data with a writable clone of a snapshot. Existing data is first kept as the snapshot `keepAs`; if that
+   * name is taken by a snapshot with other contents, it rejects with "Exists". No pod may be using the volume.
+   */
+  clone(volume: string, snapshot: string, options: { keepAs: string; limitBytes: number }): Promise<void>;
+  /**
+   * Turns the data into the snapshot `keepAs`, as `clone` does, so that nothing is left to mount. It does nothing if there
+   * is no data. Both reject with "Nested" rather than lose the files of a nested subvolume.
+   */
+  retire(volume: string, keepAs: string): Promise<void>;
+
+  /** Undefined if none was written. The marker is outside the data, so snapshots and streams do not contain it. */
+  readEpoch(volume: string): Promise<number | undefined>;
+  /** Needs a pool, but no other part of the volume. */
+  writeEpoch(volume: string, epoch: number): Promise<void>;
+}
+
+export type PoolErrorCode =
+  | "Unsupported"
+  | "NoPool"
+  | "NoSpace"
+  | "NotFound"
+  | "Exists"
+  | "InvalidName"
+  | "BadStream"
+  | "Nested"
+  | "Failed";
+
+export class PoolError extends Error {
+  readonly code: PoolErrorCode;
+
+  constructor(code: PoolErrorCode, message: string, options?: ErrorOptions) {
+    super(message, options);
+    this.name = "PoolError";
+    this.code = code;
+  }
+}
+
+/** Names of volumes and snapshots become file names and arguments, so they are limited to those of Kubernetes objects. */
+export function checkPoolName(name: string): string {
+  if (/^[a-z0-9][a-z0-9.-]{0,252}$/.test(name)) return name;
+  const rule = "use lower-case letters, digits, dots and dashes, and start with a letter or digit";
+  throw new PoolError("InvalidName", `${JSON.stringify(name)} is not a valid volume or snapshot name: ${rule}`);
+}
+
+/**
+ * Each owner of snapshots has a prefix, and deletes only its own. `wherry volume snapshot` lists "user-" and "kept-"
+ * snapshots, and only a user deletes those.
+ */
+export const snapshotPrefixes = { user: "user-", kept: "kept-", replication: "copy-", backup: "backup-" } as const;
