@@ -7,6 +7,7 @@ import { ObjectMeta } from "../meta/meta.ts";
 import { duplicateValue, forbiddenValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { boolean, type DeepReadonly, type Infer, list, map, message, optional, required, string } from "../schema.ts";
 import { checkParameters, checkProvisioner } from "./provisioner.ts";
+import { checkReplicationParameters, replicatedDriver } from "./replicated.ts";
 
 export const TopologySelectorLabelRequirement = message("io.k8s.api.core.v1.TopologySelectorLabelRequirement", {
   key: required(1, string),
@@ -139,6 +140,7 @@ export const storageClassKind = defineKind<typeof StorageClass>({
     return [
       ...checkProvisioner(provisioner, "provisioner"),
       ...checkParameters(parameters, "parameters"),
+      ...(provisioner === replicatedDriver ? checkReplicationParameters(parameters, "parameters") : []),
       ...checkOneOf(reclaimPolicy, ["Delete", "Retain"], "reclaimPolicy", "optional"),
       ...(modes.includes(volumeBindingMode) ? [] : [notSupportedValue("volumeBindingMode", volumeBindingMode, modes)]),
       ...validateTopologies(allowedTopologies),
