@@ -43,3 +43,6 @@ export function isWrittenBy(name: string, owner: Owner): boolean {
   const found = parseBackupName(name)?.owner;
   return found?.cluster === owner.cluster && found.writer === owner.writer;
 }
+
+/** The file beside an archive that holds the password of the restic repository with its volume data. */
+export const keyFileName = (backup: string): string => `${backup.replace(/\.tar\.gz\.age$/, "")}.restic-key.gz.age`;

@@ -1,0 +1,41 @@
+/** The result of a volume's backups, recorded as JSON in an annotation of its PersistentVolume after each attempt. */
+import { z } from "zod";
+
+export const backupStatusAnnotation = "wherry.io/backup-status";
+/** "false" on a PersistentVolume or its claim leaves the volume out of backups. */
+export const backupAnnotation = "wherry.io/backup";
+
+const SavedVolume = z.object({
+  /** RFC 3339. */
+  time: z.string(),
+  /** The destination, and the file name of the archive in it. */
+  to: z.string(),
+  backup: z.string(),
+  bytes: z.number(),
+});
+
+export const VolumeBackupStatus = z.object({
+  version: z.literal(1),
+  /** The last backup that is one instant of the volume. */
+  lastGood: SavedVolume.optional(),
+  lastAttempt: z.object({
+    /** RFC 3339. */
+    time: z.string(),
+    /** "inconsistent": the files were saved, but while pods could write to them. */
+    result: z.enum(["good", "inconsistent", "failed", "excluded"]),
+    /** The cause and the next step, if the result is "inconsistent" or "failed". */
+    problem: z.string().optional(),
+  }),
+});
+export type VolumeBackupStatus = z.infer<typeof VolumeBackupStatus>;
+
+/** Returns undefined if no backup of the volume was attempted, or if the annotation cannot be read. */
+export function backupStatusOf(volume: {
+  readonly metadata: { readonly annotations?: Readonly<Record<string, string>> | undefined };
+}): VolumeBackupStatus | undefined {
+  try {
+    return VolumeBackupStatus.parse(JSON.parse(volume.metadata.annotations?.[backupStatusAnnotation] ?? ""));
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,70 @@
+/**
+ * Where volume data is stored, and how it is unlocked. A destination contains:
+ *
+ *     wherry-TIME.tar.gz.age           the cluster's objects (backup format 1)
+ *     wherry-TIME.restic-key.gz.age    the repository's password, encrypted with the same key as that archive
+ *     wherry-volumes-ID/               one restic repository, shared by all backups and nodes of a cluster
+ */
+import { createHash } from "node:crypto";
+import { z } from "zod";
+import { BackupError } from "../../backup/backup_error.ts";
+import type { Destination } from "../../backup/destination.ts";
+import { type Decryption, decryptBackup, type Encryption, encryptBackup } from "../../backup/encryption.ts";
+import { keyFileName } from "../../backup/names.ts";
+import { BackupSchedule } from "../../backup/schedule.ts";
+
+/** Everything that a node needs to open a repository. It contains secrets, so it must never be logged. */
+export const Repository = z.object({
+  /** The directory or s3://BUCKET/PREFIX that contains the archives. A directory is a path on the node. */
+  to: z.string().regex(/^(\/|s3:\/\/)/),
+  s3: BackupSchedule.shape.s3,
+  password: z.string().min(1),
+  /** restic is stopped if it uses more memory (default: `defaultMemoryLimitBytes`). */
+  memoryLimitBytes: z.int().positive().optional(),
+});
+export type Repository = z.infer<typeof Repository>;
+
+export const defaultMemoryLimitBytes = 512 * 1024 * 1024;
+
+/** The name follows from the random password, so a cluster that lost its password starts a new repository. */
+export function repositoryName(password: string): string {
+  return `wherry-volumes-${createHash("sha256").update(password).digest("hex").slice(0, 8)}`;
+}
+
+/** "/mnt/backups/wherry-volumes-3f9a1c2e" or "s3://bucket/prefix/wherry-volumes-3f9a1c2e". */
+export function repositoryLocation({ to, password }: Pick<Repository, "to" | "password">): string {
+  return `${to.replace(/\/+$/, "")}/${repositoryName(password)}`;
+}
+
+/** Stores the password beside the archive named `backup`, and reads the file back. */
+export async function writeKeyFile(
+  destination: Destination,
+  backup: string,
+  password: string,
+  encryption: Encryption,
+): Promise<void> {
+  const name = keyFileName(backup);
+  const encrypted = Buffer.concat(await Array.fromAsync(await encryptBackup(once(Buffer.from(password)), encryption)));
+  await destination.write(name, once(encrypted), async (content) => {
+    if (!encrypted.equals(Buffer.concat(await Array.fromAsync(content))))
+      throw new BackupError(
+        `Verification failed: ${name}, read back from ${destination.name}, differs from what was written. This destination is unreliable: choose another`,
+      );
+  });
+}
+
+/** The repository's password, or undefined if the archive named `backup` was saved without volume data. */
+export async function readKeyFile(
+  destination: Destination,
+  backup: string,
+  decryption: Decryption,
+): Promise<string | undefined> {
+  const name = keyFileName(backup);
+  if (!(await destination.list()).some((file) => file.name === name)) return undefined;
+  const plain = await decryptBackup(`${destination.name}/${name}`, destination.read(name), decryption);
+  return Buffer.concat(await Array.fromAsync(plain)).toString();
+}
+
+async function* once(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+  yield bytes;
+}
