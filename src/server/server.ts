@@ -3,15 +3,9 @@
  * the same function with simulated effects.
  */
 
-import type { ImageService } from "../api/image_service.ts";
-import type { KubeletDirectory, KubeletLink } from "../api/kubelet_link.ts";
+import type { KubeletDirectory } from "../api/kubelet_link.ts";
 import { ControllerMetrics } from "../client/controller_meters.ts";
-import type { HttpState } from "../ingress/http_state.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";
-import type { ProxyController } from "../proxy/controller.ts";
-import { portsOfOthers } from "../proxy/http_ports.ts";
-import type { ProxyLink } from "../proxy/state.ts";
-import { withHttpObserver } from "../proxy/traffic/http_requests.ts";
 import { serveApi } from "./api/api_port.ts";
 import { openApiServer } from "./api/api_server.ts";
 import { serveKubelet } from "./api/kubelet_port.ts";
@@ -25,8 +19,8 @@ import { recordCrashLogs } from "./history/crash_logs.ts";
 import { runHistory } from "./history/run_history.ts";
 import { startAlerts, startControlLoops, startReencryption, startScheduledBackups } from "./leader_tasks.ts";
 import type { Lifecycle } from "./lifecycle.ts";
-import { startKubelet, startLocalStorage, startNodeStats, watchNodePods } from "./node/start_kubelet.ts";
-import { announceAddresses, startProxy } from "./node/start_proxy.ts";
+import { serverAccess } from "./node/server_access.ts";
+import { type RunningNode, startNode } from "./node/start_node.ts";
 import type { Config } from "./process/config.ts";
 import { startRejoining } from "./rejoining.ts";
 import type { Server } from "./running_server.ts";
@@ -56,11 +50,10 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   lifecycle.run("membership", datastore.maintainMembership(lifecycle.ending));
 
   const meters = new ControllerMetrics(env.clock);
-  let kubelet: KubeletLink | undefined;
-  let images: ImageService | undefined;
+  let node: RunningNode | undefined;
   let kubelets: KubeletDirectory = () => undefined;
   const api = await openApiServer(datastore, config, env, credentials, (nodeName) => kubelets(nodeName), lifecycle);
-  kubelets = kubeletDirectory({ api, datastore }, () => kubelet, config, env);
+  kubelets = kubeletDirectory({ api, datastore }, () => node?.kubelet, config, env);
   const clusterUid = (await api.admin.get(namespaceKind, { name: "kube-system" })).metadata.uid;
   await saveClusterUid(disk, config.dataDir, clusterUid);
 
@@ -69,7 +62,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   lifecycle.atEnd("audit log", () => front.close());
   const history = runHistory(api, datastore, config, env, lifecycle);
   const apiPort = await serveApi(
-    { api, front, datastore, credentials, kubelets, meters, history, images: () => images },
+    { api, front, datastore, credentials, kubelets, meters, history, images: () => node?.images },
     config,
     env,
     lifecycle,
@@ -88,36 +81,10 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   await api.defaultRoles;
   startControlLoops(api, front, datastore, meters, config, env, lifecycle);
 
-  // This node: the proxy carries Services, and the kubelet comes last, for it starts what the others have decided.
-  const pods = config.disable.includes("kubelet") ? undefined : watchNodePods(api, config, env, lifecycle);
-  let proxy: ProxyController | undefined;
-  let httpMetrics: ProxyLink["figures"];
-  let http: HttpState | undefined;
-  if (!config.disable.includes("proxy")) {
-    const connected = await env.connectProxy();
-    const link = withHttpObserver(connected, (state) => {
-      http = state;
-    });
-    httpMetrics = link.figures;
-    lifecycle.onStop(() => connected.close());
-    const withPorts = { ...env, listeningPorts: portsOfOthers(env.listeningPorts, link) };
-    proxy = startProxy(api, pods, apiPort, link, config, withPorts, lifecycle);
-    if (!config.disable.includes("load-balancer")) announceAddresses(api, datastore, config, withPorts, lifecycle);
-  }
-  let ready = Promise.resolve();
-  if (pods !== undefined) {
-    const needs = {
-      api,
-      datastore,
-      pods,
-      proxy,
-      runtime: env.containerRuntime(clusterUid),
-      httpMetrics,
-      http: () => http,
-    };
-    const started = await startKubelet(needs, config, env, lifecycle);
-    kubelet = startNodeStats(started.link, needs, config, env, lifecycle);
-    images = started.images;
+  // The node comes last, because it runs what the others have decided.
+  node = await startNode(serverAccess({ api, datastore, apiPort, clusterUid }, config, env), config, env, lifecycle);
+  if (node !== undefined) {
+    const { pods, kubelet } = node;
     if (history !== undefined) {
       const { nodeName } = config;
       const options = { ...env, pods, kubelet, store: datastore.store, nodeName };
@@ -127,8 +94,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
       "kubelet metrics",
       serveKubelet({ api, credentials }, () => kubelet, config, env, lifecycle),
     );
-    ready = started.ready;
-    if (!config.disable.includes("local-storage")) startLocalStorage(api, config, env, lifecycle);
   }
+  const ready = node?.ready ?? Promise.resolve();
   return { url: `https://${config.nodeIp}:${apiPort}`, client: api.admin, ready, stop: () => lifecycle.stop() };
 }

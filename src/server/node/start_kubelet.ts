@@ -2,12 +2,8 @@
 
 import { gitVersion } from "../../api/http/version.ts";
 import type { KubeletLink } from "../../api/kubelet_link.ts";
-import type { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
-import { freePodCidr } from "../../control/nodes/node_ipam.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
-import { namespaceKind } from "../../kinds/core/namespace.ts";
-import { nodeKind } from "../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import { ImageVolumes } from "../../node/image_volumes/image_volumes.ts";
@@ -24,31 +20,27 @@ import { httpFamilies } from "../../proxy/http_metrics.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { requestsByService } from "../../proxy/traffic/http_requests.ts";
 import { NodeTrafficCollector } from "../../proxy/traffic/node_traffic.ts";
-import type { ApiServer } from "../api/api_server.ts";
-import { imagePeers } from "../api/image_peers.ts";
 import { NodeStatsRecorder } from "../console/node_stats.ts";
 import type { Lifecycle } from "../lifecycle.ts";
-import type { Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
-import { nodeClient } from "./node_client.ts";
+import type { NodeAccess } from "./node_access.ts";
 
 /** This node's pods, for the kubelet, and for the proxy because of their host ports. */
 export function watchNodePods(
-  api: ApiServer,
+  access: NodeAccess,
   config: Config,
   { clock, random, log }: ServerEnv,
   lifecycle: Lifecycle,
 ): Informer<Pod> {
   const select = { fieldSelector: `spec.nodeName=${config.nodeName}` };
-  const pods = new Informer(podKind, { client: nodeClient(api, config), clock, random, log, select });
+  const pods = new Informer(podKind, { client: access.kubeletClient, clock, random, log, select });
   lifecycle.run("pod informer", pods.run(lifecycle.ending));
   return pods;
 }
 
 interface KubeletNeeds {
-  readonly api: ApiServer;
-  readonly datastore: Datastore;
+  readonly access: NodeAccess;
   readonly pods: Informer<Pod>;
   readonly proxy: ProxyController | undefined;
   readonly runtime: ContainerRuntime;
@@ -58,30 +50,25 @@ interface KubeletNeeds {
 }
 
 export async function startKubelet(
-  { api, datastore, pods, proxy, runtime, httpMetrics, http }: KubeletNeeds,
+  { access, pods, proxy, runtime, httpMetrics, http }: KubeletNeeds,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
 ) {
-  const podCidr = await podCidrOf(api.admin, config);
+  const podCidr = await access.podCidr();
   const figures = async () => (await httpMetrics?.()) ?? {};
   const { readFlows, clock } = env;
   const traffic =
     readFlows && new NodeTrafficCollector({ readFlows, clock, figures, http, networks: { podCidr, ...config } });
   const kubelet = createKubelet({
     traffic: traffic && (() => traffic.report()),
-    client: nodeClient(api, config),
+    client: access.kubeletClient,
     pods,
-    networkClient: api.clientOf("system:kube-proxy"),
-    runtime: await withImageVolumes({ api, pods, runtime }, config, env, lifecycle),
-    imagePeers: imagePeers({
-      ...env,
-      others: () => datastore.servers.others(),
-      caPem: api.ca.certificatePem,
-      token: () => api.core.authentication.servers.issue(config.nodeName),
-    }),
+    networkClient: access.proxyClient,
+    runtime: await withImageVolumes({ access, pods, runtime }, config, env, lifecycle),
+    imagePeers: access.imagePeers,
     podNetwork: env.podNetwork,
-    policies: followPolicies(api, podCidr, proxy, config, env, lifecycle),
+    policies: followPolicies(access, podCidr, proxy, config, env, lifecycle),
     power: env.shutdownInhibitor,
     files: env.podFiles,
     plugins: env.plugins,
@@ -107,7 +94,7 @@ export async function startKubelet(
     settings: config.node,
     // A proxy that is being replaced tells nothing for a moment.
     requestMetrics: async () => [
-      ...api.requests.families(),
+      ...access.requestMetrics(),
       ...httpFamilies((await httpMetrics?.().catch(() => undefined)) ?? {}),
     ],
     kubeletPort: config.kubeletPort,
@@ -119,14 +106,14 @@ export async function startKubelet(
 
 /** The runtime, extended so that Compose services keep the data under their images' VOLUME paths. */
 async function withImageVolumes(
-  { api, pods, runtime }: Pick<KubeletNeeds, "api" | "pods" | "runtime">,
+  { access, pods, runtime }: Pick<KubeletNeeds, "access" | "pods" | "runtime">,
   { nodeName }: Config,
   { clock, random, log, dockerVolumes }: ServerEnv,
   lifecycle: Lifecycle,
 ): Promise<ContainerRuntime> {
   if (dockerVolumes === undefined) return runtime;
-  const { admin: client } = api;
-  const docker = dockerVolumes((await client.get(namespaceKind, { name: "kube-system" })).metadata.uid);
+  const { client, clusterUid } = access;
+  const docker = dockerVolumes(clusterUid);
   const options = { client, docker, pods, nodeName, clock, random, log: log.with({ area: "image-volumes" }) };
   const volumes = new ImageVolumes(options);
   const running = Promise.all([
@@ -143,7 +130,7 @@ async function withImageVolumes(
 /** What the console shows of this node's last day. Returns the kubelet, answering for that too. */
 export function startNodeStats(
   kubelet: KubeletLink,
-  { datastore: { store }, pods, runtime, http, httpMetrics }: KubeletNeeds,
+  { access, pods, runtime, http, httpMetrics }: KubeletNeeds,
   { dataDir, localStoragePath }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -163,7 +150,7 @@ export function startNodeStats(
       const figures = routes && (await httpMetrics?.());
       return figures && new Map([...requestsByService(routes, figures)].map(([key, { requests }]) => [key, requests]));
     },
-    revision: () => store.status().revision,
+    revision: () => access.revision(),
   });
   lifecycle.run("node statistics", stats.run(lifecycle.ending));
   return stats.link;
@@ -171,7 +158,7 @@ export function startNodeStats(
 
 /** Who may reach whom: in this node's kernel, for this node's pods. */
 function followPolicies(
-  api: ApiServer,
+  access: NodeAccess,
   podCidr: string,
   proxy: ProxyController | undefined,
   config: Config,
@@ -180,7 +167,7 @@ function followPolicies(
 ): PolicyController {
   const { clock, random, log, policyLink: link } = env;
   const policies = new PolicyController({
-    client: api.admin,
+    client: access.policyClient,
     clock,
     random,
     log: log.with({ area: "policy" }),
@@ -195,12 +182,12 @@ function followPolicies(
 }
 
 /** Volumes on this node's own disk. */
-export function startLocalStorage(api: ApiServer, config: Config, env: ServerEnv, lifecycle: Lifecycle): void {
+export function startLocalStorage(access: NodeAccess, config: Config, env: ServerEnv, lifecycle: Lifecycle): void {
   const { clock, random, log, podFiles, storageDirectories } = env;
   const { pods: podsDir } = new KubeletRoot(config.dataDir);
   const running = runLocalPathProvisioner(
     {
-      client: api.clientOf("system:wherry:local-path"),
+      client: access.storageClient,
       clock,
       random,
       log,
@@ -212,15 +199,4 @@ export function startLocalStorage(api: ApiServer, config: Config, env: ServerEnv
     lifecycle.ending,
   );
   lifecycle.run("local volumes", running);
-}
-
-/** This node's share of the pods' network: the one that it has, else the first that no node has. */
-async function podCidrOf(client: Client, { nodeName, clusterCidr }: Config): Promise<string> {
-  const { items } = await client.list(nodeKind);
-  const own = items.find(({ metadata }) => metadata.name === nodeName)?.spec.podCIDR;
-  if (own) return own;
-  const free = freePodCidr(clusterCidr, new Set(items.flatMap(({ spec }) => spec.podCIDR ?? [])));
-  if (free === undefined)
-    throw new Error(`Cannot allocate a pod CIDR for node "${nodeName}": no free subnet is left in ${clusterCidr}`);
-  return free;
 }

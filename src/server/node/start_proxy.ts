@@ -14,26 +14,22 @@ import { type ProxyController, startProxyController } from "../../proxy/controll
 import { withHttpPortStatus } from "../../proxy/http_ports.ts";
 import type { DnsOptions } from "../../proxy/observed_dns.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
-import type { ApiServer } from "../api/api_server.ts";
 import type { Lifecycle } from "../lifecycle.ts";
-import type { Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
-import { serverPortsOf } from "../process/server_ports.ts";
 import type { ServerEnv } from "../server_env.ts";
-import { nodeClient } from "./node_client.ts";
+import type { NodeAccess } from "./node_access.ts";
 
 /** Services: a process of its own carries them, and outlives this one. */
 export function startProxy(
-  api: ApiServer,
+  access: NodeAccess,
   pods: Informer<Pod> | undefined,
-  apiPort: number,
   link: ProxyLink,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
 ): ProxyController {
   const { clock, random, log } = env;
-  const client = api.clientOf("system:kube-proxy");
+  const { proxyClient: client, localServer } = access;
   const events = new EventRecorder({ client, clock, log, component: "kube-proxy", host: config.nodeName });
   const informers = new Informers({ client, clock, random, log });
   const gate = startProxyController(
@@ -41,14 +37,14 @@ export function startProxy(
       informers,
       pods,
       isPoliced: pods !== undefined,
-      dns: config.disable.includes("dns") ? undefined : followNames(api, events, config, env, lifecycle),
+      dns: config.disable.includes("dns") ? undefined : followNames(access, events, config, env, lifecycle),
       http: config.disable.includes("ingress")
         ? undefined
-        : { ...followRoutes(api, env, lifecycle), clusterDomain: config.clusterDomain },
+        : { ...followRoutes(access, env, lifecycle), clusterDomain: config.clusterDomain },
       httpSettings: config.ingress,
       link: withHttpPortStatus(
         link,
-        { client: api.admin, events, clock, log: log.with({ area: "ingress" }), nodeName: config.nodeName },
+        { client: access.client, events, clock, log: log.with({ area: "ingress" }), nodeName: config.nodeName },
         lifecycle.ending,
       ),
       clock,
@@ -58,8 +54,8 @@ export function startProxy(
       clusterCidr: config.clusterCidr,
       nodePortRange: config.nodePortRange,
       nodeName: config.nodeName,
-      apiServer: { address: config.nodeIp, port: apiPort },
-      serverPorts: serverPortsOf(config, apiPort),
+      apiServer: localServer && { address: config.nodeIp, port: localServer.apiPort },
+      serverPorts: localServer?.ports ?? [],
       listeningPorts: env.listeningPorts,
     },
     lifecycle.ending,
@@ -69,45 +65,35 @@ export function startProxy(
 }
 
 /** Of the addresses that Services of type LoadBalancer have, this node answers for some. */
-export function announceAddresses(
-  api: ApiServer,
-  { store, servers }: Datastore,
-  config: Config,
-  env: ServerEnv,
-  lifecycle: Lifecycle,
-) {
+export function announceAddresses(access: NodeAccess, config: Config, env: ServerEnv, lifecycle: Lifecycle) {
   const announcing = runAddressAnnouncer(
     {
-      client: api.admin,
+      client: access.client,
       link: env.addressLink,
       clock: env.clock,
       random: env.random,
       log: env.log.with({ area: "load-balancer" }),
       nodeName: config.nodeName,
-      // A server whose disk is full reaches the cluster through another one, and keeps its addresses.
-      askCluster: () =>
-        servers.failoverUrl() === undefined
-          ? store.range({ key: new Uint8Array([0]), countOnly: true })
-          : api.admin.get(namespaceKind, { name: "default" }),
-      neighbours: () => servers.others().map((url) => new URL(url).hostname),
+      askCluster: () => access.confirmQuorum(),
+      neighbours: () => access.otherServers().map((url) => new URL(url).hostname),
     },
     lifecycle.ending,
   );
   lifecycle.run("load balancer addresses", announcing);
   const { listeningPorts, localNetworks, clock, log } = env;
   const machine = { listeningPorts, localNetworks, clock, log, nodeName: config.nodeName, nodeIp: config.nodeIp };
-  lifecycle.run("host information", runHostReport({ ...machine, client: nodeClient(api, config) }, lifecycle.ending));
+  lifecycle.run("host information", runHostReport({ ...machine, client: access.kubeletClient }, lifecycle.ending));
 }
 
 /** What has a name in the cluster besides Services: the proxy is its DNS server too. */
 function followNames(
-  api: ApiServer,
+  access: NodeAccess,
   events: EventRecorder,
   config: Config,
   { clock, random, log }: ServerEnv,
   lifecycle: Lifecycle,
 ): DnsOptions {
-  const options = { client: api.admin, clock, random, log };
+  const options = { client: access.client, clock, random, log };
   const informers = new Informers(options);
   const namespaces = informers.of(namespaceKind);
   const nodes = informers.of(nodeKind);
@@ -120,8 +106,8 @@ function followNames(
 }
 
 /** What the proxy serves as HTTP. */
-function followRoutes(api: ApiServer, { clock, random, log }: ServerEnv, lifecycle: Lifecycle): RouteSources {
-  const options = { client: api.admin, clock, random, log };
+function followRoutes(access: NodeAccess, { clock, random, log }: ServerEnv, lifecycle: Lifecycle): RouteSources {
+  const options = { client: access.client, clock, random, log };
   const informers = new Informers(options);
   informers.start(lifecycle.ending);
   return { ...options, informers };

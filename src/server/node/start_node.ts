@@ -1,0 +1,58 @@
+/** Starts the components that every node runs, whether it is a server or an agent. */
+import type { ImageService } from "../../api/image_service.ts";
+import type { KubeletLink } from "../../api/kubelet_link.ts";
+import type { Informer } from "../../client/informer.ts";
+import type { HttpState } from "../../ingress/http_state.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import type { ProxyController } from "../../proxy/controller.ts";
+import { portsOfOthers } from "../../proxy/http_ports.ts";
+import type { ProxyLink } from "../../proxy/state.ts";
+import { withHttpObserver } from "../../proxy/traffic/http_requests.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { Config } from "../process/config.ts";
+import type { ServerEnv } from "../server_env.ts";
+import type { NodeAccess } from "./node_access.ts";
+import { startKubelet, startLocalStorage, startNodeStats, watchNodePods } from "./start_kubelet.ts";
+import { announceAddresses, startProxy } from "./start_proxy.ts";
+
+export interface RunningNode {
+  readonly kubelet: KubeletLink;
+  readonly images: ImageService;
+  /** The pods that are bound to this node. */
+  readonly pods: Informer<Pod>;
+  readonly runtime: ContainerRuntime;
+  /** Resolves when the Node is Ready. */
+  readonly ready: Promise<void>;
+}
+
+/** The proxy starts first, because the kubelet waits for it. Resolves with undefined if the kubelet is disabled. */
+export async function startNode(
+  access: NodeAccess,
+  config: Config,
+  env: ServerEnv,
+  lifecycle: Lifecycle,
+): Promise<RunningNode | undefined> {
+  const pods = config.disable.includes("kubelet") ? undefined : watchNodePods(access, config, env, lifecycle);
+  let proxy: ProxyController | undefined;
+  let httpMetrics: ProxyLink["figures"];
+  let http: HttpState | undefined;
+  if (!config.disable.includes("proxy")) {
+    const connected = await env.connectProxy();
+    const link = withHttpObserver(connected, (state) => {
+      http = state;
+    });
+    httpMetrics = link.figures;
+    lifecycle.onStop(() => connected.close());
+    const withPorts = { ...env, listeningPorts: portsOfOthers(env.listeningPorts, link) };
+    proxy = startProxy(access, pods, link, config, withPorts, lifecycle);
+    if (!config.disable.includes("load-balancer")) announceAddresses(access, config, withPorts, lifecycle);
+  }
+  if (pods === undefined) return undefined;
+  const runtime = env.containerRuntime(access.clusterUid);
+  const needs = { access, pods, proxy, runtime, httpMetrics, http: () => http };
+  const { link, images, ready } = await startKubelet(needs, config, env, lifecycle);
+  const kubelet = startNodeStats(link, needs, config, env, lifecycle);
+  if (!config.disable.includes("local-storage")) startLocalStorage(access, config, env, lifecycle);
+  return { kubelet, images, pods, runtime, ready };
+}
