@@ -4,6 +4,7 @@ import type { CommandEntry } from "./command_table/entry.ts";
 import { nodesCommands } from "./command_table/nodes.ts";
 import { objectsCommands } from "./command_table/objects.ts";
 import { podsCommands } from "./command_table/pods.ts";
+import { volumesCommands } from "./command_table/volumes.ts";
 import { workloadsCommands } from "./command_table/workloads.ts";
 
 export const commandTable: readonly CommandEntry[] = [
@@ -13,4 +14,5 @@ export const commandTable: readonly CommandEntry[] = [
   ...workloadsCommands,
   ...podsCommands,
   ...nodesCommands,
+  ...volumesCommands,
 ];

@@ -20,7 +20,7 @@ export interface HttpTransportOptions {
   readonly impersonate?: { readonly name: string; readonly group: string | undefined };
 }
 
-const methods: Readonly<Record<ApiCall["verb"], string>> = {
+export const methods: Readonly<Record<ApiCall["verb"], "GET" | "POST" | "PUT" | "PATCH" | "DELETE">> = {
   get: "GET",
   list: "GET",
   create: "POST",
@@ -95,7 +95,7 @@ export function httpTransport(options: HttpTransportOptions): Transport {
   };
 }
 
-function pathOf(call: {
+export function pathOf(call: {
   readonly resource: ResourceRef;
   readonly namespace?: WatchCall["namespace"];
   readonly name?: ApiCall["name"];

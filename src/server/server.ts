@@ -25,6 +25,7 @@ import type { Config } from "./process/config.ts";
 import { startRejoining } from "./rejoining.ts";
 import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
+import { openVolumeOperations } from "./volumes/start_volumes.ts";
 
 export type { Server };
 
@@ -61,8 +62,19 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   const front = await createRequestFilters({ api, store: datastore.store, credentials }, config, env, lifecycle.ending);
   lifecycle.atEnd("audit log", () => front.close());
   const history = runHistory(api, datastore, config, env, lifecycle);
+  const operations = openVolumeOperations(api, datastore, config, env, lifecycle);
   const apiPort = await serveApi(
-    { api, front, datastore, credentials, kubelets, meters, history, images: () => node?.images },
+    {
+      api,
+      front,
+      datastore,
+      credentials,
+      kubelets,
+      meters,
+      history,
+      images: () => node?.images,
+      volumes: operations.route,
+    },
     config,
     env,
     lifecycle,
@@ -82,7 +94,8 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   startControlLoops(api, front, datastore, meters, config, env, lifecycle);
 
   // The node comes last, because it runs what the others have decided.
-  node = await startNode(serverAccess({ api, datastore, apiPort, clusterUid }, config, env), config, env, lifecycle);
+  const access = serverAccess({ api, datastore, apiPort, clusterUid }, config, env);
+  node = await startNode(access, operations, config, env, lifecycle);
   if (node !== undefined) {
     const { pods, kubelet } = node;
     if (history !== undefined) {

@@ -41,6 +41,7 @@ import {
 import { serveHistory } from "./wherry/history_route.ts";
 import { serveImage } from "./wherry/image_route.ts";
 import { serveForecast, serveTimeSeries } from "./wherry/stats_routes.ts";
+import { serveVolumeOperation } from "./wherry/volume_route.ts";
 
 interface Bindings {
   Bindings: RequestContext;
@@ -151,6 +152,13 @@ export function createHttpHandler(given: HttpOptions): HttpHandler {
   app.get(
     imagePath,
     signedIn(({ req }, identity) => serveImage(options, identity, req.raw)),
+  );
+  app.post(
+    "/wherry/v1/nodes/:node/volumes/:operation",
+    signedIn(({ req }, identity) => {
+      const target = { nodeName: req.param("node") ?? "", operation: req.param("operation") ?? "" };
+      return serveVolumeOperation(options, identity, req.raw, target);
+    }),
   );
   app.get(
     "/wherry/v1/history",

@@ -15,6 +15,7 @@ import type { HistoryService } from "../history_service.ts";
 import type { ImageService } from "../image_service.ts";
 import type { KubeletDirectory } from "../kubelet_link.ts";
 import type { StatsService } from "../stats_service.ts";
+import type { VolumeService } from "../volume_service.ts";
 import type { WorkThrottle } from "../work_throttle.ts";
 import type { Authenticator } from "./authentication.ts";
 import type { HealthCheck } from "./health.ts";
@@ -52,6 +53,8 @@ export interface HttpOptions {
   readonly history?: HistoryService;
   /** Of this server's node, once it runs. */
   readonly images?: () => ImageService | undefined;
+  /** Runs an operation on the volumes of any node. */
+  readonly volumes?: VolumeService;
   /** Who calls whom, of the pods in namespaces that are seen. Absent: nobody counts. */
   readonly traffic?: (isSeen: (namespace: string) => boolean) => Promise<ClusterTraffic>;
   /** Absent: nobody keeps one. */

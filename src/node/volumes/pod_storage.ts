@@ -9,6 +9,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 import type { FileSystemStats } from "../metrics/disk_stats.ts";
 import type { StoragePlugin, VolumeRequest } from "./storage_plugin.ts";
 import { ClaimError, VolumeError } from "./volume_error.ts";
@@ -45,6 +46,8 @@ export class PodStorage {
   ): Promise<MountedStorage> {
     const wanted = { ...(await this.#wanted(pod, volume, root)), signal };
     const source = wanted.persistent?.volume.spec ?? volume;
+    const hold = wanted.persistent && holdOf(wanted.persistent.volume);
+    if (hold !== undefined) throw new VolumeError(wanted.name, describeHold(hold));
     if (wanted.persistent !== undefined) await this.#checkNode(wanted.persistent.volume);
     const plugin = this.#pluginFor(source);
     if (plugin === undefined) throw new VolumeError(wanted.name, "no volume plugin matched");

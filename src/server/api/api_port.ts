@@ -14,6 +14,7 @@ import { createAuthenticator } from "../../api/http/authentication.ts";
 import type { ImageService } from "../../api/image_service.ts";
 import type { KubeletDirectory } from "../../api/kubelet_link.ts";
 import { createJsonBytes } from "../../api/registry/storage/json_bytes.ts";
+import type { VolumeService } from "../../api/volume_service.ts";
 import type { ControllerMetrics } from "../../client/controller_meters.ts";
 import type { AppFiles } from "../../console/app_files.ts";
 import { withConsole } from "../../console/console.ts";
@@ -50,6 +51,7 @@ export interface ApiPortOptions {
   readonly meters: ControllerMetrics;
   readonly history: HistoryService | undefined;
   readonly images: () => ImageService | undefined;
+  readonly volumes: VolumeService;
 }
 
 /** Serves the API, and leaves a kubeconfig for it. Rejects when the port is taken. Resolves with the port. */
@@ -105,6 +107,7 @@ export async function serveApi(
           }),
     ...(options.history === undefined ? {} : { history: options.history }),
     images: options.images,
+    volumes: options.volumes,
     checks: healthChecks({
       store: datastore.store,
       problem: datastore.problem,

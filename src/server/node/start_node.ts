@@ -12,6 +12,7 @@ import { withHttpObserver } from "../../proxy/traffic/http_requests.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
+import { startVolumes, type VolumeOperations } from "../volumes/start_volumes.ts";
 import type { NodeAccess } from "./node_access.ts";
 import { startKubelet, startLocalStorage, startNodeStats, watchNodePods } from "./start_kubelet.ts";
 import { announceAddresses, startProxy } from "./start_proxy.ts";
@@ -29,6 +30,7 @@ export interface RunningNode {
 /** The proxy starts first, because the kubelet waits for it. Resolves with undefined if the kubelet is disabled. */
 export async function startNode(
   access: NodeAccess,
+  { handlers, caller }: Pick<VolumeOperations, "handlers" | "caller">,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -50,6 +52,9 @@ export async function startNode(
   }
   if (pods === undefined) return undefined;
   const runtime = env.containerRuntime(access.clusterUid);
+  const { client } = access;
+  await startVolumes({ client, handlers, caller, clock: env.clock, config, env, runtime, pods, lifecycle });
+  handlers.start();
   const needs = { access, pods, proxy, runtime, httpMetrics, http: () => http };
   const { link, images, ready } = await startKubelet(needs, config, env, lifecycle);
   const kubelet = startNodeStats(link, needs, config, env, lifecycle);

@@ -1,0 +1,54 @@
+import { badRequest } from "../../../kinds/meta/status_error.ts";
+import { forwardedAccessHeader } from "../../../kinds/storage/node_operations.ts";
+import { abortedWith } from "../../../lib/abort.ts";
+import { authorize } from "../../authorization.ts";
+import type { Identity } from "../../core.ts";
+import { readBody } from "../codec/body.ts";
+import type { HttpOptions } from "../options.ts";
+import { pathNotFound } from "../respond.ts";
+import { pullStream } from "../streams/pull_stream.ts";
+
+/** The same as for an API object. */
+const maxBodyBytes = 3 * 1024 * 1024;
+
+/** Operations read and replace the data of every namespace as root, so only administrators and servers may run them. */
+export async function serveVolumeOperation(
+  { volumes, authorizer }: HttpOptions,
+  identity: Identity,
+  request: Request,
+  { nodeName, operation }: { readonly nodeName: string; readonly operation: string },
+): Promise<Response> {
+  if (volumes === undefined) return pathNotFound();
+  const isServer = identity.groups.includes("system:wherry:servers");
+  if (!isServer)
+    authorize(authorizer, { identity, verb: "create", group: "wherry", resource: "volumeoperations", name: operation });
+  const forwarded = request.headers.get(forwardedAccessHeader);
+  const access = isServer && (forwarded === null || forwarded === "servers") ? "servers" : "admins";
+  const body = parseBody(await readBody(request, maxBodyBytes));
+  const done = abortedWith(request.signal);
+  try {
+    const isForwarded = forwarded !== null;
+    const chunks = await volumes({ nodeName, operation, body, access, isForwarded, signal: done.signal });
+    const source = chunks[Symbol.asyncIterator]();
+    // If the node fails, the response ends without its final message, which the caller reports as a cut stream.
+    const stream = pullStream({
+      source,
+      encode: (chunk: Uint8Array) => chunk,
+      lastWords: () => new Uint8Array(),
+      release: () => done.abort(),
+    });
+    return new Response(stream, { headers: { "content-type": "application/octet-stream" } });
+  } catch (error) {
+    done.abort();
+    throw error;
+  }
+}
+
+function parseBody(bytes: Uint8Array): unknown {
+  if (bytes.length === 0) return undefined;
+  try {
+    return JSON.parse(new TextDecoder().decode(bytes));
+  } catch (cause) {
+    throw badRequest("The request body is not valid JSON", cause);
+  }
+}

@@ -1,0 +1,5 @@
+/** The interface through which the API serves operations on a node's volumes (volumes/operations/DESIGN.md). */
+import type { NodeOperationRequest } from "../kinds/storage/node_operations.ts";
+
+/** Resolves to the response body once the node has accepted the request. Rejects with StatusError. */
+export type VolumeService = (request: NodeOperationRequest) => Promise<AsyncIterable<Uint8Array>>;

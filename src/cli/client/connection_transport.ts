@@ -1,0 +1,41 @@
+/** Lets the typed client use the command line's connection, with its credentials, impersonation and timeouts. */
+import { methods, pathOf } from "../../client/http_transport.ts";
+import type { Transport, TransportEvent } from "../../client/transport.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseJson } from "../../lib/json/text.ts";
+import type { ApiConnection } from "./api_connection.ts";
+
+export function connectionTransport(api: ApiConnection): Transport {
+  return {
+    send: (call, signal) =>
+      api.json(
+        {
+          method: methods[call.verb],
+          path: pathOf(call),
+          query: Object.entries(call.query ?? {}),
+          body: call.body,
+          ...(call.patchType === undefined ? {} : { contentType: call.patchType }),
+        },
+        signal,
+      ),
+    async *watch(call, signal) {
+      const query = Object.entries({ ...call.query, watch: "true" });
+      const decoder = new TextDecoder();
+      let rest = "";
+      try {
+        for await (const chunk of await api.stream({ method: "GET", path: pathOf(call), query }, signal)) {
+          const lines = (rest + decoder.decode(chunk, { stream: true })).split("\n");
+          rest = lines.pop() ?? "";
+          for (const line of lines.filter((each) => each !== "")) {
+            // The server sends only watch events here.
+            const event = parseJson(line) as TransportEvent | { readonly type: "ERROR"; readonly object: unknown };
+            if (event.type === "ERROR") throw readStatus(500, JSON.stringify(event.object));
+            yield event;
+          }
+        }
+      } catch (error) {
+        if (!signal.aborted) throw error;
+      }
+    },
+  };
+}

@@ -1,0 +1,52 @@
+/** The text of `wherry volume list`. */
+import { formatBytes } from "../../lib/byte_size.ts";
+import { ageOf, humanDuration } from "../../lib/duration.ts";
+import type { VolumeRow } from "../../volumes/inventory/volume_rows.ts";
+import { alignTabs, tableStops } from "../output/tab_writer.ts";
+import { printable } from "../output/table.ts";
+
+const none = "-";
+
+function table(rows: readonly (readonly string[])[], withNamespace: boolean): string {
+  const lines = rows.map((cells) =>
+    cells
+      .slice(withNamespace ? 0 : 1)
+      .map(printable)
+      .join("\t"),
+  );
+  return alignTabs(lines.join("\n"), tableStops);
+}
+
+function backupText({ lastGoodBackup, lastBackupResult }: VolumeRow, nowMs: number): string {
+  if (lastBackupResult === "excluded") return "excluded";
+  const age = lastGoodBackup === undefined ? "never" : `${ageOf(lastGoodBackup, nowMs)} ago`;
+  return lastBackupResult === undefined || lastBackupResult === "good" ? age : `${age} (latest ${lastBackupResult})`;
+}
+
+function standbyText({ replication }: VolumeRow): string {
+  if (replication?.standby === undefined) return replication === undefined ? none : "none";
+  const { standby, copyAgeSeconds } = replication;
+  if (copyAgeSeconds === undefined) return `${standby} (no copy yet)`;
+  return `${standby} (${copyAgeSeconds === 0 ? "current" : `${humanDuration(copyAgeSeconds * 1000)} old`})`;
+}
+
+function statusText({ phase, hold, replication }: VolumeRow): string {
+  if (hold !== undefined) return `Held (${hold.operation})`;
+  return phase === "Bound" && replication !== undefined ? replication.state : phase;
+}
+
+export function volumeTable(volumes: readonly VolumeRow[], withNamespace: boolean, nowMs: number): string {
+  const rows = volumes.map((row) => [
+    row.namespace ?? none,
+    row.claim ?? `pv/${row.name}`,
+    statusText(row),
+    row.storageClass ?? none,
+    row.node ?? none,
+    row.usedBytes === undefined ? none : formatBytes(row.usedBytes),
+    row.capacity ?? none,
+    backupText(row, nowMs),
+    standbyText(row),
+  ]);
+  const header = ["NAMESPACE", "CLAIM", "STATUS", "CLASS", "NODE", "USED", "CAPACITY", "LAST BACKUP", "STANDBY"];
+  return table([header, ...rows], withNamespace);
+}

@@ -1,0 +1,53 @@
+/** Delivers a volume operation to its node: this node's handlers directly, and another node's through its API. */
+import type { VolumeService } from "../../api/volume_service.ts";
+import { bodyChunks, type HttpClient } from "../../env/http.ts";
+import { describeError } from "../../env/log.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { forwardedAccessHeader, nodeOperationPath } from "../../kinds/storage/node_operations.ts";
+import type { NodeOperations } from "../../volumes/operations/handlers.ts";
+
+export interface NodeRouteOptions {
+  readonly nodeName: string;
+  readonly own: NodeOperations;
+  readonly httpClient: HttpClient;
+  /** The base URL at which another node serves the route. Undefined if the node is unknown. */
+  readonly urlOf: (nodeName: string) => string | undefined;
+  readonly caPem: string;
+  readonly token: () => Promise<string>;
+}
+
+export function nodeRoute({
+  nodeName: ownName,
+  own,
+  httpClient,
+  urlOf,
+  caPem,
+  token,
+}: NodeRouteOptions): VolumeService {
+  return async (request) => {
+    const { nodeName, operation, body, access, signal } = request;
+    if (nodeName === ownName) return own.open(request);
+    const unreachable = (why: string) =>
+      new StatusError(503, "ServiceUnavailable", `cannot reach node "${nodeName}": ${why}`);
+    if (request.isForwarded) throw unreachable(`its address now belongs to node "${ownName}"`);
+    const server = urlOf(nodeName);
+    if (server === undefined) throw unreachable('it is not a running member of the cluster; see "wherry get nodes"');
+    const headers = {
+      authorization: `Bearer ${await token()}`,
+      "content-type": "application/json",
+      [forwardedAccessHeader]: access,
+    };
+    const init = { method: "POST", headers, body: JSON.stringify(body), tls: { caPem }, signal };
+    const response = await httpClient.fetch(server + nodeOperationPath(nodeName, operation), init).catch((error) => {
+      throw unreachable(describeError(error));
+    });
+    if (response.ok) return bodyChunks(response.body);
+    const failure = readStatus(response.status, await response.text());
+    // A release without the route denies servers every unknown path.
+    const isUnknownPath = failure.code === 403 && failure.message.includes("/wherry/v1/nodes/");
+    if (!isUnknownPath && failure.code !== 404) throw failure;
+    const problem = `node "${nodeName}" runs a release without volume operations`;
+    throw new StatusError(501, "NotImplemented", `${problem}: upgrade Wherry on that node`);
+  };
+}

@@ -1,0 +1,51 @@
+/** Connects the parts of `volumes/` to a node. Each part has its own `start_*.ts` file in this directory. */
+import type { VolumeService } from "../../api/volume_service.ts";
+import { KubeletRoot } from "../../node/kubelet_root.ts";
+import { serveVolumeUse } from "../../volumes/hold/volume_use.ts";
+import { nodeCaller } from "../../volumes/operations/caller.ts";
+import { NodeOperations } from "../../volumes/operations/handlers.ts";
+import type { NodeCaller } from "../../volumes/operations/operation.ts";
+import type { ApiServer } from "../api/api_server.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { Datastore } from "../members/membership.ts";
+import type { Config } from "../process/config.ts";
+import type { ServerEnv } from "../server_env.ts";
+import { nodeRoute } from "./node_route.ts";
+import type { VolumeContext } from "./volume_context.ts";
+
+export interface VolumeOperations {
+  readonly handlers: NodeOperations;
+  /** Serves the API's route. */
+  readonly route: VolumeService;
+  /** For this node's parts and for the leader's tasks. */
+  readonly caller: NodeCaller;
+}
+
+/** Creates a server's operations layer. It exists before the API listens, and gets its handlers in `startVolumes`. */
+export function openVolumeOperations(
+  api: ApiServer,
+  { servers }: Datastore,
+  { nodeName, disable }: Config,
+  { clock, httpClient }: ServerEnv,
+  lifecycle: Lifecycle,
+): VolumeOperations {
+  const handlers = new NodeOperations(nodeName, clock, lifecycle.ending);
+  if (disable.includes("kubelet")) handlers.disable("it runs with --disable kubelet");
+  const route = nodeRoute({
+    nodeName,
+    own: handlers,
+    httpClient,
+    urlOf: (name) => servers.urlOf(name),
+    caPem: api.ca.certificatePem,
+    token: () => api.core.authentication.servers.issue(nodeName),
+  });
+  return { handlers, route, caller: nodeCaller((request) => route({ ...request, access: "servers" }), clock) };
+}
+
+/** Starts the node's parts, before the kubelet. Returns what the kubelet and the provisioner need from them. */
+export async function startVolumes(context: VolumeContext) {
+  const { handlers, config, env } = context;
+  serveVolumeUse(handlers, env.podFiles, new KubeletRoot(config.dataDir).pods);
+
+  return {};
+}

@@ -1,0 +1,25 @@
+import type { Client } from "../../client/client.ts";
+import type { Informer } from "../../client/informer.ts";
+import type { Clock } from "../../env/clock.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import type { NodeCaller, OperationHandlers } from "../../volumes/operations/operation.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { Config } from "../process/config.ts";
+import type { ServerEnv } from "../server_env.ts";
+
+/** What the parts of `volumes/` get on a node. It has no store and no keys, because not every node is a server. */
+export interface VolumeContext {
+  readonly client: Client;
+  /** Register handlers before the `start` function returns. */
+  readonly handlers: OperationHandlers;
+  /** Calls any node, including this one, with the rights of a server. */
+  readonly caller: NodeCaller;
+  readonly clock: Clock;
+  readonly config: Config;
+  readonly env: ServerEnv;
+  readonly runtime: ContainerRuntime;
+  /** This node's pods. The informer may not have synced yet. */
+  readonly pods: Informer<Pod>;
+  readonly lifecycle: Lifecycle;
+}

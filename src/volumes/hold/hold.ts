@@ -1,0 +1,212 @@
+/** Takes and releases the hold on a volume, and stops its pods. Every function can be repeated after a crash. */
+import type { Client, ObjectName } from "../../client/client.ts";
+import { rfc3339, sleep } from "../../env/clock.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { type Pod, podKind } from "../../kinds/core/pod.ts";
+import { editable, type Observed } from "../../kinds/kind.ts";
+import {
+  isAlreadyExists,
+  isConflict,
+  isNamespaceTerminating,
+  isNotFound,
+  StatusError,
+} from "../../kinds/meta/status_error.ts";
+import { describeHold, holdAnnotation, holdOf, type VolumeHold } from "../../kinds/storage/volume_hold.ts";
+import type { VolumeCluster } from "../operations/cluster.ts";
+import { manifestOf, needsRecreating, podsOfVolume, stopObstacle } from "./volume_pods.ts";
+import { volumeUse } from "./volume_use.ts";
+
+type Volume = Observed<PersistentVolume>;
+type Api = Pick<VolumeCluster, "client" | "clock">;
+
+export type HoldRequest = Pick<VolumeHold, "operation" | "reason" | "finish" | "cancel" | "data">;
+
+export interface StopOptions {
+  /** The node that has the data, which must confirm that the volume is unused. Undefined if that node is gone. */
+  readonly nodeName: string | undefined;
+  /** Also stops running pods of Jobs, and pods with restartPolicy Never. Their work starts again from the beginning. */
+  readonly force?: boolean | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** Called with a line for the user, such as "stopping pod shop/db-0". */
+  readonly report?: ((line: string) => void) | undefined;
+}
+
+const pollMs = 200;
+/** How long pods may take to stop, beyond their grace period. */
+const stopMarginMs = 60_000;
+const maxConflicts = 20;
+
+/** The annotations with which to create a PersistentVolume that is held from the start. */
+export function holdAnnotations(request: HoldRequest, nowMs: number): Record<string, string> {
+  return { [holdAnnotation]: JSON.stringify({ version: 1, ...request, since: rfc3339(nowMs) }) };
+}
+
+/**
+ * Holds the volume, and then stops its pods. When this resolves, no container uses the volume until `releaseHold`. If
+ * a pod must not be stopped, it rejects before it changes anything. After any other failure the volume may be held.
+ */
+export async function holdVolume(
+  cluster: VolumeCluster,
+  volumeName: string,
+  request: HoldRequest,
+  options: StopOptions,
+): Promise<Volume> {
+  await checkStoppable(cluster.client, volumeName, options.force);
+  await takeHold(cluster, volumeName, request);
+  await stopPods(cluster, volumeName, options);
+  return cluster.client.get(persistentVolumeKind, { name: volumeName });
+}
+
+/** Rejects with 409 if `stopPods` would refuse. Use it to fail before a long preparation. */
+export async function checkStoppable(client: Client, volumeName: string, force = false): Promise<void> {
+  const volume = await client.get(persistentVolumeKind, { name: volumeName });
+  refuseObstacles(volume, await podsOfVolume(client, volume), force);
+}
+
+/** Resumes a hold with the same operation and data. Rejects with 409 if the volume has any other hold. */
+export function takeHold({ client, clock }: Api, volumeName: string, request: HoldRequest): Promise<Volume> {
+  return updateHold(client, volumeName, (hold) => {
+    if (hold === undefined) return { version: 1, ...request, since: rfc3339(clock.now()) };
+    if (hold.operation === request.operation && entriesOf(hold.data) === entriesOf(request.data)) return hold;
+    throw heldError(volumeName, hold);
+  });
+}
+
+const entriesOf = (data: VolumeHold["data"]) => JSON.stringify(Object.entries(data ?? {}).sort());
+
+export const heldError = (volumeName: string, hold: VolumeHold): StatusError =>
+  new StatusError(409, "VolumeHeld", `cannot change volume "${volumeName}": ${describeHold(hold)}`);
+
+/**
+ * Deletes the pods of a held volume and waits until they are gone. Their replacements wait for the release. A pod
+ * without a controller is first saved in the hold. Rejects with 504 if the pods do not stop in time.
+ */
+export async function stopPods(cluster: VolumeCluster, volumeName: string, options: StopOptions): Promise<void> {
+  const { client, caller, clock } = cluster;
+  const { nodeName, signal } = options;
+  // A pod that is assigned after this list was read finds the hold when its volumes are set up.
+  const volume = await client.get(persistentVolumeKind, { name: volumeName });
+  const pods = await podsOfVolume(client, volume);
+  refuseObstacles(volume, pods, options.force ?? false);
+  await savePods(client, volumeName, pods.filter(needsRecreating));
+  const { items: nodes } = await client.list(nodeKind);
+  for (const { metadata, spec } of pods) {
+    options.report?.(`stopping pod ${metadata.namespace}/${metadata.name}`);
+    // No kubelet would confirm the deletion on a node that is no longer in the cluster.
+    const isOrphan = !nodes.some((node) => node.metadata.name === spec.nodeName);
+    const how = { preconditions: { uid: metadata.uid }, ...(isOrphan ? { gracePeriodSeconds: 0 } : {}) };
+    await client.delete(podKind, metadata, how).catch((error: unknown) => {
+      if (!isNotFound(error) && !isConflict(error)) throw error;
+    });
+  }
+
+  const graceSeconds = Math.max(0, ...pods.map(({ spec }) => Number(spec.terminationGracePeriodSeconds ?? 30)));
+  const limitMs = graceSeconds * 1000 + stopMarginMs;
+  const deadlineMs = clock.monotonicMs() + limitMs;
+  const obstacle = async () => {
+    for (const pod of pods)
+      if (await exists(client, pod))
+        return `pod "${pod.metadata.namespace}/${pod.metadata.name}" on node "${pod.spec.nodeName}" has not stopped`;
+    if (nodeName === undefined) return undefined;
+    const { isInUse } = await caller.call(nodeName, volumeUse, { volumeName }, signal && { signal });
+    return isInUse ? `a container on node "${nodeName}" still uses it` : undefined;
+  };
+  for (let problem = await obstacle(); problem !== undefined; problem = await obstacle()) {
+    if (clock.monotonicMs() > deadlineMs) {
+      const message = `volume "${volumeName}" is still in use after ${limitMs / 1000} s: ${problem}`;
+      throw new StatusError(504, "Timeout", `${message}. Check that node with "wherry doctor"`);
+    }
+    await sleep(clock, pollMs, signal);
+    signal?.throwIfAborted();
+  }
+}
+
+/**
+ * Creates the saved pods again, and then removes the hold. Does nothing if the volume is not held. Rejects with 409 if
+ * another operation holds it.
+ */
+export async function releaseHold({ client, clock }: Api, volumeName: string, operation: string): Promise<void> {
+  const own = (hold: VolumeHold | undefined) => {
+    if (hold !== undefined && hold.operation !== operation) throw heldError(volumeName, hold);
+    return hold;
+  };
+  const hold = own(holdOf(await client.get(persistentVolumeKind, { name: volumeName })));
+  for (const saved of hold?.pods ?? []) await recreate({ client, clock }, volumeName, saved);
+  await updateHold(client, volumeName, (current) => void own(current));
+}
+
+async function recreate(
+  { client, clock }: Api,
+  volumeName: string,
+  { uid, manifest }: NonNullable<VolumeHold["pods"]>[number],
+): Promise<void> {
+  // The API server validates the manifest.
+  const pod = manifest as Pod;
+  const name = { namespace: pod.metadata?.namespace, name: pod.metadata?.name ?? "" };
+  const limitMs = Number(pod.spec?.terminationGracePeriodSeconds ?? 30) * 1000 + stopMarginMs;
+  const deadlineMs = clock.monotonicMs() + limitMs;
+  for (;;) {
+    const found = await findPod(client, name);
+    if (found === undefined) break;
+    // The pod was never deleted, or it has been created again already.
+    if (found.metadata.uid !== uid || found.metadata.deletionTimestamp === undefined) return;
+    if (clock.monotonicMs() > deadlineMs) {
+      const problem = `pod "${name.namespace}/${name.name}" must be created again, but is still terminating`;
+      throw new StatusError(504, "Timeout", `volume "${volumeName}" stays held: ${problem}. Try again when it is gone`);
+    }
+    await sleep(clock, pollMs);
+  }
+  await client.create(podKind, structuredClone(pod)).catch((error: unknown) => {
+    if (!isAlreadyExists(error) && !isNamespaceTerminating(error) && !isNotFound(error)) throw error;
+  });
+}
+
+function refuseObstacles({ metadata, spec }: Volume, pods: readonly Observed<Pod>[], force: boolean): void {
+  const [obstacle] = pods.flatMap((pod) => stopObstacle(pod, spec.claimRef?.name ?? "", force) ?? []);
+  if (obstacle !== undefined)
+    throw new StatusError(409, "VolumeInUse", `cannot stop the pods of volume "${metadata.name}": ${obstacle}`);
+}
+
+async function savePods(client: Client, volumeName: string, pods: readonly Observed<Pod>[]): Promise<void> {
+  await updateHold(client, volumeName, (hold) => {
+    if (hold === undefined)
+      throw new StatusError(409, "VolumeNotHeld", `the hold on volume "${volumeName}" was released by another command`);
+    const added = pods
+      .filter(({ metadata }) => !hold.pods?.some(({ uid }) => uid === metadata.uid))
+      .map((pod) => ({ uid: pod.metadata.uid, manifest: manifestOf(pod) }));
+    return added.length === 0 ? hold : { ...hold, pods: [...added, ...(hold.pods ?? [])] };
+  });
+}
+
+/** Changes the hold by compare-and-swap. Nothing is written if `change` returns its argument. */
+export async function updateHold(
+  client: Client,
+  volumeName: string,
+  change: (hold: VolumeHold | undefined) => VolumeHold | undefined,
+): Promise<Volume> {
+  for (let attempt = 1; ; attempt++) {
+    const volume = await client.get(persistentVolumeKind, { name: volumeName });
+    const before = holdOf(volume);
+    const after = change(before);
+    if (after === before) return volume;
+    const copy = editable(volume);
+    const { [holdAnnotation]: _, ...others } = copy.metadata.annotations ?? {};
+    copy.metadata.annotations = after === undefined ? others : { ...others, [holdAnnotation]: JSON.stringify(after) };
+    try {
+      return await client.update(persistentVolumeKind, copy);
+    } catch (error) {
+      if (!isConflict(error) || attempt === maxConflicts) throw error;
+    }
+  }
+}
+
+function findPod(client: Client, name: ObjectName): Promise<Observed<Pod> | undefined> {
+  return client.get(podKind, name).catch((error: unknown) => {
+    if (isNotFound(error)) return undefined;
+    throw error;
+  });
+}
+
+const exists = async (client: Client, { metadata }: Observed<Pod>) =>
+  (await findPod(client, metadata))?.metadata.uid === metadata.uid;

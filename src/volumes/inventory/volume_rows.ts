@@ -1,0 +1,57 @@
+/** What `wherry volume list` shows about a volume: where it is, and how well it is protected. */
+import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { copyAgeMs, replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import { backupStatusOf } from "../../kinds/storage/volume_backup.ts";
+import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
+
+/** This is the format of `-o json`. A field that does not apply, or is unknown, is absent. */
+export interface VolumeRow {
+  readonly name: string;
+  readonly namespace?: string | undefined;
+  readonly claim?: string | undefined;
+  readonly phase: string;
+  readonly storageClass?: string | undefined;
+  readonly node?: string | undefined;
+  readonly capacity?: string | undefined;
+  readonly usedBytes?: number | undefined;
+  /** RFC 3339. */
+  readonly lastGoodBackup?: string | undefined;
+  readonly lastBackupResult?: string | undefined;
+  readonly replication?:
+    | { readonly state: string; readonly standby?: string | undefined; readonly copyAgeSeconds?: number | undefined }
+    | undefined;
+  readonly hold?: { readonly operation: string; readonly message: string } | undefined;
+}
+
+/** The node that has the data: the holder of a replicated volume, or the only node that the node affinity names. */
+export function nodeOfVolume(volume: Observed<PersistentVolume>): string | undefined {
+  const named = (volume.spec.nodeAffinity?.required?.nodeSelectorTerms ?? [])
+    .flatMap(({ matchExpressions = [], matchFields = [] }) => [...matchExpressions, ...matchFields])
+    .filter(({ key, operator }) => operator === "In" && (key === "kubernetes.io/hostname" || key === "metadata.name"))
+    .flatMap(({ values = [] }) => values);
+  return replicaRecordOf(volume)?.holder ?? (named.length === 1 ? named[0] : undefined);
+}
+
+export function volumeRow(volume: Observed<PersistentVolume>, nowMs: number): VolumeRow {
+  const { metadata, spec, status } = volume;
+  const [backup, record, hold] = [backupStatusOf(volume), replicaRecordOf(volume), holdOf(volume)];
+  const ageMs = record && copyAgeMs(record, nowMs);
+  return {
+    name: metadata.name,
+    namespace: spec.claimRef?.namespace,
+    claim: spec.claimRef?.name,
+    phase: status.phase ?? "Pending",
+    storageClass: spec.storageClassName || undefined,
+    node: nodeOfVolume(volume),
+    capacity: spec.capacity?.storage,
+    lastGoodBackup: backup?.lastGood?.time,
+    lastBackupResult: backup?.lastAttempt.result,
+    replication: record && {
+      state: record.state,
+      standby: record.standby,
+      copyAgeSeconds: ageMs === undefined ? undefined : Math.round(ageMs / 1000),
+    },
+    hold: hold && { operation: hold.operation, message: describeHold(hold) },
+  };
+}
