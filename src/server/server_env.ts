@@ -10,6 +10,7 @@ import type { PodNetwork } from "../node/network/pod_network_link.ts";
 import type { PolicyLink } from "../policy/policy_view.ts";
 import type { HostListeningPort, ProxyLink } from "../proxy/state.ts";
 import type { ReadFlows } from "../proxy/traffic/kernel_flow.ts";
+import type { Pool } from "../volumes/pool/pool.ts";
 import type { ApiPortEnv } from "./api/api_port.ts";
 import type { KubeletsEnv } from "./api/kubelets.ts";
 import type { EmbeddedDatastoreEnv } from "./datastore/embedded_datastore.ts";
@@ -29,6 +30,7 @@ export interface ServerEnv extends ApiPortEnv, KubeletsEnv, EmbeddedDatastoreEnv
   readonly shutdownInhibitor: ShutdownInhibitor;
   readonly podFiles: PodFiles;
   readonly plugins: PluginLink;
+  readonly pool: Pool;
   readonly storageDirectories: StorageDirectories;
   readonly readHostInfo: () => Promise<HostInfo>;
   readonly kernelFiles: KernelFiles;

@@ -20,6 +20,7 @@ import { SimulatedPki } from "./devices/pki.ts";
 import { SimPlugins } from "./devices/plugins.ts";
 import { SimPodNetwork } from "./devices/pod_network.ts";
 import { SimPolicies } from "./devices/policies.ts";
+import { SimPool } from "./devices/pool.ts";
 import { SimulatedProxy } from "./devices/proxy.ts";
 import { SimDocker } from "./devices/runtime.ts";
 import { SimStorageDirectories } from "./devices/storage_directories.ts";
@@ -83,6 +84,7 @@ export class SimulatedNode {
   readonly policies = new SimPolicies();
   readonly files = new SimPodFiles();
   readonly plugins: SimPlugins;
+  readonly pool: SimPool;
   readonly folders = new SimStorageDirectories(this.files);
   readonly kernelFiles: SimKernelFiles;
   readonly diskStats = new SimDiskStats();
@@ -121,6 +123,11 @@ export class SimulatedNode {
       hostAddress: () => this.address,
     });
     this.plugins = new SimPlugins(clock);
+    this.pool = new SimPool(this.files, {
+      root: `${this.config.dataDir}/pool`,
+      nodeName: this.name,
+      now: () => clock.now(),
+    });
     this.disk = new SimulatedDisk({
       random: this.#random.fork(),
       clock,
@@ -197,6 +204,7 @@ export class SimulatedNode {
         shutdownInhibitor: new SimPower(),
         podFiles: lifetime.bind(this.files),
         plugins: lifetime.bind(this.plugins),
+        pool: lifetime.bind(this.pool),
         storageDirectories: lifetime.bind(this.folders),
         dialer: lifetime.bind(this.#dialer),
         openEtcdStore: () => Promise.reject(new Error("There is no gRPC in the simulator")),
@@ -257,6 +265,7 @@ export class SimulatedNode {
     this.isPowered = false;
     this.addresses.powerLost();
     this.disk.cutPower();
+    this.pool.cutPower();
     this.host.cutPower();
     this.kill();
   }

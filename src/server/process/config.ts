@@ -64,6 +64,12 @@ export const upCommand: ServerCommand = {
           default: "DATA-DIR/storage",
         },
         {
+          name: "volume-pool-path",
+          value: "DIR",
+          help: "Directory on a btrfs file system for this node's replicated volumes",
+          default: "an image file in DATA-DIR",
+        },
+        {
           name: "write-kubeconfig",
           value: "FILE",
           help: "Path of the admin kubeconfig, which is written with mode 0600",
@@ -287,6 +293,7 @@ const Settings = z.strictObject({
   "datastore-keyfile": absolutePath.optional(),
   disable: listed.pipe(z.array(z.enum(parts, { error: `must be one or more of ${parts.join(", ")}` }))).default([]),
   "default-local-storage-path": absolutePath.optional(),
+  "volume-pool-path": absolutePath.optional(),
   recover: z.enum(["snapshot", "majority"], { error: "must be snapshot or majority" }).optional(),
   "store-reads": z.enum(["quorum", "lease"], { error: "must be quorum or lease" }).optional(),
   "encrypt-resources": listed
@@ -354,6 +361,7 @@ export interface Config extends NetworkSettings {
   readonly token: string | undefined;
   readonly disable: readonly Part[];
   readonly localStoragePath: string;
+  readonly volumePoolPath?: string | undefined;
   /** How reads are made linearisable (store/DESIGN.md). */
   readonly storeReads: "quorum" | "lease";
   /** What becomes of a store that is damaged and alone, or of one whose majority is lost; absent: the start is refused, or waits. */
@@ -464,6 +472,7 @@ export function readConfig(sources: ConfigSources): Config {
     token: values.token,
     disable: values.disable,
     localStoragePath: values["default-local-storage-path"] ?? `${values["data-dir"]}/storage`,
+    volumePoolPath: values["volume-pool-path"],
     storeReads: values["store-reads"] ?? "quorum",
     recover: values.recover,
     encryptResources: values["encrypt-resources"].map((name) => {

@@ -1,4 +1,5 @@
 /** `wherry up`: reads the settings, creates the real I/O implementations and passes them to startServer. */
+
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -31,6 +32,7 @@ import { countFlows, readKernelFlows } from "../../proxy/dataplane/conntrack/flo
 import { connectProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { bootedPath } from "../../proxy/dataplane/systemd_scope.ts";
+import { BtrfsPool } from "../../volumes/pool/real/btrfs_pool.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import { type Server, startServer } from "../server.ts";
 import { type Config, readConfig, upCommand } from "./config.ts";
@@ -135,6 +137,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       shutdownInhibitor: createShutdownInhibitor({ clock: env.clock, log: env.log.with({ area: "power" }) }),
       podFiles: realPodFiles,
       plugins: createPluginSockets(env),
+      pool: new BtrfsPool({ dataDir: config.dataDir, poolPath: config.volumePoolPath }),
       dialer: { ...realDialer, callGrpc, connectInside: (...where) => doors.connect(...where) },
       storageDirectories: realVolumeDirectories,
       webSocketClient: {

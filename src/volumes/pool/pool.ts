@@ -3,8 +3,8 @@
  * read-only snapshots, and an epoch marker. A standby has snapshots but no data.
  *
  * Every change is on disk when its promise resolves. After a power cut, a change has happened completely or not at all.
- * Methods mount an existing pool on first use, and reject with PoolError "NoPool" if it is missing. Only `create` and
- * `receive` create a pool, and only on a node that never had one.
+ * Methods mount an existing pool on first use, and reject with PoolError "NoPool" if it is missing. Only `create`,
+ * `receive` and `stage` create a pool, and only on a node that never had one.
  */
 
 export interface Snapshot {
@@ -28,6 +28,8 @@ export interface PoolSpace {
 }
 
 export interface Pool {
+  /** The directory that contains the pool. */
+  readonly root: string;
   /** Whether this node has ever had a pool, even if it is missing now. It is cheap, and does not mount anything. */
   isInitialized(): Promise<boolean>;
   /** Why this node cannot have a pool, such as a missing btrfs-progs, and what to do. Undefined if it can. */
@@ -54,6 +56,8 @@ export interface Pool {
   nestedSubvolumes(volume: string): Promise<string[]>;
   /** Permanently deletes all parts of a volume. It is not an error if there are none. */
   remove(volume: string): Promise<void>;
+  /** Permanently deletes a volume's directory that the trash has moved to `path`, and waits until its space is free. */
+  removeTrashed(path: string): Promise<void>;
 
   /** Takes a snapshot of the data, including writes that were not synced. Rejects with "Exists" if the name is taken. */
   snapshot(volume: string, name: string): Promise<Snapshot>;
@@ -88,6 +92,16 @@ export interface Pool {
    * is no data. Both reject with "Nested" rather than lose the files of a nested subvolume.
    */
   retire(volume: string, keepAs: string): Promise<void>;
+
+  /**
+   * Creates an empty subvolume beside the data, for a restore of about `bytes`, and returns its path. It replaces an
+   * earlier stage. Rejects with "NoSpace" if the pool cannot grow by that much.
+   */
+  stage(volume: string, bytes: number): Promise<string>;
+  /** Syncs the stage and makes it the data. Existing data is kept as in `clone`. */
+  commitStage(volume: string, options: { keepAs: string; limitBytes: number }): Promise<void>;
+  /** It is not an error if there is no stage. */
+  discardStage(volume: string): Promise<void>;
 
   /** Undefined if none was written. The marker is outside the data, so snapshots and streams do not contain it. */
   readEpoch(volume: string): Promise<number | undefined>;

@@ -1,0 +1,342 @@
+/**
+ * A simulated btrfs pool. It is stored in the host's simulated files, so that the trash can move a volume's directory as
+ * it does on a real host.
+ */
+import {
+  checkPoolName,
+  type Pool,
+  PoolError,
+  type PoolSpace,
+  type Snapshot,
+  type VolumeUsage,
+} from "../../volumes/pool/pool.ts";
+import type { SimPodFiles } from "./host.ts";
+
+/** Text by relative path. */
+export type Contents = Readonly<Record<string, string>>;
+
+interface Stream {
+  readonly id: string;
+  readonly parentId: string | undefined;
+  readonly contents: Contents;
+}
+
+const encode = (text: string) => new TextEncoder().encode(text);
+const sizeOf = (contents: Contents) => Object.values(contents).reduce((sum, text) => sum + text.length, 0);
+const isEqual = (one: Contents, other: Contents) => JSON.stringify(one) === JSON.stringify(other);
+
+export class SimPool implements Pool {
+  /** Set to make the node one that cannot have a pool. */
+  unsupported: string | undefined;
+  /** Set to make the pool's disk disappear. */
+  isMissing = false;
+  /** Set to make every operation that needs space fail. */
+  isFull = false;
+  /** Subvolumes that a pod has created, by volume. */
+  readonly nested = new Map<string, string[]>();
+  readonly #files: SimPodFiles;
+  readonly root: string;
+  readonly #nodeName: string;
+  readonly #now: () => number;
+  /** What a power cut leaves of each volume that has unsynced writes. */
+  readonly #synced = new Map<string, Contents>();
+  #isInitialized = false;
+  #sequence = 0;
+
+  constructor(files: SimPodFiles, options: { root: string; nodeName: string; now: () => number }) {
+    this.#files = files;
+    this.root = options.root;
+    this.#nodeName = options.nodeName;
+    this.#now = options.now;
+  }
+
+  /** Writes as a pod does. Without `sync`, a power cut undoes the write. Throws if it exceeds the volume's limit. */
+  write(volume: string, path: string, text: string, { sync = false } = {}): void {
+    const before = this.#contents(this.#data(volume));
+    if (this.isFull) throw new Error("ENOSPC: no space left on device");
+    if (sizeOf({ ...before, [path]: text }) > this.#limit(volume)) throw new Error("EDQUOT: disk quota exceeded");
+    if (sync) this.#synced.delete(volume);
+    else if (!this.#synced.has(volume)) this.#synced.set(volume, before);
+    this.#put(`${this.dataPath(volume)}/${path}`, text);
+  }
+
+  /** The files of a volume's data or of one of its snapshots. Undefined if it does not exist. */
+  read(volume: string, snapshot?: string): Contents | undefined {
+    const path = snapshot === undefined ? this.dataPath(volume) : this.snapshotPath(volume, snapshot);
+    return this.#files.directories.has(path) ? this.#contents(path) : undefined;
+  }
+
+  cutPower(): void {
+    for (const [volume, contents] of this.#synced)
+      if (this.#files.directories.has(this.dataPath(volume))) this.#replace(this.dataPath(volume), contents);
+    this.#synced.clear();
+  }
+
+  async isInitialized(): Promise<boolean> {
+    return this.#isInitialized;
+  }
+
+  async unsupportedReason(): Promise<string | undefined> {
+    return this.unsupported;
+  }
+
+  async ensureHeadroom(): Promise<PoolSpace> {
+    this.#open();
+    this.#checkSpace();
+    return { totalBytes: 50 * 2 ** 30, freeBytes: 40 * 2 ** 30 };
+  }
+
+  async volumes(): Promise<string[]> {
+    return this.#openIfInitialized() ? [...(await this.#files.list(`${this.root}/volumes`))] : [];
+  }
+
+  directoryOf(volume: string): string {
+    return `${this.root}/volumes/${checkPoolName(volume)}`;
+  }
+
+  dataPath(volume: string): string {
+    return `${this.directoryOf(volume)}/data`;
+  }
+
+  snapshotPath(volume: string, snapshot: string): string {
+    return `${this.#snapshotDirectory(volume, snapshot)}/data`;
+  }
+
+  async create(volume: string, limitBytes: number): Promise<void> {
+    const path = this.dataPath(volume);
+    this.#initialize();
+    if (!this.#files.directories.has(path)) this.#replace(path, {});
+    await this.setLimit(volume, limitBytes);
+  }
+
+  async hasData(volume: string): Promise<boolean> {
+    return this.#openIfInitialized() && this.#files.directories.has(this.dataPath(volume));
+  }
+
+  async setLimit(volume: string, limitBytes: number): Promise<void> {
+    this.#data(volume);
+    this.#put(`${this.directoryOf(volume)}/limit`, String(limitBytes));
+  }
+
+  async usage(volume: string): Promise<VolumeUsage> {
+    const [usedBytes, limitBytes] = [sizeOf(this.#contents(this.#data(volume))), this.#limit(volume)];
+    return { usedBytes, limitBytes, availableBytes: this.isFull ? 0 : Math.max(0, limitBytes - usedBytes) };
+  }
+
+  async nestedSubvolumes(volume: string): Promise<string[]> {
+    this.#data(volume);
+    return [...(this.nested.get(volume) ?? [])];
+  }
+
+  async remove(volume: string): Promise<void> {
+    if (!this.#openIfInitialized()) return;
+    this.#synced.delete(volume);
+    this.nested.delete(volume);
+    await this.#files.removeTree(this.directoryOf(volume));
+  }
+
+  async removeTrashed(path: string): Promise<void> {
+    this.#open();
+    await this.#files.removeTree(path);
+  }
+
+  async snapshot(volume: string, name: string): Promise<Snapshot> {
+    return this.#snapshot(volume, name);
+  }
+
+  async snapshots(volume: string): Promise<Snapshot[]> {
+    return this.#openIfInitialized() ? this.#list(volume) : [];
+  }
+
+  async deleteSnapshot(volume: string, name: string): Promise<void> {
+    if (this.#openIfInitialized()) await this.#files.removeTree(this.#snapshotDirectory(volume, name));
+  }
+
+  async hasChangedSince(volume: string, snapshot: string): Promise<boolean> {
+    const data = this.#contents(this.#data(volume));
+    this.#find(volume, snapshot);
+    this.#synced.delete(volume);
+    return !isEqual(data, this.#contents(this.snapshotPath(volume, snapshot)));
+  }
+
+  async *send(
+    volume: string,
+    name: string,
+    parent: string | undefined,
+    signal: AbortSignal,
+  ): AsyncIterable<Uint8Array> {
+    const stream: Stream = {
+      id: this.#find(volume, name).id,
+      parentId: parent === undefined ? undefined : this.#find(volume, parent).id,
+      contents: this.#contents(this.snapshotPath(volume, name)),
+    };
+    const bytes = encode(JSON.stringify(stream));
+    // Two chunks, so that a fault can cut the stream halfway.
+    for (const chunk of [bytes.slice(0, bytes.length >> 1), bytes.slice(bytes.length >> 1)]) {
+      signal.throwIfAborted();
+      yield chunk;
+    }
+  }
+
+  async receive(
+    volume: string,
+    name: string,
+    input: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<Snapshot> {
+    this.#initialize();
+    this.#checkUnused(volume, name);
+    const decoder = new TextDecoder();
+    let text = "";
+    for await (const chunk of input) text += decoder.decode(chunk, { stream: true });
+    signal.throwIfAborted();
+    let stream: Stream;
+    try {
+      stream = JSON.parse(text);
+    } catch (cause) {
+      throw new PoolError("BadStream", `the stream for volume ${volume} is incomplete or damaged`, { cause });
+    }
+    if (stream.parentId !== undefined && !this.#list(volume).some(({ id }) => id === stream.parentId))
+      throw new PoolError("BadStream", `the parent of the stream for volume ${volume} is missing`);
+    return this.#store(volume, name, stream.id, stream.contents);
+  }
+
+  async clone(volume: string, snapshot: string, options: { keepAs: string; limitBytes: number }): Promise<void> {
+    this.#find(volume, snapshot);
+    this.#checkSpace();
+    this.#keep(volume, options.keepAs);
+    this.#replace(this.dataPath(volume), this.#contents(this.snapshotPath(volume, snapshot)));
+    await this.setLimit(volume, options.limitBytes);
+  }
+
+  async retire(volume: string, keepAs: string): Promise<void> {
+    if (!this.#openIfInitialized()) return;
+    this.#keep(volume, keepAs);
+    await this.#files.removeTree(this.dataPath(volume));
+  }
+
+  async stage(volume: string, _bytes: number): Promise<string> {
+    const stage = `${this.directoryOf(volume)}/stage`;
+    this.#initialize();
+    this.#replace(stage, {});
+    return stage;
+  }
+
+  async commitStage(volume: string, options: { keepAs: string; limitBytes: number }): Promise<void> {
+    const stage = `${this.directoryOf(volume)}/stage`;
+    this.#open();
+    if (!this.#files.directories.has(stage)) throw new PoolError("NotFound", `volume ${volume} has no staged data`);
+    this.#keep(volume, options.keepAs);
+    this.#replace(this.dataPath(volume), this.#contents(stage));
+    await Promise.all([this.setLimit(volume, options.limitBytes), this.discardStage(volume)]);
+  }
+
+  async discardStage(volume: string): Promise<void> {
+    if (this.#openIfInitialized()) await this.#files.removeTree(`${this.directoryOf(volume)}/stage`);
+  }
+
+  async readEpoch(volume: string): Promise<number | undefined> {
+    const text = this.#openIfInitialized() ? this.#files.text(`${this.directoryOf(volume)}/epoch`) : undefined;
+    return text === undefined ? undefined : Number(text);
+  }
+
+  async writeEpoch(volume: string, epoch: number): Promise<void> {
+    this.#open();
+    this.#put(`${this.directoryOf(volume)}/epoch`, String(epoch));
+  }
+
+  #initialize(): void {
+    if (this.unsupported !== undefined) throw new PoolError("Unsupported", this.unsupported);
+    if (this.#isInitialized) this.#open();
+    this.#checkSpace();
+    this.#isInitialized = true;
+  }
+
+  #open(): void {
+    if (!this.#isInitialized || this.isMissing) throw new PoolError("NoPool", `the pool at ${this.root} is missing`);
+  }
+
+  #openIfInitialized(): boolean {
+    if (this.#isInitialized) this.#open();
+    return this.#isInitialized;
+  }
+
+  #checkSpace(): void {
+    if (this.isFull) throw new PoolError("NoSpace", `the pool at ${this.root} is full`);
+  }
+
+  #data(volume: string): string {
+    this.#open();
+    if (this.#files.directories.has(this.dataPath(volume))) return this.dataPath(volume);
+    throw new PoolError("NotFound", `volume ${volume} has no data in this node's pool`);
+  }
+
+  #limit(volume: string): number {
+    return Number(this.#files.text(`${this.directoryOf(volume)}/limit`));
+  }
+
+  #snapshotDirectory(volume: string, name: string): string {
+    return `${this.directoryOf(volume)}/snapshots/${checkPoolName(name)}`;
+  }
+
+  #list(volume: string): Snapshot[] {
+    return Object.entries(this.#contents(`${this.directoryOf(volume)}/snapshots`))
+      .filter(([path]) => /^[^/]+\/info$/.test(path))
+      .map(([, text]): Snapshot & { sequence: number } => JSON.parse(text))
+      .sort((one, other) => one.sequence - other.sequence)
+      .map(({ name, id, createdAtMs }) => ({ name, id, createdAtMs }));
+  }
+
+  #find(volume: string, name: string): Snapshot {
+    this.#open();
+    const found = this.#list(volume).find((snapshot) => snapshot.name === name);
+    if (found === undefined) throw new PoolError("NotFound", `volume ${volume} has no snapshot ${name}`);
+    return found;
+  }
+
+  #checkUnused(volume: string, name: string): void {
+    if (this.read(volume, name) !== undefined)
+      throw new PoolError("Exists", `volume ${volume} already has a snapshot ${name}`);
+  }
+
+  #snapshot(volume: string, name: string): Snapshot {
+    const contents = this.#contents(this.#data(volume));
+    const snapshot = this.#store(volume, name, `${this.#nodeName}-${this.#sequence}`, contents);
+    this.#synced.delete(volume);
+    return snapshot;
+  }
+
+  #store(volume: string, name: string, id: string, contents: Contents): Snapshot {
+    this.#checkUnused(volume, name);
+    this.#checkSpace();
+    const snapshot = { name, id, createdAtMs: Math.floor(this.#now() / 1000) * 1000 };
+    this.#replace(this.snapshotPath(volume, name), contents);
+    const info = JSON.stringify({ ...snapshot, sequence: this.#sequence++ });
+    this.#put(`${this.#snapshotDirectory(volume, name)}/info`, info);
+    return snapshot;
+  }
+
+  #keep(volume: string, keepAs: string): void {
+    const [data, kept] = [this.read(volume), this.read(volume, keepAs)];
+    if (data === undefined) return;
+    if (this.nested.get(volume)?.length) throw new PoolError("Nested", `volume ${volume} contains nested subvolumes`);
+    if (kept === undefined || !isEqual(data, kept)) this.#snapshot(volume, keepAs);
+    this.#synced.delete(volume);
+  }
+
+  #contents(directory: string): Contents {
+    const paths = [...this.#files.files.keys()].filter((path) => path.startsWith(`${directory}/`)).sort();
+    return Object.fromEntries(paths.map((path) => [path.slice(directory.length + 1), this.#files.text(path) ?? ""]));
+  }
+
+  // The simulated files change at once, before their promises resolve, so each operation of the pool is atomic.
+  #put(path: string, text: string): void {
+    void this.#files.writeFile(path, encode(text), 0o644);
+  }
+
+  #replace(directory: string, contents: Contents): void {
+    void this.#files.removeTree(directory);
+    void this.#files.makeDirectory(directory, 0o777);
+    for (const [path, text] of Object.entries(contents)) this.#put(`${directory}/${path}`, text);
+  }
+}
