@@ -1,0 +1,104 @@
+/** Runs the real restic. Set WHERRY_TEST_RESTIC to the path of another release to test that one. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { randomBytes } from "node:crypto";
+import { chmod, cp, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { repositoryLocation } from "../repository.ts";
+import type { Snapshot } from "../restic.ts";
+import { realRestic } from "./restic.ts";
+
+const program = process.env.WHERRY_TEST_RESTIC ?? "restic";
+const { signal } = new AbortController();
+const restic = realRestic({ program });
+const codeOf = (work: Promise<unknown>) => work.then(() => "no error").catch((error: { code: string }) => error.code);
+
+test("a missing restic is reported with the command that installs it", async () => {
+  await expect(realRestic({ program: "/nonexistent/restic" }).version()).rejects.toThrow("apt install restic");
+});
+
+describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () => {
+  let to = "";
+  let volume = "";
+  let snapshot: Snapshot;
+  const password = "the password";
+  const open = (changes = {}) => restic.open({ to, password, ...changes }, signal);
+
+  beforeAll(async () => {
+    to = await mkdtemp(`${tmpdir()}/wherry-restic-test-`);
+    volume = `${to}/cache/-data [1]`;
+    for (const name of ["a*", "ab", "cache", "ab/cache"]) {
+      await mkdir(`${volume}/${name}`, { recursive: true });
+      await writeFile(`${volume}/${name}/file`, name);
+    }
+    await symlink("/etc", `${volume}/link`);
+    await chmod(volume, 0o750);
+    await open().init();
+    await open().backUpDirectory(volume, { tags: ["kind=volume"], excludes: ["cache"] });
+    [snapshot] = (await open().snapshots(["kind=volume"])) as [Snapshot];
+  }, 60_000);
+  afterAll(() => rm(to, { recursive: true, force: true }));
+
+  test("restores a volume with its root's mode and its links, and without excluded names", async () => {
+    await open().restore(snapshot, `${to}/whole`);
+    const root = `${to}/whole/${snapshot.root}`;
+    expect((await stat(root)).mode & 0o777).toBe(0o750);
+    expect((await readdir(root)).sort()).toEqual(["a*", "ab", "link"]);
+    expect(await readdir(`${root}/ab`)).toEqual(["file"]);
+  }, 60_000);
+
+  test("restores one path, which is not a pattern and must exist", async () => {
+    await open().restore(snapshot, `${to}/part`, { path: "a*" });
+    expect(await readdir(`${to}/part/${snapshot.root}`)).toEqual(["a*"]);
+    expect(await codeOf(open().restore(snapshot, `${to}/part`, { path: "absent" }))).toBe("NotFound");
+  }, 60_000);
+
+  test("saves a stream only if it is complete", async () => {
+    const content = randomBytes(300_000);
+    async function* stream(isCut: boolean) {
+      yield content;
+      if (isCut) throw new Error("the stream was cut");
+    }
+    const tags = ["kind=dump"];
+    await expect(open().backUpStream("dump", stream(true), { tags })).rejects.toThrow("the stream was cut");
+    await open().backUpStream("dump", stream(false), { tags });
+    const dumps = await open().snapshots(tags);
+    expect(dumps).toHaveLength(1);
+    expect(Buffer.concat(await Array.fromAsync(open().dump(dumps[0] as Snapshot))).equals(content)).toBe(true);
+  }, 60_000);
+
+  test("tells a missing directory, a missing repository and a wrong password apart", async () => {
+    expect(await codeOf(open().backUpDirectory(`${to}/absent`, { tags: [] }))).toBe("NotFound");
+    expect(await codeOf(open({ password: "another" }).unlock())).toBe("NoRepository");
+    const other = repositoryLocation({ to, password: "another" });
+    await cp(repositoryLocation({ to, password }), other, { recursive: true });
+    expect(await codeOf(open({ password: "another" }).snapshots())).toBe("WrongPassword");
+  }, 60_000);
+
+  test("stops restic at its memory limit", async () => {
+    const endless = (async function* () {
+      for (;;) yield randomBytes(65_536);
+    })();
+    const limited = open({ memoryLimitBytes: 1024 ** 2 });
+    expect(await codeOf(limited.backUpStream("dump", endless, { tags: [] }))).toBe("OutOfMemory");
+  }, 60_000);
+
+  test("clears the lock of a killed restic, and finds a flipped bit", async () => {
+    const location = repositoryLocation({ to, password });
+    const env = { RESTIC_REPOSITORY: location, RESTIC_PASSWORD: password };
+    const before = await readdir(`${location}/locks`);
+    const killed = Bun.spawn([Bun.which(program) ?? "", "--no-cache", "backup", "--stdin"], { env, stdin: "pipe" });
+    const isNewLock = (name: string) => /^[0-9a-f]{64}$/.test(name) && !before.includes(name);
+    while (!(await readdir(`${location}/locks`)).some(isNewLock) && killed.exitCode === null) await Bun.sleep(20);
+    killed.kill("SIGKILL");
+    await killed.exited;
+    for (const name of await readdir(`${location}/data`, { recursive: true })) {
+      if (!/[0-9a-f]{64}$/.test(name)) continue;
+      const pack = await readFile(`${location}/data/${name}`);
+      if (pack.length < 100_000) continue;
+      pack.writeUInt8(pack.readUInt8(1000) ^ 1, 1000);
+      await rm(`${location}/data/${name}`);
+      await writeFile(`${location}/data/${name}`, pack);
+    }
+    expect(await codeOf(open().check({ part: 1, parts: 1 }))).toBe("Damaged");
+  }, 60_000);
+});

@@ -1,0 +1,240 @@
+/** The `Restic` interface on the restic program. It uses only options that restic 0.14 has. */
+import { execFile } from "node:child_process";
+import { realpath, stat } from "node:fs/promises";
+import { basename, dirname } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
+import { z } from "zod";
+import { type Repository, repositoryLocation } from "../repository.ts";
+import {
+  type BackupOptions,
+  type BackupSummary,
+  oldestResticVersion,
+  type Restic,
+  ResticError,
+  type ResticRepository,
+  type RestoreOptions,
+  type Snapshot,
+  type SnapshotEntry,
+} from "../restic.ts";
+import { errorLines } from "../restic_errors.ts";
+import { type ResticCommand, runRestic } from "./restic_process.ts";
+
+export interface ResticOptions {
+  /** Without a cache, restic downloads the repository's metadata for each command. */
+  readonly cacheDirectory?: string | undefined;
+  /** Default: "restic", from the PATH. */
+  readonly program?: string | undefined;
+}
+
+export function realRestic(options: ResticOptions = {}): Restic {
+  const { program = "restic", cacheDirectory } = options;
+  return {
+    version: () => versionOf(program),
+    open: (repository, signal) => new OpenRepository({ program, cacheDirectory, repository, signal }),
+  };
+}
+
+async function versionOf(program: string): Promise<string> {
+  const { stdout } = await promisify(execFile)(program, ["version"], { timeout: 60_000 }).catch((error: unknown) => {
+    const isMissing = error instanceof Error && "code" in error && error.code === "ENOENT";
+    if (!isMissing) throw new ResticError("Failed", `restic version failed: ${String(error)}`);
+    throw new ResticError("NotInstalled", "restic is not installed: install it (apt install restic)");
+  });
+  const version = /^restic (\d+\.\d+\.\d+)/.exec(stdout)?.[1] ?? "0";
+  if (version.localeCompare(oldestResticVersion, "en", { numeric: true }) >= 0) return version;
+  throw new ResticError("NotInstalled", `restic ${version} is too old: install ${oldestResticVersion} or later`);
+}
+
+const Snapshots = z
+  .array(z.object({ id: z.string(), time: z.string(), paths: z.array(z.string()), tags: z.array(z.string()).nullish() }))
+  .nullable();
+const Entry = z.object({ path: z.string(), type: z.string(), size: z.number().default(0) });
+const Status = z.object({
+  message_type: z.literal("status"),
+  seconds_elapsed: z.number().default(0),
+  total_bytes: z.number().optional(),
+  bytes_done: z.number().optional(),
+  bytes_restored: z.number().optional(),
+});
+const Summary = z.object({
+  message_type: z.literal("summary"),
+  snapshot_id: z.string(),
+  total_bytes_processed: z.number().default(0),
+  data_added: z.number().default(0),
+});
+
+const lockAttempts = 12;
+const lockRetryMs = 5000;
+
+/** Makes a path match only itself in one of restic's patterns. */
+const literal = (path: string) => path.replace(/[\\*?[\]]/g, "\\$&");
+
+function pathIn({ root }: Snapshot, path: string): string {
+  const segments = path.split("/").filter((segment) => segment !== "" && segment !== ".");
+  if (segments.includes("..")) throw new ResticError("NotFound", `the path "${path}" leaves the volume: remove ".."`);
+  return ["", root, ...segments].join("/");
+}
+
+function parseLine(line: string): unknown {
+  try {
+    return JSON.parse(line.slice(line.search(/[[{]/)));
+  } catch {
+    // Older releases print plain text for some commands, in spite of --json.
+    return undefined;
+  }
+}
+
+type Connection = Pick<ResticCommand, "program" | "cacheDirectory" | "repository" | "signal">;
+type Invocation = Partial<Pick<ResticCommand, "cwd" | "input" | "signal" | "onIncomplete">>;
+
+class OpenRepository implements ResticRepository {
+  readonly #connection: Connection;
+  #version: Promise<string> | undefined;
+
+  constructor(connection: Connection) {
+    this.#connection = connection;
+  }
+
+  async snapshots(tags: readonly string[] = []): Promise<Snapshot[]> {
+    const filter = tags.length === 0 ? [] : [`--tag=${tags.join(",")}`];
+    const found = Snapshots.parse(await this.#document(["snapshots", "--no-lock", "--json", ...filter])) ?? [];
+    return found
+      .map(({ id, time, paths, tags }) => ({
+        id,
+        time: new Date(time).toISOString(),
+        tags: tags ?? [],
+        root: basename(paths[0] ?? ""),
+      }))
+      .sort((a, b) => a.time.localeCompare(b.time));
+  }
+
+  async restore(snapshot: Snapshot, target: string, { path, onProgress }: RestoreOptions = {}): Promise<void> {
+    // restic succeeds if its filter matches nothing.
+    if (path !== undefined) await this.ls(snapshot, path);
+    const filter = path === undefined ? [] : [`--include=${literal(pathIn(snapshot, path))}`];
+    const args = ["restore", "--no-lock", "--json", "--verify", `--target=${target}`, ...filter, "--", snapshot.id];
+    await this.#run(args, {}, (message) => reportProgress(message, onProgress));
+  }
+
+  async ls(snapshot: Snapshot, path: string): Promise<SnapshotEntry[]> {
+    const wanted = pathIn(snapshot, path);
+    const entries: SnapshotEntry[] = [];
+    await this.#run(["ls", "--no-lock", "--json", "--", snapshot.id, wanted], {}, (message) => {
+      const { data } = Entry.safeParse(message);
+      if (data !== undefined && (data.path === wanted || dirname(data.path) === wanted))
+        entries.push({ path: data.path.slice(snapshot.root.length + 2), type: data.type, bytes: data.size });
+    });
+    if (entries.length > 0) return entries;
+    throw new ResticError("NotFound", `the snapshot of ${snapshot.time} does not contain "${path}"`);
+  }
+
+  dump(snapshot: Snapshot, path = ""): AsyncIterable<Uint8Array> {
+    return this.#output(["dump", "--no-lock", "--", snapshot.id, pathIn(snapshot, path)], {});
+  }
+
+  async sizeBytes({ id }: Snapshot): Promise<number> {
+    const stats = await this.#document(["stats", "--no-lock", "--json", "--", id]);
+    return z.object({ total_size: z.number() }).parse(stats).total_size;
+  }
+
+  init(): Promise<void> {
+    return this.#run(["init"]);
+  }
+
+  unlock(): Promise<void> {
+    return this.#run(["unlock"]);
+  }
+
+  async backUpDirectory(given: string, options: BackupOptions): Promise<BackupSummary> {
+    const directory = await realpath(given).catch(() => undefined);
+    if (directory === undefined || directory === "/" || !(await stat(directory)).isDirectory())
+      throw new ResticError("NotFound", `${given} does not exist, or is not a directory below /`);
+    // restic matches patterns against absolute paths, so an unanchored one could match a parent of the volume.
+    const excludes = (options.excludes ?? []).map(
+      (pattern) => `--exclude=${literal(directory)}${pattern.startsWith("/") ? "" : "/**/"}${pattern}`,
+    );
+    const repository = await realpath(repositoryLocation(this.#connection.repository)).catch(() => "");
+    if (repository.startsWith(`${directory}/`)) excludes.push(`--exclude=${literal(repository)}`);
+    // Naming the directory, rather than ".", also saves its own owner and mode, and works if it is empty.
+    return this.#backUp([...excludes, "--", `./${basename(directory)}`], { cwd: dirname(directory) }, options);
+  }
+
+  backUpStream(fileName: string, input: AsyncIterable<Uint8Array>, options: BackupOptions): Promise<BackupSummary> {
+    return this.#backUp(["--stdin", `--stdin-filename=${fileName}`], { input }, options);
+  }
+
+  async forget(snapshotIds: readonly string[]): Promise<void> {
+    const batch = 500;
+    for (let at = 0; at < snapshotIds.length; at += batch)
+      await this.#run(["forget", "--", ...snapshotIds.slice(at, at + batch)]);
+  }
+
+  prune(): Promise<void> {
+    return this.#run(["prune"]);
+  }
+
+  check({ part, parts }: { readonly part: number; readonly parts: number }): Promise<void> {
+    return this.#run(["check", parts === 1 ? "--read-data" : `--read-data-subset=${part}/${parts}`]);
+  }
+
+  async #backUp(source: readonly string[], invocation: Invocation, options: BackupOptions): Promise<BackupSummary> {
+    const { tags, parentId, onProgress } = options;
+    const flags = [...tags.map((tag) => `--tag=${tag}`), ...(parentId === undefined ? [] : [`--parent=${parentId}`])];
+    const signal = AbortSignal.any([this.#connection.signal, ...(options.signal ? [options.signal] : [])]);
+    let summary: z.infer<typeof Summary> | undefined;
+    let unreadable: string | undefined;
+    const onIncomplete = (stderr: string) => {
+      unreadable = errorLines(stderr)[0] ?? "a file cannot be read";
+    };
+    await this.#run(["backup", "--json", ...flags, ...source], { ...invocation, signal, onIncomplete }, (message) => {
+      reportProgress(message, onProgress);
+      summary = Summary.safeParse(message).data ?? summary;
+    });
+    if (summary === undefined) throw new ResticError("Failed", "restic backup did not report a snapshot");
+    const { snapshot_id: snapshotId, total_bytes_processed: totalBytes, data_added: addedBytes } = summary;
+    return { snapshotId, totalBytes, addedBytes, unreadable };
+  }
+
+  async #document(args: readonly string[]): Promise<unknown> {
+    let document: unknown;
+    await this.#run(args, {}, (message) => {
+      document = message;
+    });
+    return document ?? null;
+  }
+
+  /** If the repository is locked, clears stale locks, and waits up to a minute for the others. */
+  async #run(args: readonly string[], invocation: Invocation = {}, onMessage?: (message: unknown) => void) {
+    for (let attempt = 1; ; attempt++)
+      try {
+        const decoder = new TextDecoder();
+        let rest = "";
+        for await (const piece of this.#output(args, invocation)) {
+          const lines = (rest + decoder.decode(piece, { stream: true })).split("\n");
+          rest = lines.pop() ?? "";
+          for (const message of lines.map(parseLine)) if (message !== undefined) onMessage?.(message);
+        }
+        return;
+      } catch (error) {
+        const isLocked = error instanceof ResticError && error.code === "Locked";
+        if (!isLocked || invocation.input !== undefined || attempt === lockAttempts) throw error;
+        const { signal = this.#connection.signal } = invocation;
+        if (attempt > 1) await sleep(lockRetryMs, undefined, { signal }).catch(() => undefined);
+        await this.unlock();
+      }
+  }
+
+  async *#output(args: readonly string[], invocation: Invocation): AsyncGenerator<Uint8Array> {
+    this.#version ??= versionOf(this.#connection.program);
+    await this.#version;
+    yield* runRestic({ ...this.#connection, ...invocation, args });
+  }
+}
+
+function reportProgress(message: unknown, onProgress: BackupOptions["onProgress"]): void {
+  const { data } = Status.safeParse(message);
+  if (data === undefined) return;
+  const doneBytes = data.bytes_done ?? data.bytes_restored ?? 0;
+  onProgress?.({ doneBytes, totalBytes: data.total_bytes, elapsedSeconds: data.seconds_elapsed });
+}
