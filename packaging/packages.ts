@@ -19,7 +19,7 @@ Architecture: amd64
 Maintainer: The Wherry project
 Installed-Size: ${kilobytes}
 Depends: nftables, iproute2, util-linux
-Recommends: docker.io | docker-ce
+Recommends: docker.io | docker-ce, restic (>= 0.14)
 Section: admin
 Priority: optional
 Description: Kubernetes in one executable, for small Docker hosts

@@ -10,6 +10,7 @@ import type { PodNetwork } from "../node/network/pod_network_link.ts";
 import type { PolicyLink } from "../policy/policy_view.ts";
 import type { HostListeningPort, ProxyLink } from "../proxy/state.ts";
 import type { ReadFlows } from "../proxy/traffic/kernel_flow.ts";
+import type { Restic } from "../volumes/backup/restic.ts";
 import type { Pool } from "../volumes/pool/pool.ts";
 import type { ApiPortEnv } from "./api/api_port.ts";
 import type { KubeletsEnv } from "./api/kubelets.ts";
@@ -23,6 +24,8 @@ export interface ServerEnv extends ApiPortEnv, KubeletsEnv, EmbeddedDatastoreEnv
   readonly containerRuntime: (clusterUid: string) => ContainerRuntime;
   /** Absent where the runtime is not Docker. */
   readonly dockerVolumes?: (clusterUid: string) => DockerVolumes;
+  /** Absent where no program can be run, as in the simulator. */
+  readonly restic?: Restic;
   readonly podNetwork: PodNetwork;
   /** Load balancers' addresses that this machine answers for. */
   readonly addressLink: AddressLink;

@@ -35,6 +35,8 @@ const ownEntries = [
   "pulled-images.json",
   "store",
   "wireguard.key",
+  "restic-cache",
+  "frozen-containers.json",
   "witness",
 ];
 const containerGraceSeconds = 2;

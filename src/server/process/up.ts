@@ -32,6 +32,7 @@ import { countFlows, readKernelFlows } from "../../proxy/dataplane/conntrack/flo
 import { connectProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { bootedPath } from "../../proxy/dataplane/systemd_scope.ts";
+import { lazyRestic } from "../../volumes/backup/real/lazy_restic.ts";
 import { BtrfsPool } from "../../volumes/pool/real/btrfs_pool.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import { type Server, startServer } from "../server.ts";
@@ -132,6 +133,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         }),
       dockerVolumes: (clusterUid) => dockerVolumes(new DockerConnection(dockerHost, env.clock), clusterUid),
       podNetwork,
+      restic: lazyRestic({ cacheDirectory: join(config.dataDir, "restic-cache") }),
       addressLink,
       policyLink: new KernelPolicies(),
       shutdownInhibitor: createShutdownInhibitor({ clock: env.clock, log: env.log.with({ area: "power" }) }),

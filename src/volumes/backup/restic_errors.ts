@@ -48,7 +48,8 @@ const causes: readonly (readonly [ResticErrorCode, RegExp, (location: string) =>
   [
     "Damaged",
     /repository contains errors|ciphertext verification failed|is damaged|invalid data returned|not found in (repository|index)|Pack ID does not match|<data\/\w+>.*(no such file|does not exist|EOF)/,
-    (location) => `the repository ${location} is damaged: back up to a new destination, and run restic check on this one`,
+    (location) =>
+      `the repository ${location} is damaged: back up to a new destination, and run restic check on this one`,
   ],
 ];
 
@@ -60,5 +61,8 @@ export function resticFailure(command: string, location: string, stderr: string)
   }
   const fatal = lines.findLast((line) => line.startsWith("Fatal:"));
   const detail = [...new Set([lines[0], fatal])].filter((line) => line !== undefined).join("; ");
-  return new ResticError("Failed", `restic ${command} failed on ${location}: ${detail.slice(0, 600) || "no reason given"}`);
+  return new ResticError(
+    "Failed",
+    `restic ${command} failed on ${location}: ${detail.slice(0, 600) || "no reason given"}`,
+  );
 }

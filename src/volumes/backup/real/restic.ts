@@ -47,7 +47,9 @@ async function versionOf(program: string): Promise<string> {
 }
 
 const Snapshots = z
-  .array(z.object({ id: z.string(), time: z.string(), paths: z.array(z.string()), tags: z.array(z.string()).nullish() }))
+  .array(
+    z.object({ id: z.string(), time: z.string(), paths: z.array(z.string()), tags: z.array(z.string()).nullish() }),
+  )
   .nullable();
 const Entry = z.object({ path: z.string(), type: z.string(), size: z.number().default(0) });
 const Status = z.object({
