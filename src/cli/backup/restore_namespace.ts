@@ -1,6 +1,12 @@
 /** Restores one namespace from a backup into the running cluster. */
 import type { Backup } from "../../backup/archive.ts";
 import { objectsOf } from "../../backup/objects.ts";
+import {
+  type AnyRecord,
+  type RestorableObject,
+  restorableObjects,
+  withoutAllocatedAddresses,
+} from "../../backup/restored_objects.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { isAlreadyExists, StatusError } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
@@ -10,7 +16,6 @@ import { findObject } from "../client/object.ts";
 import { ExitError, formatError } from "../errors.ts";
 import { VolumeRestore } from "./restore_volumes.ts";
 import type { Claim, Volume } from "./restored_claims.ts";
-import { type AnyRecord, type RestorableObject, restorableObjects } from "./restored_objects.ts";
 
 /** Creates the objects that are missing, and leaves the others as they are. Exits with 1 if that is incomplete. */
 export async function restoreNamespace(
@@ -77,17 +82,4 @@ async function create(api: ApiConnection, namespace: string, { plural, object }:
     if (plural !== "services" || !isTaken) throw error;
     await send({ ...object, spec: withoutAllocatedAddresses(object.spec) });
   }
-}
-
-function withoutAllocatedAddresses(spec: unknown): AnyRecord {
-  if (!isRecord(spec)) return {};
-  const { clusterIP: _ip, clusterIPs: _ips, healthCheckNodePort: _port, ports, ...rest } = spec;
-  const free = Array.isArray(ports)
-    ? ports.map((port: unknown) => {
-        if (!isRecord(port)) return port;
-        const { nodePort: _, ...others } = port;
-        return others;
-      })
-    : ports;
-  return { ...rest, ports: free };
 }

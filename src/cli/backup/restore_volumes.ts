@@ -1,5 +1,6 @@
 /** The volumes of a namespace that is being restored: reserves the surviving ones, and reports on the others. */
 import type { Backup } from "../../backup/archive.ts";
+import type { AnyRecord } from "../../backup/restored_objects.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -14,7 +15,6 @@ import { readList, readObject } from "../client/object.ts";
 import { waitForObject } from "../client/wait_for_object.ts";
 import { formatError } from "../errors.ts";
 import { type Claim, type ClaimPlan, locationOf, planRestoredClaim, type Volume } from "./restored_claims.ts";
-import type { AnyRecord } from "./restored_objects.ts";
 
 const bindTimeoutMs = 30_000;
 

@@ -1,6 +1,7 @@
 /** Decides which objects of a backed-up namespace are re-created, in which order and with which fields. Pure. */
-import type { BackedUpObject } from "../../backup/objects.ts";
-import { isRecord } from "../../lib/record.ts";
+
+import { isRecord } from "../lib/record.ts";
+import type { BackedUpObject } from "./objects.ts";
 
 export interface RestorableObject {
   readonly plural: string;
@@ -67,7 +68,7 @@ function without(value: unknown, ...names: readonly string[]): Record<string, un
   return Object.fromEntries(Object.entries(record(value)).filter(([name]) => !names.includes(name)));
 }
 
-/** Removes the object's identity, node and binding. restore_volumes.ts decides which volume a claim gets. */
+/** Removes the object's identity, node and binding. The caller decides which volume a claim gets. */
 function renewed(plural: string, object: AnyRecord): AnyRecord {
   const { name, namespace, labels, annotations, finalizers } = record(object.metadata);
   const metadata = { name, namespace, labels, annotations, finalizers };
@@ -106,4 +107,18 @@ function renewed(plural: string, object: AnyRecord): AnyRecord {
     default:
       return whole;
   }
+}
+
+/** A Service's spec without its cluster IPs and node ports. */
+export function withoutAllocatedAddresses(spec: unknown): AnyRecord {
+  if (!isRecord(spec)) return {};
+  const { clusterIP: _ip, clusterIPs: _ips, healthCheckNodePort: _port, ports, ...rest } = spec;
+  const free = Array.isArray(ports)
+    ? ports.map((port: unknown) => {
+        if (!isRecord(port)) return port;
+        const { nodePort: _, ...others } = port;
+        return others;
+      })
+    : ports;
+  return { ...rest, ports: free };
 }
