@@ -5,6 +5,9 @@ import type { Informers } from "../client/informers.ts";
 import type { Clock } from "../env/clock.ts";
 import type { Log } from "../env/log.ts";
 import type { Random } from "../env/random.ts";
+import type { Namespace } from "../kinds/core/namespace.ts";
+import type { PersistentVolumeClaim } from "../kinds/core/persistent_volume_claim.ts";
+import type { AnyKind, Observed } from "../kinds/kind.ts";
 
 /** The dependencies that every controller receives. All controllers share the informers. */
 export interface ControlContext {
@@ -16,6 +19,13 @@ export interface ControlContext {
   /** Default: "cluster.local". */
   readonly clusterDomain?: string | undefined;
   readonly meters?: ControllerMetrics | undefined;
+  readonly deletions?: DeletionHooks | undefined;
+}
+
+/** Keeps what `wherry undelete` needs. If a call rejects, nothing is removed and the call is retried. */
+export interface DeletionHooks {
+  keepNamespace(namespace: Observed<Namespace>, kinds: readonly AnyKind[]): Promise<void>;
+  keepClaim(claim: Observed<PersistentVolumeClaim>): Promise<void>;
 }
 
 export function eventRecorder(context: ControlContext, component: string): EventRecorder {

@@ -12,7 +12,7 @@ import { runServiceAccountController } from "./access/service_account.ts";
 import { type IssueSecretToken, runTokenSecrets } from "./access/token_secrets.ts";
 import { runAutoscalerController } from "./autoscaling/horizontal_pod_autoscaler.ts";
 import type { ReadExtension } from "./autoscaling/metrics.ts";
-import type { ControlContext } from "./context.ts";
+import type { ControlContext, DeletionHooks } from "./context.ts";
 import { runDisruptionController } from "./disruption/disruption.ts";
 import { runStaleDisruptionController } from "./disruption/stale_disruption.ts";
 import { type ApiServiceContext, runApiServiceController } from "./extensions/api_service.ts";
@@ -57,6 +57,7 @@ export interface ControllersOptions {
   readonly random: Random;
   readonly log: Log;
   readonly meters?: ControllerMetrics;
+  readonly deletions?: DeletionHooks | undefined;
   /** The pod network, such as "10.42.0.0/16". Each node gets a /24 of it. */
   readonly clusterCidr: string;
   /** "10.43.0.10": the Service kube-dns has this address. Absent: there is none. */

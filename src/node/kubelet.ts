@@ -20,7 +20,7 @@ import type { PodIdentity } from "./container/names.ts";
 import type { ContainerRuntime } from "./container/runtime.ts";
 import { type Csi, createCsi } from "./csi/csi.ts";
 import type { PluginLink } from "./csi/plugin_link.ts";
-import { Eviction } from "./eviction/eviction.ts";
+import { Eviction, type EvictionOptions } from "./eviction/eviction.ts";
 import { ImageGc } from "./eviction/image_gc.ts";
 import { PulledImages } from "./eviction/pulled_images.ts";
 import { GracefulShutdown } from "./graceful_shutdown.ts";
@@ -62,6 +62,7 @@ import { localStorage } from "./volumes/local_storage.ts";
 import { nfsStorage } from "./volumes/nfs_storage.ts";
 
 export interface KubeletOptions {
+  readonly emptyTrash?: EvictionOptions["emptyTrash"];
   readonly client: Client;
   /** Of this node. Whoever gives it starts it. */
   readonly pods: Informer<Pod>;

@@ -9,6 +9,7 @@ import type { CertificateOptions } from "../control/ingress/certificates.ts";
 import { startScheduler } from "../control/scheduler/scheduler.ts";
 import { describeError } from "../env/log.ts";
 import { idText } from "../store/membership/members_file.ts";
+import { DeletionRecorder } from "../volumes/trash/deletion_recorder.ts";
 import { alertFindings } from "./alerts/alert_findings.ts";
 import { runAlerts } from "./alerts/alert_loop.ts";
 import type { ApiServer } from "./api/api_server.ts";
@@ -114,9 +115,19 @@ export function startControlLoops(
     userAgent: `wherry/${env.version}`,
   };
   const issueSecretToken: IssueSecretToken = (...wish) => api.core.authentication.accounts.issueLegacy(...wish);
-  const startAllControllers = (term: number, signal: AbortSignal) =>
+  const startAllControllers = async (term: number, signal: AbortSignal) => {
+    const deletions = new DeletionRecorder({
+      client: api.leadersClient("system:kube-controller-manager", term),
+      clock,
+      log: log.with({ area: "trash" }),
+      retentionMs: config.trashRetentionMs,
+    });
+    await Promise.all([runControllers(term, deletions, signal), deletions.run(signal)]);
+  };
+  const runControllers = (term: number, deletions: DeletionRecorder, signal: AbortSignal) =>
     startControllers(
       {
+        deletions,
         client: api.leadersClient("system:kube-controller-manager", term),
         clock,
         random,

@@ -80,6 +80,25 @@ test("a StatefulSet's volume is there after its pod, the node's process and the 
   await eventually("the end of the volume", async () => (await kubectl("get", "pv", "-o", "name")) === "", 30_000);
 });
 
+test("a deleted namespace is undeleted with its StatefulSet's data, and a purge frees the disk", async () => {
+  const trash = join(machine.directory, "data", "storage", ".trash");
+  const log = async () => (await machine.kubectl(["-n", "shop", "exec", "db-0", "--", "cat", "/data/log"])).stdout;
+  const lines = async () => (await log()).split("\n").length - 1;
+  await kubectl("create", "namespace", "shop");
+  expect((await machine.kubectl(["-n", "shop", "apply", "-f", "-"], statefulSet)).stderr).toBe("");
+  await eventually("the first start", async () => (await lines()) === 1, 60_000);
+  await kubectl("delete", "namespace", "shop", "--wait=false");
+  expect((await machine.wherry("undelete", "namespace", "shop")).stdout).toContain("data-db-0 is bound to its data");
+  await eventually("a second start on the same data", async () => (await lines()) === 2, 60_000);
+
+  // The claim of the previous test is still in the trash.
+  expect((await machine.wherry("undelete", "--list")).stdout).toContain("pvc/data-db-0");
+  expect((await machine.wherry("volume", "purge", "--all")).stderr).toContain("use --yes");
+  expect(readdirSync(trash)).toHaveLength(2);
+  expect((await machine.wherry("volume", "purge", "--all", "--yes")).stdout).toContain("pvc/data-db-0 purged");
+  expect(readdirSync(trash)).toEqual([]);
+});
+
 test("what the API says in volumes never lies on the disk", async () => {
   await kubectl("create", "secret", "generic", "key", "--from-literal=word=a-word-that-nobody-else-writes");
   const pod = {

@@ -14,6 +14,17 @@ export const volumesCommands: readonly CommandEntry[] = [
         summary: "List volumes with their size and protection",
         load: () => import("../commands/volume/list.ts"),
       },
+      {
+        name: "purge",
+        summary: "Permanently delete volumes from the trash",
+        load: () => import("../commands/volume/purge.ts"),
+      },
     ],
+  },
+  {
+    name: "undelete",
+    group: "nodes",
+    summary: "Bring back a deleted namespace or claim with its data",
+    load: () => import("../commands/volume/undelete.ts"),
   },
 ];

@@ -88,7 +88,9 @@ export function runNamespaceController(
   const enqueue = (namespace: Observed<Namespace>) => {
     if (namespace.metadata.deletionTimestamp !== undefined) queue.add(keyOf(namespace));
   };
-  namespaces.on({ add: enqueue, update: enqueue });
+  /** The UIDs of the terminating namespaces whose objects have been kept for `wherry undelete`. */
+  const kept = new Set<string>();
+  namespaces.on({ add: enqueue, update: enqueue, delete: ({ metadata }) => void kept.delete(metadata.uid) });
 
   const emptyOf = async (kind: AnyKind, namespace: string): Promise<RemainingObjects> => {
     const resource = `${kind.plural}.${kind.group}`;
@@ -113,6 +115,11 @@ export function runNamespaceController(
     if (namespace?.metadata.deletionTimestamp === undefined) return;
     if (!namespace.spec.finalizers?.includes(finalizer)) return;
     const kinds = context.kinds.kinds.filter((kind) => kind.namespaced && isStoredVersion(kind) && canBeEmptied(kind));
+    // A namespace gets its conditions after the first objects were removed.
+    if (!kept.has(namespace.metadata.uid) && !namespace.status.conditions?.length) {
+      await context.deletions?.keepNamespace(namespace, kinds);
+      kept.add(namespace.metadata.uid);
+    }
     // Pods first: while one ends, what it stands on (its ServiceAccount, policies, claims) stays.
     let remainders = [await emptyOf(podKind, name)];
     if (!remains(remainders)) remainders = await Promise.all(kinds.map((kind) => emptyOf(kind, name)));

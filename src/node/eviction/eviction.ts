@@ -24,7 +24,7 @@ import { assess, noPressure, type PressureCondition, type PressureState, resourc
 import { type Candidate, evictionMessage, isCritical, ranked } from "./ranking.ts";
 import type { EvictionSettings } from "./settings.ts";
 import { hasStorageLimit, storageExcess } from "./storage_limits.ts";
-import { amountOf, type Observations } from "./thresholds.ts";
+import { amountOf, type Observations, type Threshold } from "./thresholds.ts";
 
 export interface EvictionOptions {
   readonly settings: EvictionSettings;
@@ -42,6 +42,8 @@ export interface EvictionOptions {
   readonly meters: KubeletMeters;
   readonly nodeName: string;
   readonly dataDir: string;
+  /** Empties the volume trash as far as the threshold requires. Never rejects. */
+  readonly emptyTrash?: ((threshold: Threshold) => Promise<void>) | undefined;
   /** Where the engine keeps images and containers. */
   dockerRootDir(): Promise<string | undefined>;
   pods(): readonly Observed<Pod>[];
@@ -155,7 +157,11 @@ export class Eviction {
     if (resource === "ephemeral-storage" || resource === "inodes") {
       await this.#removeEnded();
       await this.#options.images.removeUnused();
-      if (judge(await this.#observe()).starved === undefined) return [];
+      const still = judge(await this.#observe()).starved;
+      if (still === undefined) return [];
+      await this.#options.emptyTrash?.(still.threshold);
+      // If another threshold is met now, the next pass reclaims for that one first.
+      if (judge(await this.#observe()).starved?.threshold !== still.threshold) return [];
     }
     const candidates = ranked(await this.#candidates(), resource);
     const [first] = candidates;

@@ -39,6 +39,8 @@ export interface LocalPathOptions {
   readonly baseDirectory: string;
   /** Whether a pod on this node still has the PersistentVolume, though the API may have forgotten the pod. */
   readonly isInUse: (volumeName: string) => Promise<boolean>;
+  /** Moves the directory of a deleted volume to the trash. It is not an error if the directory is absent. */
+  readonly discard: (path: string, volume: Observed<PersistentVolume>) => Promise<unknown>;
 }
 
 type Claim = Observed<PersistentVolumeClaim>;
@@ -197,7 +199,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
       if (volume.metadata.deletionTimestamp === undefined)
         await client.delete(persistentVolumeKind, { name }, { preconditions: { uid, resourceVersion } });
       try {
-        await directories.remove(place.path);
+        await options.discard(place.path, volume);
       } catch (error) {
         events.report(volume, "Warning", "VolumeFailedDelete", describeError(error));
         throw error;

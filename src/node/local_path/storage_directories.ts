@@ -10,6 +10,8 @@ export interface StorageDirectories {
   make(path: string): Promise<void>;
   /** Removes the folder with all that is in it; no error when it is absent. Rejects, and removes nothing, while something is mounted there or below. */
   remove(path: string): Promise<void>;
+  /** Renames a directory within its file system, durably. Rejects while something is mounted at or below it. */
+  move(from: string, to: string): Promise<void>;
   /** Removes the folder if nothing is in it; resolves to whether it is gone. */
   removeEmpty(path: string): Promise<boolean>;
   /** Names in a folder; none when it does not exist. */

@@ -20,6 +20,7 @@ import { httpFamilies } from "../../proxy/http_metrics.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { requestsByService } from "../../proxy/traffic/http_requests.ts";
 import { NodeTrafficCollector } from "../../proxy/traffic/node_traffic.ts";
+import type { NodeTrash } from "../../volumes/trash/node_trash.ts";
 import { NodeStatsRecorder } from "../console/node_stats.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Config } from "../process/config.ts";
@@ -40,6 +41,7 @@ export function watchNodePods(
 }
 
 interface KubeletNeeds {
+  readonly trash: NodeTrash;
   readonly access: NodeAccess;
   readonly pods: Informer<Pod>;
   readonly proxy: ProxyController | undefined;
@@ -50,7 +52,7 @@ interface KubeletNeeds {
 }
 
 export async function startKubelet(
-  { access, pods, proxy, runtime, httpMetrics, http }: KubeletNeeds,
+  { access, pods, proxy, runtime, httpMetrics, http, trash }: KubeletNeeds,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -82,6 +84,7 @@ export async function startKubelet(
     resolvConf: async () => (await env.readHostInfo()).resolvConf,
     kernelFiles: env.kernelFiles,
     disks: env.diskStats,
+    emptyTrash: (threshold) => trash.relieve(threshold),
     nodeName: config.nodeName,
     nodeIp: config.nodeIp,
     dataDir: config.dataDir,
@@ -182,7 +185,13 @@ function followPolicies(
 }
 
 /** Volumes on this node's own disk. */
-export function startLocalStorage(access: NodeAccess, config: Config, env: ServerEnv, lifecycle: Lifecycle): void {
+export function startLocalStorage(
+  access: NodeAccess,
+  trash: NodeTrash,
+  config: Config,
+  env: ServerEnv,
+  lifecycle: Lifecycle,
+): void {
   const { clock, random, log, podFiles, storageDirectories } = env;
   const { pods: podsDir } = new KubeletRoot(config.dataDir);
   const running = runLocalPathProvisioner(
@@ -195,6 +204,7 @@ export function startLocalStorage(access: NodeAccess, config: Config, env: Serve
       nodeName: config.nodeName,
       baseDirectory: config.localStoragePath,
       isInUse: (volumeName) => isLocalVolumeInUse(podFiles, podsDir, volumeName),
+      discard: (path, volume) => trash.put({ path, volume, reason: "deleted" }),
     },
     lifecycle.ending,
   );

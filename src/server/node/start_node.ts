@@ -53,11 +53,21 @@ export async function startNode(
   if (pods === undefined) return undefined;
   const runtime = env.containerRuntime(access.clusterUid);
   const { client } = access;
-  await startVolumes({ client, handlers, caller, clock: env.clock, config, env, runtime, pods, lifecycle });
+  const volumes = await startVolumes({
+    client,
+    handlers,
+    caller,
+    clock: env.clock,
+    config,
+    env,
+    runtime,
+    pods,
+    lifecycle,
+  });
   handlers.start();
-  const needs = { access, pods, proxy, runtime, httpMetrics, http: () => http };
+  const needs = { access, pods, proxy, runtime, httpMetrics, http: () => http, trash: volumes.trash };
   const { link, images, ready } = await startKubelet(needs, config, env, lifecycle);
   const kubelet = startNodeStats(link, needs, config, env, lifecycle);
-  if (!config.disable.includes("local-storage")) startLocalStorage(access, config, env, lifecycle);
+  if (!config.disable.includes("local-storage")) startLocalStorage(access, volumes.trash, config, env, lifecycle);
   return { kubelet, images, pods, runtime, ready };
 }

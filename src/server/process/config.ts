@@ -3,6 +3,7 @@
 import { z } from "zod";
 import type { OidcSettings } from "../../api/authentication/oidc_users.ts";
 import type { TolerationSeconds } from "../../kinds/core/pod/admission.ts";
+import { periodMs } from "../../node/eviction/settings.ts";
 import type { NodeSettings } from "../../node/node_settings.ts";
 import { type AcmeSettings, acmeFlagShapes, acmeFlags, acmeSettingsOf } from "./acme_flags.ts";
 import { evictionFlags } from "./eviction_flags.ts";
@@ -68,6 +69,12 @@ export const upCommand: ServerCommand = {
           value: "DIR",
           help: "Directory on a btrfs file system for this node's replicated volumes",
           default: "an image file in DATA-DIR",
+        },
+        {
+          name: "trash-retention",
+          value: "TIME",
+          help: "Time for which deleted volumes, claims and namespaces can be undeleted, such as 12h or 30d; 0 turns the trash off",
+          default: "7d",
         },
         {
           name: "write-kubeconfig",
@@ -294,6 +301,11 @@ const Settings = z.strictObject({
   disable: listed.pipe(z.array(z.enum(parts, { error: `must be one or more of ${parts.join(", ")}` }))).default([]),
   "default-local-storage-path": absolutePath.optional(),
   "volume-pool-path": absolutePath.optional(),
+  "trash-retention": z.coerce
+    .string()
+    .default("7d")
+    .transform((text) => (/^\d{1,5}d$/.test(text) ? Number.parseInt(text, 10) * 86_400_000 : periodMs(text)))
+    .pipe(z.number({ error: "must be a duration such as 12h or 7d, or 0 to turn the trash off" })),
   recover: z.enum(["snapshot", "majority"], { error: "must be snapshot or majority" }).optional(),
   "store-reads": z.enum(["quorum", "lease"], { error: "must be quorum or lease" }).optional(),
   "encrypt-resources": listed
@@ -361,6 +373,8 @@ export interface Config extends NetworkSettings {
   readonly token: string | undefined;
   readonly disable: readonly Part[];
   readonly localStoragePath: string;
+  /** 0 turns the trash off. */
+  readonly trashRetentionMs: number;
   readonly volumePoolPath?: string | undefined;
   /** How reads are made linearisable (store/DESIGN.md). */
   readonly storeReads: "quorum" | "lease";
@@ -473,6 +487,7 @@ export function readConfig(sources: ConfigSources): Config {
     disable: values.disable,
     localStoragePath: values["default-local-storage-path"] ?? `${values["data-dir"]}/storage`,
     volumePoolPath: values["volume-pool-path"],
+    trashRetentionMs: values["trash-retention"],
     storeReads: values["store-reads"] ?? "quorum",
     recover: values.recover,
     encryptResources: values["encrypt-resources"].map((name) => {

@@ -18,6 +18,7 @@ import { createPodNetwork } from "../../node/network/real/pod_network.ts";
 import { removePolicies } from "../../policy/real/kernel_policies.ts";
 import { stopProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
+import { TrashIndex, trashDirectoryName, trashIndexName } from "../../volumes/trash/node_trash.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
 import { lockDataDirectory } from "./host.ts";
 
@@ -34,6 +35,7 @@ const ownEntries = [
   "public-images.json",
   "pulled-images.json",
   "store",
+  trashIndexName,
   "wireguard.key",
   "restic-cache",
   "frozen-containers.json",
@@ -77,6 +79,7 @@ export async function removeNode(
   say: (line: string) => Promise<void>,
 ): Promise<void> {
   const unlock = await lockDataDirectory(dataDir);
+  const trashes = trashDirectoriesOf(dataDir);
   try {
     // On the machine of a witness there may be a node too, with a data directory of its own: what is shared is that one's.
     if (!isOfWitness(dataDir)) await removeFromHost(dataDir, dockerHost, say);
@@ -85,11 +88,18 @@ export async function removeNode(
   } finally {
     await unlock();
   }
+  for (const trash of trashes)
+    if (readdirSync(trash).length === 0) await removeEmpty(trash);
+    else
+      await say(
+        `Deleted volumes were kept in ${trash}, and no longer expire. Delete that directory to free the space.`,
+      );
   const storage = join(dataDir, "storage");
   const volumes = existsSync(storage) ? readdirSync(storage).length : undefined;
   if (volumes === 0) await removeEmpty(storage);
   const others = readdirSync(dataDir).filter((name) => name !== "storage");
-  if (volumes) await say(`Volume data was kept in ${storage}. Delete that directory if you no longer need it.`);
+  if (volumes && readdirSync(storage).some((name) => name !== trashDirectoryName))
+    await say(`Volume data was kept in ${storage}. Delete that directory if you no longer need it.`);
   if (others.length > 0)
     await say(
       `Removed the node's data; ${dataDir} was kept because it contains files that Wherry did not create: ${others.join(", ")}.`,
@@ -139,6 +149,17 @@ export async function removeEmpty(directory: string): Promise<boolean> {
 /** It belongs to a `wherry witness`, which runs nothing on its machine. */
 function isOfWitness(dataDir: string): boolean {
   return existsSync(join(dataDir, "witness")) && !existsSync(join(dataDir, "store"));
+}
+
+function trashDirectoriesOf(dataDir: string): string[] {
+  const bases = new Set([join(dataDir, "storage")]);
+  try {
+    const index = TrashIndex.parse(JSON.parse(readFileSync(join(dataDir, trashIndexName), "utf8")));
+    for (const base of index.baseDirectories) bases.add(base);
+  } catch {
+    // The index does not exist until a volume is deleted, and a damaged one must not stop the uninstall.
+  }
+  return [...bases].map((base) => join(base, trashDirectoryName)).filter((path) => existsSync(path));
 }
 
 function ownEntriesIn(dataDir: string): string[] {

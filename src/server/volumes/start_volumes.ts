@@ -11,6 +11,7 @@ import type { Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { nodeRoute } from "./node_route.ts";
+import { startTrash } from "./start_trash.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
 export interface VolumeOperations {
@@ -46,6 +47,7 @@ export function openVolumeOperations(
 export async function startVolumes(context: VolumeContext) {
   const { handlers, config, env } = context;
   serveVolumeUse(handlers, env.podFiles, new KubeletRoot(config.dataDir).pods);
+  const trash = startTrash(context);
 
-  return {};
+  return { trash };
 }

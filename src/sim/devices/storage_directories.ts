@@ -23,6 +23,10 @@ export class SimStorageDirectories implements StorageDirectories {
     await this.#files.removeTree(path);
   }
 
+  move(from: string, to: string): Promise<void> {
+    return this.#files.moveDirectory(from, to);
+  }
+
   async removeEmpty(path: string): Promise<boolean> {
     if ((await this.#files.list(path)).length > 0) return false;
     await this.#files.removeTree(path);

@@ -106,7 +106,7 @@ test("a claim without a class gets a folder where its pod runs; data outlives th
     await now(client.delete(podKind, web));
     await until("the end of the claim", isGone(persistentVolumeClaimKind, data));
     await until("the end of the volume", async () => (await client.list(persistentVolumeKind)).items.length === 0);
-    expect(await files.list(base)).toEqual([]);
+    expect(await files.list(base)).toEqual([".trash"]);
   });
 });
 
@@ -128,7 +128,7 @@ test("data stays as long as a container has it, also of a pod that was removed b
     node.engine.fail("stop", 0);
     await until("the end of the volume", async () => (await volumes()).length === 0);
     expect([...node.engine.containers.values()].filter(({ state }) => state === "running")).toEqual([]);
-    expect(await files.list(base)).toEqual([]);
+    expect(await files.list(base)).toEqual([".trash"]);
   });
 });
 
@@ -279,7 +279,9 @@ test("wherever the node is cut off, no volume is without its folder, no folder w
       await until("the end of one volume", async () => (await client.list(persistentVolumeKind)).items.length === 2);
       const paths = (await now(volumes())).map(({ spec }) => spec.local?.path ?? "");
       expect(paths.map((path) => path.split("_").at(-1)).sort()).toEqual(others.map(({ name }) => name));
-      expect((await files.list(base)).map((folder) => `${base}/${folder}`)).toEqual([...paths].sort());
+      expect((await files.list(base)).map((folder) => `${base}/${folder}`)).toEqual(
+        [`${base}/.trash`, ...paths].sort(),
+      );
       for (const path of paths) expect(await files.list(path)).toEqual(["file"]);
     });
 });

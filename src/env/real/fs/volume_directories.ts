@@ -1,5 +1,5 @@
 /** The directories of local volumes. Implements the interface in node/local_path/storage_directories.ts. */
-import { chmod, mkdir, open, readdir, rmdir, stat, statfs } from "node:fs/promises";
+import { chmod, mkdir, open, readdir, rename, rmdir, stat, statfs } from "node:fs/promises";
 import { dirname } from "node:path";
 
 import { mountPoints, mountsBelow, runCommand } from "./mounts.ts";
@@ -42,6 +42,13 @@ export const realVolumeDirectories = {
     await syncDirectory(dirname(path)).catch((error: unknown) => {
       if (codeOf(error) !== "ENOENT") throw error;
     });
+  },
+
+  async move(from: string, to: string): Promise<void> {
+    const [mounted] = await mountsBelow(from);
+    if (mounted !== undefined) throw new Error(`Cannot move ${from}: something is mounted at ${mounted}`);
+    await rename(from, to);
+    for (const directory of new Set([dirname(to), dirname(from)])) await syncDirectory(directory);
   },
 
   async removeEmpty(path: string): Promise<boolean> {

@@ -1,0 +1,57 @@
+import { Command } from "@commander-js/extra-typings";
+import { listDeletions, purgeDeletion } from "../../../volumes/trash/deletions.ts";
+import type { Cli } from "../../cli.ts";
+import { readLines } from "../../client/watch.ts";
+import { UsageError } from "../../errors.ts";
+import { parseSubject, trashTable, warnOfUnreachable } from "../../volumes/trash_table.ts";
+import { volumeCluster } from "../../volumes/volume_cluster.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Permanently delete volumes, and the objects that were kept with them, from the trash")
+    .argument("[type]", "namespace (includes its claims that were deleted separately) or pvc")
+    .argument("[name]", "Name of the deleted namespace or claim")
+    .option("--id <id>", 'Purge one deletion, as listed by "wherry undelete --list"')
+    .option("--all", "Purge the trash of all namespaces, or of the one given with -n")
+    .option("-y, --yes", "Do not ask for confirmation")
+    .addHelpText("after", "\nExamples:\n  wherry volume purge namespace shop\n  wherry volume purge --all --yes")
+    .action(async (type, name, { id, all, yes }) => {
+      if ((all === true) === (type !== undefined || id !== undefined))
+        throw new UsageError('give either "namespace NAME", "pvc NAME" or --id, or else --all');
+      const subject = type === undefined ? undefined : await parseSubject(cli, type, name);
+      const namespace = subject?.namespace ?? cli.flags.namespace;
+      const cluster = await volumeCluster(cli);
+      const trash = await listDeletions(cluster, true);
+      const chosen = trash.deletions.filter(
+        (each) =>
+          (id === undefined || each.id === id) &&
+          (namespace === undefined || each.namespace === namespace) &&
+          (subject?.kind !== "pvc" || (each.kind === "pvc" && each.name === subject.name)),
+      );
+      await warnOfUnreachable(cli, trash);
+      if (chosen.length === 0 && !all)
+        throw new Error("nothing in the trash matches. To see what is there: wherry undelete --list");
+      if (chosen.length === 0) await cli.print("There is nothing to purge.");
+      else if (!yes && !(await confirm(cli, trashTable(chosen, cli.env.clock.now()))))
+        return cli.print("Nothing was purged.");
+      for (const deletion of chosen) {
+        await purgeDeletion(cluster, deletion);
+        await cli.print(`${deletion.kind}/${deletion.name} purged (${deletion.id})`);
+      }
+      const mayRemain = all || chosen.some(({ kept, entries }) => entries.length < (kept?.claims.length ?? 0));
+      if (trash.unreachable.size > 0 && mayRemain)
+        throw new Error(
+          `data may remain on ${[...trash.unreachable.keys()].join(", ")}. When it is reachable again, see: wherry undelete --list`,
+        );
+    });
+}
+
+async function confirm(cli: Cli, table: string): Promise<boolean> {
+  const { terminal } = cli.env;
+  if (!terminal.inputIsTerminal)
+    throw new UsageError("cannot ask for confirmation because standard input is not a terminal: use --yes");
+  await cli.print(`This permanently deletes:\n${table}`);
+  await terminal.write("Continue? (yes/no) ");
+  for await (const line of readLines(terminal.input())) return line.trim() === "yes";
+  return false;
+}

@@ -1,0 +1,289 @@
+/** Tests the trash and `wherry undelete` on simulated servers. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { httpConnection } from "../../cli/client/http_connection.ts";
+import { describeError } from "../../env/log.ts";
+import { type StatefulSet, statefulSetKind } from "../../kinds/apps/stateful_set.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { nodeOperationPath } from "../../kinds/storage/node_operations.ts";
+import { storageClassKind } from "../../kinds/storage/storage_class.ts";
+import { nodeCaller } from "../../volumes/operations/caller.ts";
+import { listDeletions, purgeDeletion } from "../../volumes/trash/deletions.ts";
+import { type UndeleteRequest, undelete } from "../../volumes/trash/undelete.ts";
+import { firstServer } from "../fleet.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
+import { SharedNetwork, SimulatedNode } from "../node.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+const namespace = "shop";
+const shop = { kind: "namespace", namespace, name: namespace } as const;
+const firstClaim = { kind: "pvc", namespace, name: "data-db-0" } as const;
+const labels = { app: "db" };
+const password = { password: btoa("correct horse") };
+
+const statefulSet = (replicas: number, storageClassName = "local-path"): StatefulSet => ({
+  metadata: { namespace, name: "db" },
+  spec: {
+    replicas,
+    selector: { matchLabels: labels },
+    template: {
+      metadata: { labels },
+      spec: {
+        affinity: {
+          podAntiAffinity: {
+            requiredDuringSchedulingIgnoredDuringExecution: [
+              { topologyKey: "kubernetes.io/hostname", labelSelector: { matchLabels: labels } },
+            ],
+          },
+        },
+        containers: [{ name: "db", image: "nginx:1", volumeMounts: [{ name: "data", mountPath: "/data" }] }],
+      },
+    },
+    volumeClaimTemplates: [
+      {
+        metadata: { name: "data" },
+        spec: { storageClassName, accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
+      },
+    ],
+  },
+});
+
+async function boot(sim: Simulation, count = 1, flags: readonly string[] = []) {
+  const { clock } = sim;
+  const now = <T>(work: Promise<T>) => clock.complete(work, 300_000);
+  const start = async (each: SimulatedNode) => {
+    await now(each.start());
+    await now(each.server.ready);
+  };
+  const sharedNetwork = new SharedNetwork(sim);
+  const { first: node, flags: join } = await firstServer(sim, sharedNetwork, { flags });
+  const { client } = node;
+  const token = new TextDecoder().decode(await now(node.disk.readFile("/var/lib/wherry/pki/admin.token"))).trim();
+  const unused = undefined as never;
+  const api = httpConnection({
+    access: { server: "https://n1:6443", token } as never,
+    httpClient: { fetch: (url: string, init?: RequestInit) => node.http.fetch(6443, new Request(url, init)) },
+    ...{ clock, webSocketClient: unused, httpRelay: unused, userAgent: "test", requestTimeoutMs: 0, warn() {} },
+  });
+  for (let number = 2; number <= count; number++) {
+    await start(
+      new SimulatedNode(sim, { name: `n${number}`, address: `192.0.2.${number}`, sharedNetwork, flags: join }),
+    );
+  }
+  const { nodes } = sharedNetwork;
+  const caller = nodeCaller(
+    ({ nodeName, operation, body, signal }) =>
+      api.stream({ method: "POST", path: nodeOperationPath(nodeName, operation), body }, signal),
+    clock,
+  );
+  const output: string[] = [];
+  const print = async (line: string) => void output.push(line);
+  const context = { client, caller, clock, print, warn: print };
+  const until = async (what: string, condition: () => Promise<boolean>) => {
+    for (let tries = 0; !(await now(condition().catch(() => false))); tries++) {
+      if (tries > 600) throw new Error(`Timed out waiting for ${what}`);
+      await clock.advance(200);
+    }
+  };
+  /** The file that a running pod has in its volume. */
+  const fileOf = async (ordinal: number) => {
+    const name = { namespace, name: `db-${ordinal}` };
+    await until(`the pod ${name.name}`, async () => (await client.get(podKind, name)).status.phase === "Running");
+    const { metadata, spec } = await now(client.get(podKind, name));
+    const { engine, files } = nodes.find((each) => each.name === spec.nodeName) ?? node;
+    const container = [...engine.containers.values()].find(({ config }) => config.pod.uid === metadata.uid);
+    const path = `${container?.config.mounts.find(({ containerPath }) => containerPath === "/data")?.hostPath}/file`;
+    return { text: files.text(path), write: (text: string) => files.writeFile(path, Buffer.from(text), 0o644) };
+  };
+  const deletions = async () => (await now(listDeletions(context))).deletions;
+  return {
+    ...{ node, nodes, client, clock, api, context, output, now, start, until, fileOf, deletions },
+    async install(text: string, set = statefulSet(count)) {
+      await now(client.create(namespaceKind, { metadata: { name: namespace, labels } }));
+      await now(client.create(statefulSetKind, set));
+      for (let ordinal = 0; ordinal < count; ordinal++) await (await fileOf(ordinal)).write(`${text} ${ordinal}`);
+    },
+    async deleteNamespace() {
+      await now(client.delete(namespaceKind, shop));
+      await until("the deletion", () => client.get(namespaceKind, shop).then(() => false, isNotFound));
+      await clock.advance(3000);
+    },
+    /** Whether it was complete, or the error. */
+    undelete: (request: UndeleteRequest) => now(undelete(context, request).catch(describeError)),
+  };
+}
+
+test("a namespace comes back with its objects and data after a key rotation and a power cut", () =>
+  simulate(1, async (sim) => {
+    const { node, client, api, now, start, install, fileOf, deleteNamespace, undelete, deletions } = await boot(sim);
+    await install("orders");
+    const owner = await now(client.create(configMapKind, { metadata: { namespace, name: "owner" }, data: labels }));
+    const reference = { apiVersion: "v1", kind: "ConfigMap", name: "owner", controller: true };
+    const ownerReferences = [{ ...reference, uid: owner.metadata.uid }];
+    await now(client.create(secretKind, { metadata: { namespace, name: "db", ownerReferences }, data: password }));
+    await deleteNamespace();
+    expect(await deletions()).toMatchObject([{ ...shop, entries: [{ nodeName: "n1" }] }]);
+    await now(api.json({ method: "POST", path: "/wherry/v1/encryption-keys" }));
+    node.cutPower();
+    await start(node);
+
+    expect(await undelete(shop)).toBe(true);
+    expect((await fileOf(0)).text).toBe("orders 0");
+    const { uid } = (await now(client.get(configMapKind, { namespace, name: "owner" }))).metadata;
+    expect(await now(client.get(secretKind, { namespace, name: "db" }))).toMatchObject({
+      metadata: { ownerReferences: [{ ...reference, uid }] },
+      data: password,
+    });
+    expect(await deletions()).toEqual([]);
+    expect(await undelete(shop)).toContain("is not in the trash");
+
+    // The undeleted volume goes to the trash like any other.
+    await deleteNamespace();
+    expect(await undelete(shop)).toBe(true);
+    expect((await fileOf(0)).text).toBe("orders 0");
+  }));
+
+test("objects that are deleted right after their namespace, as by kubectl delete -f, come back too", () =>
+  simulate(1, async (sim) => {
+    const { client, now, install, fileOf, undelete } = await boot(sim);
+    await install("orders");
+    await now(
+      Promise.all([client.delete(namespaceKind, shop), client.delete(statefulSetKind, { namespace, name: "db" })]),
+    );
+    expect(await undelete(shop)).toBe(true);
+    expect((await fileOf(0)).text).toBe("orders 0");
+  }));
+
+test("a claim that its StatefulSet created again is replaced only on request, and can be swapped back", () =>
+  simulate(1, async (sim) => {
+    const { client, clock, now, install, fileOf, undelete } = await boot(sim);
+    await install("old");
+    await now(client.delete(persistentVolumeClaimKind, firstClaim));
+    await now(client.delete(podKind, { namespace, name: "db-0" }));
+    await clock.advance(40_000);
+    const empty = await fileOf(0);
+    expect(empty.text).toBeUndefined();
+    await empty.write("new");
+    expect(await undelete(firstClaim)).toContain("add --replace");
+    expect((await now(client.list(persistentVolumeKind))).items).toHaveLength(1);
+    for (const text of ["old 0", "new"]) {
+      expect(await undelete({ ...firstClaim, replace: true })).toBe(true);
+      expect((await fileOf(0)).text).toBe(text);
+    }
+  }));
+
+test("one of several deletions must be chosen, and a purged volume is an error, never an empty volume", () =>
+  simulate(1, async (sim) => {
+    const { client, clock, context, now, install, fileOf, deleteNamespace, undelete, deletions } = await boot(sim);
+    for (const text of ["first", "second"]) {
+      await install(text);
+      await deleteNamespace();
+    }
+    const [second, first] = await deletions();
+    if (first === undefined || second === undefined) throw new Error("two deletions were expected");
+    expect(await undelete(shop)).toContain(`--id ${first.id}`);
+    await now(purgeDeletion(context, { ...second, kept: undefined }));
+    expect(await undelete({ ...shop, id: second.id })).toContain("it expired, was purged");
+    expect(await now(client.get(namespaceKind, shop).catch(isNotFound))).toBe(true);
+
+    expect(await undelete({ ...shop, id: second.id, partial: true })).toBe(false);
+    await clock.advance(20_000);
+    expect((await now(client.get(podKind, { namespace, name: "db-0" }))).status.phase).toBe("Pending");
+    expect((await now(client.list(persistentVolumeKind))).items).toEqual([]);
+
+    expect(await undelete({ ...shop, id: first.id, replace: true })).toBe(true);
+    expect((await fileOf(0)).text).toBe("first 0");
+    await now(purgeDeletion(context, second));
+    expect((await now(client.list(secretKind, { labelSelector: "wherry.io/deletion" }))).items).toEqual([]);
+  }));
+
+test("an undelete that is interrupted at any write is finished by repeating it", () =>
+  simulate(1, async (sim) => {
+    const { client, context, now, install, fileOf, deleteNamespace, undelete: finish } = await boot(sim);
+    await install("orders");
+    for (let allowed = 0, isDone = false; !isDone; allowed++) {
+      await deleteNamespace();
+      let writes = 0;
+      const interrupted = <T extends object>(target: T) =>
+        new Proxy(target, {
+          get:
+            (_, method: string) =>
+            (...args: unknown[]) =>
+              /^(create|patch|delete|call)/.test(method) &&
+              !JSON.stringify(args).includes("trash-list") &&
+              ++writes > allowed
+                ? Promise.reject(new Error("interrupted"))
+                : Reflect.apply(Reflect.get(target, method) as () => unknown, target, args),
+        });
+      const faulty = { ...context, client: interrupted(client), caller: interrupted(context.caller) };
+      isDone = await now(undelete(faulty, shop).catch(() => false));
+      if (!isDone) expect(await finish(shop)).toBe(true);
+      expect((await fileOf(0)).text).toBe("orders 0");
+    }
+  }));
+
+test("a retained volume is bound again", () =>
+  simulate(1, async (sim) => {
+    const { client, now, install, fileOf, deleteNamespace, undelete } = await boot(sim);
+    const retain = { metadata: { name: "retain" }, provisioner: "rancher.io/local-path", reclaimPolicy: "Retain" };
+    await now(client.create(storageClassKind, retain));
+    await install("orders", statefulSet(1, "retain"));
+    await deleteNamespace();
+    expect(await undelete(shop)).toBe(true);
+    expect((await fileOf(0)).text).toBe("orders 0");
+  }));
+
+test("volumes on three nodes come back, also if one node is down at first", () =>
+  simulate(1, async (sim) => {
+    const { nodes, clock, start, install, fileOf, deleteNamespace, undelete } = await boot(sim, 3);
+    await install("orders");
+    await deleteNamespace();
+    const [, , third] = nodes;
+    if (third === undefined) throw new Error("three nodes were expected");
+    third.cutPower();
+    await clock.advance(10_000);
+    expect(await undelete(shop)).toContain("its data is on node n3, which is unreachable");
+    expect(await undelete({ ...shop, partial: true })).toBe(false);
+    await start(third);
+    expect(await undelete(shop)).toBe(true);
+    for (const ordinal of [0, 1, 2]) expect((await fileOf(ordinal)).text).toBe(`orders ${ordinal}`);
+  }));
+
+test("under disk pressure the trash is emptied before a pod is evicted", () =>
+  simulate(1, async (sim) => {
+    const { node, client, clock, now, install, deleteNamespace, deletions } = await boot(sim);
+    await install("old");
+    await deleteNamespace();
+    await install("new");
+    const pod = { namespace, name: "db-0" };
+    const { uid } = (await now(client.get(podKind, pod))).metadata;
+    const { stats } = node.diskStats;
+    node.diskStats.fileSystem = async () =>
+      (await node.files.list("/var/lib/wherry/storage/.trash")).length > 0 ? { ...stats, availableBytes: 0 } : stats;
+    await clock.advance(30_000);
+    expect(await deletions()).toMatchObject([{ entries: [] }]);
+    expect(await now(client.get(podKind, pod))).toMatchObject({ metadata: { uid }, status: { phase: "Running" } });
+  }));
+
+test("objects beyond the size limit are named, and kept objects expire", () =>
+  simulate(1, async (sim) => {
+    const { client, clock, now, deleteNamespace, undelete, deletions } = await boot(sim, 1, ["--trash-retention=10m"]);
+    await now(client.create(namespaceKind, { metadata: { name: namespace } }));
+    const noise = Buffer.from(sim.random.bytes(60_000)).toString("base64");
+    for (let index = 0; index < 9; index++) {
+      const data = { text: noise.repeat(12) + "x".repeat(index) };
+      await now(client.create(configMapKind, { metadata: { namespace, name: `big-${index}` }, data }));
+    }
+    await deleteNamespace();
+    expect((await deletions())[0]?.kept?.parts).toBeGreaterThan(1);
+    expect(await undelete(shop)).toContain("not kept: configmaps/big-8 (");
+    await clock.advance(21 * 60_000);
+    expect((await now(client.list(secretKind, { labelSelector: "wherry.io/deletion" }))).items).toEqual([]);
+  }));
