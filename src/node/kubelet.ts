@@ -67,6 +67,8 @@ export interface KubeletOptions {
   /** Of this node. Whoever gives it starts it. */
   readonly pods: Informer<Pod>;
   readonly runtime: ContainerRuntime;
+  /** The last monotonic time at which the fence had the pod frozen. Probes do not kill a frozen pod. */
+  readonly lastFrozenMs?: (podUid: string) => number | undefined;
   readonly podNetwork: PodNetwork;
   readonly clock: Clock;
   readonly random: Random;
@@ -244,6 +246,7 @@ class NodeKubelet implements Kubelet {
       storage,
       meters,
       probeEffects: { runtime, http: options.http, dialer: options.dialer, clock },
+      lastFrozenMs: options.lastFrozenMs,
       gate: options.gate,
       policies,
       events,

@@ -11,6 +11,7 @@ import type { PolicyLink } from "../policy/policy_view.ts";
 import type { HostListeningPort, ProxyLink } from "../proxy/state.ts";
 import type { ReadFlows } from "../proxy/traffic/kernel_flow.ts";
 import type { Restic } from "../volumes/backup/restic.ts";
+import type { Guard } from "../volumes/fencing/guard.ts";
 import type { Pool } from "../volumes/pool/pool.ts";
 import type { ApiPortEnv } from "./api/api_port.ts";
 import type { KubeletsEnv } from "./api/kubelets.ts";
@@ -27,6 +28,8 @@ export interface ServerEnv extends ApiPortEnv, KubeletsEnv, EmbeddedDatastoreEnv
   /** Absent where no program can be run, as in the simulator. */
   readonly restic?: Restic;
   readonly podNetwork: PodNetwork;
+  /** Freezes the pods of volumes whose lease has expired. */
+  readonly guard: Guard;
   /** Load balancers' addresses that this machine answers for. */
   readonly addressLink: AddressLink;
   readonly policyLink: PolicyLink;

@@ -11,6 +11,7 @@ import type { DockerVolumes } from "../node/image_volumes/docker_volumes.ts";
 import { type Config, readConfig } from "../server/process/config.ts";
 import { type Server, startServer } from "../server/server.ts";
 import { SimulatedDisk } from "./devices/disk.ts";
+import { SimGuard } from "./devices/guard.ts";
 import { SimDialer, SimPodFiles, SimPower, simHostInfo } from "./devices/host.ts";
 import { relayBy, SimulatedHttp } from "./devices/http.ts";
 import { SimDiskStats, SimKernelFiles } from "./devices/kernel_files.ts";
@@ -75,6 +76,7 @@ export class SimulatedNode {
   readonly config: Config;
   readonly disk: SimulatedDisk;
   readonly engine: SimDocker;
+  readonly guard: SimGuard;
   readonly network: SimPodNetwork;
   /** Load balancers' addresses that it answers for. */
   readonly addresses = new SimAddresses(() => this.sharedNetwork.neighboursOf(this));
@@ -141,6 +143,11 @@ export class SimulatedNode {
       registry: options.registry ?? [],
       note: (text) => trace.note(text),
     });
+    this.guard = new SimGuard(clock, this.engine, () => {
+      trace.note(`the watchdog resets node ${this.name}`);
+      this.cutPower();
+      this.engine.restart();
+    });
     this.kernelFiles = new SimKernelFiles(clock, this.engine);
     this.network = new SimPodNetwork(clock, (podUid) =>
       [...this.engine.sandboxes.values()].some(({ config, state }) => config.pod.uid === podUid && state === "running"),
@@ -199,6 +206,7 @@ export class SimulatedNode {
         containerRuntime: (clusterUid) => lifetime.bind(this.engine.forCluster(clusterUid)),
         ...(dockerVolumes === undefined ? {} : { dockerVolumes: () => lifetime.bind(dockerVolumes) }),
         podNetwork: lifetime.bind(this.network),
+        guard: lifetime.bind(this.guard),
         addressLink: lifetime.bind(this.addresses),
         policyLink: lifetime.bind(this.policies),
         shutdownInhibitor: new SimPower(),
@@ -285,7 +293,7 @@ export class SimulatedNode {
   /** Whether something at a pod's address would accept a connection. */
   answers(address: string): boolean {
     for (const [uid, taken] of this.network.wired()) {
-      if (taken.split("/")[0] !== address) continue;
+      if (taken.split("/")[0] !== address || this.engine.frozenPods.has(uid)) continue;
       for (const { config, state } of this.engine.containers.values())
         if (config.pod.uid === uid && state === "running") return true;
     }

@@ -60,6 +60,11 @@ export class VirtualMachine {
     return machine;
   }
 
+  /** False after a reset, because QEMU exits instead of rebooting. */
+  get isRunning(): boolean {
+    return this.#process?.exitCode === null && this.#process.signalCode === null;
+  }
+
   #path(name: string): string {
     return join(this.#directory, name);
   }

@@ -102,6 +102,7 @@ export class PodWorker {
     );
     this.#prober = new Prober({
       effects: context.probeEffects,
+      lastFrozenMs: () => context.lastFrozenMs?.(identity.uid),
       tried: (container, probe, passed) => context.meters.probed(identity, container, probe, passed),
       changed: () => {
         // A try that fails does not stir this up, and neither an unready pod nor a hung container can wait for its pause.

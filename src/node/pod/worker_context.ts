@@ -45,6 +45,7 @@ export interface WorkerContext extends SourcesOptions {
   readonly storage: PodStorage;
   readonly meters: KubeletMeters;
   readonly probeEffects: ProbeEffects;
+  readonly lastFrozenMs?: ((podUid: string) => number | undefined) | undefined;
   readonly gate: EndpointGate;
   readonly policies: PolicyGate;
   readonly events: EventRecorder;

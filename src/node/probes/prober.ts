@@ -3,10 +3,19 @@ import { sleep } from "../../env/clock.ts";
 import type { AnyContainer } from "../container/environment.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import type { ProbeState } from "../pod/actions.ts";
-import { type AnyProbe, type ProbeEffects, type ProbeTarget, runHandler, withVariables } from "./handlers.ts";
+import {
+  type AnyProbe,
+  type ProbeEffects,
+  type ProbeResult,
+  type ProbeTarget,
+  runHandler,
+  withVariables,
+} from "./handlers.ts";
 
 export interface ProberOptions {
   readonly effects: ProbeEffects;
+  /** The last monotonic time at which the pod was frozen; the current time while it is. */
+  lastFrozenMs?(): number | undefined;
   /** Told of every try. */
   tried(container: string, probe: string, passed: boolean): void;
   /** The state of a container has changed. */
@@ -121,8 +130,17 @@ export class Prober {
     let last: boolean | undefined;
     let inRow = 0;
     while (!signal.aborted) {
-      const { ok, message, isWarning } = await runHandler(effects, handler, target, (probe.timeoutSeconds ?? 1) * 1000);
+      const beganMs = clock.monotonicMs();
+      const wasFrozen = () => (this.#options.lastFrozenMs?.() ?? Number.NEGATIVE_INFINITY) >= beganMs;
+      const { ok, message, isWarning }: ProbeResult = wasFrozen()
+        ? { ok: false, message: "the pod is frozen, because this node's lease on its volume has expired" }
+        : await runHandler(effects, handler, target, (probe.timeoutSeconds ?? 1) * 1000);
       if (signal.aborted) return;
+      // A frozen pod is not ready, but restarting it would not help.
+      if (!ok && name !== "readiness" && wasFrozen()) {
+        await sleep(clock, (probe.periodSeconds ?? 10) * 1000, signal);
+        continue;
+      }
       this.#options.tried(target.container.name, title, ok);
       inRow = ok === last ? inRow + 1 : 1;
       last = ok;

@@ -20,6 +20,7 @@ import { httpFamilies } from "../../proxy/http_metrics.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { requestsByService } from "../../proxy/traffic/http_requests.ts";
 import { NodeTrafficCollector } from "../../proxy/traffic/node_traffic.ts";
+import type { Fence } from "../../volumes/fencing/fence.ts";
 import type { NodeTrash } from "../../volumes/trash/node_trash.ts";
 import { NodeStatsRecorder } from "../console/node_stats.ts";
 import type { Lifecycle } from "../lifecycle.ts";
@@ -46,13 +47,14 @@ interface KubeletNeeds {
   readonly pods: Informer<Pod>;
   readonly proxy: ProxyController | undefined;
   readonly runtime: ContainerRuntime;
+  readonly fence: Fence;
   readonly httpMetrics: ProxyLink["figures"];
   /** What the proxy was told to serve as HTTP. */
   readonly http: () => HttpState | undefined;
 }
 
 export async function startKubelet(
-  { access, pods, proxy, runtime, httpMetrics, http, trash }: KubeletNeeds,
+  { access, pods, proxy, runtime, fence, httpMetrics, http, trash }: KubeletNeeds,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -69,6 +71,7 @@ export async function startKubelet(
     networkClient: access.proxyClient,
     runtime: await withImageVolumes({ access, pods, runtime }, config, env, lifecycle),
     imagePeers: access.imagePeers,
+    lastFrozenMs: (podUid) => fence.lastFrozenMs(podUid),
     podNetwork: env.podNetwork,
     policies: followPolicies(access, podCidr, proxy, config, env, lifecycle),
     power: env.shutdownInhibitor,

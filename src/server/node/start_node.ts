@@ -12,6 +12,7 @@ import { withHttpObserver } from "../../proxy/traffic/http_requests.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
+import { startFencing } from "../volumes/start_fencing.ts";
 import { startVolumes, type VolumeOperations } from "../volumes/start_volumes.ts";
 import type { NodeAccess } from "./node_access.ts";
 import { startKubelet, startLocalStorage, startNodeStats, watchNodePods } from "./start_kubelet.ts";
@@ -51,7 +52,8 @@ export async function startNode(
     if (!config.disable.includes("load-balancer")) announceAddresses(access, config, withPorts, lifecycle);
   }
   if (pods === undefined) return undefined;
-  const runtime = env.containerRuntime(access.clusterUid);
+  const unfenced = env.containerRuntime(access.clusterUid);
+  const { fence, runtime } = await startFencing({ access, pods, runtime: unfenced }, config, env, lifecycle);
   const { client } = access;
   const volumes = await startVolumes({
     client,
@@ -61,11 +63,12 @@ export async function startNode(
     config,
     env,
     runtime,
+    fence,
     pods,
     lifecycle,
   });
   handlers.start();
-  const needs = { access, pods, proxy, runtime, httpMetrics, http: () => http, trash: volumes.trash };
+  const needs = { access, pods, proxy, runtime, fence, httpMetrics, http: () => http, trash: volumes.trash };
   const { link, images, ready } = await startKubelet(needs, config, env, lifecycle);
   const kubelet = startNodeStats(link, needs, config, env, lifecycle);
   if (!config.disable.includes("local-storage")) startLocalStorage(access, volumes.trash, config, env, lifecycle);

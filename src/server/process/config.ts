@@ -202,6 +202,12 @@ export const upCommand: ServerCommand = {
           help: "Time that new pods stay on a node that is unreachable before they are evicted, unless they have their own toleration; set it on every server",
           default: "300",
         },
+        {
+          name: "watchdog-device",
+          value: "PATH",
+          help: "Watchdog that resets this host if the pods of a volume with failoverAfter cannot be stopped; softdog is loaded if the device is missing.\nnone: fail over without a watchdog, at the risk of two writers if the guard process fails",
+          default: "/dev/watchdog",
+        },
       ],
     },
     { title: "Eviction and image garbage collection", settings: evictionFlags },
@@ -338,6 +344,10 @@ const Settings = z.strictObject({
   "history-maxsize": z.coerce.number().int().min(1).default(32),
   "default-not-ready-toleration-seconds": tolerationSeconds,
   "default-unreachable-toleration-seconds": tolerationSeconds,
+  "watchdog-device": z
+    .string()
+    .regex(/^(none|\/dev\/\S+)$/, "must be a device such as /dev/watchdog1, or none")
+    .default("/dev/watchdog"),
   ...nodeFlagShapes,
 });
 
@@ -400,6 +410,8 @@ export interface Config extends NetworkSettings {
   /** Of what happened in the cluster; 0 days: none is kept. */
   readonly history: { readonly maxDays: number; readonly maxSizeMb: number };
   readonly tolerationSeconds: TolerationSeconds;
+  /** A path, or "none" if the owner accepts fencing by the guard alone. */
+  readonly watchdogDevice: string;
   readonly node: NodeSettings;
   readonly logLevel: "debug" | "info" | "warn" | "error";
   readonly logFormat: "text" | "json";
@@ -512,6 +524,7 @@ export function readConfig(sources: ConfigSources): Config {
       notReady: values["default-not-ready-toleration-seconds"],
       unreachable: values["default-unreachable-toleration-seconds"],
     },
+    watchdogDevice: values["watchdog-device"],
     node,
     logLevel: values["log-level"],
     logFormat: values["log-format"],

@@ -18,6 +18,7 @@ import { createPodNetwork } from "../../node/network/real/pod_network.ts";
 import { removePolicies } from "../../policy/real/kernel_policies.ts";
 import { stopProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
+import { removeGuard } from "../../volumes/fencing/real/guard_process.ts";
 import { TrashIndex, trashDirectoryName, trashIndexName } from "../../volumes/trash/node_trash.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
 import { lockDataDirectory } from "./host.ts";
@@ -116,6 +117,8 @@ async function removeFromHost(
   say: (line: string) => Promise<void>,
 ): Promise<void> {
   const { log, clock } = realEnv({ logLevel: "error", logFormat: "text" });
+  // Docker cannot stop a container that is frozen.
+  await removeGuard(dataDir, clock, log);
   const clusterUid = clusterUidOf(dataDir);
   if (clusterUid === undefined) await say("The node never started a container.");
   else {

@@ -33,6 +33,8 @@ import { connectProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { bootedPath } from "../../proxy/dataplane/systemd_scope.ts";
 import { lazyRestic } from "../../volumes/backup/real/lazy_restic.ts";
+import { GuardProcess, guardDirectory } from "../../volumes/fencing/real/guard_process.ts";
+import { prepareWatchdog } from "../../volumes/fencing/real/watchdog.ts";
 import { BtrfsPool } from "../../volumes/pool/real/btrfs_pool.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import { type Server, startServer } from "../server.ts";
@@ -116,6 +118,14 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     defaultPrivateAddress,
     join(config.dataDir, "wireguard.key"),
   );
+  const { watchdogDevice } = config;
+  const guard = new GuardProcess({
+    directory: guardDirectory(config.dataDir),
+    watchdog: watchdogDevice === "none" ? undefined : () => prepareWatchdog(watchdogDevice),
+    systemd: existsSync(bootedPath),
+    clock: env.clock,
+    log: env.log.with({ area: "fencing" }),
+  });
   const dockerHost = config.dockerHost ?? "unix:///var/run/docker.sock";
   const start = (present: Config): Promise<Server> =>
     startServer(present, {
@@ -135,6 +145,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       podNetwork,
       restic: lazyRestic({ cacheDirectory: join(config.dataDir, "restic-cache") }),
       addressLink,
+      guard,
       policyLink: new KernelPolicies(),
       shutdownInhibitor: createShutdownInhibitor({ clock: env.clock, log: env.log.with({ area: "power" }) }),
       podFiles: realPodFiles,

@@ -3,6 +3,7 @@ import type { Informer } from "../../client/informer.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import type { Fence } from "../../volumes/fencing/fence.ts";
 import type { NodeCaller, OperationHandlers } from "../../volumes/operations/operation.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Config } from "../process/config.ts";
@@ -19,6 +20,7 @@ export interface VolumeContext {
   readonly config: Config;
   readonly env: ServerEnv;
   readonly runtime: ContainerRuntime;
+  readonly fence: Pick<Fence, "renewOnlyIf">;
   /** This node's pods. The informer may not have synced yet. */
   readonly pods: Informer<Pod>;
   readonly lifecycle: Lifecycle;

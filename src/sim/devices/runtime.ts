@@ -93,6 +93,8 @@ export class SimDocker {
   readonly #registry: Set<string>;
   readonly sandboxes = new Map<string, SimSandbox>();
   readonly containers = new Map<string, SimContainer>();
+  /** The pods that the fencing guard has frozen. Their containers are listed as running, but cannot write. */
+  readonly frozenPods = new Set<string>();
   readonly #listeners = new Set<(event: RuntimeEvent | "cut") => void>();
   handlers: readonly RuntimeHandler[] = ["", "runc"].map((name) => ({ name, recursiveReadOnly: true }));
   /** Of every image. */
@@ -583,6 +585,8 @@ class SimRuntime implements ContainerRuntime {
     await this.#engine.begin("exec", 60, 90);
     if (this.#container(containerId).state !== "running")
       throw new RuntimeError("Unknown", `the container ${containerId} is not running`);
+    if (this.#engine.frozenPods.has(this.#container(containerId).config.pod.uid))
+      throw new RuntimeError("Unknown", `the container ${containerId} is frozen`);
     const process = this.#engine.startProcess(options.command, () => undefined);
     if (!options.stdin) process.endStdin();
     const { timeoutMs } = options;

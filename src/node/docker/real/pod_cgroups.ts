@@ -1,6 +1,6 @@
 /**
- * The cgroup of a pod that has pod-level limits. Docker creates it as the parent of the containers' cgroups, but does
- * not set limits on it.
+ * The cgroup of a pod that has pod-level limits or is fenced. Docker creates it as the parent of the containers'
+ * cgroups, but does not set limits on it.
  */
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -65,7 +65,7 @@ async function setSliceLimits(slice: string, { cpuQuotaMicros, memoryBytes }: Po
     ...(memoryBytes === undefined ? [] : [`MemoryMax=${memoryBytes}`]),
     ...(cpuQuotaMicros === undefined ? [] : [`CPUQuota=${(cpuQuotaMicros * 100) / periodMicros}%`]),
   ];
-  await systemctl("set-property", "--runtime", slice, ...properties);
+  if (properties.length > 0) await systemctl("set-property", "--runtime", slice, ...properties);
 }
 
 /** Docker leaves it behind. Nothing of the pod may be running: stopping a slice kills what is in it. */

@@ -1,0 +1,38 @@
+/** Starts the fence. It comes before the kubelet, which must start containers through the runtime that it returns. */
+import { EventRecorder } from "../../client/events.ts";
+import { Informer } from "../../client/informer.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import { Fence } from "../../volumes/fencing/fence.ts";
+import { FencedPods } from "../../volumes/fencing/fenced_pods.ts";
+import { fencedRuntime } from "../../volumes/fencing/fenced_runtime.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { NodeAccess } from "../node/node_access.ts";
+import type { Config } from "../process/config.ts";
+import type { ServerEnv } from "../server_env.ts";
+
+export async function startFencing(
+  { access, pods, runtime }: { access: NodeAccess; pods: Informer<Pod>; runtime: ContainerRuntime },
+  { nodeName }: Config,
+  env: ServerEnv,
+  lifecycle: Lifecycle,
+): Promise<{ readonly fence: Fence; readonly runtime: ContainerRuntime }> {
+  const { client } = access;
+  const { clock, random, guard } = env;
+  const log = env.log.with({ area: "fencing" });
+  const events = new EventRecorder({ client, clock, log, component: "volume-fencing", host: nodeName });
+  const fencedPods = new FencedPods(runtime, guard);
+  const fence = new Fence({ client, events, guard, pods: fencedPods, runtime, nodeName, clock, log });
+  await fence.recover();
+  const volumes = new Informer(persistentVolumeKind, { client, clock, random, log });
+  volumes.on({
+    add: (volume) => fence.observe(volume),
+    update: (volume) => fence.observe(volume),
+    delete: (volume) => fence.observe(volume, true),
+  });
+  lifecycle.run("fenced volumes", volumes.run(lifecycle.ending));
+  lifecycle.run("volume leases", fence.run(lifecycle.ending));
+  lifecycle.first("automatic failover", () => fence.disarm());
+  return { fence, runtime: fencedRuntime(runtime, { fence, fencedPods, client, pods }) };
+}

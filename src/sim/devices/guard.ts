@@ -1,0 +1,90 @@
+/** The fencing guard and the watchdog of a simulated host. They outlive the node's process, as the real ones do. */
+import { type Clock, sleep, type Timer } from "../../env/clock.ts";
+import { type Guard, type GuardOrder, watchdogSeconds } from "../../volumes/fencing/guard.ts";
+import type { SimDocker } from "./runtime.ts";
+
+/** The real guard checks its orders this often. */
+const tickMs = 250;
+
+export class SimGuard implements Guard {
+  /** A fault if false: the guard cannot be started. */
+  hasWatchdog = true;
+  readonly #clock: Clock;
+  readonly #docker: SimDocker;
+  readonly #resetHost: () => void;
+  #orders: readonly GuardOrder[] | undefined;
+  #isRunning = false;
+  /** The next expiry of a lease, or the watchdog's if the guard has died. */
+  #timer: Timer | undefined;
+
+  constructor(clock: Clock, docker: SimDocker, resetHost: () => void) {
+    this.#clock = clock;
+    this.#docker = docker;
+    this.#resetHost = resetHost;
+  }
+
+  get isRunning(): boolean {
+    return this.#isRunning;
+  }
+
+  nowMs(): number {
+    return this.#clock.monotonicMs();
+  }
+
+  async inherited(): Promise<readonly GuardOrder[] | undefined> {
+    return this.#orders;
+  }
+
+  async canFreeze(podUid: string): Promise<boolean> {
+    return this.#sandboxesOf(podUid).some(({ config }) => config.limits !== undefined);
+  }
+
+  async enforce(orders: readonly GuardOrder[]): Promise<void> {
+    if (this.hasWatchdog || this.#orders !== undefined) {
+      this.#orders = orders;
+      this.#isRunning = true;
+      this.#apply();
+      await sleep(this.#clock, tickMs);
+    }
+    if (!this.hasWatchdog) throw new Error("the simulated host has no watchdog");
+  }
+
+  async release(): Promise<void> {
+    this.reboot();
+  }
+
+  /** A fault: the guard dies. Unless the node starts another, the watchdog resets the host. */
+  crash(): void {
+    if (!this.#isRunning) return;
+    this.#isRunning = false;
+    this.#timer?.cancel();
+    this.#timer = this.#clock.schedule(watchdogSeconds * 1000, () => {
+      this.#resetHost();
+      this.reboot();
+    });
+  }
+
+  /** The guard and its orders are gone. Call it together with `SimDocker.restart`, which stops the containers. */
+  reboot(): void {
+    this.#timer?.cancel();
+    this.#orders = undefined;
+    this.#isRunning = false;
+    this.#docker.frozenPods.clear();
+  }
+
+  #sandboxesOf(podUid: string) {
+    return [...this.#docker.sandboxes.values()].filter(({ config }) => config.pod.uid === podUid);
+  }
+
+  #apply(): void {
+    this.#timer?.cancel();
+    this.#docker.frozenPods.clear();
+    const waitsMs: number[] = [];
+    for (const { podUid, until } of this.#orders ?? []) {
+      if (until === "kill") for (const { id } of this.#sandboxesOf(podUid)) this.#docker.endSandbox(id);
+      else if (until <= this.nowMs()) this.#docker.frozenPods.add(podUid);
+      else waitsMs.push(until - this.nowMs());
+    }
+    if (waitsMs.length > 0) this.#timer = this.#clock.schedule(Math.min(...waitsMs) + tickMs, () => this.#apply());
+  }
+}

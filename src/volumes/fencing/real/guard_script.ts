@@ -1,0 +1,105 @@
+/**
+ * The guard's program; ../DESIGN.md explains why it is a bash script. Its only argument is its directory, with:
+ *
+ * - `orders`: the line "1 SEQUENCE run|exit WATCHDOG|none", where 1 is the format's version, and then a line
+ *   "UNTIL POD EPOCHS CGROUP CGROUP" for each pod. UNTIL is an uptime in hundredths of a second, "kill" or "thaw". The
+ *   cgroups are the directories that Docker's two cgroup drivers would use.
+ * - `status`: "SEQUENCE ok|pending|no-watchdog". With "pending", a pod that must be frozen is not frozen yet.
+ * - `pid`: the guard's process. A guard that finds another process there exits.
+ */
+export const guardScript = `# Wherry's fencing guard. It freezes pods whose volume lease has expired.
+cd "$1" || exit 1
+shopt -s globstar nullglob
+opened=none reported= terminated=
+trap 'terminated=1' TERM INT
+trap '' HUP PIPE
+echo $$ >pid
+# A pipe that never has data, so that read can wait without starting a process.
+exec 4<> <(:)
+
+read_clock() {
+  IFS='. ' read -r seconds hundredths _ </proc/uptime && now=$((seconds * 100 + 10#$hundredths))
+}
+
+# Succeeds if every process in the cgroup is frozen.
+freeze() {
+  if [[ -e $1/freezer.state ]]; then
+    echo FROZEN >"$1/freezer.state" && read -r state <"$1/freezer.state" && [[ $state == FROZEN ]]
+  else
+    echo 1 >"$1/cgroup.freeze" || return 1
+    while read -r state; do [[ $state == 'frozen 1' ]] && return 0; done <"$1/cgroup.events"
+    return 1
+  fi
+}
+
+thaw() {
+  if [[ -e $1/freezer.state ]]; then
+    read -r state <"$1/freezer.self_freezing" && [[ $state == 1 ]] && echo THAWED >"$1/freezer.state"
+  else
+    read -r state <"$1/cgroup.freeze" && [[ $state == 1 ]] && echo 0 >"$1/cgroup.freeze"
+  fi
+}
+
+# Frozen processes cannot fork, so none is missed. With cgroups v1, they exit only when they are thawed.
+kill_all() {
+  freeze "$1" || return 1
+  for file in "$1"/**/cgroup.procs; do
+    while read -r pid; do ((pid > 1)) && kill -KILL "$pid"; done <"$file"
+  done
+  thaw "$1"
+  return 0
+}
+
+# The character V tells the driver that this close is deliberate.
+close_watchdog() {
+  [[ $opened == none ]] || { printf V >&3; exec 3>&-; }
+  opened=none
+}
+
+feed_watchdog() {
+  [[ $opened == "$watchdog" ]] || close_watchdog
+  [[ $watchdog == none ]] && return 0
+  if [[ $opened == none ]]; then
+    [[ -e $watchdog ]] && { exec 3>>"$watchdog"; } 2>error || return 1
+    opened=$watchdog
+  fi
+  printf . >&3
+}
+
+apply_orders() {
+  read -r version sequence action watchdog && [[ $version == 1 ]] || return 1
+  result=ok
+  while read -r until _ _ cgroupfs systemd; do
+    for cgroup in "$cgroupfs" "$systemd"; do
+      [[ -d $cgroup ]] || continue
+      if [[ $until == thaw ]]; then thaw "$cgroup"
+      elif [[ $until == kill ]]; then kill_all "$cgroup" || result=pending
+      elif [[ -z $stopping ]] && ((now < until)); then thaw "$cgroup"
+      else freeze "$cgroup" || result=pending
+      fi
+    done
+  done
+  return 0
+}
+
+while read -r owner <pid && [[ $owner == "$$" ]]; do
+  stopping=$terminated
+  if read_clock && apply_orders <orders; then
+    began=$now
+    # After a slow pass, a lease that was valid at its start may have expired.
+    if [[ $result == ok ]] && read_clock && ((now - began < 100)); then
+      feed_watchdog
+      if [[ $action == exit || -n $stopping ]]; then
+        close_watchdog
+        [[ $action == exit ]] && echo "$sequence ok" >status
+        exit 0
+      fi
+    else
+      result=pending
+    fi
+    [[ $action == exit || $opened == "$watchdog" ]] || result=no-watchdog
+    [[ $reported == "$sequence $result" ]] || { echo "$sequence $result" >status && reported="$sequence $result"; }
+  fi
+  read -r -t 0.25 -u 4
+done
+`;
