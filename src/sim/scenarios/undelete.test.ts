@@ -8,12 +8,14 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
+import { resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { nodeOperationPath } from "../../kinds/storage/node_operations.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { nodeCaller } from "../../volumes/operations/caller.ts";
 import { listDeletions, purgeDeletion } from "../../volumes/trash/deletions.ts";
+import { NodeTrash } from "../../volumes/trash/node_trash.ts";
 import { type UndeleteRequest, undelete } from "../../volumes/trash/undelete.ts";
 import { firstServer } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
@@ -229,6 +231,42 @@ test("an undelete that is interrupted at any write is finished by repeating it",
     }
   }));
 
+test("if the objects cannot be kept, the deletion goes on and the claim can still be undeleted", () =>
+  simulate(1, async (sim) => {
+    const { client, clock, now, install, fileOf, deleteNamespace, undelete, deletions } = await boot(sim);
+    const quota = { metadata: { namespace: "kube-system", name: "none" }, spec: { hard: { secrets: "0" } } };
+    await now(client.create(resourceQuotaKind, quota));
+    await install("orders");
+    const startMs = clock.monotonicMs();
+    await deleteNamespace();
+    expect(clock.monotonicMs() - startMs).toBeLessThan(10_000);
+    expect(await deletions()).toMatchObject([{ ...firstClaim, kept: undefined }]);
+    expect(await undelete(firstClaim)).toContain("the namespace shop does not exist");
+    await now(client.create(namespaceKind, { metadata: { name: namespace } }));
+    expect(await undelete(firstClaim)).toBe(true);
+    await now(client.create(statefulSetKind, statefulSet(1)));
+    expect((await fileOf(0)).text).toBe("orders 0");
+  }));
+
+test("data that a restore replaced can be swapped back in", () =>
+  simulate(1, async (sim) => {
+    const { node, client, now, install, fileOf, undelete } = await boot(sim);
+    await install("replaced");
+    const [volume] = (await now(client.list(persistentVolumeKind))).items;
+    if (volume === undefined) throw new Error("a volume was expected");
+    const trash = new NodeTrash({
+      ...{ clock: sim.clock, random: sim.random, log: sim.log, disk: node.disk, diskStats: node.diskStats },
+      ...{ directories: node.folders, dataDir: node.config.dataDir, baseDirectory: node.config.localStoragePath },
+      ...{ retentionMs: 1, thresholds: [] },
+    });
+    await now(trash.put({ path: volume.spec.local?.path ?? "", reason: "restored", volume }));
+    await (await fileOf(0)).write("restored");
+    for (const text of ["replaced 0", "restored"]) {
+      expect(await undelete({ ...firstClaim, replace: true })).toBe(true);
+      expect((await fileOf(0)).text).toBe(text);
+    }
+  }));
+
 test("a retained volume is bound again", () =>
   simulate(1, async (sim) => {
     const { client, now, install, fileOf, deleteNamespace, undelete } = await boot(sim);
@@ -240,11 +278,16 @@ test("a retained volume is bound again", () =>
     expect((await fileOf(0)).text).toBe("orders 0");
   }));
 
-test("volumes on three nodes come back, also if one node is down at first", () =>
+test("volumes on three nodes come back after the leader was lost, also if one node is down at first", () =>
   simulate(1, async (sim) => {
-    const { nodes, clock, start, install, fileOf, deleteNamespace, undelete } = await boot(sim, 3);
+    const { node, nodes, client, clock, now, start, install, fileOf, undelete } = await boot(sim, 3);
     await install("orders");
-    await deleteNamespace();
+    await now(client.delete(namespaceKind, shop));
+    await clock.advance(50);
+    node.cutPower();
+    await clock.advance(10_000);
+    await start(node);
+    await clock.advance(40_000);
     const [, , third] = nodes;
     if (third === undefined) throw new Error("three nodes were expected");
     third.cutPower();

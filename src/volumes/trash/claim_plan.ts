@@ -5,6 +5,7 @@ import { editable, type Observed } from "../../kinds/kind.ts";
 import { compareQuantities, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { localPathLocation } from "../../kinds/storage/local_path.ts";
+import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import type { NodeEntry, TrashContents } from "./deletions.ts";
@@ -37,6 +38,9 @@ export interface ClaimState {
   readonly present: Volume | undefined;
 }
 
+/** The node whose trash a volume goes to; undefined if it does not go to one. */
+export const nodeOf = (volume: Volume) => localPathLocation(volume)?.nodeName ?? replicaRecordOf(volume)?.holder;
+
 export function planData(state: ClaimState, trash: TrashContents): DataPlan {
   const { claim, entry, present, current } = state;
   const name = claim.spec.volumeName ?? "";
@@ -50,7 +54,7 @@ export function planData(state: ClaimState, trash: TrashContents): DataPlan {
   const isReleased = claimRef?.uid !== undefined && claimRef.uid !== "" && claimRef.uid !== current?.metadata.uid;
   const isDeleted = isReleased && policy === "Delete" && present.status.phase !== "Failed";
   const recovery = recoveryOf(present);
-  const nodeName = recovery?.nodeName ?? localPathLocation(present)?.nodeName ?? "";
+  const nodeName = recovery?.nodeName ?? nodeOf(present) ?? "";
   if ((isDeleted || recovery !== undefined) && trash.unreachable.has(nodeName)) return unreachable(nodeName);
   if (isDeleted || present.metadata.deletionTimestamp !== undefined)
     return { action: "wait", why: `its volume ${name} is still being deleted` };
@@ -73,7 +77,7 @@ function missing({ claim, oldVolume }: ClaimState, trash: TrashContents): DataPl
   const because = (why: string): DataPlan => ({ action: "missing", why });
   const volume = `its volume ${claim.spec.volumeName}`;
   if (imageVolumeOf(claim) !== undefined) return because("its data was in a Docker volume, which has no trash");
-  const nodeName = oldVolume && localPathLocation(oldVolume)?.nodeName;
+  const nodeName = oldVolume && nodeOf(oldVolume);
   if (oldVolume?.spec.persistentVolumeReclaimPolicy === "Retain")
     return because(`${volume} was retained, but the PersistentVolume was deleted; create it again`);
   if (nodeName === undefined) {

@@ -27,7 +27,7 @@ const maxDeletionBytes = 8 * 2 ** 20;
 /** All deletions, after compression. The store keeps them in memory. */
 const maxTotalBytes = 24 * 2 ** 20;
 const maxDeletions = 200;
-/** A deletion waits at most this long for its objects to be kept. */
+/** After failing for this long, the next try lets the deletion go on. */
 const retryForMs = 30_000;
 const expireEveryMs = 3_600_000;
 const neverKept = new Set(["events", "endpointslices", "leases", "controllerrevisions"]);
@@ -132,7 +132,8 @@ export class DeletionRecorder {
       }
     } catch (error) {
       this.#failingSince.set(uid, since);
-      if (!isLastTry) throw error;
+      // A quota or an admission policy that denies the Secret would deny it again.
+      if (!isLastTry && !hasCode(error, 400, 403, 422)) throw error;
       log.warn("deleting without keeping the objects for wherry undelete", { ...subject, error: describeError(error) });
     }
     this.#failingSince.delete(uid);

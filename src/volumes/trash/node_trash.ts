@@ -7,7 +7,7 @@ import type { Random } from "../../env/random.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
 import { KeyedMutex } from "../../node/csi/keyed_mutex.ts";
-import { isMet } from "../../node/eviction/pressure.ts";
+import { conditionOf, isMet } from "../../node/eviction/pressure.ts";
 import type { Threshold } from "../../node/eviction/thresholds.ts";
 import type { StorageDirectories } from "../../node/local_path/storage_directories.ts";
 import type { DiskStats } from "../../node/metrics/disk_stats.ts";
@@ -152,6 +152,7 @@ export class NodeTrash implements Trash {
 
   /** Purges entries, oldest first, while their own file system is below the threshold. Never rejects. */
   async relieve(threshold: Threshold): Promise<void> {
+    if (conditionOf(threshold.signal) !== "DiskPressure") return;
     await this.#logFailure(async () => {
       for (const entry of await this.#records())
         if (await this.#isShort(entry, [threshold])) await this.#logFailure(() => this.#purge(entry, "disk pressure"));

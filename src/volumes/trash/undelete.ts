@@ -7,7 +7,6 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
-import { localPathLocation } from "../../kinds/storage/local_path.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { isRecord } from "../../lib/record.ts";
@@ -17,6 +16,7 @@ import {
   claimFor,
   type DataPlan,
   fits,
+  nodeOf,
   planData,
   recoveryAnnotation,
   type Volume,
@@ -184,7 +184,10 @@ function keepForRepetition({ client }: UndeleteContext, deletion: Deletion, obje
   const claims = claimsIn(objects).map(({ spec }) => ({ name, uid: id, volumeName: spec.volumeName ?? "" }));
   const times = { deletedAtMs, retentionMs: expiresAtMs - deletedAtMs };
   const about = { id, kind, namespace, name, ...times, objectCount: 1, claims, omitted: [] };
-  return saveKept(client, about, packContents({ objects, volumes: [] }));
+  return saveKept(client, about, packContents({ objects, volumes: [] })).catch((error: unknown) => {
+    // A policy that denies the record does not stop the undelete.
+    if (!(error instanceof StatusError && error.code < 500)) throw error;
+  });
 }
 
 async function planClaims(
@@ -259,7 +262,7 @@ async function checkReplaceable(
   const name = current.spec.volumeName;
   const volume = await orUndefined(context.client.get(persistentVolumeKind, { name }));
   if (volume === undefined || volume.spec.persistentVolumeReclaimPolicy !== "Delete") return;
-  if ((trash.retentionMs.get(localPathLocation(volume)?.nodeName ?? "") ?? 0) === 0)
+  if ((trash.retentionMs.get(nodeOf(volume) ?? "") ?? 0) === 0)
     throw reject(
       `and its volume ${name} might not go to a trash. Set its reclaim policy to Retain, or delete the claim`,
     );
