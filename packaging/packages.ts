@@ -20,6 +20,7 @@ Maintainer: The Wherry project
 Installed-Size: ${kilobytes}
 Depends: nftables, iproute2, util-linux
 Recommends: docker.io | docker-ce, restic (>= 0.14)
+Suggests: btrfs-progs
 Section: admin
 Priority: optional
 Description: Kubernetes in one executable, for small Docker hosts

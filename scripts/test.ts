@@ -158,6 +158,7 @@ async function endToEnd(): Promise<void> {
 
 const testPrograms = {
   ...nodeDependencies,
+  btrfs: "btrfs-progs",
   conntrack: "conntrack",
   curl: "curl",
   etcd: "etcd-server",

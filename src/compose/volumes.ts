@@ -7,6 +7,7 @@ import { filesToKind, filesToObject } from "./files_as_objects.ts";
 import { objectName } from "./names.ts";
 import type { FileSpec, ServiceSpec, VolumeSpec } from "./service_spec.ts";
 import type { Tree } from "./short_syntax.ts";
+import { storageClassOf } from "./storage_class.ts";
 import { bytes } from "./units.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -97,13 +98,13 @@ async function mount(
   const options = isRecord(described.driver_opts) ? described.driver_opts : {};
   const direct = ofDriver(options);
   if (direct !== undefined) return found.add(direct, { ...mountOf, ...subPath });
-  const unread = Object.keys(options).filter((key) => key !== "size");
+  const unread = Object.keys(options).filter((key) => !["size", "class", "failover"].includes(key));
   if (unread.length > 0)
     context.note(
       `volumes.${source}.driver_opts (${unread.join(", ")}) are ignored, because only NFS and bind options are supported: the volume becomes an empty PersistentVolumeClaim`,
     );
   const claim = objectName(String(described.name ?? source));
-  if (described.external !== true) claimOf(context, claim, options.size);
+  if (described.external !== true) claimOf(context, claim, options.size, storageClassOf(source, options));
   found.isSingle = true;
   found.add({ persistentVolumeClaim: { claimName: claim } }, { ...mountOf, ...subPath });
 }
@@ -120,13 +121,17 @@ function ofDriver({ type, o, device }: Tree): Fields | undefined {
   return undefined;
 }
 
-function claimOf({ add, labels }: Context, name: string, size: unknown): void {
+function claimOf({ add, labels }: Context, name: string, size: unknown, storageClassName?: string): void {
   const storage = size === undefined ? claimSize : bytes(String(size), `volumes.${name}`);
   add({
     apiVersion: "v1",
     kind: "PersistentVolumeClaim",
     metadata: { name, labels },
-    spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage } } },
+    spec: {
+      accessModes: ["ReadWriteOnce"],
+      resources: { requests: { storage } },
+      ...(storageClassName === undefined ? {} : { storageClassName }),
+    },
   });
 }
 

@@ -39,6 +39,7 @@ import { runAttachments } from "./storage/attachments.ts";
 import { runEphemeralVolumes } from "./storage/ephemeral_volumes.ts";
 import { runExpansionController } from "./storage/expansion.ts";
 import { runLocalPathController } from "./storage/local_path.ts";
+import { runReplicatedClassController } from "./storage/replicated_classes.ts";
 import { runStorageProtectionController } from "./storage/storage_protection.ts";
 import { runVolumeBinder } from "./storage/volume_binder.ts";
 import { runCronJobController } from "./workloads/cron_job/controller.ts";
@@ -153,7 +154,9 @@ function startAllOthers(
     runClusterRoleAggregation(context, signal),
     runTokenSecrets(context, signal),
     runCertificateSigning(context, signal),
-    ...(context.localStorage ? [runLocalPathController(context, signal)] : []),
+    ...(context.localStorage
+      ? [runLocalPathController(context, signal), runReplicatedClassController(context, signal)]
+      : []),
     ...(context.ingress ? [runIngressController({ ...context, httpPorts, hasAddressPool }, signal)] : []),
     ...(context.ingress && certificates ? [runCertificates({ ...context, certificates }, signal)] : []),
     ...(loadBalancer ? [runLoadBalancerController({ ...context, loadBalancer, httpPorts }, signal)] : []),

@@ -2,6 +2,7 @@
  * The kubelet of one node. It runs a worker for each pod that is bound to the node, removes orphaned containers, and
  * maintains the Node object and its Lease. All effects are injected, so the simulator runs this same file.
  */
+
 import type { Client } from "../client/client.ts";
 import { EventRecorder } from "../client/events.ts";
 import type { Informer } from "../client/informer.ts";
@@ -60,6 +61,7 @@ import { allocatableOf } from "./status/node_status.ts";
 import { hostPathStorage } from "./volumes/host_path.ts";
 import { localStorage } from "./volumes/local_storage.ts";
 import { nfsStorage } from "./volumes/nfs_storage.ts";
+import type { StoragePlugin } from "./volumes/storage_plugin.ts";
 
 export interface KubeletOptions {
   readonly emptyTrash?: EvictionOptions["emptyTrash"];
@@ -77,6 +79,8 @@ export interface KubeletOptions {
   readonly dialer: Dialer;
   readonly files: PodFiles;
   readonly plugins: PluginLink;
+  /** Built-in CSI drivers. */
+  readonly storagePlugins?: readonly StoragePlugin[];
   readonly hostInfo: HostInfo;
   /** The node's resolv.conf as it is now: networks change it. */
   readonly resolvConf: () => Promise<string>;
@@ -232,6 +236,7 @@ class NodeKubelet implements Kubelet {
       localStorage(options.files),
       hostPathStorage({ files: options.files, directory: this.#directory }),
       nfsStorage(options.files),
+      ...(options.storagePlugins ?? []),
       this.#csi.storage,
     ]);
     this.#context = {

@@ -15,6 +15,30 @@ export const volumesCommands: readonly CommandEntry[] = [
         load: () => import("../commands/volume/list.ts"),
       },
       {
+        name: "snapshot",
+        summary: "Manage the snapshots of a replicated volume",
+        example: "wherry volume snapshot create data-db-0 before-upgrade",
+        subcommands: [
+          { name: "create", summary: "Take a snapshot", load: () => import("../commands/volume/snapshot_create.ts") },
+          {
+            name: "list",
+            aliases: ["ls"],
+            summary: "List snapshots and kept data",
+            load: () => import("../commands/volume/snapshot_list.ts"),
+          },
+          {
+            name: "delete",
+            summary: "Permanently delete a snapshot",
+            load: () => import("../commands/volume/snapshot_delete.ts"),
+          },
+        ],
+      },
+      {
+        name: "rollback",
+        summary: "Roll a replicated volume back to a snapshot",
+        load: () => import("../commands/volume/rollback.ts"),
+      },
+      {
         name: "purge",
         summary: "Permanently delete volumes from the trash",
         load: () => import("../commands/volume/purge.ts"),

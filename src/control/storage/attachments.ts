@@ -9,6 +9,7 @@ import { editable } from "../../kinds/kind.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
 import { csiDriverKind } from "../../kinds/storage/csi_driver.ts";
 import { attachedVolumeName, attachmentName } from "../../kinds/storage/csi_names.ts";
+import { replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { volumeAttachmentKind } from "../../kinds/storage/volume_attachment.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import type { ObservedPod } from "../pod_state.ts";
@@ -80,7 +81,7 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
         const volume = volumes.byKey(claim?.spec.volumeName ?? "");
         const csi = volume?.spec.csi;
         if (volume === undefined || csi === undefined || volume.spec.claimRef?.uid !== claim?.metadata.uid) continue;
-        if (drivers.byKey(csi.driver)?.spec.attachRequired === false) continue;
+        if (csi.driver === replicatedDriver || drivers.byKey(csi.driver)?.spec.attachRequired === false) continue;
         const known = wanted.get(volume.metadata.name);
         if (known !== undefined) known.pods.push(pod);
         else wanted.set(volume.metadata.name, { volume, driver: csi.driver, handle: csi.volumeHandle, pods: [pod] });

@@ -4,6 +4,7 @@ import { WorkQueue } from "../../client/workqueue.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { compareQuantities, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { localPathProvisioner } from "../../kinds/storage/local_path.ts";
+import { replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { type Claim, requestOf } from "./volume_match.ts";
@@ -34,7 +35,8 @@ export function runExpansionController(context: ControlContext, signal: AbortSig
 /** Local volumes grow at once, by their node. */
 function wantsMore(claim: Claim): boolean {
   const { metadata, status } = claim;
-  const isLocal = metadata.annotations?.[volumeAnnotations.provisioner] === localPathProvisioner;
+  const provisioner = metadata.annotations?.[volumeAnnotations.provisioner];
+  const isLocal = provisioner === localPathProvisioner || provisioner === replicatedDriver;
   const has = parseQuantity(status.capacity?.storage ?? "0");
   return !isLocal && status.phase === "Bound" && compareQuantities(requestOf(claim), has) > 0;
 }

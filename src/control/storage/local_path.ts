@@ -13,6 +13,7 @@ import {
   localPathLocation,
   localPathProvisioner,
 } from "../../kinds/storage/local_path.ts";
+import { replicaRecordOf, replicatedDriver, replicatedFinalizer } from "../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
@@ -41,11 +42,12 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
   queue.add(theClass);
 
   const lookAtClaim = (claim: Claim) => {
-    const isOurs = claim.metadata.annotations?.[volumeAnnotations.provisioner] === localPathProvisioner;
+    const provisioner = claim.metadata.annotations?.[volumeAnnotations.provisioner];
+    const isOurs = provisioner === localPathProvisioner || provisioner === replicatedDriver;
     if (isOurs && !claim.spec.volumeName) queue.add(keyOf(claim));
   };
   const lookAtVolume = (volume: StoredVolume) => {
-    if (localPathLocation(volume) !== undefined) queue.add(volume.metadata.name);
+    if (locationOf(volume) !== undefined) queue.add(volume.metadata.name);
   };
   const lookAtAll = () => {
     for (const claim of claims.list()) lookAtClaim(claim);
@@ -93,7 +95,7 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
   };
 
   const reconcileVolume = async (volume: StoredVolume) => {
-    const place = localPathLocation(volume);
+    const place = locationOf(volume);
     if (place === undefined || nodes.get(undefined, place.nodeName) !== undefined) return;
     const isWanted = volume.status.phase === "Released" && volume.spec.persistentVolumeReclaimPolicy === "Delete";
     if (volume.metadata.deletionTimestamp === undefined) {
@@ -103,7 +105,9 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
     }
     if (volume.status.phase === "Bound") return;
     const copy = editable(volume);
-    copy.metadata.finalizers = copy.metadata.finalizers?.filter((each) => each !== localPathFinalizer);
+    copy.metadata.finalizers = copy.metadata.finalizers?.filter(
+      (each) => each !== localPathFinalizer && each !== replicatedFinalizer,
+    );
     await client.update(persistentVolumeKind, copy);
   };
 
@@ -119,6 +123,12 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
   return runController({ ...context, name: "local-path", queue, synced, reconcile }, signal);
 }
 
+/** The node that provisioned or holds a local or replicated volume, and must delete its data. */
+function locationOf(volume: StoredVolume): { readonly nodeName: string; readonly path: string } | undefined {
+  const holder = replicaRecordOf(volume)?.holder;
+  return holder === undefined ? localPathLocation(volume) : { nodeName: holder, path: "its data in the pool" };
+}
+
 function isReady({ metadata, status }: Observed<Node>): boolean {
   const isThere = status.conditions?.some((condition) => condition.type === "Ready" && condition.status === "True");
   return metadata.deletionTimestamp === undefined && isThere === true;
@@ -126,7 +136,7 @@ function isReady({ metadata, status }: Observed<Node>): boolean {
 
 /** Of those that take pods the one with the fewest local volumes; of equals the first by name. */
 function emptiestNode(nodes: readonly Observed<Node>[], volumes: readonly StoredVolume[]): string | undefined {
-  const places = volumes.map((volume) => localPathLocation(volume)?.nodeName);
+  const places = volumes.map((volume) => locationOf(volume)?.nodeName);
   const [best] = nodes
     .filter((node) => isReady(node) && !node.spec.unschedulable)
     .map(({ metadata: { name } }) => ({ name, count: places.filter((place) => place === name).length }))

@@ -8,7 +8,7 @@ import type { StoragePlugin, VolumeRequest } from "./storage_plugin.ts";
 import { VolumeError } from "./volume_error.ts";
 
 /** An empty directory for each volume that the pod's containers may be using. */
-const markersDir = (root: string) => `${root}/local-volumes`;
+export const markersDir = (root: string) => `${root}/local-volumes`;
 /** Where the kubelet mounts local volumes, and backup agents look for them. Older versions kept the markers here. */
 const mountsDir = (root: string) => `${root}/volumes/kubernetes.io~local-volume`;
 /** Where the kubelet links block devices. */

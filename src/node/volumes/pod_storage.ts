@@ -89,9 +89,11 @@ export class PodStorage {
     throw new VolumeError(metadata.name, "no matching NodeSelectorTerms", undefined, step);
   }
 
-  #pluginFor(source: object): StoragePlugin | undefined {
+  #pluginFor(source: DeepReadonly<Volume> | Observed<PersistentVolume>["spec"]): StoragePlugin | undefined {
     const named = new Set(Object.entries(source).flatMap(([field, value]) => (value === undefined ? [] : [field])));
-    return this.#plugins.find((plugin) => named.has(plugin.source));
+    return this.#plugins.find(
+      ({ source: field, driver }) => named.has(field) && (driver === undefined || driver === source.csi?.driver),
+    );
   }
 
   async #wanted(

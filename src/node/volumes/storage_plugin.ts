@@ -34,6 +34,8 @@ export interface VolumeRequest {
 export interface StoragePlugin {
   /** The field that names the storage: "nfs". */
   readonly source: string;
+  /** For the source "csi": the only driver that this plugin serves. */
+  readonly driver?: string;
   /**
    * Makes the storage ready for the pod and resolves to its path on this node: a folder, or a device for a volume of mode Block. Called before
    * containers are made, and again after a restart of Wherry or of the pod's sandbox: what is there already is no error.

@@ -14,6 +14,7 @@ import { runLocalPathProvisioner } from "../../node/local_path/provisioner.ts";
 import { noEndpointGate } from "../../node/network/endpoint_gate.ts";
 import { bridgeName } from "../../node/network/pod_rules.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
+import type { StoragePlugin } from "../../node/volumes/storage_plugin.ts";
 import { PolicyController } from "../../policy/controller.ts";
 import type { ProxyController } from "../../proxy/controller.ts";
 import { httpFamilies } from "../../proxy/http_metrics.ts";
@@ -43,6 +44,7 @@ export function watchNodePods(
 
 interface KubeletNeeds {
   readonly trash: NodeTrash;
+  readonly storagePlugins: readonly StoragePlugin[];
   readonly access: NodeAccess;
   readonly pods: Informer<Pod>;
   readonly proxy: ProxyController | undefined;
@@ -54,7 +56,7 @@ interface KubeletNeeds {
 }
 
 export async function startKubelet(
-  { access, pods, proxy, runtime, fence, httpMetrics, http, trash }: KubeletNeeds,
+  { access, pods, proxy, runtime, fence, httpMetrics, http, trash, storagePlugins }: KubeletNeeds,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -77,6 +79,7 @@ export async function startKubelet(
     power: env.shutdownInhibitor,
     files: env.podFiles,
     plugins: env.plugins,
+    storagePlugins,
     dialer: env.dialer,
     http: env.httpClient,
     gate: proxy ?? noEndpointGate,

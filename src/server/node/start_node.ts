@@ -68,7 +68,7 @@ export async function startNode(
     lifecycle,
   });
   handlers.start();
-  const needs = { access, pods, proxy, runtime, fence, httpMetrics, http: () => http, trash: volumes.trash };
+  const needs = { access, pods, proxy, runtime, fence, httpMetrics, http: () => http, ...volumes };
   const { link, images, ready } = await startKubelet(needs, config, env, lifecycle);
   const kubelet = startNodeStats(link, needs, config, env, lifecycle);
   if (!config.disable.includes("local-storage")) startLocalStorage(access, volumes.trash, config, env, lifecycle);

@@ -1,4 +1,5 @@
 /** `wherry uninstall`: removes what a node put on the host. Like up.ts, it wires up real I/O. */
+
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { rm, rmdir } from "node:fs/promises";
 import { join } from "node:path";
@@ -19,6 +20,8 @@ import { removePolicies } from "../../policy/real/kernel_policies.ts";
 import { stopProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { removeGuard } from "../../volumes/fencing/real/guard_process.ts";
+import { poolImageName } from "../../volumes/pool/pool_files.ts";
+import { releasePool } from "../../volumes/pool/real/release_pool.ts";
 import { TrashIndex, trashDirectoryName, trashIndexName } from "../../volumes/trash/node_trash.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
 import { lockDataDirectory } from "./host.ts";
@@ -84,6 +87,9 @@ export async function removeNode(
   try {
     // On the machine of a witness there may be a node too, with a data directory of its own: what is shared is that one's.
     if (!isOfWitness(dataDir)) await removeFromHost(dataDir, dockerHost, say);
+    const keptImage = await releasePool(dataDir);
+    if (keptImage !== undefined)
+      await say(`Replicated volumes were kept in ${keptImage}. Delete that file if you no longer need them.`);
     for (const entry of ownEntriesIn(dataDir).filter((name) => name !== "lock"))
       await removeUnlessMounted(join(dataDir, entry));
   } finally {
@@ -98,14 +104,14 @@ export async function removeNode(
   const storage = join(dataDir, "storage");
   const volumes = existsSync(storage) ? readdirSync(storage).length : undefined;
   if (volumes === 0) await removeEmpty(storage);
-  const others = readdirSync(dataDir).filter((name) => name !== "storage");
+  const others = readdirSync(dataDir).filter((name) => name !== "storage" && name !== poolImageName);
   if (volumes && readdirSync(storage).some((name) => name !== trashDirectoryName))
     await say(`Volume data was kept in ${storage}. Delete that directory if you no longer need it.`);
   if (others.length > 0)
     await say(
       `Removed the node's data; ${dataDir} was kept because it contains files that Wherry did not create: ${others.join(", ")}.`,
     );
-  else if (existsSync(storage)) await say("Removed the node's other data.");
+  else if (readdirSync(dataDir).length > 0) await say("Removed the node's other data.");
   else if (await removeEmpty(dataDir)) await say(`Removed ${dataDir}.`);
   else await say(`Removed the node's data; ${dataDir} was kept because it is a mount point.`);
 }

@@ -1,4 +1,5 @@
 /** Connects the parts of `volumes/` to a node. Each part has its own `start_*.ts` file in this directory. */
+
 import type { VolumeService } from "../../api/volume_service.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { serveVolumeUse } from "../../volumes/hold/volume_use.ts";
@@ -11,6 +12,7 @@ import type { Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { nodeRoute } from "./node_route.ts";
+import { startPool } from "./start_pool.ts";
 import { startTrash } from "./start_trash.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
@@ -48,6 +50,7 @@ export async function startVolumes(context: VolumeContext) {
   const { handlers, config, env } = context;
   serveVolumeUse(handlers, env.podFiles, new KubeletRoot(config.dataDir).pods);
   const trash = startTrash(context);
+  const pool = startPool(context, trash);
 
-  return { trash };
+  return { storagePlugins: [pool.plugin], trash };
 }

@@ -6,6 +6,12 @@ export interface PoolLocation {
   readonly poolPath?: string | undefined;
 }
 
+export const poolImageName = "pool.img";
+
 export function poolFiles({ dataDir, poolPath }: PoolLocation) {
-  return { root: poolPath ?? `${dataDir}/pool`, image: `${dataDir}/pool.img`, expectedId: `${dataDir}/pool-id` };
+  return {
+    root: poolPath ?? `${dataDir}/pool`,
+    image: `${dataDir}/${poolImageName}`,
+    expectedId: `${dataDir}/pool-id`,
+  };
 }

@@ -105,7 +105,7 @@ export class PoolFileSystem {
     const { totalBytes, freeBytes } = await this.space();
     const wantedBytes = Math.max(this.#headroomBytes, (totalBytes - freeBytes) / 5);
     if (this.#image === undefined || freeBytes >= wantedBytes + extraBytes) return { totalBytes, freeBytes };
-    await growImage(this.#image, this.root, 1.5 * wantedBytes + extraBytes - freeBytes);
+    await growImage(this.#image, this.root, 1.5 * wantedBytes + extraBytes - freeBytes, extraBytes - freeBytes);
     return this.space();
   }
 

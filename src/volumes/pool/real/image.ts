@@ -75,10 +75,10 @@ export async function fillImage(image: string, target: string): Promise<void> {
   await syncFileSystem(target);
 }
 
-/** Grows by `bytes`, or by as much as the disk can spare. */
-export async function growImage(image: string, target: string, bytes: number): Promise<void> {
+/** Grows by `bytes`, or by as much as the disk can spare. An image never shrinks, so it is `leastBytes` or nothing. */
+export async function growImage(image: string, target: string, bytes: number, leastBytes: number): Promise<void> {
   const step = Math.min(Math.ceil(bytes / mebibyte) * mebibyte, await spareBytes(dirname(image)));
-  if (step < Math.min(bytes, smallestStepBytes)) throw diskFull(image, bytes);
+  if (step < Math.max(leastBytes, Math.min(bytes, smallestStepBytes))) throw diskFull(image, bytes);
   const { size, blocks } = await stat(image);
   // Starting at 0 also fills any holes, but XFS then demands free space for the whole range.
   const offset = blocks * 512 < size ? 0 : size;

@@ -1,0 +1,18 @@
+import { Command } from "@commander-js/extra-typings";
+import { deleteSnapshot } from "../../../volumes/pool/snapshots.ts";
+import type { Cli } from "../../cli.ts";
+import { volumeCluster } from "../../volumes/volume_cluster.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Permanently delete a snapshot of a replicated volume")
+    .argument("<claim>", "Name of the PersistentVolumeClaim")
+    .argument("<snapshot>", "Name of the snapshot")
+    .option("--node <name>", "Node to delete it from, if several have a snapshot of that name")
+    .addHelpText("after", "\nExample:\n  wherry volume snapshot delete data-db-0 before-upgrade -n shop")
+    .action(async (name, snapshot, { node }) => {
+      const { namespace } = await cli.session();
+      await deleteSnapshot(await volumeCluster(cli), { namespace, name }, snapshot, node);
+      await cli.print(`snapshot "${snapshot}" of claim "${name}" deleted`);
+    });
+}

@@ -1,0 +1,13 @@
+import { expect, test } from "bun:test";
+import { storageClassOf } from "./storage_class.ts";
+
+test("driver options select the class, and a mistake in them is an error", () => {
+  expect(storageClassOf("db", { size: "5G" })).toBeUndefined();
+  expect(storageClassOf("db", { class: "replicated", failover: "false" })).toBe("replicated");
+  expect(storageClassOf("db", { class: "replicated", failover: "true" })).toBe("replicated-failover");
+  expect(() => storageClassOf("db", { failover: "true" })).toThrow('needs "class: replicated"');
+  expect(() => storageClassOf("db", { class: "replicated", failover: "60s" })).toThrow(
+    "volumes.db.driver_opts.failover",
+  );
+  expect(() => storageClassOf("db", { class: "" })).toThrow("must name a StorageClass");
+});

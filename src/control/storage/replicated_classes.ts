@@ -1,0 +1,33 @@
+import { runController } from "../../client/controller.ts";
+import { WorkQueue } from "../../client/workqueue.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
+import { builtInReplicatedClass } from "../../kinds/storage/replicated_classes.ts";
+import { storageClassKind } from "../../kinds/storage/storage_class.ts";
+import type { ControlContext } from "../context.ts";
+import { type Claim, classOf } from "./volume_match.ts";
+
+/** Manifests may define their own class of the same name after the claim, and a class cannot be changed later. */
+const graceMs = 3000;
+
+/** Creates a built-in class of replicated volumes when a claim needs it. Other clusters never see these classes. */
+export function runReplicatedClassController(context: ControlContext, signal: AbortSignal): Promise<void> {
+  const claims = context.informers.of(persistentVolumeClaimKind);
+  const classes = context.informers.of(storageClassKind);
+  const queue = new WorkQueue(context.clock);
+  const enqueue = (claim: Claim) => {
+    if (builtInReplicatedClass(classOf(claim)) !== undefined) queue.addAfter(classOf(claim), graceMs);
+  };
+  claims.on({ add: enqueue });
+  const reconcile = async (name: string) => {
+    const storageClass = builtInReplicatedClass(name);
+    if (storageClass === undefined || classes.get(undefined, name) !== undefined) return;
+    // A claim that is bound to another provisioner's volume does not ask for ours.
+    if (!claims.list().some((claim) => classOf(claim) === name && claim.status.phase !== "Bound")) return;
+    await context.client.create(storageClassKind, storageClass).catch((error: unknown) => {
+      if (!isAlreadyExists(error)) throw error;
+    });
+  };
+  const synced = [claims.synced, classes.synced];
+  return runController({ ...context, name: "replicated-classes", queue, synced, reconcile }, signal);
+}

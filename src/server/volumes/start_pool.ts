@@ -1,0 +1,44 @@
+import { EventRecorder } from "../../client/events.ts";
+import { Informers } from "../../client/informers.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { replicatedDriver } from "../../kinds/storage/replicated.ts";
+import { KubeletRoot } from "../../node/kubelet_root.ts";
+import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
+import { maintainHeadroom } from "../../volumes/pool/headroom.ts";
+import { type MountCheck, poolStoragePlugin } from "../../volumes/pool/pool_storage.ts";
+import { poolStorage, runProvisioner } from "../../volumes/pool/provisioner.ts";
+import { serveSnapshots } from "../../volumes/pool/snapshot_operations.ts";
+import type { Trash } from "../../volumes/trash/trash.ts";
+import type { VolumeContext } from "./volume_context.ts";
+
+/** Starts the node's side of the `replicated` class. Other parts may add checks to `beforeMount`. */
+export function startPool({ client, handlers, config, env, lifecycle }: VolumeContext, trash: Trash) {
+  const { clock, random, pool, podFiles: files } = env;
+  const { nodeName } = config;
+  const log = env.log.with({ area: "pool" });
+  const podsDir = new KubeletRoot(config.dataDir).pods;
+  const informers = new Informers({ client, clock, random, log });
+  const options = {
+    client,
+    clock,
+    random,
+    log,
+    pool,
+    trash,
+    nodeName,
+    claims: informers.of(persistentVolumeClaimKind),
+    volumes: informers.of(persistentVolumeKind),
+    events: new EventRecorder({ client, clock, log, component: `${replicatedDriver}_${nodeName}` }),
+    isInUse: (volumeName: string) => isLocalVolumeInUse(files, podsDir, volumeName),
+  };
+  trash.registerStorage(poolStorage, { remove: (path) => pool.removeTrashed(path) });
+  serveSnapshots(handlers, options);
+  if (!config.disable.includes("local-storage"))
+    lifecycle.run("replicated volume provisioner", runProvisioner(options, lifecycle.ending));
+  lifecycle.run("pool headroom", maintainHeadroom(options, lifecycle.ending));
+  informers.start(lifecycle.ending);
+  lifecycle.run("pool informers", informers.ended());
+  const beforeMount: MountCheck[] = [];
+  return { plugin: poolStoragePlugin({ client, pool, files, nodeName, podsDir, beforeMount }), beforeMount };
+}

@@ -1,0 +1,32 @@
+import { describe, expect, test } from "bun:test";
+import { poolContract } from "../../volumes/pool/pool_contract.ts";
+import { SimPodFiles } from "./host.ts";
+import { SimPool } from "./pool.ts";
+
+function simulated(nodeName: string) {
+  const files = new SimPodFiles();
+  const pool = new SimPool(files, { root: "/pool", nodeName, now: () => 0 });
+  return {
+    pool,
+    write: async (volume: string, name: string, text: string) => pool.write(volume, name, text),
+    writeAt: (directory: string, name: string, text: string) =>
+      files.writeFile(`${directory}/${name}`, new TextEncoder().encode(text), 0o644),
+    read: async (volume: string, snapshot?: string) => pool.read(volume, snapshot),
+    createNested: async (volume: string, name: string) => void pool.nested.set(volume, [name]),
+  };
+}
+
+describe("the simulated pool", () => {
+  const nodes = [simulated("a"), simulated("b")] as const;
+  poolContract(() => nodes);
+
+  test("a power cut undoes the writes that were not synced", async () => {
+    const { pool } = simulated("a");
+    await pool.create("v", 100);
+    pool.write("v", "synced", "one", { sync: true });
+    pool.write("v", "synced", "two");
+    pool.write("v", "unsynced", "three");
+    pool.cutPower();
+    expect(pool.read("v")).toEqual({ synced: "one" });
+  });
+});

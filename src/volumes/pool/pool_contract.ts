@@ -1,0 +1,156 @@
+/** The tests that the real and the simulated pool both pass. */
+import { expect, test } from "bun:test";
+import type { Pool, PoolErrorCode } from "./pool.ts";
+
+export interface PoolUnderTest {
+  readonly pool: Pool;
+  /** Writes a file in the data as a pod does, without syncing it. */
+  write(volume: string, name: string, text: string): Promise<void>;
+  writeAt(directory: string, name: string, text: string): Promise<void>;
+  /** The files of the data or of a snapshot. */
+  read(volume: string, snapshot?: string): Promise<Readonly<Record<string, string>> | undefined>;
+  createNested(volume: string, name: string): Promise<void>;
+}
+
+const limitBytes = 8 * 2 ** 20;
+const { signal } = new AbortController();
+
+export async function expectCode(promise: Promise<unknown>, code: PoolErrorCode): Promise<void> {
+  expect(await promise.catch((error: unknown) => error)).toMatchObject({ code });
+}
+
+async function* streamOf(bytes: Uint8Array, failure?: Error) {
+  yield bytes;
+  if (failure !== undefined) throw failure;
+}
+
+/** The tests share two pools, which neither node has initialized yet, and each test uses its own volume. */
+export function poolContract(nodes: () => readonly [PoolUnderTest, PoolUnderTest]): void {
+  const names = async (pool: Pool, volume: string) => (await pool.snapshots(volume)).map(({ name }) => name);
+  async function volumeWithSnapshot(volume: string) {
+    const [a, b] = nodes();
+    await a.pool.create(volume, limitBytes);
+    await a.write(volume, "file", "one");
+    return { a, b, first: await a.pool.snapshot(volume, "first") };
+  }
+
+  test("reading from a node that never had a pool does not create one", async () => {
+    const [{ pool }] = nodes();
+    expect([await pool.volumes(), await pool.snapshots("v"), await pool.hasData("v")]).toEqual([[], [], false]);
+    expect(await pool.readEpoch("v")).toBeUndefined();
+    await expectCode(pool.snapshot("v", "s"), "NoPool");
+    expect(await pool.isInitialized()).toBe(false);
+  });
+
+  test("a snapshot has unsynced writes and no later ones, and creating the volume again keeps its data", async () => {
+    const { a } = await volumeWithSnapshot("basic");
+    await a.write("basic", "file", "two");
+    await a.pool.create("basic", limitBytes);
+    await a.pool.snapshot("basic", "earlier-name");
+    expect([await a.read("basic", "first"), await a.read("basic")]).toEqual([{ file: "one" }, { file: "two" }]);
+    expect(await names(a.pool, "basic")).toEqual(["first", "earlier-name"]);
+    await expectCode(a.pool.snapshot("basic", "first"), "Exists");
+    await expectCode(a.pool.snapshot("absent", "first"), "NotFound");
+    for (const name of ["../x", "-r", "", "a/b"]) await expectCode(a.pool.snapshot("basic", name), "InvalidName");
+    await a.pool.deleteSnapshot("basic", "first");
+    await a.pool.deleteSnapshot("basic", "first");
+    expect(await names(a.pool, "basic")).toEqual(["earlier-name"]);
+    await a.pool.remove("basic");
+    expect(await a.pool.volumes()).not.toContain("basic");
+  });
+
+  test("an unsynced write is a change, and a write to another volume is not", async () => {
+    const { a } = await volumeWithSnapshot("idle");
+    await volumeWithSnapshot("busy");
+    await a.write("busy", "file", "two");
+    expect(await a.pool.hasChangedSince("idle", "first")).toBe(false);
+    expect(await a.pool.hasChangedSince("busy", "first")).toBe(true);
+  });
+
+  test("the limit is enforced, also in a clone, and can be raised", async () => {
+    const { a } = await volumeWithSnapshot("limited");
+    await a.pool.clone("limited", "first", { keepAs: "kept", limitBytes });
+    const large = "x".repeat(limitBytes + 2 ** 20);
+    await expect(a.write("limited", "large", large)).rejects.toThrow();
+    await a.pool.setLimit("limited", 4 * limitBytes);
+    await a.write("limited", "large", large);
+    await a.pool.snapshot("limited", "synced");
+    const usage = await a.pool.usage("limited");
+    expect(usage.limitBytes).toBe(4 * limitBytes);
+    expect(usage.usedBytes).toBeGreaterThan(limitBytes);
+  });
+
+  test("increments go both ways across a promotion, and the loser's data is kept", async () => {
+    const { a, b, first } = await volumeWithSnapshot("moved");
+    const copy = (from: Pool, to: Pool, name: string, parent?: string) =>
+      to.receive("moved", name, from.send("moved", name, parent, signal), signal);
+    expect((await copy(a.pool, b.pool, "first")).id).toBe(first.id);
+    await a.write("moved", "more", "two");
+    await a.pool.snapshot("moved", "second");
+    await copy(a.pool, b.pool, "second", "first");
+    await a.write("moved", "unsent", "three");
+    expect(await b.pool.hasData("moved")).toBe(false);
+
+    await b.pool.clone("moved", "second", { keepAs: "unused", limitBytes });
+    await b.write("moved", "file", "four");
+    await b.pool.snapshot("moved", "third");
+    await a.pool.retire("moved", "kept");
+    await a.pool.retire("moved", "kept");
+    await copy(b.pool, a.pool, "third", "second");
+    expect(await a.read("moved", "third")).toEqual({ file: "four", more: "two" });
+    expect(await a.read("moved", "kept")).toEqual({ file: "one", more: "two", unsent: "three" });
+    expect(await a.pool.hasData("moved")).toBe(false);
+  });
+
+  test("a cut stream and one without its parent leave nothing behind", async () => {
+    const { a, b } = await volumeWithSnapshot("cut");
+    const bytes = Buffer.concat(await Array.fromAsync(a.pool.send("cut", "first", undefined, signal)));
+    // The last command of a btrfs stream has 10 bytes.
+    for (const length of [0, bytes.length >> 1, bytes.length - 10])
+      await expectCode(b.pool.receive("cut", "first", streamOf(bytes.subarray(0, length)), signal), "BadStream");
+    const broken = streamOf(bytes, new Error("connection reset"));
+    await expect(b.pool.receive("cut", "first", broken, signal)).rejects.toThrow("connection reset");
+    await a.pool.snapshot("cut", "second");
+    await expectCode(
+      b.pool.receive("cut", "second", a.pool.send("cut", "second", "first", signal), signal),
+      "BadStream",
+    );
+    expect(await names(b.pool, "cut")).toEqual([]);
+    await b.pool.receive("cut", "first", streamOf(bytes), signal);
+    expect(await b.read("cut", "first")).toEqual({ file: "one" });
+  });
+
+  test("a clone never overwrites data that it cannot keep", async () => {
+    const { a } = await volumeWithSnapshot("guarded");
+    await a.write("guarded", "file", "two");
+    await expectCode(a.pool.clone("guarded", "first", { keepAs: "first", limitBytes }), "Exists");
+    expect(await a.read("guarded")).toEqual({ file: "two" });
+    await a.createNested("guarded", "inner");
+    expect(await a.pool.nestedSubvolumes("guarded")).toEqual(["inner"]);
+    await expectCode(a.pool.clone("guarded", "first", { keepAs: "kept", limitBytes }), "Nested");
+    await expectCode(a.pool.retire("guarded", "kept"), "Nested");
+    await a.pool.remove("guarded");
+    expect(await a.pool.volumes()).not.toContain("guarded");
+  });
+
+  test("staged data replaces the data only when it is committed, and can follow as an increment", async () => {
+    const { a, b } = await volumeWithSnapshot("staged");
+    await b.pool.receive("staged", "first", a.pool.send("staged", "first", undefined, signal), signal);
+    await a.writeAt(await a.pool.stage("staged", 1000), "abandoned", "zero");
+    await a.writeAt(await a.pool.stage("staged", 1000), "restored", "two");
+    expect(await a.read("staged")).toEqual({ file: "one" });
+    await a.pool.commitStage("staged", { keepAs: "kept", limitBytes });
+    expect([await a.read("staged"), await a.read("staged", "kept")]).toEqual([{ restored: "two" }, { file: "one" }]);
+    expect(await a.pool.hasChangedSince("staged", "first")).toBe(true);
+    await a.pool.snapshot("staged", "second");
+    await b.pool.receive("staged", "second", a.pool.send("staged", "second", "first", signal), signal);
+    expect(await b.read("staged", "second")).toEqual({ restored: "two" });
+  });
+
+  test("the epoch marker is not part of the data", async () => {
+    const { a } = await volumeWithSnapshot("marked");
+    await a.pool.writeEpoch("marked", 7);
+    expect(await a.pool.readEpoch("marked")).toBe(7);
+    expect(await a.pool.hasChangedSince("marked", "first")).toBe(false);
+  });
+}
