@@ -95,7 +95,8 @@ export async function removeNode(
   } finally {
     await unlock();
   }
-  for (const trash of trashes)
+  // The trash of a pool image is no longer visible, because the image was unmounted.
+  for (const trash of trashes.filter((path) => existsSync(path)))
     if (readdirSync(trash).length === 0) await removeEmpty(trash);
     else
       await say(
@@ -168,7 +169,7 @@ function trashDirectoriesOf(dataDir: string): string[] {
   } catch {
     // The index does not exist until a volume is deleted, and a damaged one must not stop the uninstall.
   }
-  return [...bases].map((base) => join(base, trashDirectoryName)).filter((path) => existsSync(path));
+  return [...bases].map((base) => join(base, trashDirectoryName));
 }
 
 function ownEntriesIn(dataDir: string): string[] {
