@@ -6,6 +6,7 @@ import { containerCauses } from "./container_causes.ts";
 import { containerLines, podLine } from "./containers.ts";
 import type { Cause, Diagnosis } from "./diagnosis.ts";
 import { pastLogLines } from "./event_history.ts";
+import { heldVolumeCauses } from "./held_volumes.ts";
 import { nodeCauses } from "./node_causes.ts";
 import type { Observation } from "./observation.ts";
 import { isDone, isPodFailing, isReady } from "./pod_view.ts";
@@ -25,7 +26,7 @@ export function diagnose(observation: Observation): Diagnosis {
   const worst = waited.find((pod) => isPodFailing(pod, nowMs));
   const wanted = workload?.replicas ?? waited.length;
   const ready = waited.filter(isReady).length;
-  const volumes = volumeCauses(observation);
+  const volumes = [...heldVolumeCauses(observation), ...volumeCauses(observation)];
   // A stuck pod does not harm a workload that has already replaced it.
   const isReplaced = subject.kind !== "Pod" && subject.kind !== "Node" && ready > 0 && ready >= wanted;
   const stuck = isReplaced ? [] : stuckPodCauses(observation);

@@ -22,6 +22,7 @@ export type CauseId =
   | "VolumeOnLostNode"
   | "VolumeOnRemovedNode"
   | "VolumeDirectoryMissing"
+  | "VolumeHeld"
   | "DiskFull"
   | "WrongImage"
   | "RegistryAway"

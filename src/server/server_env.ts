@@ -12,6 +12,7 @@ import type { HostListeningPort, ProxyLink } from "../proxy/state.ts";
 import type { ReadFlows } from "../proxy/traffic/kernel_flow.ts";
 import type { Restic } from "../volumes/backup/restic.ts";
 import type { Guard } from "../volumes/fencing/guard.ts";
+import type { DirectoryCopies } from "../volumes/move/directory_copies.ts";
 import type { Pool } from "../volumes/pool/pool.ts";
 import type { ApiPortEnv } from "./api/api_port.ts";
 import type { KubeletsEnv } from "./api/kubelets.ts";
@@ -38,6 +39,8 @@ export interface ServerEnv extends ApiPortEnv, KubeletsEnv, EmbeddedDatastoreEnv
   readonly plugins: PluginLink;
   readonly pool: Pool;
   readonly storageDirectories: StorageDirectories;
+  /** Loads the code that copies volumes between nodes. Absent in the simulator. */
+  readonly directoryCopies?: () => Promise<DirectoryCopies>;
   readonly readHostInfo: () => Promise<HostInfo>;
   readonly kernelFiles: KernelFiles;
   readonly diskStats: DiskStats;

@@ -14,6 +14,12 @@ export const volumesCommands: readonly CommandEntry[] = [
         summary: "List volumes with their size and protection",
         load: () => import("../commands/volume/list.ts"),
       },
+      { name: "move", summary: "Move a volume to another node", load: () => import("../commands/volume/move.ts") },
+      {
+        name: "adopt",
+        summary: "Point a local volume at a directory that has its data",
+        load: () => import("../commands/volume/adopt.ts"),
+      },
       {
         name: "snapshot",
         summary: "Manage the snapshots of a replicated volume",

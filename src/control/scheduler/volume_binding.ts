@@ -8,6 +8,7 @@ import { compareQuantities } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type StorageClass, storageClassKind, type TopologySelectorTerm } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import { isRelocating } from "../../kinds/storage/volume_hold.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import { claimOf, claimsOf } from "../storage/pod_claims.ts";
 import { bestVolume, type Claim, classOf, has, requestOf, type StoredVolume } from "../storage/volume_match.ts";
@@ -52,6 +53,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   volumes.on({
     add: () => host.retry(usesClaims),
     update: (volume, old) => {
+      if (isRelocating(old) && !isRelocating(volume)) host.retry(usesClaims);
       if (volume.status.phase !== old.status.phase) host.retry(usesClaims);
     },
   });
@@ -115,6 +117,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
         const volume = volumes.get(undefined, claim.spec.volumeName ?? "");
         if (volume === undefined)
           return filterFailure("node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)");
+        if (isRelocating(volume)) return filterFailure("node(s) unavailable while a volume is being moved");
         if (!reaches(volume, view.node)) return filterFailure("node(s) had volume node affinity conflict");
       }
       const plan = planFor(unbound, view);

@@ -6,6 +6,7 @@ import { ObjectMeta } from "../meta/meta.ts";
 import { forbiddenValue, invalidValue } from "../meta/status_error.ts";
 import { formatTime } from "../meta/timestamp.ts";
 import { type Infer, message, optional, string, time } from "../schema.ts";
+import { isRelocating } from "../storage/volume_hold.ts";
 import { nodeSelectorTermWarnings } from "./node_label_warnings.ts";
 import { accessModesText, storageClassAnnotation } from "./persistent_volume_claim.ts";
 import { PersistentVolumeSpec, validatePersistentVolumeSpec, volumeSourceOf } from "./persistent_volume_spec.ts";
@@ -153,7 +154,11 @@ export const persistentVolumeKind = defineKind<typeof PersistentVolume>({
   },
   validate({ spec }, { old }) {
     const errors = validatePersistentVolumeSpec(spec ?? {}, "spec");
-    return old === undefined ? errors : [...errors, ...validateVolumeUpdate(spec ?? {}, old.spec)];
+    if (old === undefined) return errors;
+    // One write switches a held volume to its new node. Deleting and re-creating it could be interrupted halfway.
+    const local = isRelocating(old) && old.spec.local !== undefined ? spec?.local : undefined;
+    const before = local === undefined ? old.spec : { ...old.spec, local, nodeAffinity: undefined };
+    return [...errors, ...validateVolumeUpdate(spec ?? {}, before)];
   },
   warnings({ metadata, spec }) {
     const warnings: string[] = [];

@@ -45,3 +45,12 @@ export function describeHold({ operation, reason, finish, cancel }: VolumeHold):
   const alternative = cancel === undefined ? "" : `, or cancel it with "${cancel}"`;
   return `the volume is held because ${reason}. If that was interrupted, finish it with "${finish}"${alternative}`;
 }
+
+/**
+ * True while `wherry volume move` or `adopt` holds the volume. The API then allows its node affinity and local path to
+ * change, and the scheduler assigns none of its pods.
+ */
+export function isRelocating(volume: Annotated): boolean {
+  const operation = holdOf(volume)?.operation;
+  return operation === "move" || operation === "adopt";
+}

@@ -116,6 +116,7 @@ export class ContainerStarts {
     const canRecurse = handlers.find((one) => one.name === (runtimeHandler ?? ""))?.recursiveReadOnly ?? false;
     // Every container starts with the current ConfigMaps and Secrets: after a restart, an init container or a pull.
     const isCurrent = readAtMs >= beganMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
+    if (!isCurrent) await this.#directory.checkHolds(pod);
     const sources = isCurrent ? prepared : await this.#directory.reload(pod, podIp);
     const env = environmentOf(container, sources);
     const mounts = await this.#directory.mounts(pod, container, attempt, volumeStorage, env, canRecurse);

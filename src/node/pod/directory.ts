@@ -1,4 +1,5 @@
 /** One pod's directory on this node: its volumes, its hosts and resolv.conf files, and each container's mounts. */
+import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -33,6 +34,7 @@ export interface PreparedVolumes {
 
 const encoder = new TextEncoder();
 
+const holdCheckMs = 1000;
 /** So old may what volumes show be, as by Kubernetes' kubelet. */
 const refreshMs = 60_000;
 /** Pods that are due at about the same time wake the process once. */
@@ -127,6 +129,19 @@ export class PodDirectory {
       this.#reloading = undefined;
     });
     return this.#reloading;
+  }
+
+  /**
+   * For a container that starts later than the volumes were prepared. Rejects with VolumeError if one is now held. A
+   * slow API does not delay the start, because the owner of a hold stops the pod before it touches the data.
+   */
+  async checkHolds(pod: Observed<Pod>): Promise<void> {
+    const { context, root } = this.#podContext;
+    const stored = mountedVolumes(pod).filter((volume) => context.storage.holds(volume));
+    if (stored.length === 0) return;
+    const done = new AbortController();
+    const checks = Promise.all(stored.map((volume) => context.storage.checkHold(pod, volume, root)));
+    await Promise.race([checks, sleep(context.clock, holdCheckMs, done.signal)]).finally(() => done.abort());
   }
 
   /** Writes the volumes that show API objects, if those changed. A volume whose source is gone keeps its files. */

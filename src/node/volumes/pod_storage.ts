@@ -46,8 +46,7 @@ export class PodStorage {
   ): Promise<MountedStorage> {
     const wanted = { ...(await this.#wanted(pod, volume, root)), signal };
     const source = wanted.persistent?.volume.spec ?? volume;
-    const hold = wanted.persistent && holdOf(wanted.persistent.volume);
-    if (hold !== undefined) throw new VolumeError(wanted.name, describeHold(hold));
+    refuseHeld(wanted);
     if (wanted.persistent !== undefined) await this.#checkNode(wanted.persistent.volume);
     const plugin = this.#pluginFor(source);
     if (plugin === undefined) throw new VolumeError(wanted.name, "no volume plugin matched");
@@ -57,6 +56,12 @@ export class PodStorage {
       if (error instanceof VolumeError) throw error;
       throw new VolumeError(wanted.name, error instanceof Error ? error.message : String(error), error);
     }
+  }
+
+  /** Rejects with VolumeError if the volume is held. Other failures are ignored: they must not prevent a restart. */
+  async checkHold(pod: Observed<Pod>, volume: DeepReadonly<Volume>, root: string): Promise<void> {
+    const wanted = await this.#wanted(pod, volume, root).catch(() => undefined);
+    if (wanted !== undefined) refuseHeld(wanted);
   }
 
   /** For a pod that runs. Rejects with VolumeError. */
@@ -131,6 +136,11 @@ export class PodStorage {
     const readOnly = volume.persistentVolumeClaim?.readOnly === true;
     return { pod, root, volume, name: volumeName, persistent: { volume: persistentVolume, claim }, readOnly };
   }
+}
+
+function refuseHeld({ name, persistent }: Pick<VolumeRequest, "name" | "persistent">): void {
+  const hold = persistent && holdOf(persistent.volume);
+  if (hold !== undefined) throw new VolumeError(name, describeHold(hold));
 }
 
 /** An ephemeral volume has a claim of its own, which is named after pod and volume. */

@@ -153,6 +153,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       pool: new BtrfsPool({ dataDir: config.dataDir, poolPath: config.volumePoolPath }),
       dialer: { ...realDialer, callGrpc, connectInside: (...where) => doors.connect(...where) },
       storageDirectories: realVolumeDirectories,
+      directoryCopies: async () => (await import("../../volumes/move/real/directory_copies.ts")).realDirectoryCopies,
       webSocketClient: {
         // Loaded when it is needed first: logs and streams of pods on other nodes.
         connect: async (url, options) =>

@@ -3,6 +3,7 @@
 import type { VolumeService } from "../../api/volume_service.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { serveVolumeUse } from "../../volumes/hold/volume_use.ts";
+import { serveVolumeSizes } from "../../volumes/inventory/volume_sizes.ts";
 import { nodeCaller } from "../../volumes/operations/caller.ts";
 import { NodeOperations } from "../../volumes/operations/handlers.ts";
 import type { NodeCaller } from "../../volumes/operations/operation.ts";
@@ -12,6 +13,7 @@ import type { Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { nodeRoute } from "./node_route.ts";
+import { startMoves } from "./start_moves.ts";
 import { startPool } from "./start_pool.ts";
 import { startTrash } from "./start_trash.ts";
 import type { VolumeContext } from "./volume_context.ts";
@@ -51,6 +53,8 @@ export async function startVolumes(context: VolumeContext) {
   serveVolumeUse(handlers, env.podFiles, new KubeletRoot(config.dataDir).pods);
   const trash = startTrash(context);
   const pool = startPool(context, trash);
+  startMoves(context, trash);
+  serveVolumeSizes(handlers, env.diskStats, env.pool);
 
   return { storagePlugins: [pool.plugin], trash };
 }

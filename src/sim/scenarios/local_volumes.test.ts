@@ -7,6 +7,7 @@ import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Kind, KubeObject } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
+import { releaseHold, takeHold } from "../../volumes/hold/hold.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode, type SimulatedNodeOptions } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
@@ -284,4 +285,31 @@ test("wherever the node is cut off, no volume is without its folder, no folder w
       );
       for (const path of paths) expect(await files.list(path)).toEqual(["file"]);
     });
+});
+
+test("no container starts on a held volume, also after a power cut, until the hold is released", async () => {
+  await simulate(1, async (sim) => {
+    const { node, client, clock, now, start, until, isRunning, volumes } = await boot(sim);
+    await now(client.create(persistentVolumeClaimKind, claim()));
+    await now(client.create(podKind, pod));
+    await until("a pod that runs", isRunning);
+    const name = (await now(volumes()))[0]?.metadata.name ?? "";
+    const running = () =>
+      [...node.engine.containers.values()].filter(
+        ({ state, config }) => state === "running" && config.name === "nginx",
+      );
+    await now(takeHold({ client, clock }, name, { operation: "test", reason: "of a test", finish: "wherry finish" }));
+    node.engine.kill(running()[0]?.id ?? "");
+    await clock.advance(60_000);
+    expect(running()).toEqual([]);
+    const { items } = await now(client.list(eventKind));
+    expect(items.find(({ reason }) => reason === "FailedMount")?.message).toContain('finish it with "wherry finish"');
+    node.cutPower();
+    node.engine.restart();
+    await start();
+    await clock.advance(60_000);
+    expect(running()).toEqual([]);
+    await now(releaseHold({ client, clock }, name, "test"));
+    await until("a container that runs", async () => running().length === 1);
+  });
 });

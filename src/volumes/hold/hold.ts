@@ -183,12 +183,12 @@ async function savePods(client: Client, volumeName: string, pods: readonly Obser
 export async function updateHold(
   client: Client,
   volumeName: string,
-  change: (hold: VolumeHold | undefined) => VolumeHold | undefined,
+  change: (hold: VolumeHold | undefined, volume: Volume) => VolumeHold | undefined,
 ): Promise<Volume> {
   for (let attempt = 1; ; attempt++) {
     const volume = await client.get(persistentVolumeKind, { name: volumeName });
     const before = holdOf(volume);
-    const after = change(before);
+    const after = change(before, volume);
     if (after === before) return volume;
     const copy = editable(volume);
     const { [holdAnnotation]: _, ...others } = copy.metadata.annotations ?? {};

@@ -1,8 +1,10 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
-import { volumeRow } from "../../../volumes/inventory/volume_rows.ts";
+import { listVolumes } from "../../../volumes/inventory/inventory.ts";
+import { listDeletions } from "../../../volumes/trash/deletions.ts";
 import type { Cli } from "../../cli.ts";
 import { allNamespacesOption } from "../../flags.ts";
+import { printable } from "../../output/table.ts";
+import { trashJson, trashTable, warnOfUnreachable } from "../../volumes/trash_table.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 import { volumeTable } from "../../volumes/volume_table.ts";
 
@@ -10,15 +12,27 @@ export function define(cli: Cli) {
   return new Command()
     .description("List volumes with their node, size, last good backup and standby copy")
     .addOption(allNamespacesOption)
+    .option("--trash", "List deleted volumes and replaced data instead")
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]))
-    .addHelpText("after", "\nExample:\n  wherry volume list -A")
-    .action(async ({ allNamespaces, output }) => {
-      const { client, clock } = await volumeCluster(cli);
+    .addHelpText("after", "\nExamples:\n  wherry volume list -A\n  wherry volume list --trash -n shop")
+    .action(async ({ allNamespaces, trash, output }) => {
+      const cluster = await volumeCluster(cli);
       const namespace = allNamespaces ? undefined : (await cli.session()).namespace;
-      const volumes = (await client.listAll(persistentVolumeKind)).items
-        .map((volume) => volumeRow(volume, clock.now()))
-        .filter((row) => namespace === undefined || row.namespace === namespace);
-      if (output === "json") return cli.print(JSON.stringify({ volumes }, null, 4));
-      await cli.print(volumeTable(volumes, namespace === undefined, clock.now()));
+      const where = namespace === undefined ? "" : ` in namespace ${namespace} (-A lists all namespaces)`;
+      if (trash) {
+        const all = await listDeletions(cluster, true);
+        const deletions = all.deletions.filter((each) => namespace === undefined || each.namespace === namespace);
+        await warnOfUnreachable(cli, all);
+        if (output === "json") return cli.print(trashJson({ ...all, deletions }));
+        if (deletions.length === 0) return cli.warn(`Nothing found in the trash${where}.`);
+        return cli.print(trashTable(deletions, cluster.clock.now()));
+      }
+      const { volumes, warnings } = await listVolumes(cluster, namespace);
+      if (output === "json") await cli.print(JSON.stringify({ items: volumes }, undefined, 2));
+      else if (volumes.length === 0) await cli.warn(`No volumes found${where}.`);
+      else await cli.print(volumeTable(volumes, namespace === undefined, cluster.clock.now()));
+      for (const warning of warnings) await cli.warn(printable(`Warning: ${warning}`));
+      for (const { name, claim = `pv/${name}`, hold } of volumes)
+        if (hold !== undefined && output !== "json") await cli.warn(printable(`${claim}: ${hold.message}`));
     });
 }

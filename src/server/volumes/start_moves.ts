@@ -1,0 +1,27 @@
+import { describeError } from "../../env/log.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { NodeMoves } from "../../volumes/move/node_moves.ts";
+import type { Trash } from "../../volumes/trash/trash.ts";
+import type { VolumeContext } from "./volume_context.ts";
+
+export function startMoves(context: VolumeContext, trash: Trash): void {
+  const { config, env, lifecycle } = context;
+  const log = env.log.with({ area: "volume-move" });
+  const unsupported = () => Promise.reject(new StatusError(501, "NotImplemented", "this node cannot copy volumes"));
+  const moves = new NodeMoves({
+    ...context,
+    log,
+    trash,
+    nodeName: config.nodeName,
+    baseDirectory: config.localStoragePath,
+    files: env.podFiles,
+    directories: env.storageDirectories,
+    copies: env.directoryCopies ?? unsupported,
+  });
+  moves.serve(context.handlers);
+  const cleaning = moves.removeStaging().catch((error: unknown) => {
+    if (lifecycle.ending.aborted) return;
+    log.warn("cannot remove the partial copies of interrupted moves", { error: describeError(error) });
+  });
+  lifecycle.run("volume moves", cleaning);
+}

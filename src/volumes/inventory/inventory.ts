@@ -1,0 +1,50 @@
+/** Collects the volumes with their sizes. A node that does not respond costs only its sizes. */
+import { abortAfter } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isReplicated } from "../../kinds/storage/replicated.ts";
+import type { VolumeCluster } from "../operations/cluster.ts";
+import { nodeOfVolume, type VolumeRow, volumeRow } from "./volume_rows.ts";
+import { volumeSizes } from "./volume_sizes.ts";
+
+export interface Inventory {
+  readonly volumes: readonly VolumeRow[];
+  /** Why sizes are missing. */
+  readonly warnings: readonly string[];
+}
+
+const timeoutMs = 15_000;
+
+const isMeasurable = (volume: Observed<PersistentVolume>) => isReplicated(volume) || volume.spec.local !== undefined;
+
+/** Lists the volumes whose claims are in `namespace`, or all volumes. */
+export async function listVolumes(cluster: VolumeCluster, namespace: string | undefined): Promise<Inventory> {
+  const { client, caller, clock } = cluster;
+  const { items } = await client.listAll(persistentVolumeKind);
+  const volumes = items.filter(({ spec }) => namespace === undefined || spec.claimRef?.namespace === namespace);
+  const sizes = new Map<string, number>();
+  const warnings: string[] = [];
+  const measure = async ([nodeName, ofNode]: [string | undefined, Observed<PersistentVolume>[]]) => {
+    if (nodeName === undefined) return;
+    const limit = abortAfter(clock, timeoutMs);
+    try {
+      const request = {
+        volumes: ofNode.map(({ metadata, spec }) => ({ name: metadata.name, path: spec.local?.path })),
+      };
+      const measured = await caller.call(nodeName, volumeSizes, request, { signal: limit.signal });
+      for (const [name, bytes] of Object.entries(measured)) sizes.set(name, bytes);
+    } catch (error) {
+      const why = limit.signal.aborted ? `no result within ${timeoutMs / 1000} s` : describeError(error);
+      warnings.push(`cannot measure the volumes on node ${nodeName}: ${why}`);
+    } finally {
+      limit.cancel();
+    }
+  };
+  await Promise.all([...Map.groupBy(volumes.filter(isMeasurable), nodeOfVolume)].map(measure));
+  const sortKey = (row: VolumeRow) => `${row.namespace ?? ""} ${row.claim ?? ""} ${row.name}`;
+  const rows = volumes
+    .map((volume) => ({ ...volumeRow(volume, clock.now()), usedBytes: sizes.get(volume.metadata.name) }))
+    .sort((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1));
+  return { volumes: rows, warnings: warnings.sort() };
+}

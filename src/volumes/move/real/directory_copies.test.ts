@@ -1,0 +1,92 @@
+import { afterEach, expect, setSystemTime, test } from "bun:test";
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import type { Bytes } from "../directory_copies.ts";
+import { realDirectoryCopies as copies } from "./directory_copies.ts";
+
+const { signal } = new AbortController();
+const roots: string[] = [];
+afterEach(() => {
+  setSystemTime();
+  for (const root of roots.splice(0)) rmSync(root, { recursive: true, force: true });
+});
+
+function setUp(script: string) {
+  const root = mkdtempSync(`${tmpdir()}/wherry-copies-`);
+  roots.push(root);
+  const [source, target] = [`${root}/source`, `${root}/target`];
+  for (const directory of [source, target, `${root}/outside`]) mkdirSync(directory);
+  const shell = (text: string, cwd = source) => execFileSync("bash", ["-ec", text], { cwd, encoding: "utf8" });
+  shell(script);
+  return { root, source, target, shell };
+}
+
+/** Runs both passes with `change` between them, and returns the size of the second archive. */
+async function copyTwice(source: string, target: string, change: () => void): Promise<number> {
+  // The files count as settled, without a wait.
+  setSystemTime(Date.now() + 10_000);
+  const baseline = await copies.baseline(source, signal);
+  setSystemTime();
+  await copies.extract(target, copies.archive(source, true, signal), signal);
+  change();
+  await copies.prune(target, baseline.unchanged(signal), signal);
+  let size = 0;
+  const counted = async function* (): Bytes {
+    for await (const chunk of baseline.changes(signal)) {
+      size += chunk.length;
+      yield chunk;
+    }
+  };
+  await copies.extract(target, counted(), signal);
+  expect(await copies.summarize(target, signal)).toEqual(await copies.summarize(source, signal));
+  return size;
+}
+
+test("the second pass sends only the changes, and the copy equals its source", async () => {
+  const { root, source, target, shell } = setUp(String.raw`
+    head -c 3000000 /dev/urandom > large; truncate -s 1G sparse; echo end >> sparse; mkfifo pipe
+    mkdir a b gone linked; echo a > a/f; echo b > b/f; touch -d 2020-01-01 a/f b/f; echo x > gone/f
+    echo one > first; ln first linked/second; echo old > same-size; touch -d 2020-01-01 same-size
+    ln -s ../outside link; echo file > retyped; touch ./--checkpoint=1 $'new\nline' $'\xff\xfe' 'back\tslash'
+    sleep 0.02`);
+  const size = await copyTwice(source, target, () =>
+    shell(String.raw`
+      mv a c; mv b a; mv c b; rm -r gone; mv linked renamed; echo new > same-size; touch -d 2020-01-01 same-size
+      rm link retyped; mkdir link retyped; echo inside > link/f; chmod 2750 .
+      for name in ./--checkpoint=1 $'new\nline' $'\xff\xfe' 'back\tslash'; do echo changed > "$name"; done`),
+  );
+  expect(size).toBeLessThan(200_000);
+  expect(shell(`diff -r --no-dereference -x pipe -x sparse . ${target}`)).toBe("");
+  expect(statSync(`${target}/first`).ino).toBe(statSync(`${target}/renamed/second`).ino);
+  expect(statSync(`${target}/sparse`).blocks).toBeLessThan(1000);
+  expect(statSync(target).mode & 0o7777).toBe(0o2750);
+  expect(existsSync(`${root}/outside/f`)).toBe(false);
+});
+
+test.skipIf(process.getuid?.() !== 0)("owners, setuid bits and extended attributes are kept (needs root)", async () => {
+  const { source, target, shell } = setUp("mkdir d; echo x > d/f; chown -R 999:998 .; chmod 4755 d/f; sleep 0.02");
+  const python = (code: string, cwd: string) => shell(`python3 -c 'import os; ${code}'`, cwd);
+  await copyTwice(source, target, () => python('os.setxattr("d/f", "user.note", b"kept")', source));
+  expect(statSync(`${target}/d/f`)).toMatchObject({ uid: 999, gid: 998, mode: 0o104755 });
+  expect(statSync(target)).toMatchObject({ uid: 999, gid: 998 });
+  expect(python('print(os.getxattr("d/f", "user.note"))', target)).toBe("b'kept'\n");
+});
+
+test("a stream that fails halfway, or after its last byte, fails the extraction with its own error", async () => {
+  const { source, target } = setUp("head -c 1000000 /dev/urandom > f");
+  const archive = Buffer.concat(await Array.fromAsync(copies.archive(source, false, signal)));
+  for (const length of [archive.length / 2, archive.length]) {
+    const cut = async function* (): Bytes {
+      yield archive.subarray(0, length);
+      throw new Error("cut");
+    };
+    await expect(copies.extract(target, cut(), signal)).rejects.toThrow(/^cut$/);
+  }
+  expect(readFileSync(`${source}/f`).length).toBe(1_000_000);
+});
+
+test("a missing source is an error, not an empty archive", async () => {
+  const { root } = setUp("true");
+  await expect(Array.fromAsync(copies.archive(`${root}/missing`, true, signal))).rejects.toThrow("missing");
+});

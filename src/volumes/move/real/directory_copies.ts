@@ -1,0 +1,110 @@
+/** Copies directories with GNU tar and find. See ../DESIGN.md for how changes are detected. */
+import { open, rename, rmdir, unlink } from "node:fs/promises";
+import { dirname } from "node:path";
+import type { Baseline, DirectoryCopies } from "../directory_copies.ts";
+import { digestBytes, digestOf, type Entry, listEntries } from "./directory_entries.ts";
+import { runTool, toolOutput } from "./tool_stream.ts";
+
+/** ACLs and capabilities are extended attributes too. Large records reduce the number of system calls. */
+const tarOptions = ["--file=-", "--numeric-owner", "--xattrs", "--xattrs-include=*", "--blocking-factor=128"];
+const createOptions = ["--create", "--format=posix", "--sparse", ...tarOptions];
+const extractOptions = [
+  "--extract",
+  "--same-owner",
+  "--same-permissions",
+  "--delay-directory-restore",
+  "--read-full-records",
+  // Read the input to its end, so that a stream that is cut late is still an error.
+  "--ignore-zeros",
+  ...tarOptions,
+];
+
+/** Timestamps are coarse, so a file that changed this recently could change again and keep its ctime. */
+const settleMs = 2000;
+
+const versionOf = ({ inode, changed, path }: Entry) => digestOf(`${inode} ${changed} ${path}`);
+/** A directory stays whatever its attributes are, because the second pass sets them again. */
+const identityOf = (entry: Entry) => digestOf(entry.isDirectory ? entry.path : entry.attributes);
+const bytesOf = (texts: readonly string[]) => Buffer.from(texts.join(""), "latin1");
+
+const sync = (directory: string, signal: AbortSignal) => runTool("sync", ["-f", "."], { directory, signal });
+
+async function baseline(directory: string, signal: AbortSignal): Promise<Baseline> {
+  const settledBefore = (Date.now() - settleMs) / 1000;
+  // A write through mmap updates the ctime only if its page is clean, so clean all pages first.
+  await sync(directory, signal);
+  const versions = new Set<string>();
+  for await (const batch of listEntries(directory, true, signal))
+    for (const entry of batch) if (Number(entry.changed) < settledBefore) versions.add(versionOf(entry));
+
+  // All names of a hard-linked file must be in one archive, or the copy would have two files.
+  const relinked = new Set<string>();
+  const isChanged = (entry: Entry) => relinked.has(entry.inode) || !versions.has(versionOf(entry));
+  return {
+    async *unchanged(signal) {
+      for await (const batch of listEntries(directory, false, signal))
+        for (const entry of batch)
+          if (!entry.isDirectory && entry.links > 1 && isChanged(entry)) relinked.add(entry.inode);
+      for await (const batch of listEntries(directory, false, signal))
+        yield bytesOf(batch.filter((entry) => entry.isDirectory || !isChanged(entry)).map(identityOf));
+    },
+    changes(signal) {
+      const input = (async function* () {
+        for await (const batch of listEntries(directory, false, signal))
+          yield bytesOf(batch.filter((entry) => entry.isDirectory || isChanged(entry)).map(({ path }) => `${path}\0`));
+      })();
+      const names = ["--no-recursion", "--null", "--verbatim-files-from", "--no-unquote", "--files-from=-"];
+      return toolOutput("tar", [...createOptions, ...names], { directory, signal, input });
+    },
+  };
+}
+
+export const realDirectoryCopies: DirectoryCopies = {
+  baseline,
+  sync,
+
+  archive: (directory, isLive, signal) =>
+    toolOutput("tar", [...createOptions, ...(isLive ? ["--ignore-failed-read"] : []), "."], {
+      directory,
+      signal,
+      // tar exits with 1 if a file changes while it is read.
+      tolerated: isLive ? [1] : [],
+    }),
+
+  async summarize(directory, signal) {
+    // XOR makes the digest independent of the order, which differs between file systems.
+    const sum = Buffer.alloc(digestBytes);
+    let entries = 0;
+    for await (const batch of listEntries(directory, false, signal))
+      for (const { attributes } of batch) {
+        const digest = digestOf(attributes);
+        for (let at = 0; at < digestBytes; at++) sum[at] = (sum[at] ?? 0) ^ digest.charCodeAt(at);
+        entries++;
+      }
+    return { entries, digest: sum.toString("hex") };
+  },
+
+  extract: (directory, input, signal) => runTool("tar", extractOptions, { directory, signal, input }),
+
+  async prune(directory, unchanged, signal) {
+    const kept = new Set<string>();
+    let rest = Buffer.alloc(0);
+    for await (const chunk of unchanged)
+      for (rest = Buffer.concat([rest, chunk]); rest.length >= digestBytes; rest = rest.subarray(digestBytes))
+        kept.add(rest.toString("latin1", 0, digestBytes));
+    const outdated: Pick<Entry, "path" | "isDirectory">[] = [];
+    for await (const batch of listEntries(directory, false, signal))
+      for (const entry of batch)
+        if (!kept.has(identityOf(entry))) outdated.push({ path: entry.path, isDirectory: entry.isDirectory });
+    for (const { path, isDirectory } of outdated.reverse()) {
+      signal.throwIfAborted();
+      await (isDirectory ? rmdir : unlink)(Buffer.concat([Buffer.from(`${directory}/`), bytesOf([path])]));
+    }
+  },
+
+  async rename(from, to) {
+    await rename(from, to);
+    const parent = await open(dirname(to), "r");
+    await parent.sync().finally(() => parent.close());
+  },
+};

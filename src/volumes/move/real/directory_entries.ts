@@ -1,0 +1,45 @@
+/** Lists a directory tree with find(1), which does not follow symbolic links even while the tree changes. */
+import { createHash } from "node:crypto";
+import { toolOutput } from "./tool_stream.ts";
+
+/** Strings hold one byte in each character (latin1), because file names need not be UTF-8. */
+export interface Entry {
+  /** Starts with ".". */
+  readonly path: string;
+  readonly isDirectory: boolean;
+  readonly inode: string;
+  readonly links: number;
+  /** The ctime in seconds, with a fraction. */
+  readonly changed: string;
+  /** Everything that a copy preserves and that is cheap to compare. */
+  readonly attributes: string;
+}
+
+export const digestBytes = 16;
+
+export const digestOf = (text: string): string =>
+  createHash("sha256").update(text, "latin1").digest().toString("latin1", 0, digestBytes);
+
+const fieldsPerEntry = 3;
+const format = "%y %D:%i %n %C@ %s %m:%U:%G:%Ts\\0%l\\0%p\\0";
+
+/** Yields batches, parents before their children. Sockets are left out, because they cannot be copied. */
+export async function* listEntries(directory: string, isLive: boolean, signal: AbortSignal): AsyncGenerator<Entry[]> {
+  // find exits with 1 if an entry vanishes.
+  const options = { directory, signal, tolerated: isLive ? [1] : [] };
+  let rest = "";
+  for await (const chunk of toolOutput("find", [".", "!", "-type", "s", "-printf", format], options)) {
+    const fields = (rest + Buffer.from(chunk).toString("latin1")).split("\0");
+    const complete = fields.length - 1 - ((fields.length - 1) % fieldsPerEntry);
+    rest = fields.slice(complete).join("\0");
+    const batch: Entry[] = [];
+    for (let at = 0; at < complete; at += fieldsPerEntry) {
+      const [numbers = "", target = "", path = ""] = fields.slice(at, at + fieldsPerEntry);
+      const [type, inode = "", links, changed = "", size, metadata] = numbers.split(" ");
+      const isDirectory = type === "d";
+      const attributes = [type, isDirectory ? "" : size, metadata, target, path].join("\0");
+      batch.push({ path, isDirectory, inode, links: Number(links), changed, attributes });
+    }
+    yield batch;
+  }
+}
