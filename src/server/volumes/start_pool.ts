@@ -32,7 +32,10 @@ export function startPool({ client, handlers, config, env, lifecycle }: VolumeCo
     events: new EventRecorder({ client, clock, log, component: `${replicatedDriver}_${nodeName}` }),
     isInUse: (volumeName: string) => isLocalVolumeInUse(files, podsDir, volumeName),
   };
-  trash.registerStorage(poolStorage, { remove: (path) => pool.removeTrashed(path) });
+  trash.registerStorage(poolStorage, {
+    remove: (path) => pool.removeTrashed(path),
+    contentsOf: (path) => `${path}/data`,
+  });
   serveSnapshots(handlers, options);
   if (!config.disable.includes("local-storage"))
     lifecycle.run("replicated volume provisioner", runProvisioner(options, lifecycle.ending));

@@ -68,6 +68,11 @@ export class NodeTrash implements Trash {
     this.#storages.set(name, storage);
   }
 
+  /** The directory to measure for an entry's size. */
+  contentsOf({ path, storage }: TrashEntry): string {
+    return this.#storages.get(storage ?? "")?.contentsOf?.(path) ?? path;
+  }
+
   async put(item: TrashItem): Promise<TrashEntry | undefined> {
     const { clock, random, disk, directories, log, retentionMs } = this.#options;
     const { path, reason, storage, volume, baseDirectory = parentOf(path) } = item;

@@ -35,10 +35,11 @@ export const purgeFromTrash: Operation<{ readonly id: string }, object> = {
 export function serveTrash(handlers: OperationHandlers, trash: NodeTrash, diskStats: DiskStats): void {
   handlers.handle(listTrash, async ({ sizes }) => {
     const entries = await trash.list();
-    const taken = sizes && entries.length > 0 ? await diskStats.taken(entries.map(({ path }) => path)) : undefined;
+    const taken =
+      sizes && entries.length > 0 ? await diskStats.taken(entries.map((entry) => trash.contentsOf(entry))) : undefined;
     return {
       retentionMs: trash.retentionMs,
-      entries: entries.map((entry) => ({ ...entry, bytes: taken?.get(entry.path) })),
+      entries: entries.map((entry) => ({ ...entry, bytes: taken?.get(trash.contentsOf(entry)) })),
     };
   });
   handlers.handle(recoverFromTrash, ({ id, path }) => trash.recover(id, path).then(() => ({})));

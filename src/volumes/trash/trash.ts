@@ -42,6 +42,8 @@ export type TrashEntry = z.infer<typeof TrashEntry>;
 export interface TrashStorage {
   /** Deletes the data, and resolves when its space is free. It is not an error if the data is absent. */
   remove(path: string): Promise<void>;
+  /** The directory whose size is the entry's size (default: `path`). It must not contain other subvolumes. */
+  contentsOf?(path: string): string;
   /** Called after the data was moved back to `entry.originalPath`. */
   recovered?(entry: TrashEntry): Promise<void>;
 }

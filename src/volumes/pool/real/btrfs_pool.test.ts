@@ -87,6 +87,31 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     expect(statSync(image).size).toBe(size);
   });
 
+  test("on a full disk, a full pool rejects writes and streams, keeps its data, and recovers", async () => {
+    const disk = join(directory, "small");
+    mkdirSync(disk);
+    await execute("mkfs.ext4", "-q", "-m", "0", `${disk}.img`, "330M");
+    await execute("mount", "-o", "loop", `${disk}.img`, disk);
+    const { pool, write, read } = node("small");
+    await pool.create("v", 1024 * mebibyte);
+    await write("v", "file", "one");
+    await pool.snapshot("v", "good");
+    await expect(execute("dd", "if=/dev/zero", `of=${disk}/other`, "bs=1M")).rejects.toThrow("No space");
+    await expect(execute("dd", "if=/dev/zero", `of=${pool.dataPath("v")}/large`, "bs=1M")).rejects.toThrow("No space");
+    await pool.snapshot("v", "large");
+    await expectCode(pool.ensureHeadroom(), "NoSpace");
+    const { signal } = new AbortController();
+    await expectCode(pool.receive("copy", "large", pool.send("v", "large", undefined, signal), signal), "NoSpace");
+    expect([await pool.snapshots("copy"), await read("v", "good")]).toEqual([[], { file: "one" }]);
+
+    renameSync(pool.directoryOf("v"), join(pool.root, "trashed"));
+    await pool.removeTrashed(join(pool.root, "trashed"));
+    await pool.create("next", 64 * mebibyte);
+    await write("next", "file", "x".repeat(32 * mebibyte));
+    await pool.snapshot("next", "synced");
+    await unmountAll(disk);
+  });
+
   test("a restarted node mounts its pool, and a missing image is an error and is not created again", async () => {
     const { pool, image, dataDir, write } = node("restarted");
     await pool.create("v", 8 * mebibyte);

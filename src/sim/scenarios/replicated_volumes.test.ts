@@ -1,0 +1,146 @@
+/** Tests the `replicated` class on one simulated server: provisioning, mounting, snapshots and rollback. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { httpConnection } from "../../cli/client/http_connection.ts";
+import { eventKind } from "../../kinds/core/event.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { nodeOperationPath } from "../../kinds/storage/node_operations.ts";
+import { storageClassKind } from "../../kinds/storage/storage_class.ts";
+import { holdOf } from "../../kinds/storage/volume_hold.ts";
+import { nodeCaller } from "../../volumes/operations/caller.ts";
+import { createSnapshot, deleteSnapshot, listSnapshots, rollBack } from "../../volumes/pool/snapshots.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
+import { SimulatedNode } from "../node.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+const namespace = "default";
+const data = { namespace, name: "data" };
+
+async function boot(sim: Simulation) {
+  const { clock } = sim;
+  const node = new SimulatedNode(sim);
+  const { client } = node;
+  const now = <T>(work: Promise<T>) => clock.complete(work, 300_000);
+  await now(node.start());
+  await now(node.server.ready);
+  const token = new TextDecoder().decode(await now(node.disk.readFile("/var/lib/wherry/pki/admin.token"))).trim();
+  const unused = undefined as never;
+  const api = httpConnection({
+    access: { server: "https://boat:6443", token } as never,
+    httpClient: { fetch: (url: string, init?: RequestInit) => node.http.fetch(6443, new Request(url, init)) },
+    ...{ clock, webSocketClient: unused, httpRelay: unused, userAgent: "test", requestTimeoutMs: 0, warn() {} },
+  });
+  const caller = nodeCaller(
+    ({ nodeName, operation, body, signal }) =>
+      api.stream({ method: "POST", path: nodeOperationPath(nodeName, operation), body }, signal),
+    clock,
+  );
+  const until = async (what: string, condition: () => Promise<boolean>) => {
+    for (let tries = 0; !(await now(condition().catch(() => false))); tries++) {
+      if (tries > 300) throw new Error(`Timed out waiting for ${what}`);
+      await clock.advance(500);
+    }
+  };
+  const createPod = (name: string, claimName: string) => {
+    const containers = [{ name: "app", image: "nginx:1", volumeMounts: [{ name: "data", mountPath: "/data" }] }];
+    const volumes = [{ name: "data", persistentVolumeClaim: { claimName } }];
+    return now(client.create(podKind, { metadata: { namespace, name }, spec: { containers, volumes } }));
+  };
+  const phaseOf = async (name: string) => (await client.get(podKind, { namespace, name })).status.phase;
+  const running = (name: string) => until(`pod ${name}`, async () => (await phaseOf(name)) === "Running");
+  /** Creates a claim, and a pod of the same name that uses it. */
+  const install = async (name: string, overrides: PersistentVolumeClaim["spec"] = {}) => {
+    const resources = { requests: { storage: "1Gi" } };
+    const spec = { storageClassName: "replicated", accessModes: ["ReadWriteOnce" as const], resources, ...overrides };
+    const { metadata } = await now(client.create(persistentVolumeClaimKind, { metadata: { namespace, name }, spec }));
+    await createPod(name, name);
+    return `pvc-${metadata.uid}`;
+  };
+  const reported = (text: string) =>
+    until(text, async () => (await client.list(eventKind)).items.some(({ message }) => message?.includes(text)));
+  return {
+    node,
+    client,
+    cluster: { client, caller, clock },
+    now,
+    until,
+    createPod,
+    phaseOf,
+    running,
+    install,
+    reported,
+  };
+}
+
+test("a claim creates the class and gets a volume that can be expanded and rolled back, and goes to the trash", () =>
+  simulate(1, async (sim) => {
+    const { node, client, cluster, now, until, running, install } = await boot(sim);
+    const { pool } = node;
+    expect((await now(client.list(storageClassKind))).items.map(({ metadata }) => metadata.name)).toEqual([
+      "local-path",
+    ]);
+    expect(await pool.isInitialized()).toBe(false);
+    const volume = await install("data");
+    await running("data");
+
+    const patch = { spec: { resources: { requests: { storage: "2Gi" } } } };
+    await now(client.patch(persistentVolumeClaimKind, data, "application/merge-patch+json", patch));
+    const capacity = async () => (await client.get(persistentVolumeClaimKind, data)).status.capacity?.storage;
+    await until("the expansion", async () => (await capacity()) === "2Gi");
+
+    pool.write(volume, "file", "one");
+    await now(createSnapshot(cluster, data, "good"));
+    pool.write(volume, "file", "two");
+    pool.isFull = true;
+    await expect(now(rollBack(cluster, data, "good")).catch(String)).resolves.toContain("is full");
+    expect(holdOf(await now(client.get(persistentVolumeKind, { name: volume })))).toBeUndefined();
+    pool.isFull = false;
+    const { keptAs } = await now(rollBack(cluster, data, "good"));
+    await running("data");
+    expect([pool.read(volume), pool.read(volume, keptAs)]).toEqual([{ file: "one" }, { file: "two" }]);
+    expect((await pool.usage(volume)).limitBytes).toBe(2 * 2 ** 30);
+    await now(deleteSnapshot(cluster, data, keptAs));
+    expect((await now(listSnapshots(cluster, data))).snapshots.map(({ name }) => name)).toEqual(["good"]);
+
+    await now(client.delete(podKind, data));
+    await now(client.delete(persistentVolumeClaimKind, data));
+    await until("the deletion", async () => (await client.list(persistentVolumeKind)).items.length === 0);
+    expect(await pool.volumes()).toEqual([]);
+    const [entry] = await node.files.list(`${pool.root}/.trash`);
+    expect(node.files.text(`${pool.root}/.trash/${entry}/data/file`)).toBe("one");
+  }));
+
+test("a claim that cannot be provisioned has an event with the cause", () =>
+  simulate(2, async (sim) => {
+    const { node, running, install, reported } = await boot(sim);
+    node.pool.unsupported = "install the package btrfs-progs";
+    await install("shared", { accessModes: ["ReadWriteMany"] });
+    await install("tiny", { resources: { requests: { storage: "1Ki" } } });
+    await install("block", { volumeMode: "Block" });
+    await install("data");
+    for (const text of ["not ReadWriteMany", "at least 8Mi", "not Block", "btrfs-progs"]) await reported(text);
+    node.pool.unsupported = undefined;
+    await running("data");
+    expect(await node.pool.volumes()).toHaveLength(1);
+  }));
+
+test("a pod waits if the pool or the data is missing, and gets no empty volume", () =>
+  simulate(3, async (sim) => {
+    const { node, now, createPod, phaseOf, running, install, reported } = await boot(sim);
+    const volume = await install("data");
+    await running("data");
+    node.pool.isMissing = true;
+    await createPod("second", "data");
+    await reported(`failed for volume "${volume}" : the pool at ${node.pool.root} is missing`);
+    expect(await now(phaseOf("second"))).toBe("Pending");
+    node.pool.isMissing = false;
+    await running("second");
+
+    await node.files.removeTree(node.pool.dataPath(volume));
+    await createPod("third", "data");
+    await reported("its data is missing from the pool");
+    expect([await now(phaseOf("third")), await node.pool.hasData(volume)]).toEqual(["Pending", false]);
+  }));
