@@ -67,8 +67,7 @@ export const upCommand: ServerCommand = {
         {
           name: "volume-pool-path",
           value: "DIR",
-          help: "Directory on a btrfs file system for this node's replicated volumes",
-          default: "an image file in DATA-DIR",
+          help: "Directory on a btrfs file system for this node's replicated volumes; without it, they are in DATA-DIR/pool.img",
         },
         {
           name: "trash-retention",
