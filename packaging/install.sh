@@ -126,3 +126,6 @@ else
     printf '  wherry up --server https://ADDRESS:6443 --token TOKEN\n'
   fi
 fi
+if [ -z "$root" ] && ! command -v restic >/dev/null; then
+  printf 'Backups include the data in volumes only if restic 0.14 or later is installed:\n  apt install restic\n'
+fi

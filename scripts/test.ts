@@ -166,6 +166,7 @@ const testPrograms = {
   h2load: "nghttp2-client",
   nginx: "nginx",
   openssl: "openssl",
+  restic: "restic",
   script: "bsdutils",
   unzip: "unzip",
 };

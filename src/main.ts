@@ -16,6 +16,8 @@ async function run(): Promise<number> {
       // Hidden, and no process: the data plane starts a thread with this file.
       await (await import("./proxy/dataplane/relay/thread/thread_main.ts")).runRelayThread();
       return 0;
+    case "thaw-containers":
+      return thaw(rest);
     case "inner-door":
       return netnsHelper(rest);
     default:
@@ -58,6 +60,17 @@ async function netnsHelper([path]: readonly string[]): Promise<number> {
   }
   const { runNetnsHelper } = await import("./env/real/net/netns_dialer.ts");
   await runNetnsHelper(path, (await import("./env/real/clock.ts")).realClock);
+  return 0;
+}
+
+/** Hidden: run by the guard of a backup if Wherry exits or hangs while containers are frozen. */
+async function thaw([dockerHost, ...containerIds]: readonly string[]): Promise<number> {
+  if (dockerHost === undefined) {
+    process.stderr.write("error: wherry thaw-containers is an internal command that wherry up starts\n");
+    return 2;
+  }
+  const { thawContainers } = await import("./volumes/backup/real/freezer.ts");
+  await thawContainers(dockerHost, containerIds, (await import("./env/real/clock.ts")).realClock);
   return 0;
 }
 
@@ -113,6 +126,7 @@ async function commandLine(): Promise<number> {
     },
     files: realLocalFiles,
     programs: realCommandRunner,
+    restic: (await import("./volumes/backup/real/lazy_restic.ts")).lazyRestic(),
     machine: {
       inspect: async (where) => (await import("./env/real/host/inspector.ts")).realHostInspector.inspect(where),
       run: async (line) => (await import("./env/real/host/inspector.ts")).realHostInspector.run(line),

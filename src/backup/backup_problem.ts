@@ -2,6 +2,8 @@
 export interface BackupView {
   /** RFC 3339: when the next one is to be there. */
   readonly due: string;
+  /** RFC 3339: a backup was in progress at this time. */
+  readonly active?: string | undefined;
   readonly last?: string | undefined;
   readonly problem?: string | undefined;
   readonly to: string;
@@ -11,9 +13,10 @@ export interface BackupView {
 const graceMs = 30 * 60_000;
 
 /** What is wrong with the backups, if anything is. */
-export function backupProblem({ due, last, problem, to }: BackupView, nowMs: number): string | undefined {
+export function backupProblem({ due, active = due, last, problem, to }: BackupView, nowMs: number): string | undefined {
   const since = last === undefined ? "no backup has succeeded yet" : `the last backup was at ${last}`;
   if (problem !== undefined) return `FAILED, ${since}: ${problem}`;
-  if (nowMs > Date.parse(due) + graceMs) return `MISSED, ${since}: a backup to ${to} was due at ${due}`;
+  if (nowMs > Math.max(Date.parse(due), Date.parse(active)) + graceMs)
+    return `MISSED, ${since}: a backup to ${to} was due at ${due}`;
   return undefined;
 }

@@ -46,3 +46,9 @@ export function isWrittenBy(name: string, owner: Owner): boolean {
 
 /** The file beside an archive that holds the password of the restic repository with its volume data. */
 export const keyFileName = (backup: string): string => `${backup.replace(/\.tar\.gz\.age$/, "")}.restic-key.gz.age`;
+
+/** The inverse of `keyFileName`. Returns undefined for any other name. */
+export function backupOfKeyFile(name: string): string | undefined {
+  const backup = name.replace(/\.restic-key\.gz\.age$/, ".tar.gz.age");
+  return backup === name ? undefined : backup;
+}

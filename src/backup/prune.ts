@@ -1,15 +1,18 @@
 /** Retention: which backups a schedule may delete, and deleting them. */
 import { describeError } from "../env/log.ts";
 import type { Destination } from "./destination.ts";
-import { isWrittenBy, type Owner, parseBackupName } from "./names.ts";
+import { backupOfKeyFile, isWrittenBy, type Owner, parseBackupName } from "./names.ts";
+import { policyOf, retainedBackups } from "./retention.ts";
 import type { BackupSchedule } from "./schedule.ts";
 
 export interface Retention {
-  readonly schedule: Pick<BackupSchedule, "keep" | "adopted">;
+  readonly schedule: Pick<BackupSchedule, "keep" | "retention" | "adopted">;
   readonly owner: Owner;
   readonly incarnation: string;
   /** The backup that was just verified. It is always kept, even if a wrong clock makes others look newer. */
   readonly latest: string;
+  /** Kept beyond the policy, because each belongs to the last good backup of a volume. */
+  readonly needed?: readonly string[];
 }
 
 export interface PrunePlan {
@@ -18,22 +21,26 @@ export interface PrunePlan {
   readonly unadopted: number;
 }
 
-export function planPrune(names: readonly string[], { schedule, owner, incarnation, latest }: Retention): PrunePlan {
+/** Whether the schedule wrote or adopted the backup with this name. */
+export function isManaged(name: string, { schedule, owner, incarnation }: Retention): boolean {
   // An adoption travels inside backups. It must not apply to a cluster that was restored from one.
   const adopted = schedule.adopted?.incarnation === incarnation ? schedule.adopted : undefined;
-  const managed: string[] = [];
-  let unadopted = 0;
-  for (const name of names) {
-    const backup = parseBackupName(name);
-    if (backup === undefined || name === latest) continue;
-    const isOfCluster = backup.owner?.cluster === owner.cluster;
-    const isAdopted =
-      adopted?.files.includes(name) || (isOfCluster && adopted?.until !== undefined && backup.created <= adopted.until);
-    if (isWrittenBy(name, owner) || isAdopted) managed.push(name);
-    else if (isOfCluster) unadopted++;
-  }
-  const newestFirst = managed.sort().reverse();
-  return { remove: newestFirst.slice(schedule.keep - 1).reverse(), unadopted };
+  const backup = parseBackupName(name);
+  if (backup === undefined) return false;
+  if (isWrittenBy(name, owner) || adopted?.files.includes(name)) return true;
+  return backup.owner?.cluster === owner.cluster && adopted?.until !== undefined && backup.created <= adopted.until;
+}
+
+export function planPrune(names: readonly string[], retention: Retention): PrunePlan {
+  const { schedule, owner, latest, needed = [] } = retention;
+  const others = names.filter((name) => name !== latest);
+  const managed = others.filter((name) => isManaged(name, retention)).sort();
+  const retained = retainedBackups([latest, ...managed.toReversed()], policyOf(schedule));
+  const ofCluster = others.filter((name) => parseBackupName(name)?.owner?.cluster === owner.cluster);
+  return {
+    remove: managed.filter((name) => !retained.has(name) && !needed.includes(name)),
+    unadopted: ofCluster.filter((name) => !managed.includes(name)).length,
+  };
 }
 
 export interface PruneResult {
@@ -42,15 +49,23 @@ export interface PruneResult {
   readonly problem?: string;
 }
 
-/** Deletes the backups beyond `keep`, and the schedule's own incomplete files. Never rejects. */
+/** Deletes the backups beyond the policy, their key files, and the schedule's own incomplete files. Never rejects. */
 export async function prune(destination: Destination, retention: Retention, signal: AbortSignal): Promise<PruneResult> {
   const problems: string[] = [];
   const note = (error: unknown) => void problems.push(describeError(error));
   const names = (await destination.list().catch(note))?.map(({ name }) => name) ?? [];
   const { remove, unadopted } = planPrune(names, retention);
   // One locked file must not keep the others from being deleted.
-  for (const name of remove) if (!signal.aborted) await destination.remove(name).catch(note);
-  if (!signal.aborted) await destination.removeIncomplete?.((name) => isWrittenBy(name, retention.owner)).catch(note);
+  const left = new Set(names);
+  for (const name of remove) if (!signal.aborted) await destination.remove(name).then(() => left.delete(name), note);
+  // A key file is deleted only after its archive, which may be locked.
+  for (const name of names) {
+    const backup = backupOfKeyFile(name);
+    if (backup !== undefined && !left.has(backup) && isManaged(backup, retention) && !signal.aborted)
+      await destination.remove(name).catch(note);
+  }
+  const isOwn = (name: string) => isWrittenBy(backupOfKeyFile(name) ?? name, retention.owner);
+  if (!signal.aborted) await destination.removeIncomplete?.(isOwn).catch(note);
   const [first] = problems;
   if (first === undefined) return { unadopted };
   return { unadopted, problem: problems.length === 1 ? first : `${first} (and ${problems.length - 1} more)` };

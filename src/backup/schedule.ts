@@ -25,6 +25,12 @@ export const BackupSchedule = z.object({
   to: z.string(),
   /** How many are kept. */
   keep: z.int().min(1),
+  /** Replaces `keep` (retention.ts). */
+  retention: z
+    .object({ last: z.int().min(1), daily: z.int().min(0), weekly: z.int().min(0), monthly: z.int().min(0) })
+    .optional(),
+  /** False after --no-volumes, and absent in a schedule of an earlier release. Both save only the objects. */
+  volumes: z.union([z.literal(false), z.object({ memoryLimitBytes: z.int().positive().optional() })]).optional(),
   /** Backups in `to` that the schedule did not write but may prune (`wherry backup adopt`). */
   adopted: z
     .object({
@@ -69,8 +75,25 @@ export const BackupState = z.object({
   pruneProblem: z.string().optional(),
   /** A count: `PrunePlan.unadopted`. */
   unadopted: z.string().optional(),
+  /** Renewed every ten minutes while a long backup is in progress. */
+  active: z.string().optional(),
+  /** Whether the schedule saves volume data. Absent for a schedule of an earlier release. */
+  volumes: z.enum(["on", "off"]).optional(),
+  /** The first volume, dump or image that the last backup did not save, or saved inconsistently. */
+  volumeProblem: z.string().optional(),
+  /** When part of the volume data was last read back successfully, and the number of that part. */
+  checked: z.string().optional(),
+  checkedPart: z.string().optional(),
+  /** Why the volume data could not be read back since then. */
+  checkProblem: z.string().optional(),
 });
 export type BackupState = z.infer<typeof BackupState>;
+export type VolumeState = Pick<BackupState, "volumeProblem" | "checked" | "checkedPart" | "checkProblem">;
+
+/** The fields of the state that repeat the schedule, for readers who may not read its Secret. */
+export function stateOfSchedule({ set, to, volumes }: BackupSchedule): Pick<BackupState, "set" | "to" | "volumes"> {
+  return volumes === undefined ? { set, to } : { set, to, volumes: volumes ? "on" : "off" };
+}
 
 export function readSchedule(data: Readonly<Record<string, string>> | undefined): BackupSchedule {
   const text = Buffer.from(data?.[scheduleKey] ?? "", "base64").toString();

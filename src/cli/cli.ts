@@ -11,6 +11,7 @@ import type { Random } from "../env/random.ts";
 import type { TcpServer } from "../env/tcp_server.ts";
 import type { Terminal } from "../env/terminal.ts";
 import type { KindRegistry } from "../kinds/registry.ts";
+import type { Restic } from "../volumes/backup/restic.ts";
 import type { ApiConnection } from "./client/api_connection.ts";
 
 /** All I/O that a command can do. main.ts passes the real implementations, and tests pass fakes. */
@@ -31,6 +32,8 @@ export interface CliEnv {
   readonly files: LocalFiles;
   readonly machine: HostInspector;
   readonly programs: CommandRunner;
+  /** Reads volume backups without a cluster. */
+  readonly restic?: Restic;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly workingDirectory: string;
   /** "0.1.0". */

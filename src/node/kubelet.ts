@@ -55,6 +55,7 @@ import { StartQueue } from "./pod/start_queue.ts";
 import type { PodStatusReporter } from "./pod/status_writer.ts";
 import { PodWorker } from "./pod/worker.ts";
 import type { WorkerContext } from "./pod/worker_context.ts";
+import type { PausedContainers } from "./probes/handlers.ts";
 import { StaticPods } from "./static_pods/static_pods.ts";
 import { NodeRegistration } from "./status/node_registration.ts";
 import { allocatableOf } from "./status/node_status.ts";
@@ -71,6 +72,7 @@ export interface KubeletOptions {
   readonly runtime: ContainerRuntime;
   /** The last monotonic time at which the fence had the pod frozen. Probes do not kill a frozen pod. */
   readonly lastFrozenMs?: (podUid: string) => number | undefined;
+  readonly paused?: PausedContainers | undefined;
   readonly podNetwork: PodNetwork;
   readonly clock: Clock;
   readonly random: Random;
@@ -250,7 +252,7 @@ class NodeKubelet implements Kubelet {
       files: options.files,
       storage,
       meters,
-      probeEffects: { runtime, http: options.http, dialer: options.dialer, clock },
+      probeEffects: { runtime, http: options.http, dialer: options.dialer, clock, paused: options.paused },
       lastFrozenMs: options.lastFrozenMs,
       gate: options.gate,
       policies,

@@ -9,6 +9,7 @@ import type { CertificateOptions } from "../control/ingress/certificates.ts";
 import { startScheduler } from "../control/scheduler/scheduler.ts";
 import { describeError } from "../env/log.ts";
 import { idText } from "../store/membership/members_file.ts";
+import type { NodeCaller } from "../volumes/operations/operation.ts";
 import { DeletionRecorder } from "../volumes/trash/deletion_recorder.ts";
 import { alertFindings } from "./alerts/alert_findings.ts";
 import { runAlerts } from "./alerts/alert_loop.ts";
@@ -16,6 +17,7 @@ import type { ApiServer } from "./api/api_server.ts";
 import type { RequestFilters } from "./api/request_filters.ts";
 import { backupArchive } from "./datastore/backup_archive.ts";
 import { runBackupSchedule } from "./datastore/backup_schedule.ts";
+import type { BackupSources } from "./datastore/scheduled_backup.ts";
 import { runWhileLeader } from "./leadership.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import { isHostUnreachable } from "./members/host_probe.ts";
@@ -49,6 +51,7 @@ export function startReencryption(
 export function startScheduledBackups(
   api: ApiServer,
   { store, cluster }: Datastore,
+  caller: NodeCaller,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -58,7 +61,11 @@ export function startScheduledBackups(
   const archive = () => backupArchive({ ...api, authority: api.ca, ...env, config, client, store: cluster });
   const incarnation = () => idText(cluster.status().clusterId);
   const log = env.log.with({ area: "backup" });
-  const options = { ...env, client, archive, incarnation, nodeName: config.nodeName, log };
+  const volumes: NonNullable<BackupSources["volumes"]> = async (backup) => {
+    const { prepareScheduledVolumes } = await import("./datastore/scheduled_volumes.ts");
+    return prepareScheduledVolumes({ ...backup, client, caller, clock: env.clock, random: env.random });
+  };
+  const options = { ...env, client, archive, incarnation, volumes, nodeName: config.nodeName, log };
   lifecycle.run(
     "scheduled backups",
     runWhileLeader(store, lifecycle.ending, (_term, signal) => runBackupSchedule(options, signal)),

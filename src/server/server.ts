@@ -87,7 +87,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   }
 
   startReencryption(api, datastore, env, lifecycle);
-  startScheduledBackups(api, datastore, config, env, lifecycle);
+  startScheduledBackups(api, datastore, operations.caller, config, env, lifecycle);
   startAlerts(api, datastore, kubelets, config, env, lifecycle);
   // Of a new cluster: what comes now has its rights by them.
   await api.defaultRoles;

@@ -10,6 +10,7 @@ import type { PodNetwork } from "../node/network/pod_network_link.ts";
 import type { PolicyLink } from "../policy/policy_view.ts";
 import type { HostListeningPort, ProxyLink } from "../proxy/state.ts";
 import type { ReadFlows } from "../proxy/traffic/kernel_flow.ts";
+import type { Freezer } from "../volumes/backup/freezer.ts";
 import type { Restic } from "../volumes/backup/restic.ts";
 import type { Guard } from "../volumes/fencing/guard.ts";
 import type { DirectoryCopies } from "../volumes/move/directory_copies.ts";
@@ -28,6 +29,7 @@ export interface ServerEnv extends ApiPortEnv, KubeletsEnv, EmbeddedDatastoreEnv
   readonly dockerVolumes?: (clusterUid: string) => DockerVolumes;
   /** Absent where no program can be run, as in the simulator. */
   readonly restic?: Restic;
+  readonly freezer?: Freezer;
   readonly podNetwork: PodNetwork;
   /** Freezes the pods of volumes whose lease has expired. */
   readonly guard: Guard;

@@ -1,7 +1,7 @@
 /** Resolves a backup destination (a local directory or an S3 bucket), and reads backups from it. */
 import { type Backup, readArchive } from "../../backup/archive.ts";
 import type { Destination } from "../../backup/destination.ts";
-import { decryptBackup } from "../../backup/encryption.ts";
+import { type Decryption, decryptBackup } from "../../backup/encryption.ts";
 import type { S3Access } from "../../backup/s3.ts";
 import { destinationAt } from "../../backup/schedule.ts";
 import type { Cli } from "../cli.ts";
@@ -54,7 +54,7 @@ export async function readBackup(
   file: string,
   flags: DecryptionFlags,
   options?: { readonly versions: "keep" | "check" },
-): Promise<Backup> {
+): Promise<Backup & { readonly decryption: Decryption }> {
   const path = resolveLocation(cli, file);
   const content = (await openDestination(cli, directoryOf(path))).read(baseName(path))[Symbol.asyncIterator]();
   // Fail on an unreadable file before prompting for a passphrase.
@@ -62,5 +62,6 @@ export async function readBackup(
   const whole = async function* () {
     for (let piece = first; piece.done !== true; piece = await content.next()) yield piece.value;
   };
-  return readArchive(path, await decryptBackup(path, whole(), await readDecryptionKey(cli, flags)), options);
+  const decryption = await readDecryptionKey(cli, flags);
+  return { ...(await readArchive(path, await decryptBackup(path, whole(), decryption), options)), decryption };
 }

@@ -25,7 +25,7 @@ export interface FetchedImage {
 const silenceMs = 120_000;
 
 /** "docker.io/library/nginx:latest" for "nginx"; undefined for what is no name, or has a digest. */
-function wholeName(image: string): string | undefined {
+export function wholeName(image: string): string | undefined {
   if (image.includes("@") || imageNameProblem(image) !== undefined) return undefined;
   return `${repositoryOf(image)}:${/:([^/:]+)$/.exec(image)?.[1] ?? "latest"}`;
 }

@@ -12,7 +12,15 @@ import { healthMethod, healthRequest, healthStatus } from "./grpc_health.ts";
 export type AnyProbe = DeepReadonly<Probe>;
 export type AnyHandler = DeepReadonly<LifecycleHandler>;
 
+/** Containers that a backup pauses for a few seconds. */
+export interface PausedContainers {
+  /** Undefined if the container is not paused. */
+  untilThawed(containerId: string): Promise<void> | undefined;
+  wasPausedSince(containerId: string, monotonicMs: number): boolean;
+}
+
 export interface ProbeEffects {
+  readonly paused?: PausedContainers | undefined;
   readonly runtime: ContainerRuntime;
   readonly http: HttpClient;
   readonly dialer: Dialer;
@@ -52,6 +60,16 @@ export function withVariables(probe: AnyProbe, { env = [] }: AnyContainer): AnyP
   return { ...probe, exec: { command: probe.exec.command.map((word) => expand(word, variables)) } };
 }
 
+/** A probe that fails while a backup has the container paused does not count, and is repeated after the pause. */
+export async function runProbe(...args: Parameters<typeof runHandler>): Promise<ProbeResult> {
+  const [{ paused, clock }, , { containerId }] = args;
+  for (;;) {
+    const startedMs = clock.monotonicMs();
+    const result = await runHandler(...args);
+    if (result.ok || !paused?.wasPausedSince(containerId, startedMs)) return result;
+  }
+}
+
 /** Never rejects: what cannot be tried has failed. */
 export async function runHandler(
   effects: ProbeEffects,
@@ -59,6 +77,8 @@ export async function runHandler(
   target: ProbeTarget,
   timeoutMs: number,
 ): Promise<ProbeResult> {
+  const pause = effects.paused?.untilThawed(target.containerId);
+  if (pause !== undefined) await pause;
   try {
     if (handler.exec) return await tryExec(effects, handler.exec.command ?? [], target, timeoutMs);
     if (handler.httpGet) return await tryHttp(effects, handler.httpGet, target, timeoutMs);

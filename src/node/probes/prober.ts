@@ -8,7 +8,7 @@ import {
   type ProbeEffects,
   type ProbeResult,
   type ProbeTarget,
-  runHandler,
+  runProbe,
   withVariables,
 } from "./handlers.ts";
 
@@ -134,7 +134,7 @@ export class Prober {
       const wasFrozen = () => (this.#options.lastFrozenMs?.() ?? Number.NEGATIVE_INFINITY) >= beganMs;
       const { ok, message, isWarning }: ProbeResult = wasFrozen()
         ? { ok: false, message: "the pod is frozen, because this node's lease on its volume has expired" }
-        : await runHandler(effects, handler, target, (probe.timeoutSeconds ?? 1) * 1000);
+        : await runProbe(effects, handler, target, (probe.timeoutSeconds ?? 1) * 1000);
       if (signal.aborted) return;
       // A frozen pod is not ready, but restarting it would not help.
       if (!ok && name !== "readiness" && wasFrozen()) {

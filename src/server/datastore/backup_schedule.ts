@@ -1,6 +1,12 @@
 /** The backup scheduler: decides when a backup is due, supervises the attempt and records the result. */
 import { BackupError } from "../../backup/backup_error.ts";
-import { type BackupSchedule, BackupState, readSchedule, scheduleObject } from "../../backup/schedule.ts";
+import {
+  type BackupSchedule,
+  BackupState,
+  readSchedule,
+  scheduleObject,
+  stateOfSchedule,
+} from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
 import { nextTime } from "../../control/workloads/cron_job/schedule_times.ts";
@@ -23,6 +29,8 @@ const pollMs = 15_000;
 const retryMs = 10 * 60_000;
 /** An attempt that moves no data for this long fails. Requests to a bucket have shorter timeouts of their own. */
 const stallMs = 20 * 60_000;
+/** A backup of volumes can take hours. It is recorded as active this often, so that it is not reported as missed. */
+const activeMs = 10 * 60_000;
 
 /** When a backup is to be made; undefined: never. `state` is of this schedule, or of none. */
 export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, timeZone: string): number | undefined {
@@ -74,7 +82,7 @@ class Scheduler {
     const due = dueAt(schedule, before, clock.timeZone ?? "UTC");
     if (due === undefined || clock.now() < due) return;
     const startedAt = rfc3339(clock.now());
-    const outcome = await this.#supervise(schedule);
+    const outcome = await this.#supervise(schedule, before?.set === schedule.set ? before : undefined);
     // The state belongs to the new schedule, or was deleted with the old one.
     if (outcome === undefined || (await this.#reread(schedule)) === undefined) return;
     if ("result" in outcome) await this.#recordSuccess(schedule, startedAt, outcome.result);
@@ -89,7 +97,7 @@ class Scheduler {
   }
 
   /** Runs one attempt. Returns undefined, without waiting for it, if the schedule changes or leadership is lost. */
-  async #supervise(schedule: BackupSchedule): Promise<Outcome | undefined> {
+  async #supervise(schedule: BackupSchedule, before: BackupState | undefined): Promise<Outcome | undefined> {
     const options = this.#options;
     const { clock, save = (attempt: Attempt) => runScheduledBackup(options, attempt) } = options;
     const { to } = schedule;
@@ -102,8 +110,9 @@ class Scheduler {
       progressMs = clock.monotonicMs();
     };
     let outcome: Outcome | undefined;
+    let recordedMs = progressMs;
     if (schedule.s3 === undefined) this.#busy.add(to);
-    void save({ schedule, signal, progressed, reread: () => this.#reread(schedule) })
+    void save({ schedule, before, signal, progressed, reread: () => this.#reread(schedule) })
       .then(
         (result): Outcome => ({ result }),
         (error: unknown): Outcome => ({ error }),
@@ -122,16 +131,23 @@ class Scheduler {
         if ((await this.#reread(schedule).catch(() => schedule)) === undefined) return undefined;
         if (clock.monotonicMs() - progressMs >= stallMs)
           return { error: new BackupError(`${to} did not respond for ${stallMs / 60_000} minutes`) };
+        if (!schedule.volumes || before === undefined || progressMs - recordedMs < activeMs) continue;
+        recordedMs = progressMs;
+        await this.#writeState({ ...before, active: rfc3339(clock.now()) }).catch(() => undefined);
       }
     } finally {
       ended.abort();
     }
   }
 
-  async #recordSuccess(schedule: BackupSchedule, startedAt: string, { name, pruned }: BackupResult): Promise<void> {
+  async #recordSuccess(
+    schedule: BackupSchedule,
+    startedAt: string,
+    { name, pruned, volumes }: BackupResult,
+  ): Promise<void> {
     const { clock, log } = this.#options;
-    const { set, to } = schedule;
-    const made: BackupState = { set, to, due: startedAt, last: startedAt, file: name };
+    const { to } = schedule;
+    const made: BackupState = { ...stateOfSchedule(schedule), ...volumes, due: startedAt, last: startedAt, file: name };
     const next = dueAt(schedule, made, clock.timeZone ?? "UTC");
     const subject = await this.#writeState({
       ...made,
@@ -142,21 +158,32 @@ class Scheduler {
     });
     log.info("the cluster was backed up", { to, file: name });
     this.#events.report(subject, "Normal", "BackupMade", `${name} to ${to}`);
+    for (const [reason, problem] of [
+      ["VolumeBackupFailed", volumes?.volumeProblem],
+      ["BackupCheckFailed", volumes?.checkProblem],
+    ] as const) {
+      if (problem === undefined) continue;
+      log.error("volume data is not completely backed up", { to, reason, error: problem });
+      this.#events.report(subject, "Warning", reason, problem);
+    }
     if (pruned?.problem === undefined) return;
     log.warn("cannot delete old backups; retrying after the next backup", { to, error: pruned.problem });
     this.#events.report(subject, "Warning", "BackupPruneFailed", pruned.problem);
   }
 
   async #recordFailure(
-    { set, to }: BackupSchedule,
+    schedule: BackupSchedule,
     tried: string,
     before: BackupState | undefined,
     error: unknown,
   ): Promise<void> {
     const { log, nodeName } = this.#options;
+    const { set, to } = schedule;
     const problem = `on ${nodeName}: ${describeError(error)}`;
     const due = before?.set === set ? before.due : set;
-    const subject = await this.#writeState({ set, to, due, last: before?.last, file: before?.file, problem, tried });
+    const { last, file, volumeProblem, checked, checkedPart, checkProblem } = before ?? {};
+    const earlier = { last, file, volumeProblem, checked, checkedPart, checkProblem };
+    const subject = await this.#writeState({ ...stateOfSchedule(schedule), ...earlier, due, problem, tried });
     log.error("the cluster could not be backed up", { to, error: problem });
     this.#events.report(subject, "Warning", "BackupFailed", problem);
   }

@@ -1,12 +1,14 @@
-/** One scheduled backup: write, verify, then prune. */
+/** One scheduled backup: write and verify the archive, save the volumes, then prune. */
 import { ownerOf } from "../../backup/names.ts";
-import { type PruneResult, prune } from "../../backup/prune.ts";
+import { isManaged, type PruneResult, prune } from "../../backup/prune.ts";
 import { saveBackup } from "../../backup/save.ts";
-import { type BackupSchedule, destinationAt, scheduleIdOf } from "../../backup/schedule.ts";
+import { type BackupSchedule, destinationAt, scheduleIdOf, type VolumeState } from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { lastGoodBackups } from "../../volumes/backup/last_good.ts";
+import type { prepareScheduledVolumes, ScheduledVolumesOptions } from "./scheduled_volumes.ts";
 
 export interface BackupSources extends Pick<Env, "clock" | "log" | "disk" | "httpClient"> {
   readonly client: Client;
@@ -14,11 +16,17 @@ export interface BackupSources extends Pick<Env, "clock" | "log" | "disk" | "htt
   readonly archive: () => AsyncIterable<Uint8Array>;
   /** The store's cluster ID: the same on every server, and new after a restore. */
   readonly incarnation: () => string;
+  /** Starts the volume half of a backup. */
+  readonly volumes?: (
+    options: Omit<ScheduledVolumesOptions, "client" | "caller" | "clock" | "random">,
+  ) => ReturnType<typeof prepareScheduledVolumes>;
 }
 
 export interface Attempt {
   readonly schedule: BackupSchedule;
   readonly signal: AbortSignal;
+  /** The state after the schedule's previous backup. */
+  readonly before?: VolumeState | undefined;
   /** To be called whenever data was moved. */
   readonly progressed: () => void;
   /** The schedule as it is stored now, or undefined if it was changed or turned off. */
@@ -28,6 +36,7 @@ export interface Attempt {
 export interface BackupResult {
   readonly name: string;
   readonly pruned?: PruneResult;
+  readonly volumes?: VolumeState;
 }
 
 /** For scrypt: a tenth of a second and 32 MiB, because the server has other work to do. */
@@ -41,9 +50,22 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });
   const owner = ownerOf(metadata.uid, incarnation, scheduleIdOf(schedule));
   const place = destinationAt(to, s3, sources, signal);
+  const encryption = "passphrase" in seal ? { ...seal, workFactor } : seal;
+  // Nodes and restic have their own time limits, and may move no data for a long time.
+  const delegate = async <T>(work: Promise<T>): Promise<T> => {
+    const done = new AbortController();
+    void (async () => {
+      for (; !done.signal.aborted; await sleep(clock, 60_000, done.signal)) attempt.progressed();
+    })();
+    return work.finally(() => done.abort());
+  };
+  const volumes =
+    schedule.volumes && sources.volumes
+      ? await sources.volumes({ schedule, destination: place, encryption, before: attempt.before ?? {}, signal })
+      : undefined;
   const { name } = await saveBackup({
     archive: sources.archive(),
-    encryption: "passphrase" in seal ? { ...seal, workFactor } : seal,
+    encryption,
     destination: place,
     nowMs: clock.now(),
     owner,
@@ -53,8 +75,17 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
       return sleep(clock, 0);
     },
   });
+  if (volumes !== undefined) await delegate(volumes.save(name));
   // --keep may have been raised during the upload.
   const current = await attempt.reread();
   if (current === undefined) return { name };
-  return { name, pruned: await prune(place, { schedule: current, owner, incarnation, latest: name }, signal) };
+  const needed = volumes === undefined ? [] : await lastGoodBackups(client, to);
+  const retention = { schedule: current, owner, incarnation, latest: name, needed };
+  const pruned = await prune(place, retention, signal);
+  if (volumes === undefined) return { name, pruned };
+  const left = (await place.list().catch(() => [])).map((file) => file.name);
+  // A listing without the new archive is wrong, and must not expire anything.
+  const isExpired = (backup: string) => left.includes(name) && !left.includes(backup) && isManaged(backup, retention);
+  const { pruneProblem, ...state } = await delegate(volumes.maintain(isExpired));
+  return { name, pruned: pruneProblem === undefined ? pruned : { problem: pruneProblem, ...pruned }, volumes: state };
 }

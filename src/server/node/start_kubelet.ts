@@ -74,6 +74,7 @@ export async function startKubelet(
     runtime: await withImageVolumes({ access, pods, runtime }, config, env, lifecycle),
     imagePeers: access.imagePeers,
     lastFrozenMs: (podUid) => fence.lastFrozenMs(podUid),
+    paused: env.freezer,
     podNetwork: env.podNetwork,
     policies: followPolicies(access, podCidr, proxy, config, env, lifecycle),
     power: env.shutdownInhibitor,

@@ -32,6 +32,7 @@ import { countFlows, readKernelFlows } from "../../proxy/dataplane/conntrack/flo
 import { connectProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { bootedPath } from "../../proxy/dataplane/systemd_scope.ts";
+import { dockerFreezer } from "../../volumes/backup/real/freezer.ts";
 import { lazyRestic } from "../../volumes/backup/real/lazy_restic.ts";
 import { GuardProcess, guardDirectory } from "../../volumes/fencing/real/guard_process.ts";
 import { prepareWatchdog } from "../../volumes/fencing/real/watchdog.ts";
@@ -144,6 +145,12 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       dockerVolumes: (clusterUid) => dockerVolumes(new DockerConnection(dockerHost, env.clock), clusterUid),
       podNetwork,
       restic: lazyRestic({ cacheDirectory: join(config.dataDir, "restic-cache") }),
+      freezer: dockerFreezer({
+        dockerHost,
+        clock: env.clock,
+        statePath: join(config.dataDir, "frozen-containers.json"),
+        thawCommand: selfCommand("thaw-containers"),
+      }),
       addressLink,
       guard,
       policyLink: new KernelPolicies(),

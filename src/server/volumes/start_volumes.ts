@@ -13,6 +13,7 @@ import type { Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { nodeRoute } from "./node_route.ts";
+import { startBackup } from "./start_backup.ts";
 import { startMoves } from "./start_moves.ts";
 import { startPool } from "./start_pool.ts";
 import { startTrash } from "./start_trash.ts";
@@ -51,6 +52,7 @@ export function openVolumeOperations(
 export async function startVolumes(context: VolumeContext) {
   const { handlers, config, env } = context;
   serveVolumeUse(handlers, env.podFiles, new KubeletRoot(config.dataDir).pods);
+  startBackup(context);
   const trash = startTrash(context);
   const pool = startPool(context, trash);
   startMoves(context, trash);

@@ -1,6 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { z } from "zod";
 import { parseBackupName } from "../../../backup/names.ts";
+import { describeRetention } from "../../../backup/retention.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { resolveLocation } from "../../backup/destination.ts";
 import { findSchedule, writeSchedule } from "../../backup/schedule.ts";
@@ -36,7 +37,7 @@ export function define(cli: Cli) {
       await writeSchedule(api, { ...schedule, adopted });
       const which = files.length === 0 ? "this cluster's earlier scheduled backups" : files.join(", ");
       await cli.print(`Adopted in ${schedule.to}: ${which}`);
-      await cli.print(`After the next backup, all but the ${schedule.keep} newest are deleted.`);
+      await cli.print(`After the next backup, all but ${describeRetention(schedule)} are deleted.`);
     });
 }
 

@@ -4,16 +4,23 @@ import { formatFileSize } from "../../../lib/byte_size.ts";
 import { ageOf } from "../../../lib/duration.ts";
 import { openDestination } from "../../backup/destination.ts";
 import { findSchedule } from "../../backup/schedule.ts";
+import { volumeAges } from "../../backup/volume_ages.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";
+import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
     .description("List the backups in a directory or S3 bucket, newest first")
     .argument("[destination]", "Local directory or s3://BUCKET/PREFIX (default: the schedule's destination)")
+    .option("--volumes", "List only the cluster's volumes, with the age of each one's last good backup")
     .addHelpText("after", "\nExample:\n  wherry backup list /mnt/backups")
-    .action(async (given) => {
+    .action(async (given, { volumes }) => {
+      const ages = async () => volumeAges((await volumeCluster(cli)).client, cli.env.clock.now());
+      if (volumes && given !== undefined)
+        throw new UsageError("--volumes lists the cluster's volumes, in any destination: omit the destination");
+      if (volumes) return cli.print((await ages()) ?? "The cluster has no volumes.");
       const schedule = given === undefined ? await findSchedule((await cli.session()).api) : undefined;
       const to = given ?? schedule?.to;
       if (to === undefined)
@@ -28,5 +35,10 @@ export function define(cli: Cli) {
         ({ name, created, bytes }) => `${name}\t${formatFileSize(bytes)}\t${ageOf(created, now)}`,
       );
       await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), describeStops));
+      // A given destination is listed without a cluster, which may be lost. Scripts read the table above.
+      const table = given === undefined ? await ages() : undefined;
+      if (table !== undefined) await cli.warn(`\n${table}`);
+      else if (given !== undefined && cli.env.terminal.outputIsTerminal)
+        await cli.warn("\nFor the age of each volume's last good backup, run: wherry backup list --volumes");
     });
 }

@@ -73,3 +73,21 @@ test("a bucket's settings come from the standard variables", async () => {
   expect(schedule().s3?.region).toBe("us-west-2");
   expect((await run(words, { ...variables, AWS_S3_ADDRESSING_STYLE: "dns" })).code).toBe(2);
 });
+
+test("a new schedule saves volumes; one of an earlier release does so only after --volumes", async () => {
+  const { run, schedule } = cluster(withoutId);
+  const words = ["schedule", "@hourly", "--to", "/backups"];
+  expect((await run(words)).err).toContain("does not save volume data");
+  expect(schedule().volumes).toBeUndefined();
+  expect((await run(["schedule", "--memory-limit", "1Gi"])).code).toBe(2);
+  expect((await run(["schedule", "--volumes", "--keep", "3"])).code).toBe(2);
+  await run(["schedule", "--volumes", "--memory-limit", "1Gi"]);
+  await run([...words, "--keep-monthly", "6"]);
+  const retention = { last: 7, monthly: 6 };
+  expect(schedule()).toMatchObject({ id: withoutId.set, volumes: { memoryLimitBytes: 1024 ** 3 }, retention });
+  await run(["schedule", "--no-volumes"]);
+  expect(schedule().volumes).toBe(false);
+  await run(["schedule", "--off"]);
+  await run(words);
+  expect(schedule().volumes).toEqual({});
+});

@@ -1,6 +1,9 @@
 import { Command } from "@commander-js/extra-typings";
 import { readBackup } from "../../backup/destination.ts";
+import { verifyVolumes } from "../../backup/verify_volumes.ts";
+import { memoryLimitOption } from "../../backup/volume_data.ts";
 import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";
 
 export function define(cli: Cli) {
@@ -12,9 +15,13 @@ export function define(cli: Cli) {
       "Decrypt with the passphrase in this file (default: $WHERRY_BACKUP_PASSPHRASE, or a prompt)",
     )
     .option("-i, --identity <file>", "Decrypt with the age private key in this file")
+    .option("--no-volumes", "Do not read back the volume data")
+    .addOption(memoryLimitOption)
     .addHelpText("after", "\nExample:\n  wherry backup verify /mnt/backups/wherry-20261123T120000Z.tar.gz.age")
-    .action(async (file, flags) => {
-      const { manifest } = await readBackup(cli, file, flags, { versions: "check" });
+    .action(async (file, { volumes, memoryLimit, ...flags }) => {
+      if (!volumes && memoryLimit !== undefined)
+        throw new UsageError("--memory-limit has no effect with --no-volumes: remove one of them");
+      const { manifest, decryption } = await readBackup(cli, file, flags, { versions: "check" });
       const lines = [
         `Backup:\tintact`,
         `Created:\t${manifest.created}, by Wherry ${manifest.wherry}`,
@@ -22,5 +29,6 @@ export function define(cli: Cli) {
         `Revisions:\t${manifest.oldestRevision} to ${manifest.revision}`,
       ];
       await cli.print(alignTabs(lines.join("\n"), describeStops));
+      if (volumes) await verifyVolumes(cli, file, decryption, memoryLimit);
     });
 }

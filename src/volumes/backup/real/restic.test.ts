@@ -91,6 +91,8 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
     while (!(await readdir(`${location}/locks`)).some(isNewLock) && killed.exitCode === null) await Bun.sleep(20);
     killed.kill("SIGKILL");
     await killed.exited;
+    await open().forget([snapshot.id]);
+    expect(await readdir(`${location}/locks`)).toEqual([]);
     for (const name of await readdir(`${location}/data`, { recursive: true })) {
       if (!/[0-9a-f]{64}$/.test(name)) continue;
       const pack = await readFile(`${location}/data/${name}`);

@@ -5,7 +5,7 @@ import { basename, dirname } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { z } from "zod";
-import { type Repository, repositoryLocation } from "../repository.ts";
+import { repositoryLocation } from "../repository.ts";
 import {
   type BackupOptions,
   type BackupSummary,
@@ -177,7 +177,7 @@ class OpenRepository implements ResticRepository {
   }
 
   check({ part, parts }: { readonly part: number; readonly parts: number }): Promise<void> {
-    return this.#run(["check", parts === 1 ? "--read-data" : `--read-data-subset=${part}/${parts}`]);
+    return this.#run(["check", "--no-lock", parts === 1 ? "--read-data" : `--read-data-subset=${part}/${parts}`]);
   }
 
   async #backUp(source: readonly string[], invocation: Invocation, options: BackupOptions): Promise<BackupSummary> {

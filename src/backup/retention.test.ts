@@ -1,0 +1,33 @@
+import { expect, test } from "bun:test";
+import { backupName, ownerOf, parseBackupName } from "./names.ts";
+import { planPrune } from "./prune.ts";
+import { describeRetention, retentionFields } from "./retention.ts";
+
+const owner = ownerOf("uid", "1", "schedule");
+const schedule = retentionFields({ last: 2, daily: 3, weekly: 2, monthly: 3 });
+
+/** Takes a backup every twelve hours until Wednesday, 16 December, and prunes after each. */
+function runSchedule(needed: readonly string[] = []): (string | undefined)[] {
+  let names: string[] = [];
+  for (let atMs = Date.parse("2026-08-01T03:00Z"); atMs < Date.parse("2026-12-17"); atMs += 12 * 3_600_000) {
+    const latest = backupName(atMs, owner);
+    const { remove } = planPrune([...names, latest], { schedule, owner, incarnation: "1", latest, needed });
+    names = [...names, latest].filter((name) => !remove.includes(name));
+  }
+  return names.map((name) => parseBackupName(name)?.created.slice(5, 13));
+}
+
+test("the newest backups and the last one of each day, week and month are retained", () => {
+  const retained = ["10-31T15", "11-30T15", "12-13T15", "12-14T15", "12-15T15", "12-16T03", "12-16T15"];
+  expect(runSchedule()).toEqual(retained);
+  expect(describeRetention(schedule)).toBe("the 2 newest, 3 daily, 2 weekly and 3 monthly backups");
+});
+
+test("the archive of a volume's last good backup outlives the policy", () => {
+  expect(runSchedule([backupName(Date.parse("2026-08-02T03:00Z"), owner)])[0]).toBe("08-02T03");
+});
+
+test("a release that knows only --keep deletes no monthly backup", () => {
+  expect(schedule.keep).toBeGreaterThan(100_000);
+  expect(retentionFields({ last: 7, daily: 0, weekly: 0, monthly: 0 })).toEqual({ keep: 7 });
+});

@@ -1,0 +1,40 @@
+/** The retention policy of a schedule: the newest backups, and one for each of the last days, weeks and months. */
+import { parseBackupName } from "./names.ts";
+import type { BackupSchedule } from "./schedule.ts";
+
+export type RetentionPolicy = NonNullable<BackupSchedule["retention"]>;
+type RetentionFields = Pick<BackupSchedule, "keep" | "retention">;
+
+export const policyOf = ({ keep, retention }: RetentionFields): RetentionPolicy =>
+  retention ?? { last: keep, daily: 0, weekly: 0, monthly: 0 };
+
+/** Earlier releases read only `keep`. It is raised, so that a leader of such a release deletes no monthly backup. */
+export function retentionFields(policy: RetentionPolicy): RetentionFields {
+  return policy.daily + policy.weekly + policy.monthly === 0 ? { keep: policy.last } : { keep: 1e6, retention: policy };
+}
+
+const dayMs = 86_400_000;
+/** In UTC. Weeks start on Monday, and 1 January 1970 was a Thursday. */
+const periods = {
+  daily: (created: string) => created.slice(0, 10),
+  weekly: (created: string) => String(Math.floor((Date.parse(created) / dayMs + 3) / 7)),
+  monthly: (created: string) => created.slice(0, 7),
+} as const;
+
+/** Only periods that have a backup count, so nothing expires while backups fail. */
+export function retainedBackups(newestFirst: readonly string[], policy: RetentionPolicy): Set<string> {
+  const retained = new Set(newestFirst.slice(0, policy.last));
+  for (const unit of ["daily", "weekly", "monthly"] as const) {
+    const byPeriod = Map.groupBy(newestFirst, (name) => periods[unit](parseBackupName(name)?.created ?? ""));
+    for (const [newest = ""] of [...byPeriod.values()].slice(0, policy[unit])) retained.add(newest);
+  }
+  return retained;
+}
+
+/** "the 7 newest", or "the 2 newest, 7 daily and 6 monthly backups". */
+export function describeRetention(schedule: RetentionFields): string {
+  const policy = policyOf(schedule);
+  const units = (["daily", "weekly", "monthly"] as const).filter((unit) => policy[unit] > 0);
+  const parts = [`the ${policy.last} newest`, ...units.map((unit) => `${policy[unit]} ${unit}`)];
+  return units.length === 0 ? parts.join("") : `${parts.slice(0, -1).join(", ")} and ${parts.at(-1)} backups`;
+}

@@ -1,0 +1,37 @@
+/** Serves this node's part of volume backups. The code is loaded by the first request. */
+import { describeError } from "../../env/log.ts";
+import type { NodeBackup } from "../../volumes/backup/node_backup.ts";
+import {
+  backupNamesOperation,
+  backupOperation,
+  maintenanceOperation,
+  surveyOperation,
+} from "../../volumes/backup/operations.ts";
+import type { VolumeContext } from "./volume_context.ts";
+
+export function startBackup({ client, handlers, clock, config, env, runtime, pods, lifecycle }: VolumeContext): void {
+  const { restic, disk, pool, log } = env;
+  const recovered = env.freezer?.recover().catch((error: unknown) => {
+    log.error("cannot thaw the pods of an interrupted backup: run docker unpause", { error: describeError(error) });
+  });
+  if (recovered !== undefined) lifecycle.run("thawing after a backup", recovered);
+  const freezer = env.freezer ?? { whileFrozen: () => Promise.reject(new Error("this node cannot freeze pods")) };
+  const create = async () => {
+    const { NodeBackup } = await import("../../volumes/backup/node_backup.ts");
+    // Without the complete list of pods, a volume in use would look unused.
+    await Promise.all([pods.synced, recovered]);
+    const { nodeName } = config;
+    return new NodeBackup({ nodeName, client, clock, disk, runtime, restic, freezer, pool, pods: () => pods.list() });
+  };
+  let created: Promise<NodeBackup> | undefined;
+  const node = () => {
+    created ??= create();
+    return created;
+  };
+  handlers.handle(surveyOperation, async ({ images, file }) => (await node()).survey(images, file));
+  handlers.handle(backupOperation, async (request, context) => (await node()).backUp(request, context));
+  handlers.handle(backupNamesOperation, async ({ repository }, { signal }) =>
+    (await node()).backupNames(repository, signal),
+  );
+  handlers.handle(maintenanceOperation, async (request, { signal }) => (await node()).maintain(request, signal));
+}
