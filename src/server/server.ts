@@ -25,6 +25,7 @@ import type { Config } from "./process/config.ts";
 import { startRejoining } from "./rejoining.ts";
 import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
+import { startReplicaController } from "./volumes/start_replication.ts";
 import { openVolumeOperations } from "./volumes/start_volumes.ts";
 
 export type { Server };
@@ -92,6 +93,8 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   // Of a new cluster: what comes now has its rights by them.
   await api.defaultRoles;
   startControlLoops(api, front, datastore, meters, config, env, lifecycle);
+  if (!config.disable.includes("controllers"))
+    startReplicaController(api, datastore, operations.caller, config, env, lifecycle);
 
   // The node comes last, because it runs what the others have decided.
   const access = serverAccess({ api, datastore, apiPort, clusterUid }, config, env);

@@ -45,6 +45,16 @@ export const volumesCommands: readonly CommandEntry[] = [
         load: () => import("../commands/volume/rollback.ts"),
       },
       {
+        name: "promote",
+        summary: "Continue a replicated volume from its copy after a node is lost",
+        load: () => import("../commands/volume/promote.ts"),
+      },
+      {
+        name: "copies",
+        summary: "List the copies of replicated volumes, or delete kept data",
+        load: () => import("../commands/volume/copies.ts"),
+      },
+      {
         name: "purge",
         summary: "Permanently delete volumes from the trash",
         load: () => import("../commands/volume/purge.ts"),

@@ -6,6 +6,7 @@ import { matchesNodeTerm } from "../../kinds/core/pod/node_fit.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
 import { compareQuantities } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import { isReplicated, replicaAnnotation, replicaRecordOf, whyNotMountable } from "../../kinds/storage/replicated.ts";
 import { type StorageClass, storageClassKind, type TopologySelectorTerm } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { isRelocating } from "../../kinds/storage/volume_hold.ts";
@@ -54,7 +55,8 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
     add: () => host.retry(usesClaims),
     update: (volume, old) => {
       if (isRelocating(old) && !isRelocating(volume)) host.retry(usesClaims);
-      if (volume.status.phase !== old.status.phase) host.retry(usesClaims);
+      const recordOf = ({ metadata }: StoredVolume) => metadata.annotations?.[replicaAnnotation];
+      if (volume.status.phase !== old.status.phase || recordOf(volume) !== recordOf(old)) host.retry(usesClaims);
     },
   });
   classes.on({ add: () => host.retry(usesClaims), update: () => host.retry(usesClaims) });
@@ -118,6 +120,8 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
         if (volume === undefined)
           return filterFailure("node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)");
         if (isRelocating(volume)) return filterFailure("node(s) unavailable while a volume is being moved");
+        const why = whyReplicaIsUnusable(volume, view.node);
+        if (why !== undefined) return filterFailure(`node(s) cannot use the replicated volume, because ${why}`);
         if (!reaches(volume, view.node)) return filterFailure("node(s) had volume node affinity conflict");
       }
       const plan = planFor(unbound, view);
@@ -178,8 +182,14 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   return { name: "VolumeBinding", prepare, reserve };
 }
 
-function reaches({ spec: { nodeAffinity } }: StoredVolume, node: Observed<Node>): boolean {
-  const terms = nodeAffinity?.required?.nodeSelectorTerms;
+/** A replicated volume has no node affinity: its record names the node. */
+function whyReplicaIsUnusable(volume: StoredVolume, node: Observed<Node>): string | undefined {
+  return isReplicated(volume) ? whyNotMountable(replicaRecordOf(volume), node.metadata.name) : undefined;
+}
+
+function reaches(volume: StoredVolume, node: Observed<Node>): boolean {
+  if (whyReplicaIsUnusable(volume, node) !== undefined) return false;
+  const terms = volume.spec.nodeAffinity?.required?.nodeSelectorTerms;
   return terms === undefined || terms.some((term) => matchesNodeTerm(term, node));
 }
 

@@ -104,14 +104,23 @@ const ReplicaRecord = z.object({
   /** Why a volume with `failoverAfter` would not fail over now, if the cause is not its state or `armed`. */
   failoverBlocked: z.string().optional(),
   /** The node that a person chose as the next holder. */
-  requested: z.object({ node: z.string(), action: z.enum(["switchover", "promote"]) }).optional(),
+  requested: z
+    .object({
+      node: z.string(),
+      action: z.enum(["switchover", "promote"]),
+      /** The highest epoch in any pool when the choice was made. The next epoch is above it. */
+      afterEpoch: z.number().int().optional(),
+      /** A kept snapshot on that node to continue from. */
+      snapshot: z.string().optional(),
+    })
+    .optional(),
   /** How this epoch began. Absent in the first epoch. */
   promotion: z
     .object({
       from: z.string(),
       at: z.string(),
       kind: z.enum(["switchover", "automatic", "manual", "chosen"]),
-      /** The snapshot that a switchover continues from. */
+      /** The snapshot that the new holder continues from (default: its own data, or else its newest copy). */
       snapshot: z.string().optional(),
     })
     .optional(),

@@ -43,5 +43,6 @@ export function startPool({ client, handlers, config, env, lifecycle }: VolumeCo
   informers.start(lifecycle.ending);
   lifecycle.run("pool informers", informers.ended());
   const beforeMount: MountCheck[] = [];
-  return { plugin: poolStoragePlugin({ client, pool, files, nodeName, podsDir, beforeMount }), beforeMount };
+  const plugin = poolStoragePlugin({ client, pool, files, nodeName, podsDir, beforeMount });
+  return { plugin, beforeMount, volumes: options.volumes };
 }

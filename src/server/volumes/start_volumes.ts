@@ -16,6 +16,7 @@ import { nodeRoute } from "./node_route.ts";
 import { startBackup } from "./start_backup.ts";
 import { startMoves } from "./start_moves.ts";
 import { startPool } from "./start_pool.ts";
+import { startReplication } from "./start_replication.ts";
 import { startTrash } from "./start_trash.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
@@ -57,6 +58,7 @@ export async function startVolumes(context: VolumeContext) {
   const pool = startPool(context, trash);
   startMoves(context, trash);
   serveVolumeSizes(handlers, env.diskStats, env.pool);
+  startReplication(context, pool, trash);
 
   return { storagePlugins: [pool.plugin], trash };
 }

@@ -6,6 +6,7 @@ import type { Cli } from "../../cli.ts";
 import { readList } from "../../client/object.ts";
 import { printable } from "../../output/table.ts";
 import { readMembers } from "../../status/members.ts";
+import { removalWarnings } from "../../volumes/removal_warnings.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -38,18 +39,21 @@ export function define(cli: Cli) {
 async function volumeWarning(cli: Cli, node: string): Promise<string | undefined> {
   const { api } = await cli.session();
   try {
-    const all = localVolumes(await readList(api, persistentVolumeKind, undefined));
+    const volumes = await readList(api, persistentVolumeKind, undefined);
+    const all = localVolumes(volumes);
     const lines = all
       .filter(({ nodeNames }) => nodeNames.includes(node))
       .map(({ name, claim, size = "unknown size", path }) => {
         const owner = claim === undefined ? `${name} (no claim)` : `${claim.namespace}/${claim.name}`;
         return printable(`  ${owner}  ${size}  ${path}`);
       });
-    if (lines.length === 0) return undefined;
+    const replicated = removalWarnings(volumes, node, cli.env.clock.now());
+    if (lines.length === 0) return replicated.length === 0 ? undefined : replicated.join("\n");
     return [
       `Warning: the cluster loses these local volumes, because their data is only on ${node} (claim, size, path):`,
       ...lines,
       "Pods that use them cannot run on other nodes. Copy the data that you need before you run wherry uninstall there.",
+      ...replicated,
     ].join("\n");
   } catch (error) {
     return `Warning: cannot list the local volumes on ${node}: ${describeError(error)}. Check "wherry get pv" before you run wherry uninstall there.`;

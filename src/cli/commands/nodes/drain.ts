@@ -14,6 +14,7 @@ import { dryRunOption, durationMs, parseInteger, selectorOption } from "../../fl
 import { nodeTargets, setCordoned } from "../../nodes/cordon.ts";
 import { type DrainPlan, drainPlan } from "../../nodes/drain_plan.ts";
 import { selectObjects } from "../../objects/selection.ts";
+import { waitForVolumesToLeave } from "../../volumes/drained_volumes.ts";
 
 /** The delay before retrying an eviction that a PodDisruptionBudget has blocked. */
 const retryMs = 5000;
@@ -63,7 +64,8 @@ export function define(cli: Cli) {
           ignoreDaemonSets: flags.ignoreDaemonsets === true,
           deleteEmptyDirData: flags.deleteEmptydirData === true,
         });
-        const reasons = await drainNode(cli, name, plan, leaving, suffix);
+        let reasons = await drainNode(cli, name, plan, leaving, suffix);
+        if (reasons.length === 0 && suffix === "") reasons = await waitForVolumesToLeave(cli, name, leaving.leftMs);
         if (reasons.length === 0) await cli.print(`node/${name} drained${suffix}`);
         else pending.push(name);
         failures.push(...reasons);

@@ -12,6 +12,7 @@ import type { SeededRandom } from "../../random.ts";
 import { Violation } from "../../violation.ts";
 import type { Model } from "../node/model.ts";
 import { WatchChecker } from "../node/watch_checker.ts";
+import { ledgerNamespace } from "./ledger.ts";
 import { workloadLabel } from "./objects.ts";
 
 /** How late another kind's watch may tell what led to a pod's end. */
@@ -88,6 +89,8 @@ export class FleetChecker {
 
   #compare(node: SimulatedNode, config: ContainerConfig): void {
     const { name, uid } = config.pod;
+    // A failover starts a pod while its predecessor is frozen. The ledger has its own checks.
+    if (config.pod.namespace === ledgerNamespace) return;
     const volumes = volumesOf(config);
     for (const there of this.#nodes)
       for (const { config: other, state } of there.engine.containers.values()) {

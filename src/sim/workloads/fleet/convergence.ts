@@ -64,6 +64,7 @@ export async function fleetDifferences(nodes: readonly SimulatedNode[], via: Sim
   for (const { name, engine } of nodes)
     for (const { config, state } of engine.containers.values()) {
       const pod = known.get(config.pod.uid);
+      if (config.pod.namespace !== namespace) continue;
       if (state !== "running" || config.pod.name.startsWith("cronjob")) continue;
       running.add(config.pod.uid);
       if (pod === undefined) found.push(`the pod ${config.pod.name} was deleted but still runs on ${name}`);

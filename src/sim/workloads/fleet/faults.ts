@@ -39,6 +39,7 @@ export class FleetFaults {
           if (fault === "power lost") {
             node.cutPower();
             node.engine.restart();
+            node.guard.reboot();
           } else node.kill();
           await sleep(clock, lastsMs);
           this.#held.delete(node);

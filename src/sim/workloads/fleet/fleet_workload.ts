@@ -13,6 +13,7 @@ import { Model } from "../node/model.ts";
 import { FleetChecker } from "./checker.ts";
 import { fleetDifferences } from "./convergence.ts";
 import { FleetFaults } from "./faults.ts";
+import { Ledger } from "./ledger.ts";
 import { namespace, workloadSpecsOf } from "./objects.ts";
 import { FleetUser } from "./user.ts";
 
@@ -51,15 +52,18 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
     workloadSpecsOf(random, at, at >= workloads - small),
   ).flat();
   const user = new FleetUser(sim, nodes, checker, options.forces ?? false);
+  const ledger = new Ledger(sim, nodes, first);
   const end = new AbortController();
   sim.signal.addEventListener("abort", () => end.abort());
 
   const work = async (): Promise<FleetReport> => {
+    await ledger.create();
     const untilMs = clock.monotonicMs() + options.minutes * 60_000;
     await Promise.all([faults.run(untilMs), user.run(workloadSpecs, 2 * (workloadSpecs.length - small), untilMs)]);
     trace.note("the faults are over");
     const healedMs = clock.monotonicMs();
     await converge(sim, nodes, first);
+    await ledger.converge();
     const { items } = await first.client.list(podKind, { namespace });
     const convergedMs = clock.monotonicMs() - healedMs;
     trace.note(`converged after ${convergedMs} ms`);
@@ -79,7 +83,7 @@ export async function runFleetWorkload(sim: Simulation, options: FleetWorkloadOp
     }
     return never();
   };
-  const aside = [check(), faults.supervise(end.signal).then(never)];
+  const aside = [check(), ledger.run(end.signal).then(never), faults.supervise(end.signal).then(never)];
   for (const each of checker.checkers) aside.push(each.run(end.signal).then(never));
   try {
     const limitMs = options.minutes * 60_000 + convergeLimitMs + 600_000;

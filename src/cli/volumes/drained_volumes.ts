@@ -1,0 +1,59 @@
+/** The last step of `wherry drain`. The leader moves replicated volumes off a drained node; this waits for that. */
+import { sleep } from "../../env/clock.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
+import { type ReplicaRecord, replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import type { Cli } from "../cli.ts";
+import { volumeCluster } from "./volume_cluster.ts";
+
+const pollMs = 200;
+/** The leader starts a move at once if it can, so a volume that shows no progress for this long stays. */
+const startTimeoutMs = 15_000;
+const movingStates: readonly string[] = ["Switching", "Promoting", "Copying"];
+
+function whyStuck({ state, standby, reason }: ReplicaRecord): string {
+  if (state !== "Protected") return `it is ${state}${reason ? `: ${reason}` : ""}`;
+  return `a pod still uses it, or its standby ${standby} is cordoned, is not ready or cannot run its pods`;
+}
+
+/** Resolves to the reasons why the drain has failed. A volume without a standby stays, as a local volume does. */
+export async function waitForVolumesToLeave(cli: Cli, node: string, leftMs: () => number): Promise<string[]> {
+  const { client, clock } = await volumeCluster(cli);
+  const { items } = await client.listAll(persistentVolumeKind).catch((error) => {
+    // Draining needs no rights on volumes.
+    if (isForbidden(error)) return { items: [] };
+    throw error;
+  });
+  const wait = async (name: string): Promise<string[]> => {
+    let activeAtMs = clock.monotonicMs();
+    let isAnnounced = false;
+    for (;;) {
+      const record = await client.get(persistentVolumeKind, { name }).then(replicaRecordOf, (error) => {
+        if (!isNotFound(error)) throw error;
+      });
+      if (record === undefined) return [];
+      if (record.holder !== node && record.state !== "Promoting") {
+        await cli.print(`persistentvolume/${name} moved to ${record.holder}`);
+        return [];
+      }
+      if (record.holder === node && record.standby === undefined) {
+        await cli.warn(`Warning: volume ${name} stays on ${node}, because it has no standby`);
+        return [];
+      }
+      if (!isAnnounced) await cli.print(`moving persistentvolume/${name}`);
+      isAnnounced = true;
+      const { status } = await client.get(nodeKind, { name: record.holder });
+      const isReady = status.conditions?.some(({ type, status }) => type === "Ready" && status === "True");
+      if (isReady && movingStates.includes(record.state) && !record.reason) activeAtMs = clock.monotonicMs();
+      if (leftMs() === 0 || clock.monotonicMs() - activeAtMs > startTimeoutMs)
+        return [`volume ${name} has not left ${node}: ${isReady ? whyStuck(record) : `${record.holder} is not ready`}`];
+      await sleep(clock, pollMs);
+    }
+  };
+  const involved = items.filter((volume) => {
+    const record = replicaRecordOf(volume);
+    return record?.holder === node || (record?.state === "Promoting" && record.promotion?.from === node);
+  });
+  return (await Promise.all(involved.map(({ metadata }) => wait(metadata.name)))).flat();
+}

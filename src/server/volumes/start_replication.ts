@@ -1,0 +1,63 @@
+/** Starts the two halves of replication: one on every node, and the controller on the leader. */
+import type { Informer } from "../../client/informer.ts";
+import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import { KubeletRoot } from "../../node/kubelet_root.ts";
+import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
+import type { NodeCaller } from "../../volumes/operations/operation.ts";
+import type { MountCheck } from "../../volumes/pool/pool_storage.ts";
+import { runReplicaController } from "../../volumes/replication/controller.ts";
+import type { NodeContext } from "../../volumes/replication/node_context.ts";
+import { NodeReplicas } from "../../volumes/replication/node_replicas.ts";
+import type { Trash } from "../../volumes/trash/trash.ts";
+import type { ApiServer } from "../api/api_server.ts";
+import { runWhileLeader } from "../leadership.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { Datastore } from "../members/membership.ts";
+import type { Config } from "../process/config.ts";
+import type { ServerEnv } from "../server_env.ts";
+import type { VolumeContext } from "./volume_context.ts";
+
+export function startReplication(
+  { client, handlers, caller, clock, config, env, fence, lifecycle }: VolumeContext,
+  { volumes, beforeMount }: { volumes: Informer<PersistentVolume>; beforeMount: MountCheck[] },
+  trash: Trash,
+): void {
+  const podsDir = new KubeletRoot(config.dataDir).pods;
+  const context: NodeContext = {
+    nodeName: config.nodeName,
+    client,
+    caller,
+    clock,
+    pool: env.pool,
+    log: env.log.with({ area: "replication" }),
+    isInUse: (name) => isLocalVolumeInUse(env.podFiles, podsDir, name),
+    isInTrash: async (name) =>
+      (await trash.list()).some(({ reason, volume }) => reason === "deleted" && volume.metadata.name === name),
+  };
+  const replicas = new NodeReplicas(context, volumes, handlers);
+  beforeMount.push((volume) => replicas.beforeMount(volume));
+  fence.renewOnlyIf((name) => replicas.mayRenew(name));
+  lifecycle.run("replication", replicas.run(lifecycle.ending));
+}
+
+export function startReplicaController(
+  api: ApiServer,
+  { store, cluster, servers }: Datastore,
+  caller: NodeCaller,
+  { nodeName: ownName }: Config,
+  { clock, random, log }: ServerEnv,
+  lifecycle: Lifecycle,
+): void {
+  const options = {
+    caller,
+    clock,
+    random,
+    log: log.with({ area: "replication" }),
+    isServer: (nodeName: string) => nodeName === ownName || servers.urlOf(nodeName) !== undefined,
+    // An external etcd has its own members, which outlive a server.
+    hasThirdVote: () => cluster === undefined || cluster.members().filter(({ role }) => role !== "learner").length >= 3,
+  };
+  const control = (term: number, signal: AbortSignal) =>
+    runReplicaController({ ...options, client: api.leadersClient("system:kube-controller-manager", term) }, signal);
+  lifecycle.run("replica controller", runWhileLeader(store, lifecycle.ending, control));
+}

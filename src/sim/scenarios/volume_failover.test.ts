@@ -1,0 +1,324 @@
+/** Tests replication, drain and promotion on three simulated servers. The ledger's checks run throughout. */
+import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
+import { sleep } from "../../env/clock.ts";
+import { bodyChunks } from "../../env/http.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
+import { nodeOperationPath } from "../../kinds/storage/node_operations.ts";
+import { copyAgeMs, type ReplicaRecord } from "../../kinds/storage/replicated.ts";
+import { nodeCaller } from "../../volumes/operations/caller.ts";
+import { changeRecord } from "../../volumes/replication/change_record.ts";
+import { listCopies } from "../../volumes/replication/copy_list.ts";
+import { exactCopyAgeMs } from "../../volumes/replication/copy_status.ts";
+import { deleteCopy } from "../../volumes/replication/operations.ts";
+import { preparePromotion, promote } from "../../volumes/replication/promote.ts";
+import { switchOver } from "../../volumes/replication/switchover.ts";
+import { fleet } from "../fleet.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
+import type { SimulatedNode } from "../node.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+import { FleetFaults } from "../workloads/fleet/faults.ts";
+import { Ledger, ledgerNamespace } from "../workloads/fleet/ledger.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+const automatic = { failoverAfter: "30s" };
+const byHand = {};
+
+async function protectedLedger(sim: Simulation, nodes: SimulatedNode[], ledger: Ledger, needsGuard: boolean) {
+  const { clock } = sim;
+  const record = () => ledger.record as ReplicaRecord;
+  /** Resolves to the virtual time that it took. */
+  const until = async (what: string, condition: () => unknown, limitMs = 120_000) => {
+    const startedMs = clock.monotonicMs();
+    while (!(await condition())) {
+      if (clock.monotonicMs() - startedMs > limitMs) throw new Error(`not ${what}: ${JSON.stringify(ledger.record)}`);
+      await sleep(clock, 20);
+    }
+    return clock.monotonicMs() - startedMs;
+  };
+  await ledger.converge();
+  await until("armed", () => record().armed === needsGuard);
+  await sleep(clock, 12_000);
+  const named = (name: string | undefined) => nodes.find((node) => node.name === name) as SimulatedNode;
+  const [holder, standby] = [named(record().holder), named(record().standby)];
+  const third = nodes.find((node) => node !== holder && node !== standby) as SimulatedNode;
+  const token = new TextDecoder().decode(await third.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
+  const caller = nodeCaller(async ({ nodeName, operation, body, signal }) => {
+    const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
+    const url = `https://${third.name}:6443${nodeOperationPath(nodeName, operation)}`;
+    const init = { method: "POST", headers, body: JSON.stringify(body), signal };
+    const response = await third.http.fetch(6443, new Request(url, init));
+    if (!response.ok) throw readStatus(response.status, await response.text());
+    return bodyChunks(response.body);
+  }, clock);
+  const cluster = { client: third.client, caller, clock };
+  const volume = () => third.client.get(persistentVolumeKind, { name: ledger.volume });
+  return {
+    ...{ sim, nodes, ledger, record, until, holder, standby, third, cluster, volume },
+    wait: (ms: number) => sleep(clock, ms),
+    writesOn: (node: SimulatedNode) => until(`writing on ${node.name}`, () => ledger.writers().includes(node)),
+    cordon: (node: SimulatedNode, unschedulable: boolean) =>
+      third.client.patch(nodeKind, { name: node.name }, "application/merge-patch+json", { spec: { unschedulable } }),
+    evict: () => third.client.delete(podKind, { namespace: ledgerNamespace, name: "ledger-0" }),
+    promote: async (choice: { to?: string; snapshot?: string } = {}) =>
+      promote(cluster, await preparePromotion(cluster, await volume(), choice)),
+  };
+}
+
+type Scene = Awaited<ReturnType<typeof protectedLedger>>;
+
+function run(
+  parameters: Record<string, string>,
+  story: (scene: Scene) => Promise<void>,
+  seed = 1,
+  flags: string[] = [],
+) {
+  return simulate(seed, async (sim) => {
+    const nodes = await fleet(sim, { flags });
+    const [first, second, last] = nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
+    // The volume lands on the first two nodes, so that the last one can watch throughout.
+    const cordon = (node: SimulatedNode, unschedulable: boolean) =>
+      first.client.patch(nodeKind, { name: node.name }, "application/merge-patch+json", { spec: { unschedulable } });
+    const ledger = new Ledger(sim, nodes, last);
+    const work = async () => {
+      await Promise.all([cordon(second, true), cordon(last, true)]);
+      await ledger.create(parameters);
+      while (ledger.writers().length === 0) await sleep(sim.clock, 100);
+      await cordon(second, false);
+      await ledger.converge();
+      await cordon(last, false);
+      await story(await protectedLedger(sim, nodes, ledger, "failoverAfter" in parameters));
+    };
+    await sim.clock.complete(Promise.race([work(), ledger.run(sim.signal)]), 3_600_000, "the scenario");
+  });
+}
+
+function powerOff(node: SimulatedNode): void {
+  node.cutPower();
+  node.engine.restart();
+  node.guard.reboot();
+}
+
+function cutOff(node: SimulatedNode): void {
+  const { network, nodes } = node.sharedNetwork;
+  network.partition(
+    [node.name],
+    nodes.filter((other) => other !== node).map(({ name }) => name),
+  );
+}
+
+test("an idle volume writes nothing, and the age of its copy is known after the holder has died", () =>
+  run(byHand, async ({ ledger, holder, standby, wait, volume, cluster, record, until, sim }) => {
+    ledger.isIdle = true;
+    await wait(15_000);
+    expect(standby.pool.read(ledger.volume, (await standby.pool.snapshots(ledger.volume))[0]?.name)).toEqual({
+      ledger: ledger.text,
+    });
+    const { resourceVersion } = (await volume()).metadata;
+    const methods = ["snapshot", "receive", "deleteSnapshot", "writeEpoch"] as const;
+    const writes = [holder, standby].flatMap(({ pool }) => methods.map((method) => spyOn(pool, method)));
+    await wait(90_000);
+    for (const write of writes) expect(write).not.toHaveBeenCalled();
+    expect((await volume()).metadata.resourceVersion).toBe(resourceVersion);
+    powerOff(holder);
+    await until("dated", () => record().copiedAt);
+    await wait(40_000);
+    for (const ageMs of [copyAgeMs(record(), sim.clock.now()), await exactCopyAgeMs(cluster, await volume())])
+      expect(ageMs).toBeWithin(40_000, 62_000);
+    expect(record()).toMatchObject({ epoch: 1, state: "Protected" });
+  }));
+
+test("a drain and a move lose nothing, pause briefly, and leave no stale copy", () =>
+  run(automatic, async ({ ledger, holder, standby, third, cordon, evict, writesOn, cluster, until, wait, record }) => {
+    await cordon(holder, true);
+    await wait(5000);
+    expect(record().epoch).toBe(1);
+    await evict();
+    expect(await writesOn(standby)).toBeLessThan(5000);
+    await cordon(holder, false);
+    await ledger.converge();
+    await switchOver(cluster, ledger.volume, third.name);
+    await ledger.converge();
+    await until("cleaned up", async () => (await holder.pool.volumes()).length === 0);
+    expect(ledger.losses).toEqual([]);
+    expect((await listCopies(cluster, undefined)).copies).toMatchObject([
+      { node: standby.name, kind: "copy" },
+      { node: third.name, kind: "data", epoch: 3 },
+    ]);
+  }));
+
+for (const [fault, inject] of Object.entries({ "loses power": powerOff, "is cut off": cutOff }))
+  test(`if the holder ${fault}, the standby takes over within 45 s and the holder's data is kept`, () =>
+    run(automatic, async ({ ledger, holder, standby, writesOn, wait, cluster }) => {
+      inject(holder);
+      expect(await writesOn(standby)).toBeWithin(30_000, 45_000);
+      await wait(2000);
+      // A holder that is cut off also writes until its lease expires.
+      expect(ledger.losses[0]?.lostMs).toBeLessThanOrEqual(inject === cutOff ? 26_000 : 11_000);
+      holder.sharedNetwork.network.heal();
+      if (!holder.isRunning) await holder.start();
+      await ledger.converge();
+      const { copies } = await listCopies(cluster, ledger.volume);
+      expect(copies.filter(({ kind }) => kind === "kept")).toMatchObject([{ node: holder.name }]);
+    }));
+
+test("a person promotes the copy, goes back to the former holder's data, and deletes what was kept", () =>
+  run(byHand, async ({ ledger, holder, standby, promote, writesOn, wait, cluster }) => {
+    ledger.isManual = true;
+    expect(await promote().catch((error) => error.message)).toContain("wherry volume move");
+    const before = ledger.text;
+    powerOff(holder);
+    await wait(70_000);
+    expect(ledger.writers()).toEqual([]);
+    await promote();
+    await writesOn(standby);
+    await holder.start();
+    await ledger.converge();
+    const kept = async () => (await listCopies(cluster, ledger.volume)).copies.filter(({ kind }) => kind === "kept");
+    const snapshot = (await kept())[0]?.snapshot ?? "";
+    await promote({ to: holder.name, snapshot });
+    await ledger.converge();
+    expect(holder.pool.read(ledger.volume)?.ledger).toStartWith(before);
+    await cluster.caller.call(holder.name, deleteCopy, { volume: ledger.volume, snapshot });
+    expect((await kept()).map(({ node }) => node)).toContain(standby.name);
+    expect((await kept()).map(({ node }) => node)).not.toContain(holder.name);
+  }));
+
+test("a full pool, a cut stream and a nested subvolume make a volume Behind, which does not fail over", () =>
+  run(automatic, async ({ ledger, holder, standby, until, record, wait }) => {
+    const behind = async (reason: string) => {
+      await until("Behind", () => record().state === "Behind");
+      expect(record().reason).toContain(reason);
+      expect(record().copiedAt).toBeDefined();
+      expect(await standby.pool.snapshots(ledger.volume)).toHaveLength(1);
+    };
+    standby.pool.isFull = true;
+    await behind("is full");
+    standby.pool.isFull = false;
+    await ledger.converge();
+    const send = spyOn(holder.pool, "send").mockImplementation(async function* () {
+      yield new TextEncoder().encode('{"id":');
+      throw new Error("the stream was cut");
+    });
+    await behind("the stream was cut");
+    send.mockRestore();
+    await ledger.converge();
+    holder.pool.nested.set(ledger.volume, ["inner"]);
+    await until("Behind", () => record().reason?.includes('"inner"'));
+    powerOff(holder);
+    await wait(60_000);
+    expect(record()).toMatchObject({ state: "Behind", epoch: 1 });
+  }));
+
+test("a store that names a former holder starts no pod until a person chooses", () =>
+  run(byHand, async ({ ledger, holder, standby, cluster, record, until, evict, wait, promote, writesOn, sim }) => {
+    const old = record();
+    await switchOver(cluster, ledger.volume, standby.name);
+    await ledger.converge();
+    await changeRecord(cluster.client, ledger.volume, sim.clock.now(), () => old);
+    await until("in conflict", () => record().state === "Conflict");
+    await evict();
+    await wait(20_000);
+    expect(ledger.writers()).toEqual([]);
+    expect(await promote().catch((error) => error.message)).toContain(`wherry volume promote ${ledger.volume} --to`);
+    expect(holder.pool.read(ledger.volume)).toBeUndefined();
+    await promote({ to: standby.name });
+    await writesOn(standby);
+    await ledger.converge();
+    expect([record().epoch, ledger.losses]).toEqual([3, []]);
+  }));
+
+test("a power cut of either node at each step of a drain loses nothing", () =>
+  run(byHand, async ({ ledger, nodes, cordon, evict, record, until, wait }) => {
+    const named = (name: string | undefined) => nodes.find((node) => node.name === name) as SimulatedNode;
+    const steps = [
+      ["holder", "snapshot"],
+      ["standby", "receive"],
+      ["standby", "clone"],
+      ["standby", "writeEpoch"],
+      ["holder", "retire"],
+    ] as const;
+    for (const [role, method] of steps) {
+      const { epoch } = record();
+      const [drained, victim] = [named(record().holder), named(record()[role])];
+      const original = victim.pool[method].bind(victim.pool) as (...args: unknown[]) => Promise<never>;
+      const step = spyOn(victim.pool, method).mockImplementation(async (...args: unknown[]) => {
+        const result = await original(...args);
+        step.mockRestore();
+        powerOff(victim);
+        return result;
+      });
+      await wait(1000);
+      await cordon(drained, true);
+      await evict();
+      await until(`cut after ${method}`, () => !victim.isRunning);
+      await wait(3000);
+      await victim.start();
+      await until("moved", () => record().epoch > epoch && record().state === "Protected");
+      await cordon(drained, false);
+      await ledger.converge();
+    }
+    expect(ledger.losses).toEqual([]);
+  }));
+
+test("a standby that misses a deletion removes its copy when the trash has expired", () =>
+  run(
+    byHand,
+    async ({ ledger, standby, third, until, holder, wait }) => {
+      standby.kill();
+      await wait(10_000);
+      await third.client.delete(namespaceKind, { name: ledgerNamespace });
+      await until("in the trash", async () => (await holder.pool.volumes()).length === 0);
+      await standby.start();
+      await wait(10_000);
+      expect(await standby.pool.volumes()).toEqual([ledger.volume]);
+      await until("removed", async () => (await standby.pool.volumes()).length === 0, 1_500_000);
+    },
+    1,
+    ["--trash-retention", "2m"],
+  ));
+
+for (const seed of [2, 3])
+  test(`the ledger survives random faults and moves, with seed ${seed}`, () =>
+    run(
+      automatic,
+      async ({ sim, nodes, ledger, cluster, wait }) => {
+        const faults = new FleetFaults(sim, nodes);
+        void faults.supervise(sim.signal);
+        const untilMs = sim.clock.monotonicMs() + 6 * 60_000;
+        const random = sim.random.fork();
+        const move = async () => {
+          while (sim.clock.monotonicMs() < untilMs) {
+            await wait(random.between(10_000, 60_000));
+            const to = `n${1 + random.below(3)}`;
+            await switchOver(cluster, ledger.volume, to, { timeoutMs: 60_000 }).catch(() => undefined);
+          }
+        };
+        await Promise.all([faults.run(untilMs), move()]);
+        await ledger.converge();
+        expect(ledger.record?.epoch).toBeGreaterThan(1);
+      },
+      seed,
+    ));
+
+test("the checks notice a guard that does not freeze, and a former holder that discards its data", async () => {
+  const withoutFence = run(automatic, async ({ holder, standby, writesOn, wait }) => {
+    spyOn(holder.engine.frozenPods, "has").mockReturnValue(false);
+    cutOff(holder);
+    await writesOn(standby);
+    await wait(2000);
+  });
+  expect(await withoutFence.catch((error) => error.cause.message)).toContain("two writers");
+  const discarding = run(automatic, async ({ holder, standby, writesOn, ledger }) => {
+    spyOn(holder.pool, "retire").mockImplementation((volume) => holder.files.removeTree(holder.pool.dataPath(volume)));
+    powerOff(holder);
+    await writesOn(standby);
+    await holder.start();
+    await ledger.converge();
+  });
+  expect(await discarding.catch((error) => error.cause.message)).toContain("destroyed entries");
+});

@@ -1,0 +1,171 @@
+/**
+ * A StatefulSet on a replicated volume, whose pod appends numbered entries to a file. It checks that an epoch has one
+ * holder, that there is at most one writer, that only a failover drops entries, and that dropped entries are kept.
+ */
+import { sleep } from "../../../env/clock.ts";
+import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
+import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { type ReplicaRecord, replicaRecordOf, replicatedDriver } from "../../../kinds/storage/replicated.ts";
+import { storageClassKind } from "../../../kinds/storage/storage_class.ts";
+import { snapshotPrefixes } from "../../../volumes/pool/pool.ts";
+import type { SimulatedNode } from "../../node.ts";
+import type { Simulation } from "../../simulation.ts";
+import { Violation } from "../../violation.ts";
+import { Model } from "../node/model.ts";
+import { WatchChecker } from "../node/watch_checker.ts";
+
+export const ledgerNamespace = "ledger";
+const file = "ledger";
+const tickMs = 500;
+/** The default `maxLoss`, and one lease. */
+const maxLostMs = 75_000;
+const convergeLimitMs = 15 * 60_000;
+
+const broken = (message: string) => new Violation("correctness", message);
+
+export class Ledger {
+  /** The latest record that the watch has delivered. */
+  record: ReplicaRecord | undefined;
+  volume = "";
+  /** While true, the pod writes nothing. */
+  isIdle = false;
+  /** Set by a test that promotes by hand, which neither fences the holder nor limits the loss. */
+  isManual = false;
+  /** For each time that the ledger continued from an older copy: its last contents before, and the time lost. */
+  readonly losses: { readonly text: string; readonly lostMs: number }[] = [];
+  /** The contents after the latest write. Each entry is the time at which it was written. */
+  text = "";
+  readonly #holders = new Map<number, string>();
+  #writtenInEpoch = 1;
+  #violation: Violation | undefined;
+  readonly #sim: Simulation;
+  readonly #nodes: readonly SimulatedNode[];
+  readonly #via: SimulatedNode;
+  readonly #lossyEpochs = new Set<number>();
+
+  constructor(sim: Simulation, nodes: readonly SimulatedNode[], via: SimulatedNode) {
+    this.#sim = sim;
+    this.#nodes = nodes;
+    this.#via = via;
+  }
+
+  async create(parameters: Record<string, string> = { failoverAfter: "30s" }): Promise<void> {
+    const { client } = this.#via;
+    const name = "ledger";
+    await client.create(namespaceKind, { metadata: { name: ledgerNamespace } });
+    await client.create(storageClassKind, {
+      metadata: { name },
+      provisioner: replicatedDriver,
+      volumeBindingMode: "WaitForFirstConsumer",
+      parameters,
+    });
+    const labels = { app: name };
+    const containers = [{ name, image: "nginx:1", volumeMounts: [{ name: "data", mountPath: "/data" }] }];
+    const resources = { requests: { storage: "1Gi" } };
+    await client.create(statefulSetKind, {
+      metadata: { namespace: ledgerNamespace, name },
+      spec: {
+        selector: { matchLabels: labels },
+        template: { metadata: { labels }, spec: { containers, terminationGracePeriodSeconds: 1 } },
+        volumeClaimTemplates: [
+          { metadata: { name: "data" }, spec: { accessModes: ["ReadWriteOnce"], storageClassName: name, resources } },
+        ],
+      },
+    });
+  }
+
+  /** The nodes on which the pod runs and is not frozen. */
+  writers(): SimulatedNode[] {
+    return this.#nodes.filter(({ engine }) =>
+      [...engine.containers.values()].some(
+        ({ config: { pod }, state }) =>
+          pod.namespace === ledgerNamespace && state === "running" && !engine.frozenPods.has(pod.uid),
+      ),
+    );
+  }
+
+  /** Writes and checks until the signal is aborted. Rejects with the first violation. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { clock } = this.#sim;
+    const watch = new WatchChecker(persistentVolumeKind, this.#via, new Model(), clock, (_type, volume) => {
+      const record = replicaRecordOf(volume);
+      if (record === undefined || volume.spec.claimRef?.namespace !== ledgerNamespace) return;
+      [this.volume, this.record] = [volume.metadata.name, record];
+      this.#noteHolder(record.epoch, record.holder);
+      if (record.promotion !== undefined && record.promotion.kind !== "switchover") this.#lossyEpochs.add(record.epoch);
+    });
+    const tick = async () => {
+      while (!signal.aborted) {
+        await sleep(clock, tickMs, signal);
+        if (this.volume !== "" && !signal.aborted) await this.#tick();
+        if (this.#violation !== undefined) throw this.#violation;
+      }
+    };
+    await Promise.all([watch.run(signal), tick()]);
+  }
+
+  /** Resolves when the pod runs on a protected volume, and every former holder has set its data aside. */
+  async converge(): Promise<void> {
+    const { clock } = this.#sim;
+    const startedMs = clock.monotonicMs();
+    const withData = () => this.#nodes.filter(({ pool }) => pool.read(this.volume) !== undefined);
+    const isSettled = () =>
+      this.record?.state === "Protected" && this.writers()[0]?.name === this.record.holder && withData().length === 1;
+    while (!isSettled()) {
+      if (clock.monotonicMs() - startedMs > convergeLimitMs)
+        throw new Violation("liveness", `The ledger's volume has not recovered: ${JSON.stringify(this.record)}`);
+      await sleep(clock, tickMs);
+    }
+    await this.#checkKept();
+    // Only now has the watch certainly delivered every record.
+    if (this.losses.length > this.#lossyEpochs.size) throw broken("A switchover has lost entries of the ledger");
+  }
+
+  #noteHolder(epoch: number, holder: string): void {
+    const known = this.#holders.get(epoch) ?? holder;
+    if (known !== holder) this.#violation ??= broken(`Epoch ${epoch} has two holders: ${known} and ${holder}`);
+    this.#holders.set(epoch, holder);
+  }
+
+  async #tick(): Promise<void> {
+    const writers = this.writers();
+    if (writers.length > 1 && !this.isManual)
+      throw broken(`The ledger has two writers: ${writers.map(({ name }) => name).join(" and ")}`);
+    for (const { name, pool } of writers) {
+      const data = pool.read(this.volume);
+      if (data === undefined) throw broken(`The ledger's pod runs on ${name}, which has no data`);
+      const epoch = (await pool.readEpoch(this.volume)) ?? 1;
+      this.#noteHolder(epoch, name);
+      if (this.isIdle || pool.isFull || epoch < this.#writtenInEpoch) continue;
+      const before = data[file] ?? "";
+      if (before !== this.text) this.#noteLoss(before, epoch);
+      this.text = `${before}${Math.round(this.#sim.clock.monotonicMs())},`;
+      this.#writtenInEpoch = epoch;
+      pool.write(this.volume, file, this.text, { sync: true });
+    }
+    await this.#checkKept();
+  }
+
+  #noteLoss(remaining: string, epoch: number): void {
+    if (epoch === this.#writtenInEpoch) throw broken(`The ledger has changed within epoch ${epoch}`);
+    const lost = this.text.slice(remaining.length).split(",").slice(0, -1).map(Number);
+    const lostMs = lost.length * tickMs;
+    if (!this.isManual && (!this.text.startsWith(remaining) || lostMs > maxLostMs))
+      throw broken(`A failover has lost ${lostMs} ms of the ledger, or has changed earlier entries`);
+    this.losses.push({ text: this.text, lostMs });
+  }
+
+  /** Entries that a failover dropped must stay in the former holder's data, or in a snapshot that is never pruned. */
+  async #checkKept(): Promise<void> {
+    if (this.losses.length === 0) return;
+    const texts: string[] = [];
+    for (const { pool } of this.#nodes) {
+      const kept = (await pool.snapshots(this.volume)).filter(({ name }) => name.startsWith(snapshotPrefixes.kept));
+      for (const name of [undefined, ...kept.map((snapshot) => snapshot.name)])
+        texts.push(pool.read(this.volume, name)?.[file] ?? "");
+    }
+    if (!this.losses.every(({ text }) => texts.some((each) => each.startsWith(text))))
+      throw broken("A promotion has destroyed entries of the ledger");
+  }
+}

@@ -1,0 +1,65 @@
+/** Queries nodes for what they have of a replicated volume. */
+import { abortAfter, type Clock } from "../../env/clock.ts";
+import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { copyAgeMs, replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import type { NodeCaller } from "../operations/operation.ts";
+import { type CopyStatus, copyStatus } from "./operations.ts";
+
+export interface StatusReader {
+  readonly caller: NodeCaller;
+  readonly clock: Clock;
+}
+
+const defaultTimeoutMs = 5000;
+
+export async function readCopyStatus(
+  { caller, clock }: StatusReader,
+  nodeName: string,
+  volume: string,
+  timeoutMs = defaultTimeoutMs,
+): Promise<CopyStatus> {
+  const timeout = abortAfter(clock, timeoutMs);
+  try {
+    return await caller.call(nodeName, copyStatus, { volume }, { signal: timeout.signal });
+  } catch (error) {
+    if (!timeout.signal.aborted) throw error;
+    throw new Error(`node ${nodeName} did not respond within ${timeoutMs / 1000} s`, { cause: error });
+  } finally {
+    timeout.cancel();
+  }
+}
+
+/** By node name. Nodes that do not respond are left out. */
+export async function readCopyStatuses(
+  reader: StatusReader,
+  nodeNames: readonly string[],
+  volume: string,
+  timeoutMs = defaultTimeoutMs,
+): Promise<Map<string, CopyStatus>> {
+  const results = await Promise.allSettled(nodeNames.map((name) => readCopyStatus(reader, name, volume, timeoutMs)));
+  return new Map(
+    nodeNames.flatMap((name, index) => {
+      const result = results[index];
+      return result?.status === "fulfilled" ? [[name, result.value] as const] : [];
+    }),
+  );
+}
+
+/**
+ * The standby's copy has every write that is older than this. It comes from the standby, so it is also known if the
+ * holder is dead, and from the record if the standby does not respond. Undefined if there is no copy.
+ */
+export async function exactCopyAgeMs(
+  reader: StatusReader,
+  volume: Observed<PersistentVolume>,
+): Promise<number | undefined> {
+  const record = replicaRecordOf(volume);
+  if (record?.standby === undefined) return undefined;
+  const recordedMs = copyAgeMs(record, reader.clock.now());
+  const status = (await readCopyStatuses(reader, [record.standby], volume.metadata.name)).get(record.standby);
+  if (status === undefined) return recordedMs;
+  // A standby that has restarted knows only when its snapshot was taken, which on an idle volume is long ago.
+  const isRecorded = record.copiedAt !== undefined && recordedMs !== undefined;
+  return isRecorded && status.ageMs !== undefined ? Math.min(status.ageMs, recordedMs) : status.ageMs;
+}

@@ -1,0 +1,19 @@
+import type { Client } from "../../client/client.ts";
+import type { Clock } from "../../env/clock.ts";
+import type { Log } from "../../env/log.ts";
+import type { NodeCaller } from "../operations/operation.ts";
+import type { Pool } from "../pool/pool.ts";
+
+/** What replication needs on a node. */
+export interface NodeContext {
+  readonly nodeName: string;
+  readonly client: Client;
+  readonly caller: NodeCaller;
+  readonly pool: Pool;
+  readonly clock: Clock;
+  readonly log: Log;
+  /** Whether a container on this node uses the volume, or is about to. */
+  isInUse(volume: string): Promise<boolean>;
+  /** Whether this node's trash has the deleted volume. */
+  isInTrash(volume: string): Promise<boolean>;
+}

@@ -1,0 +1,75 @@
+/** The requests that the holder, the standby, the leader and the CLI send to a node about its replicated volumes. */
+import { z } from "zod";
+import type { Download, Operation } from "../operations/operation.ts";
+
+const Name = z.string().regex(/^[a-z0-9][a-z0-9.-]{0,252}$/);
+
+export const CopyStatus = z.object({
+  /** Why the node cannot have a pool. */
+  unsupported: z.string().optional(),
+  /** The pool's epoch marker. */
+  epoch: z.number().optional(),
+  /** Whether the node has the writable volume, as a holder does. */
+  hasData: z.boolean(),
+  /** Whether the node's trash has the deleted volume. */
+  inTrash: z.boolean(),
+  /** The snapshots of replication, oldest first. */
+  copies: z.array(z.object({ name: z.string(), id: z.string() })),
+  /** The newest copy has every write that is older than this. Absent if there is no copy. */
+  ageMs: z.number().optional(),
+  /** Data that a promotion or a rollback has set aside. */
+  kept: z.array(z.object({ name: z.string(), createdAtMs: z.number(), path: z.string() })),
+});
+export type CopyStatus = z.infer<typeof CopyStatus>;
+
+/** What a node has of a volume. It writes nothing. */
+export const copyStatus: Operation<{ volume: string }, CopyStatus> = {
+  name: "replica-status",
+  allowed: "admins",
+  request: z.object({ volume: Name }),
+  result: CopyStatus,
+};
+
+/** The volumes that have any part in the node's pool, including deleted ones. */
+export const poolVolumes: Operation<Record<string, never>, string[]> = {
+  name: "replica-volumes",
+  allowed: "admins",
+  request: z.strictObject({}),
+  result: z.array(z.string()),
+};
+
+const SyncRequest = z.object({
+  volume: Name,
+  epoch: z.number().int(),
+  holder: z.string(),
+  snapshot: z.object({ name: Name, id: z.string() }),
+  parent: Name.optional(),
+  /** How long ago the volume was equal to the snapshot. A duration, so that the two clocks need not agree. */
+  ageMs: z.number().nonnegative(),
+});
+export type SyncRequest = z.infer<typeof SyncRequest>;
+
+/**
+ * Sent by the holder. The standby downloads the snapshot unless it has it, and responds once it is on disk. It rejects
+ * with 409 if the sender is not the holder, 422 if it could not apply the stream, and 507 if its pool is full.
+ */
+export const syncCopy: Operation<SyncRequest, null> = {
+  name: "replica-sync",
+  allowed: "servers",
+  request: SyncRequest,
+  result: z.null(),
+};
+
+export const copyStream: Download<{ volume: string; snapshot: string; parent?: string | undefined }> = {
+  name: "replica-stream",
+  allowed: "servers",
+  request: z.object({ volume: Name, snapshot: Name, parent: Name.optional() }),
+};
+
+/** Permanently deletes a kept snapshot, or the standby copy of a volume that no longer exists. */
+export const deleteCopy: Operation<{ volume: string; snapshot: string }, null> = {
+  name: "replica-delete",
+  allowed: "admins",
+  request: z.object({ volume: Name, snapshot: Name }),
+  result: z.null(),
+};

@@ -1,0 +1,119 @@
+/** Moves a replicated volume to another server without loss. The leader and the two nodes do the work. */
+import type { Client } from "../../client/client.ts";
+import { keyOf } from "../../client/object.ts";
+import { type Clock, sleep } from "../../env/clock.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { type ReplicaRecord, replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
+import { needsRecreating, podsOfVolume, stopObstacle } from "../hold/volume_pods.ts";
+import { changeRecord } from "./change_record.ts";
+
+export interface RecordReader {
+  readonly client: Client;
+  readonly clock: Clock;
+}
+
+export interface WaitOptions {
+  readonly signal?: AbortSignal | undefined;
+  /** Called with a sentence whenever the state changes. */
+  readonly onProgress?: ((message: string) => void) | undefined;
+  /** The limit for each state (default: five minutes, and a day for the first copy). */
+  readonly timeoutMs?: number | undefined;
+}
+
+const pollMs = 200;
+
+function describe({ state, holder, standby, reason }: ReplicaRecord): string | undefined {
+  if (state === "Copying" || state === "Behind")
+    return `Copying the volume to ${standby}${reason ? ` (${reason})` : ""}`;
+  if (state === "Switching") return `Stopping the pods on ${holder} and sending the last changes to ${standby}`;
+  if (state === "Fencing") return `Waiting 30 s, until ${holder} has certainly stopped writing`;
+  return state === "Promoting" ? `${holder} is taking over` : undefined;
+}
+
+/**
+ * Resolves to the record once a later epoch than `epoch` is usable. Rejects if `failure` returns a reason, or if a state
+ * lasts too long. The request stays in the record when this stops waiting.
+ */
+export async function waitForNextEpoch(
+  { client, clock }: RecordReader,
+  name: string,
+  epoch: number,
+  failure: (record: ReplicaRecord) => string | undefined,
+  { signal, onProgress, timeoutMs }: WaitOptions,
+): Promise<ReplicaRecord> {
+  let last: string | undefined;
+  let sinceMs = clock.monotonicMs();
+  for (;;) {
+    signal?.throwIfAborted();
+    const record = replicaRecordOf(await client.get(persistentVolumeKind, { name }));
+    if (record === undefined) throw new Error(`volume ${name} no longer has a readable record`);
+    if (record.epoch > epoch && record.state !== "Promoting") return record;
+    const why = record.epoch > epoch ? record.reason : failure(record);
+    if (why !== undefined) throw new Error(`volume ${name} is ${record.state} on node ${record.holder}: ${why}`);
+    const message = describe(record);
+    if (message !== last) {
+      if (message !== undefined) onProgress?.(message);
+      [last, sinceMs] = [message, clock.monotonicMs()];
+    }
+    const limitMs = timeoutMs ?? (record.state === "Copying" ? 86_400_000 : 300_000);
+    if (clock.monotonicMs() - sinceMs > limitMs)
+      throw new Error(
+        `volume ${name} is still ${record.state} after ${Math.round(limitMs / 1000)} s; follow it with "wherry volume list"`,
+      );
+    await sleep(clock, pollMs, signal);
+  }
+}
+
+export interface MoveOptions extends WaitOptions {
+  /** Also stop running Jobs, and delete pods that no controller re-creates. */
+  readonly force?: boolean | undefined;
+}
+
+async function moveObstacle(
+  client: Client,
+  volume: Observed<PersistentVolume>,
+  { force = false }: MoveOptions,
+): Promise<string | undefined> {
+  const hold = holdOf(volume);
+  if (hold !== undefined) return describeHold(hold);
+  for (const pod of await podsOfVolume(client, volume)) {
+    const obstacle = stopObstacle(pod, volume.spec.claimRef?.name ?? "", force);
+    if (obstacle !== undefined) return obstacle;
+    if (needsRecreating(pod) && !force)
+      return `pod "${keyOf(pod)}" has no controller to re-create it. Delete it first, and create it again afterwards`;
+  }
+  return undefined;
+}
+
+/**
+ * Makes `toNode` the holder. If it is not the standby, it first becomes the standby and receives a full copy while the
+ * pods keep running. Then the pods are deleted, and their controllers re-create them on `toNode`.
+ */
+export async function switchOver(
+  reader: RecordReader,
+  volumeName: string,
+  toNode: string,
+  options: MoveOptions = {},
+): Promise<void> {
+  const { client, clock } = reader;
+  await client.get(nodeKind, { name: toNode });
+  const volume = await client.get(persistentVolumeKind, { name: volumeName });
+  const obstacle = replicaRecordOf(volume)?.holder === toNode ? undefined : await moveObstacle(client, volume, options);
+  if (obstacle !== undefined) throw new Error(`cannot move volume ${volumeName}: ${obstacle}`);
+  const requested = await changeRecord(client, volumeName, clock.now(), (record) => {
+    const { state, holder, reason } = record;
+    if (holder === toNode && state !== "Conflict") return record;
+    if (state === "Fencing" || state === "Promoting" || state === "Conflict" || record.requested?.action === "promote")
+      throw new Error(`cannot move volume ${volumeName} while it is ${state}${reason ? `: ${reason}` : ""}`);
+    return { ...record, requested: { node: toNode, action: "switchover" } };
+  });
+  if (requested === undefined) throw new Error(`volume ${volumeName} is not a replicated volume`);
+  if (requested.holder === toNode) return;
+  const failure = (record: ReplicaRecord) =>
+    record.requested?.node === toNode ? undefined : (record.reason ?? "the move was cancelled");
+  const { holder } = await waitForNextEpoch(reader, volumeName, requested.epoch, failure, options);
+  if (holder !== toNode) throw new Error(`volume ${volumeName} was taken over by node ${holder} during the move`);
+}
