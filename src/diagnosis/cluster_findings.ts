@@ -11,6 +11,7 @@ import { timeMs } from "../kinds/meta/timestamp.ts";
 import { type CertificateView, certificateFindings } from "./certificate_findings.ts";
 import { command, quoted } from "./command_text.ts";
 import type { Finding } from "./finding.ts";
+import { heldVolumeFindings } from "./held_volumes.ts";
 import { isDone, isPodFailing, isReady } from "./pod_view.ts";
 import { stuckPodFindings } from "./stuck_pods.ts";
 import { volumeFindings } from "./volume_problems.ts";
@@ -54,6 +55,7 @@ export function clusterFindings(snapshot: ClusterSnapshot): Finding[] {
     ...fullStoreFindings(snapshot),
     ...snapshot.nodes.flatMap(nodeFindings),
     ...volumeFindings(snapshot),
+    ...heldVolumeFindings(snapshot),
     ...stuckPodFindings(snapshot),
     ...clockFindings(snapshot),
     ...backupFindings(snapshot),

@@ -1,33 +1,50 @@
 /** Explains why pods do not start while a move, restore or rollback holds their volume. */
+import { timeMs } from "../kinds/meta/timestamp.ts";
 import { holdOf } from "../kinds/storage/volume_hold.ts";
 import type { Cause } from "./diagnosis.ts";
-import type { StorageState } from "./volume_problems.ts";
+import type { Finding } from "./finding.ts";
+import { podsUsing } from "./local_volumes.ts";
+import type { StorageState } from "./storage_state.ts";
 
-export function heldVolumeCauses({ pods, volumes = [] }: StorageState): Cause[] {
-  return volumes.flatMap((volume): Cause[] => {
+/** A younger hold most likely belongs to a command that is still running. */
+const overdueMs = 600_000;
+
+function heldVolumes({ pods, volumes = [] }: StorageState) {
+  return volumes.flatMap((volume) => {
     const hold = holdOf(volume);
     const { namespace, name } = volume.spec.claimRef ?? {};
-    if (hold === undefined || name === undefined) return [];
-    const isNeeded = pods.some(
-      ({ metadata, spec, status }) =>
-        metadata.namespace === namespace &&
-        status.phase !== "Succeeded" &&
-        status.phase !== "Failed" &&
-        spec.volumes?.some(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName === name),
-    );
-    if (!isNeeded) return [];
-    const cancel = hold.cancel === undefined ? "" : `cancel it with "${hold.cancel}", or `;
-    const text =
-      hold.operation === "unknown"
-        ? "No container starts on a held volume. To release it, run"
-        : `The pods start when the ${hold.operation} finishes. If its command is no longer running, ${cancel}finish it with`;
-    return [
-      {
-        id: "VolumeHeld",
-        summary: `the volume of the PVC ${namespace}/${name} is held because ${hold.reason}`,
-        evidence: hold.since === "" ? undefined : `held since ${hold.since}`,
-        remedy: { text, command: hold.finish },
-      },
-    ];
+    if (hold === undefined || namespace === undefined || name === undefined) return [];
+    const about = `${namespace}/${name}`;
+    const summary = `the volume of the PVC ${about} is held because ${hold.reason}`;
+    return [{ hold, about, summary, isNeeded: podsUsing(pods, { namespace, name }).length > 0 }];
   });
+}
+
+export function heldVolumeCauses(state: StorageState): Cause[] {
+  return heldVolumes(state)
+    .filter(({ isNeeded }) => isNeeded)
+    .map(({ hold, summary }) => {
+      const cancel = hold.cancel === undefined ? "" : `cancel it with "${hold.cancel}", or `;
+      const text =
+        hold.operation === "unknown"
+          ? "No container starts on a held volume. To release it, run"
+          : `The pods start when the ${hold.operation} finishes. If its command is no longer running, ${cancel}finish it with`;
+      const evidence = hold.since === "" ? undefined : `held since ${hold.since}`;
+      return { id: "VolumeHeld", summary, evidence, remedy: { text, command: hold.finish } };
+    });
+}
+
+/** Includes volumes that no pod waits for, because a pod without a controller exists only in the hold. */
+export function heldVolumeFindings(state: StorageState): Finding[] {
+  return heldVolumes(state)
+    .filter(({ hold }) => state.nowMs - (timeMs(hold.since) ?? 0) >= overdueMs)
+    .map(({ hold, about, summary, isNeeded }) => ({
+      id: "VolumeHeld",
+      about,
+      severity: isNeeded || hold.pods !== undefined ? "high" : "medium",
+      finding: summary,
+      risk: "no pod can start on the volume until it is released",
+      command: hold.operation === "unknown" ? hold.finish : `${hold.finish}   # if it is no longer running`,
+      autoFixable: false,
+    }));
 }

@@ -1,6 +1,8 @@
 import type { PersistentVolume } from "../kinds/core/persistent_volume.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { backupStatusOf } from "../kinds/storage/volume_backup.ts";
+import { command } from "./command_text.ts";
 
 export const hostnameLabel = "kubernetes.io/hostname";
 
@@ -32,7 +34,22 @@ export function localVolumes(volumes: readonly Observed<PersistentVolume>[]): Lo
   });
 }
 
-export function usesVolume({ metadata, spec }: Observed<Pod>, { claim }: LocalVolume): boolean {
+export type ClaimName = NonNullable<LocalVolume["claim"]>;
+
+/** The pods that use the claim and have not finished. */
+export function podsUsing(pods: readonly Observed<Pod>[], claim: ClaimName): Observed<Pod>[] {
+  return pods.filter(
+    (pod) => pod.status.phase !== "Succeeded" && pod.status.phase !== "Failed" && usesVolume(pod, { claim }),
+  );
+}
+
+/** Restores the claim's data from the destination of its last good backup, or from "SOURCE" if none is recorded. */
+export function restoreCommand(volume: Observed<PersistentVolume> | undefined, { namespace, name }: ClaimName): string {
+  const source = (volume && backupStatusOf(volume)?.lastGood?.to) ?? "SOURCE";
+  return command(["restore", source, "--volume", name, "--in-place"], namespace);
+}
+
+export function usesVolume({ metadata, spec }: Observed<Pod>, { claim }: Pick<LocalVolume, "claim">): boolean {
   if (claim === undefined || claim.namespace !== metadata.namespace) return false;
   return spec.volumes?.some(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName === claim.name) === true;
 }

@@ -94,7 +94,7 @@ test("a volume on a removed node is named, with a warning that a new volume is e
   expect(cause?.summary).toMatch(/shop\/ledger is on the node n2/);
   expect(cause?.remedy).toMatchObject({
     text: expect.stringContaining("empty"),
-    command: expect.stringContaining("--node-name n2"),
+    command: "wherry volume adopt ledger --node NODE -n shop",
   });
   expect(findings).toMatchObject([{ id: "VolumeOnRemovedNode", severity: "high" }]);
   expect(examine({ ...given, pods: [] }).findings).toMatchObject([{ severity: "medium" }]);
@@ -123,4 +123,54 @@ test("a missing volume directory is named, unless the event is outdated or about
   expect(findings).toMatchObject([{ id: "VolumeDirectoryMissing", about: "shop/ledger" }]);
   expect(withState({ running: { startedAt: at(3) } }).findings).toEqual([]);
   expect(withState(creating, "earlier").findings).toEqual([]);
+});
+
+const annotated = (name: string, value: object, spec: object = volume().spec) => ({
+  ...volume(),
+  metadata: { name: "pv1", annotations: { [name]: JSON.stringify({ version: 1, ...value }) } },
+  spec,
+});
+
+test("a lost volume's remedy restores from the destination of its last good backup", () => {
+  const lastGood = { time: at(0), to: "s3://backups/shop", backup: "b", bytes: 1 };
+  const volumes = [annotated("wherry.io/backup-status", { lastGood, lastAttempt: { time: at(0), result: "good" } })];
+  for (const nodes of [[n1], [n1, lostN2]])
+    expect(examine({ pods: [pod("db-0", mounts)], nodes, volumes }).cause?.remedy.text).toContain(
+      '"wherry restore s3://backups/shop --volume ledger --in-place -n shop"',
+    );
+});
+
+test("a replicated volume with a lost holder is promoted if it has a copy, and restored otherwise", () => {
+  const spec = { claimRef: volume().spec.claimRef, csi: { driver: "replicated.wherry.io" } };
+  const record = { sequence: 1, epoch: 1, holder: "n2", standby: "n1", since: at(0), armed: false };
+  const inState = (state: object) =>
+    examine({
+      pods: [stuck("StatefulSet", mounts)],
+      volumes: [annotated("wherry.io/replica", { ...record, ...state }, spec)],
+    });
+  const { cause, findings } = inState({ state: "Protected", copiedAt: at(4) });
+  expect(cause).toMatchObject({
+    evidence: "n1 has a copy that is 5m old",
+    remedy: { command: "wherry volume promote ledger -n shop" },
+  });
+  expect(findings).toMatchObject([{ id: "VolumeOnLostNode", severity: "high" }]);
+  expect(inState({ state: "Copying" }).cause?.remedy.command).toStartWith("wherry restore SOURCE");
+  expect(inState({ state: "Fencing" }).cause?.remedy.text).toContain("automatically");
+});
+
+test("a hold explains a waiting pod at once, and becomes a finding after ten minutes", () => {
+  const hold = {
+    operation: "move",
+    reason: "it is moving",
+    finish: "wherry finish",
+    cancel: "wherry cancel",
+    since: at(0),
+  };
+  const given = { nodes: [n1, n2], pods: [pod("db-0", mounts)], volumes: [annotated("wherry.io/hold", hold)] };
+  const { ids, cause, findings } = examine(given);
+  expect([ids, findings]).toEqual([["VolumeHeld"], []]);
+  expect(cause?.remedy).toEqual({ text: expect.stringContaining('"wherry cancel"'), command: "wherry finish" });
+  expect(examine({ ...given, nowMs: Date.parse(at(9)) + 60_000 }).findings).toMatchObject([
+    { id: "VolumeHeld", severity: "high" },
+  ]);
 });

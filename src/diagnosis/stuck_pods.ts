@@ -6,8 +6,9 @@ import { command } from "./command_text.ts";
 import type { Cause } from "./diagnosis.ts";
 import type { Finding } from "./finding.ts";
 import { localVolumes, usesVolume } from "./local_volumes.ts";
+import { lostHolders } from "./lost_holders.ts";
 import { isUnreachable } from "./node_causes.ts";
-import type { StorageState } from "./volume_problems.ts";
+import type { StorageState } from "./storage_state.ts";
 
 const outOfService = "node.kubernetes.io/out-of-service";
 const maxNamed = 5;
@@ -49,13 +50,15 @@ export function stuckPodFindings(state: StorageState): Finding[] {
   }));
 }
 
-/** Omits pods with a local volume: releasing them does not help, and volume_problems.ts reports them. */
-function stuckPods({ nodes, pods: all, volumes = [] }: StorageState) {
+/** Omits pods whose data is on the lost node: releasing them does not help, and volume_problems.ts reports them. */
+function stuckPods(state: StorageState) {
+  const { nodes, pods: all, volumes = [] } = state;
+  const needPromotion = lostHolders(state).flatMap(({ pods }) => pods);
   const local = localVolumes(volumes);
   return nodes.filter(isUnreachable).flatMap(({ metadata: { name: node } }) => {
     const pods = all
       .filter(({ metadata, spec }) => spec.nodeName === node && metadata.deletionTimestamp !== undefined)
-      .filter((pod) => !local.some((volume) => usesVolume(pod, volume)))
+      .filter((pod) => !needPromotion.includes(pod) && !local.some((volume) => usesVolume(pod, volume)))
       .sort((a, b) => Number(isStateful(b)) - Number(isStateful(a)));
     if (pods.length === 0) return [];
     const names = pods.slice(0, maxNamed).map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);

@@ -1,56 +1,47 @@
 /** Finds local volumes that pods cannot use: their node is unreachable or removed, or their directory is missing. */
-import type { Event } from "../kinds/core/event_versions.ts";
-import type { Node } from "../kinds/core/node.ts";
-import type { PersistentVolume } from "../kinds/core/persistent_volume.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { timeMs } from "../kinds/meta/timestamp.ts";
 import { command, quoted } from "./command_text.ts";
 import type { Cause } from "./diagnosis.ts";
 import type { Finding } from "./finding.ts";
-import { hostnameLabel, type LocalVolume, localVolumes, usesVolume } from "./local_volumes.ts";
+import {
+  type ClaimName,
+  hostnameLabel,
+  type LocalVolume,
+  localVolumes,
+  podsUsing,
+  restoreCommand,
+} from "./local_volumes.ts";
+import { lostHolders } from "./lost_holders.ts";
 import { isUnreachable } from "./node_causes.ts";
 import { eventsOf, isDone, isReady, lastSeenMs, statusesOf } from "./pod_view.ts";
-
-export interface StorageState {
-  readonly nodes: readonly Observed<Node>[];
-  readonly pods: readonly Observed<Pod>[];
-  readonly volumes?: readonly Observed<PersistentVolume>[];
-  readonly events?: readonly Observed<Event>[];
-}
+import type { StorageState, VolumeProblem } from "./storage_state.ts";
 
 /** Explains why the pods cannot get their local volumes. */
 export function volumeCauses(state: StorageState): Cause[] {
-  return [...strandedVolumes(state).filter(({ pods }) => pods.length > 0), ...missingDirectories(state)].map(
-    ({ cause }) => cause,
-  );
+  return [
+    ...[...strandedVolumes(state), ...lostHolders(state)].filter(({ pods }) => pods.length > 0),
+    ...missingDirectories(state),
+  ].map(({ cause }) => cause);
 }
 
 /** Unlike `volumeCauses`, this includes claims that no pod uses at the moment. */
 export function volumeFindings(state: StorageState): Finding[] {
-  return [...strandedVolumes(state), ...missingDirectories(state)].map(({ cause, about, pods, risk, hint }) => ({
-    id: cause.id,
-    about,
-    severity: pods.length > 0 ? "high" : "medium",
-    finding: cause.summary,
-    risk: `${pods.length > 0 ? pods.map(({ metadata }) => metadata.name).join(", ") : "pods that use it"} cannot run${risk}`,
-    command: `${cause.remedy.command}   # ${hint}`,
-    autoFixable: false,
-  }));
+  return [...strandedVolumes(state), ...lostHolders(state), ...missingDirectories(state)].map(
+    ({ cause, about, pods, risk, hint }) => ({
+      id: cause.id,
+      about,
+      severity: pods.length > 0 ? "high" : "medium",
+      finding: cause.summary,
+      risk: `${pods.length > 0 ? pods.map(({ metadata }) => metadata.name).join(", ") : "pods that use it"} cannot run${risk}`,
+      command: `${cause.remedy.command}   # ${hint}`,
+      autoFixable: false,
+    }),
+  );
 }
 
-interface Problem {
-  readonly cause: Cause;
-  readonly about: string;
-  /** The pods that need the volume. */
-  readonly pods: readonly Observed<Pod>[];
-  /** Continues "db-0 cannot run". */
-  readonly risk: string;
-  /** Where and when to run the command. */
-  readonly hint: string;
-}
-
-function strandedVolumes({ nodes, pods, volumes = [] }: StorageState): Problem[] {
+function strandedVolumes({ nodes, pods, volumes = [] }: StorageState): VolumeProblem[] {
   // The user may not list nodes, so a missing node proves nothing.
   if (nodes.length === 0) return [];
   return localVolumes(volumes).flatMap((volume) => {
@@ -58,19 +49,25 @@ function strandedVolumes({ nodes, pods, volumes = [] }: StorageState): Problem[]
       volume.nodeNames.some((wanted) => wanted === name || wanted === labels?.[hostnameLabel]),
     );
     if (volume.claim === undefined || !holders.every(isUnreachable)) return [];
-    const users = pods.filter(
-      (pod) => pod.status.phase !== "Succeeded" && pod.status.phase !== "Failed" && usesVolume(pod, volume),
+    const users = podsUsing(pods, volume.claim);
+    const restore = restoreCommand(
+      volumes.find(({ metadata }) => metadata.name === volume.name),
+      volume.claim,
     );
     const [holder] = holders;
     return holder === undefined
-      ? onRemovedNode(volume, volume.claim, users)
-      : onLostNode(volume, volume.claim, users, holder.metadata.name);
+      ? onRemovedNode(volume, volume.claim, users, restore)
+      : onLostNode(volume, volume.claim, users, holder.metadata.name, restore);
   });
 }
 
-type Claim = NonNullable<LocalVolume["claim"]>;
-
-function onLostNode({ path }: LocalVolume, claim: Claim, pods: Problem["pods"], node: string): Problem {
+function onLostNode(
+  { path }: LocalVolume,
+  claim: ClaimName,
+  pods: VolumeProblem["pods"],
+  node: string,
+  restore: string,
+): VolumeProblem {
   const about = `${claim.namespace}/${claim.name}`;
   const states = pods.map(({ metadata: { name, deletionTimestamp }, spec }) => {
     if (!spec.nodeName) return `${name} cannot be scheduled on another node`;
@@ -86,8 +83,8 @@ function onLostNode({ path }: LocalVolume, claim: Claim, pods: Problem["pods"], 
       remedy: {
         text:
           `Only ${node} has this data, so deleting the pod does not help. If ${node} is permanently lost, run ` +
-          `"${command(["delete", "node", node])}" and diagnose again. Otherwise check its power and network. ` +
-          `On ${node}, run`,
+          `"${command(["delete", "node", node])}", and then restore a backup on another node with "${restore}". ` +
+          `Otherwise check its power and network. On ${node}, run`,
         command: "systemctl restart wherry",
       },
     },
@@ -96,7 +93,12 @@ function onLostNode({ path }: LocalVolume, claim: Claim, pods: Problem["pods"], 
   };
 }
 
-function onRemovedNode({ path, nodeNames: [node = ""] }: LocalVolume, claim: Claim, pods: Problem["pods"]): Problem {
+function onRemovedNode(
+  { path, nodeNames: [node = ""] }: LocalVolume,
+  claim: ClaimName,
+  pods: VolumeProblem["pods"],
+  restore: string,
+): VolumeProblem {
   const about = `${claim.namespace}/${claim.name}`;
   const giveUp = command(["delete", "pvc", claim.name], claim.namespace);
   return {
@@ -108,14 +110,14 @@ function onRemovedNode({ path, nodeNames: [node = ""] }: LocalVolume, claim: Cla
       evidence: `the volume is ${path} on ${node}`,
       remedy: {
         text:
-          `If the data is lost, run "${giveUp}" and re-create the PVC and its pod: the new volume is empty. ` +
-          `If you still have the data, copy it to a safe place, join a host under the name ${node} ` +
-          `("wherry token create" prints a token), and move the data to ${path} there. To join, run`,
-        command: command(["up", "--server", "URL", "--token", "TOKEN", "--node-name", node]),
+          `To restore a backup on another node, run "${restore}". If there is no copy at all, run "${giveUp}" and ` +
+          "re-create the PVC and its pod: the new volume is empty. If a node has the directory, because " +
+          `${node} was renamed or you copied the data, run`,
+        command: command(["volume", "adopt", claim.name, "--node", "NODE"], claim.namespace),
       },
     },
-    risk: `; if the data is lost, "${giveUp}" lets you start again with an empty volume`,
-    hint: `save a copy of the data first, then move it to ${path} on that host`,
+    risk: `; "${restore}" restores a backup, and "${giveUp}" lets you start again with an empty volume`,
+    hint: `if NODE has the directory; add --path if it is not ${path}`,
   };
 }
 
@@ -123,7 +125,7 @@ function onRemovedNode({ path, nodeNames: [node = ""] }: LocalVolume, claim: Cla
 const missingPath = /for volume "([^"]+)" : path "(.+)" does not exist$/;
 const mountWaits = new Set(["ContainerCreating", "PodInitializing", "CrashLoopBackOff"]);
 
-function missingDirectories({ pods, volumes = [], events = [] }: StorageState): Problem[] {
+function missingDirectories({ pods, volumes = [], events = [] }: StorageState): VolumeProblem[] {
   const blocked = pods.flatMap((pod) => {
     const { name, namespace, uid } = pod.metadata;
     const node = pod.spec.nodeName;
@@ -136,12 +138,17 @@ function missingDirectories({ pods, volumes = [], events = [] }: StorageState): 
     if (event === undefined || evidence === undefined || volume === undefined || path === undefined) return [];
     return hasMountedSince(pod, lastSeenMs(event)) ? [] : [{ pod, node, volume, path, evidence: event.message }];
   });
-  return [...Map.groupBy(blocked, ({ volume }) => volume).values()].flatMap((group): Problem[] => {
+  return [...Map.groupBy(blocked, ({ volume }) => volume).values()].flatMap((group): VolumeProblem[] => {
     const [first] = group;
     if (first === undefined) return [];
     const { node, volume, path, evidence } = first;
     const claim = localVolumes(volumes).find(({ name }) => name === volume)?.claim;
     const about = claim === undefined ? volume : `${claim.namespace}/${claim.name}`;
+    const stored = volumes.find(({ metadata }) => metadata.name === volume);
+    const subject = claim?.name ?? `pv/${volume}`;
+    const adopt = command(["volume", "adopt", subject, "--node", node, "--path", "DIRECTORY"], claim?.namespace);
+    const restore =
+      claim === undefined ? "" : `If it was deleted, restore a backup with "${restoreCommand(stored, claim)}". `;
     return [
       {
         about,
@@ -152,13 +159,13 @@ function missingDirectories({ pods, volumes = [], events = [] }: StorageState): 
           evidence,
           remedy: {
             text:
-              "The pod starts when the directory is back. If it was deleted, move a copy of the data there; " +
-              `creating it with mkdir gives the pod an empty volume. If its disk is not mounted, run on ${node}`,
+              `The pod starts when the directory is back. ${restore}If the data is elsewhere, run "${adopt}". ` +
+              `Creating the directory with mkdir gives the pod an empty volume. If its disk is not mounted, run on ${node}`,
             command: `mount -a && ls -ld ${quoted(path)}`,
           },
         },
-        risk: "; creating the directory with mkdir would give an empty volume",
-        hint: `on ${node}; if the directory was deleted, move a copy of the data there`,
+        risk: `; creating the directory with mkdir would give an empty volume${claim === undefined ? "" : `, and "${restoreCommand(stored, claim)}" restores a backup`}`,
+        hint: `on ${node}; if the data is elsewhere, run "${adopt}"`,
       },
     ];
   });

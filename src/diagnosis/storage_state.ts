@@ -1,0 +1,26 @@
+/** The input and the intermediate result of the checks on volumes. */
+import type { Event } from "../kinds/core/event_versions.ts";
+import type { Node } from "../kinds/core/node.ts";
+import type { PersistentVolume } from "../kinds/core/persistent_volume.ts";
+import type { Pod } from "../kinds/core/pod.ts";
+import type { Observed } from "../kinds/kind.ts";
+import type { Cause } from "./diagnosis.ts";
+
+export interface StorageState {
+  readonly nowMs: number;
+  readonly nodes: readonly Observed<Node>[];
+  readonly pods: readonly Observed<Pod>[];
+  readonly volumes?: readonly Observed<PersistentVolume>[];
+  readonly events?: readonly Observed<Event>[];
+}
+
+export interface VolumeProblem {
+  readonly cause: Cause;
+  readonly about: string;
+  /** The pods that need the volume. */
+  readonly pods: readonly Observed<Pod>[];
+  /** Continues "db-0 cannot run". */
+  readonly risk: string;
+  /** Where and when to run the command. */
+  readonly hint: string;
+}
