@@ -10,6 +10,8 @@ import { type S3Access, s3Destination } from "../../src/backup/s3.ts";
 import { listBackups, saveBackup } from "../../src/backup/save.ts";
 import { realHttpClient } from "../../src/env/real/http/client.ts";
 import { freePort } from "../../src/env/real/real.test_support.ts";
+import { realRestic } from "../../src/volumes/backup/real/restic.ts";
+import { repositoryLocation } from "../../src/volumes/backup/repository.ts";
 import { capture } from "./support/command.ts";
 
 async function fetchedWeed(): Promise<string | null> {
@@ -83,6 +85,22 @@ async function makeBucket(access: S3Access, name: string): Promise<void> {
   }
 }
 
+const resticProgram = process.env.WHERRY_TEST_RESTIC ?? "restic";
+
+/** restic must find the bucket with the archives' settings, and store its repository under the same prefix. */
+async function checkResticIn(to: string, s3: S3Access): Promise<void> {
+  const access = { to, s3, password: "the password" };
+  const repository = realRestic({ program: resticProgram }).open(access, new AbortController().signal);
+  await expect(repository.unlock()).rejects.toMatchObject({ code: "NoRepository" });
+  await repository.init();
+  await repository.backUpDirectory(join(import.meta.dir, "support"), { tags: [] });
+  const [snapshot] = await repository.snapshots();
+  const content = snapshot && Buffer.concat(await Array.fromAsync(repository.dump(snapshot, "command.ts")));
+  expect(content?.toString()).toBe(await Bun.file(join(import.meta.dir, "support/command.ts")).text());
+  const stored = await s3Destination(realHttpClient, repositoryLocation(access), s3).list();
+  expect(stored.map(({ name }) => name)).toEqual(["config"]);
+}
+
 test.skipIf(weed === null)(
   "a bucket gives back backups of any size, keeps the newest, and says why it refuses (needs weed from SeaweedFS)",
   async () => {
@@ -115,6 +133,7 @@ test.skipIf(weed === null)(
       const retention = { schedule: { keep: 1 }, owner, incarnation: "1", latest };
       expect(await prune(place, retention, new AbortController().signal)).toEqual({ unadopted: 0 });
       expect((await listBackups(place)).map(({ name }) => name)).toEqual([latest]);
+      if (Bun.which(resticProgram) !== null) await checkResticIn(place.name, access);
       const stranger = s3Destination(realHttpClient, "s3://harbour", { ...access, secretAccessKey: "wrong" });
       await expect(stranger.list()).rejects.toThrow(/rejected GET s3:\/\/harbour: 403, /);
       await expect(s3Destination(realHttpClient, "s3://nobody", access).list()).rejects.toThrow(/404, /);

@@ -3,7 +3,7 @@ import { VirtualClock } from "../../sim/clock.ts";
 import { SimDialer } from "../../sim/devices/host.ts";
 import { SimDocker } from "../../sim/devices/runtime.ts";
 import { SeededRandom } from "../../sim/random.ts";
-import { runHandler, withVariables } from "./handlers.ts";
+import { runHandler, runProbe, withVariables } from "./handlers.ts";
 
 test("a probe by HTTP follows redirects of its host, and is content with one that leads elsewhere", async () => {
   const answers: Readonly<Record<string, number | string>> = {
@@ -37,4 +37,27 @@ test("a probe's command has the container's variables filled in", () => {
   const container = { name: "main", image: "x", env: [{ name: "PORT", value: "80" }] };
   const { exec } = withVariables({ exec: { command: ["check", "$(PORT)", "$$(hostname)", "$(date)"] } }, container);
   expect(exec?.command).toEqual(["check", "80", "$(hostname)", "$(date)"]);
+});
+
+test("a probe that fails because a backup pauses the container is repeated after the pause", async () => {
+  const steps: string[] = [];
+  let state: "before" | "paused" | "after" = "before";
+  const http = {
+    async fetch() {
+      steps.push(state);
+      if (state === "before") state = "paused";
+      return new Response("", { status: state === "paused" ? 500 : 200 });
+    },
+  };
+  const thaw = async () => {
+    await Promise.resolve();
+    state = "after";
+  };
+  const paused = { untilThawed: () => (state === "paused" ? thaw() : undefined), wasPausedSince: () => true };
+  const clock = new VirtualClock();
+  const runtime = new SimDocker({ clock, random: new SeededRandom(1), images: [] }).forCluster("c");
+  const target = { container: { name: "main", image: "x" }, containerId: "c", podIp: "192.0.2.7" };
+  const effects = { http, clock, runtime, dialer: new SimDialer(), paused };
+  expect((await runProbe(effects, { httpGet: { port: 8080 } }, target, 1000)).ok).toBe(true);
+  expect(steps).toEqual(["before", "after"]);
 });
