@@ -28,7 +28,7 @@ export async function verifyVolumes(cli: Cli, file: string, decryption: Decrypti
       );
     await cli.warn(`Reading back all data in ${location}`);
     await repository.check({ part: 1, parts: 1 });
-    await cli.print("Volume data is intact:");
+    await cli.print("Intact data in this backup (a volume that is not listed was not saved):");
     for (const line of snapshots.map(describeSnapshot).sort()) await cli.print(`  ${printable(line)}`);
   } catch (error) {
     if (!(error instanceof ResticError && error.code === "NotInstalled")) throw error;
