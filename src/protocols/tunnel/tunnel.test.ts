@@ -1,0 +1,76 @@
+import { expect, test } from "bun:test";
+import { VirtualClock } from "../../sim/clock.ts";
+import { connectionPair } from "../../sim/devices/raw_connection.ts";
+import { Tunnel, type TunnelOptions } from "./tunnel.ts";
+import type { TunnelStream } from "./tunnel_stream.ts";
+
+function connect(serve: TunnelOptions["serve"]) {
+  const clock = new VirtualClock();
+  const link = { isUp: true };
+  const [one, other] = connectionPair(clock, () => link.isUp);
+  const dialer = new Tunnel({ connection: one, clock, isDialer: true, serve });
+  const acceptor = new Tunnel({ connection: other, clock, isDialer: false, serve });
+  return { clock, link, dialer, acceptor, raw: one, now: <T>(work: Promise<T>) => clock.complete(work, 60_000) };
+}
+
+async function readAll(stream: TunnelStream): Promise<Buffer> {
+  const chunks = [];
+  for await (const { bytes } of stream.chunks()) chunks.push(bytes);
+  return Buffer.concat(chunks);
+}
+
+const echo: TunnelOptions["serve"] = async (header, stream) => {
+  stream.reply(header);
+  for await (const { bytes, channel } of stream.chunks()) await stream.write(bytes, channel);
+};
+
+test("either side opens streams, which deliver far more than one window in order", async () => {
+  const { dialer, acceptor, now } = connect(echo);
+  const sent = Buffer.from(Array.from({ length: 3_000_000 }, (_, at) => at % 251));
+  for (const tunnel of [dialer, acceptor]) {
+    const stream = tunnel.open({ hello: 1 });
+    void stream.write(sent).then(() => stream.end());
+    expect(await now(stream.replied)).toEqual({ hello: 1 });
+    expect((await now(readAll(stream))).equals(sent)).toBe(true);
+  }
+});
+
+test("a stream that is not read stops its writer, and holds up no other stream", async () => {
+  let written = 0;
+  const { dialer, clock, now } = connect(async (header, stream) => {
+    if (header !== "flood") return echo(header, stream);
+    for (; ; written += 65_536) await stream.write(new Uint8Array(65_536));
+  });
+  dialer.open("flood");
+  await clock.advance(5000);
+  expect(written).toBe(512 * 1024);
+  expect(await now(dialer.open("other").replied)).toBe("other");
+});
+
+test("a reader gets what was written before a failure, and then the failure rather than an end", async () => {
+  const { dialer, now } = connect(async (_header, stream) => {
+    await stream.write(Buffer.from("half"));
+    throw new Error("the disk failed");
+  });
+  const chunks = dialer.open(null).chunks();
+  expect(String((await now(chunks.next())).value?.bytes)).toBe("half");
+  expect(await now(chunks.next().catch(String))).toBe("Error: the disk failed");
+});
+
+test("an idle tunnel stays open, and a silent peer is detected within 13 seconds", async () => {
+  const { dialer, acceptor, clock, link, now } = connect(echo);
+  const stream = dialer.open(null);
+  await clock.advance(600_000);
+  expect(stream.signal.aborted).toBe(false);
+  link.isUp = false;
+  const reasons = await clock.complete(Promise.all([dialer.closed, acceptor.closed]), 13_000);
+  expect(reasons).toEqual(["no response for 10 s", "no response for 10 s"]);
+  expect(stream.signal.aborted).toBe(true);
+  expect(await now(dialer.open(null).replied.catch(String))).toBe("Error: no response for 10 s");
+});
+
+test("bytes that are not frames close the tunnel", async () => {
+  const { acceptor, raw, now } = connect(echo);
+  await raw.write(Buffer.from("GET / HTTP/1.1\r\n\r\n"));
+  expect(await now(acceptor.closed)).toStartWith("the peer sent a frame of");
+});

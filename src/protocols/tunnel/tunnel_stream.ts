@@ -1,0 +1,134 @@
+/** One stream of a tunnel (tunnel.ts): a header, one reply, and then bytes in both directions. */
+
+export const frameType = { open: 1, reply: 2, data: 3, end: 4, reset: 5, window: 6, ping: 7 } as const;
+export const maxPayloadBytes = 256 * 1024;
+/** The most that a sender may have in flight, and so the most that a receiver buffers. */
+const windowBytes = 512 * 1024;
+const chunkBytes = 64 * 1024;
+
+export interface Chunk {
+  /** Separates kinds of data that must stay in order, such as standard output and standard error. */
+  readonly channel: number;
+  readonly bytes: Uint8Array;
+}
+
+type Send = (type: number, channel: number, payload: Uint8Array) => Promise<void>;
+
+export class TunnelStream {
+  readonly #send: Send;
+  readonly #finished: () => void;
+  readonly #reset = new AbortController();
+  readonly #reply = Promise.withResolvers<unknown>();
+  readonly #received: Chunk[] = [];
+  #changed = Promise.withResolvers<void>();
+  #sendable = windowBytes;
+  #receivable = windowBytes;
+  #hasEnded = false;
+  #hasPeerEnded = false;
+
+  constructor(send: Send, finished: () => void) {
+    this.#send = send;
+    this.#finished = finished;
+    this.#reply.promise.catch(() => undefined);
+  }
+
+  /** Aborted if either side resets the stream, or the tunnel closes. */
+  get signal(): AbortSignal {
+    return this.#reset.signal;
+  }
+
+  /** For the side that opened the stream. Rejects if the stream is reset first. */
+  get replied(): Promise<unknown> {
+    return this.#reply.promise;
+  }
+
+  /** For the side that serves the stream. `value` is JSON. */
+  reply(value: unknown): void {
+    if (!this.signal.aborted) void this.#send(frameType.reply, 0, Buffer.from(JSON.stringify(value)));
+  }
+
+  /** What the peer writes. Throws if the stream is reset before the peer has ended it, so an end means complete. */
+  async *chunks(): AsyncGenerator<Chunk> {
+    let unacknowledged = 0;
+    for (;;) {
+      const chunk = this.#received.shift();
+      if (chunk === undefined) {
+        if (this.#hasPeerEnded) return;
+        this.signal.throwIfAborted();
+        await this.#changed.promise;
+        continue;
+      }
+      yield chunk;
+      unacknowledged += chunk.bytes.length;
+      if (unacknowledged < windowBytes / 4 || this.#hasPeerEnded || this.signal.aborted) continue;
+      const grant = Buffer.alloc(4);
+      grant.writeUInt32BE(unacknowledged);
+      this.#receivable += unacknowledged;
+      unacknowledged = 0;
+      void this.#send(frameType.window, 0, grant);
+    }
+  }
+
+  /** Resolves when the bytes are handed to the connection. Up to 64 KiB arrive as one chunk. Rejects after a reset. */
+  async write(bytes: Uint8Array, channel = 0): Promise<void> {
+    for (let at = 0; at < bytes.length; at += chunkBytes) {
+      const piece = bytes.subarray(at, at + chunkBytes);
+      while (this.#sendable < piece.length && !this.signal.aborted) await this.#changed.promise;
+      this.signal.throwIfAborted();
+      this.#sendable -= piece.length;
+      await this.#send(frameType.data, channel, piece);
+    }
+  }
+
+  /** Half-close. */
+  end(): void {
+    if (this.#hasEnded || this.signal.aborted) return;
+    this.#hasEnded = true;
+    void this.#send(frameType.end, 0, new Uint8Array());
+    if (this.#hasPeerEnded) this.#finished();
+  }
+
+  /** Ends this side, and stops the peer from writing. The peer still reads what was written. */
+  close(): void {
+    this.end();
+    this.reset("the stream was closed");
+  }
+
+  /** Abandons the stream in both directions. It does nothing if both sides have ended. */
+  reset(reason: string): void {
+    if (this.signal.aborted || (this.#hasEnded && this.#hasPeerEnded)) return;
+    void this.#send(frameType.reset, 0, Buffer.from(reason.slice(0, 4096)));
+    this.fail(reason);
+  }
+
+  /** For the tunnel: a reset of which the peer need not be notified. */
+  fail(reason: string): void {
+    const error = new Error(reason);
+    this.#finished();
+    this.#reply.reject(error);
+    this.#reset.abort(error);
+    this.#notify();
+  }
+
+  /** For the tunnel. Throws if the peer breaks the protocol. */
+  receive(type: number, channel: number, payload: Buffer): void {
+    if (type === frameType.reply) this.#reply.resolve(JSON.parse(payload.toString()));
+    else if (type === frameType.reset) this.fail(payload.toString());
+    else if (type === frameType.window) this.#sendable += payload.readUInt32BE(0);
+    else if (type === frameType.data && payload.length > 0) {
+      this.#receivable -= payload.length;
+      if (this.#receivable < 0) throw new Error("the peer sent more than its window allows");
+      this.#received.push({ channel, bytes: payload });
+    } else if (type === frameType.end) {
+      this.#hasPeerEnded = true;
+      this.#reply.reject(new Error("the stream ended without a reply"));
+      if (this.#hasEnded) this.#finished();
+    }
+    this.#notify();
+  }
+
+  #notify(): void {
+    this.#changed.resolve();
+    this.#changed = Promise.withResolvers();
+  }
+}

@@ -1,0 +1,73 @@
+import type { Clock } from "../../env/clock.ts";
+import type { RawConnection } from "../../env/http.ts";
+
+const latencyMs = 1;
+/** How soon data that a partition held up is sent again. */
+const retransmitMs = 500;
+
+/** One direction of a TCP connection. Data, and the end, arrive in order while `carries` is true. */
+class Direction {
+  readonly #clock: Clock;
+  readonly #carries: () => boolean;
+  readonly #sent: (Uint8Array | "end")[] = [];
+  readonly #arrived: (Uint8Array | "end")[] = [];
+  #isScheduled = false;
+  #isDiscarded = false;
+  #wake = () => {};
+
+  constructor(clock: Clock, carries: () => boolean) {
+    this.#clock = clock;
+    this.#carries = carries;
+  }
+
+  send(data: Uint8Array | "end"): void {
+    if (this.#isDiscarded) return;
+    this.#sent.push(data);
+    if (!this.#isScheduled) this.#deliverAfter(latencyMs);
+  }
+
+  /** The reader has closed its end. */
+  discard(): void {
+    this.#isDiscarded = true;
+    this.#arrived.push("end");
+    this.#wake();
+  }
+
+  async *read(): AsyncGenerator<Uint8Array> {
+    for (;;) {
+      const data = this.#arrived.shift();
+      if (data === "end") return;
+      if (data !== undefined) yield data;
+      else
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve;
+        });
+    }
+  }
+
+  #deliverAfter(delayMs: number): void {
+    this.#isScheduled = true;
+    this.#clock.schedule(delayMs, () => {
+      if (this.#isDiscarded) return;
+      if (!this.#carries()) return this.#deliverAfter(retransmitMs);
+      this.#isScheduled = false;
+      this.#arrived.push(...this.#sent.splice(0));
+      this.#wake();
+    });
+  }
+}
+
+/** The two ends of a simulated TCP connection. */
+export function connectionPair(clock: Clock, carries: () => boolean = () => true): [RawConnection, RawConnection] {
+  const [there, back] = [new Direction(clock, carries), new Direction(clock, carries)];
+  const end = (outgoing: Direction, incoming: Direction): RawConnection => ({
+    input: incoming.read(),
+    write: async (bytes) => outgoing.send(bytes),
+    end: () => outgoing.send("end"),
+    close() {
+      outgoing.send("end");
+      incoming.discard();
+    },
+  });
+  return [end(there, back), end(back, there)];
+}
