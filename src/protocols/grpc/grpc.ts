@@ -122,12 +122,14 @@ export interface GrpcServerTls {
   readonly certificate: string;
   readonly key: string;
   readonly clientCa: string;
+  /** Whether a client with a valid certificate may connect, by the certificate's common name. Default: all may. */
+  readonly admits?: (commonName: string) => boolean;
 }
 
 export interface GrpcServer {
   /** 0 on a Unix socket. */
   readonly port: number;
-  /** For connections to come. */
+  /** For connections to come. It also closes the open connections of clients that `admits` now rejects. */
   setTls(tls: GrpcServerTls): void;
   /**
    * No new connections and calls; streams end with `unavailable` and their receivers are told `cancelled`; unary calls get

@@ -41,12 +41,16 @@ export class Listener {
   readonly #http1 = createHttpServer();
   /** HTTP/1.1's connections, and how many requests run on each. */
   readonly #requests = new Map<Socket, number>();
+  /** The common names of the clients' certificates. */
+  readonly #clients = new WeakMap<Socket, string>();
+  #admits: GrpcServerTls["admits"];
   #whenEmpty: (() => void) | undefined;
   #isClosing = false;
 
   constructor(options: ListenerOptions) {
     this.#options = options;
     const { tls, http1 } = options;
+    this.#admits = tls?.admits;
     if (tls === undefined) {
       this.#server = createTcpServer((socket) => {
         this.#began(socket);
@@ -94,6 +98,8 @@ export class Listener {
   setTls(tls: GrpcServerTls): void {
     if (this.#setContext === undefined) throw new Error("Cannot set a certificate: this listener does not use TLS");
     this.#setContext(tls);
+    this.#admits = tls.admits;
+    for (const socket of this.#sockets) if (!this.#isAdmitted(socket)) socket.destroy();
   }
 
   /** Takes no more connections, and ends those that nobody uses. */
@@ -155,15 +161,20 @@ export class Listener {
   #secured(socket: TLSSocket): void {
     this.#remember(socket);
     if (socket.destroyed) return;
-    if (!socket.authorized) {
+    this.#clients.set(socket, String(socket.getPeerCertificate()?.subject?.CN ?? ""));
+    if (!socket.authorized || !this.#isAdmitted(socket)) {
       this.#options.log.warn("rejected a client", {
         address: socket.remoteAddress,
-        reason: "no trusted client certificate",
+        reason: socket.authorized ? "its certificate was revoked" : "no trusted client certificate",
       });
       socket.destroy();
     } else if (socket.alpnProtocol === "h2") this.#http2(socket, undefined);
     else if (socket.alpnProtocol === "http/1.1") this.#useHttp1(socket, undefined);
     else this.#sniff(socket);
+  }
+
+  #isAdmitted(socket: Socket): boolean {
+    return this.#admits?.(this.#clients.get(socket) ?? "") ?? true;
   }
 
   /** Without ALPN: HTTP/2's preface begins as no method does. */

@@ -3,6 +3,7 @@ import { readFileSync, statSync } from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { connect } from "node:tls";
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { realClock } from "../../env/real/clock.ts";
@@ -163,4 +164,42 @@ test("the port lets in who has the client's certificate; a port that is taken is
   ending.abort();
   await served.close();
   await served.renewing;
+});
+
+test("a removed server's client certificate is rejected, and its open connection is closed", async () => {
+  const [own] = store.members();
+  if (own === undefined) throw new Error("the store has no member");
+  const members = spyOn(store, "members").mockReturnValue([own, { ...own, name: "n2" }]);
+  const env = { disk: realDisk, random: realRandom, pki, clock: realClock, log: silentLog, startEtcdServer };
+  const ending = new AbortController();
+  const served = await serveEtcd(
+    store,
+    { ...configOf("n1"), bindAddress: "127.0.0.1", etcdPort: 0 },
+    env,
+    ending.signal,
+  );
+  await load("n2");
+  const open = (node: string) => {
+    const tls = { ca: read(node, "ca.crt"), cert: read(node, "client.crt"), key: read(node, "client.key") };
+    const socket = connect({ host: "127.0.0.1", port: served.port, ...tls, ALPNProtocols: ["http/1.1"] });
+    const closed = new Promise<"closed">((resolve) =>
+      socket.on("error", () => undefined).on("close", () => resolve("closed")),
+    );
+    socket.write("GET /version HTTP/1.1\r\nHost: etcd\r\n\r\n");
+    const outcome = Promise.race([closed, new Promise((resolve) => socket.once("data", () => resolve("served")))]);
+    return { closed, outcome };
+  };
+  try {
+    const before = open("n2");
+    expect(await before.outcome).toBe("served");
+    members.mockReturnValue([own]);
+    expect([await open("n2").outcome, await open("n1").outcome]).toEqual(["closed", "served"]);
+    const removedMs = realClock.monotonicMs();
+    await before.closed;
+    // An idle HTTP/1.1 connection would be closed too, but only after five seconds.
+    expect(realClock.monotonicMs() - removedMs).toBeLessThan(4000);
+  } finally {
+    ending.abort();
+    await served.close();
+  }
 });

@@ -3,7 +3,7 @@
  * the API server does not trust. That CA is created once and stored in the store, so that all servers share it.
  */
 import { certificateCheckMs, loadCertificate } from "../../api/credentials.ts";
-import { sleep } from "../../env/clock.ts";
+import { nextAlignedTick, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import type { GrpcServer, GrpcServerTls } from "../../protocols/grpc/grpc.ts";
@@ -20,6 +20,11 @@ export interface EtcdEnv extends CredentialEnv, Pick<Env, "log"> {
   /** Serves etcd's clients: real I/O, and loaded only where it is wanted. */
   readonly startEtcdServer: (options: EtcdServerOptions) => Promise<GrpcServer>;
 }
+
+const clientPrefix = "wherry-etcd-client:";
+/** How soon the open connections of a removed server are closed. New ones are rejected at once. */
+const checkEveryMs = 500;
+const checkAloneEveryMs = 5000;
 
 export interface EtcdPort {
   readonly port: number;
@@ -38,7 +43,12 @@ export async function serveEtcd(
   const { clock } = env;
   const log = env.log.with({ area: "etcd" });
   const { bindAddress: address, etcdPort: port } = config;
-  let tls = await loadEtcdCredentials(store, config, env);
+  // Certificates that an administrator signed with other names belong to no member, and stay valid.
+  const admits = (commonName: string) =>
+    !commonName.startsWith(clientPrefix) ||
+    [config.nodeName, ...serverNames()].includes(commonName.slice(clientPrefix.length));
+  const serverNames = () => store.members().flatMap(({ name, role }) => (role === "witness" ? [] : [name]));
+  let tls = { ...(await loadEtcdCredentials(store, config, env)), admits };
   const face = await env
     .startEtcdServer({ store, listen: { address, port }, tls, clock, log })
     .catch((cause: unknown) => {
@@ -59,12 +69,21 @@ export async function serveEtcd(
         continue;
       }
       if (renewed.certificate === tls.certificate) continue;
-      face.setTls(renewed);
-      tls = renewed;
+      tls = { ...renewed, admits };
+      face.setTls(tls);
       log.info("renewed the etcd API's certificate");
     }
   };
-  return { port: face.port, renewing: renew(), close: () => face.close() };
+  const closeRemovedClients = async () => {
+    for (let before = serverNames().join(); !signal.aborted; ) {
+      await nextAlignedTick(clock, store.members().length === 1 ? checkAloneEveryMs : checkEveryMs, signal);
+      const now = serverNames().join();
+      if (now !== before && !signal.aborted) face.setTls(tls);
+      before = now;
+    }
+  };
+  const renewing = Promise.all([renew(), closeRemovedClients()]).then(() => undefined);
+  return { port: face.port, renewing, close: () => face.close() };
 }
 
 const etcdClients = { key: "/wherry/etcd-authority", commonName: "wherry-etcd-ca", of: "etcd's clients" };
@@ -99,7 +118,7 @@ export async function loadEtcdCredentials(
     pki,
     issuer,
     "etcd/client",
-    { commonName: `wherry-etcd-client:${nodeName}`, usages: ["client"] },
+    { commonName: clientPrefix + nodeName, usages: ["client"] },
     options,
   );
   if (!known) await disk.writeFileAtomic(caPath, ca, { mode: 0o644 });
