@@ -124,6 +124,7 @@ else
     printf 'Installed. Start the first server, and enable it at boot:\n  systemctl enable --now wherry\n'
     printf 'To join an existing cluster instead, get a TOKEN with "wherry token create" on one of its servers, and first run:\n'
     printf '  wherry up --server https://ADDRESS:6443 --token TOKEN\n'
+    printf 'For a worker node, add --agent, and put WHERRY_AGENT=true in /etc/default/wherry for the unit.\n'
   fi
 fi
 if [ -z "$root" ] && ! command -v restic >/dev/null; then

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { joinRoles } from "../kinds/core/bootstrap_token.ts";
 import { IdText, MemberText } from "../store/membership/members_file.ts";
 
 /** What the API does with the members of the cluster, by HTTP under /wherry/v1. Composed in server/members/membership.ts. */
@@ -13,6 +14,8 @@ export interface ClusterService {
   /** A new token that lets servers join. */
   createToken(tokenRequest: JoinTokenRequest): Promise<GrantedToken>;
   members(): Promise<ClusterMembers>;
+  /** The worker nodes. Absent where there can be none. */
+  agents?(): readonly AgentStatus[];
   /** By name, or by id in hexadecimal. StatusError NotFound, Conflict when the rest could not go on. */
   remove(member: string): Promise<void>;
   /** A new key for what is encrypted in the store; resolves with how many values were written anew. */
@@ -21,6 +24,16 @@ export interface ClusterService {
   backup(): AsyncIterable<Uint8Array>;
   /** Told by the server that rotates. */
   adoptEncryptionKeys(keys: readonly string[]): Promise<void>;
+}
+
+export interface AgentStatus {
+  readonly name: string;
+  /** The names of the servers that it is connected to. */
+  readonly servers: readonly string[];
+  /** Whether it may read the Secrets of Ingresses and Gateways. */
+  readonly ingress: boolean;
+  /** RFC 3339. */
+  readonly joinedAt: string;
 }
 
 /** Each of 32 bytes, base64. The first seals, all open. */
@@ -63,6 +76,8 @@ export const JoinTokenRequest = z.strictObject({
   /** A day if not given; at most a year. */
   ttlSeconds: z.int().min(60).max(31_536_000).default(86_400),
   description: z.string().max(256).default(""),
+  /** Absent: the token admits every role. */
+  role: z.enum(joinRoles).optional(),
 });
 export type JoinTokenRequest = z.infer<typeof JoinTokenRequest>;
 

@@ -1,5 +1,6 @@
 import { DiskError } from "../env/disk.ts";
 import { describeError } from "../env/log.ts";
+import { agentStateFile } from "../kinds/core/agent_state.ts";
 import { yamlErrorMessage } from "../lib/yaml/error_message.ts";
 import type { CliEnv, GlobalFlags, Session } from "./cli.ts";
 import { httpConnection } from "./client/http_connection.ts";
@@ -24,6 +25,11 @@ export async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<s
       ? listed.map((path) => absolutePath(env.workingDirectory, path))
       : [...(await nodeKubeconfigs(env)), ...(home === undefined ? [] : [`${home}/.kube/config`])];
   for (const path of candidates) if (await env.disk.exists(path)) return path;
+  for (const path of candidates)
+    if (await env.disk.exists(`${directoryOf(path)}/${agentStateFile}`))
+      throw new UsageError(
+        'this host is an agent, which has no kubeconfig: run the command on a server, or use "wherry connect" or --kubeconfig',
+      );
   throw new UsageError(
     `no kubeconfig at ${candidates.join(" or ")}: start a node with "wherry up", or specify a file with --kubeconfig or KUBECONFIG (a node started with --data-dir DIR writes DIR/kubeconfig.yaml)`,
   );

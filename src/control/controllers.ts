@@ -74,6 +74,8 @@ export interface ControllersOptions {
   /** See node_lifecycle.ts. */
   readonly isServerReachable?: (nodeName: string) => boolean | undefined;
   /** See node_lifecycle.ts. */
+  readonly isAgentConnected?: (nodeName: string) => boolean | undefined;
+  /** See node_lifecycle.ts. */
   readonly leaderName?: string;
   /** See node_lifecycle.ts. */
   readonly isHostUnresponsive?: (address: string) => Promise<boolean>;

@@ -105,7 +105,8 @@ function memberFindings({ servers }: ClusterSnapshot): Finding[] {
       severity: "medium",
       finding: `the cluster has an even number of voting members (${voting.length})`,
       risk: `if ${voting.length === 2 ? "either member fails" : "half of the members fail"}, the cluster loses quorum and rejects writes`,
-      command: "wherry token create   # then, on another host: wherry witness --server URL --token TOKEN",
+      command:
+        "wherry token create --role witness   # then, on another host: wherry witness --server URL --token TOKEN",
       autoFixable: false,
     },
   ];

@@ -55,6 +55,12 @@ export interface Pki {
   /** Valid since long ago: a clock that is ahead now makes none that is not valid yet when it is set. */
   createCa(commonName: string, validDays: number): Promise<KeyPair>;
   issue(authority: KeyPair, request: CertificateRequest): Promise<KeyPair>;
+  /** A new private key, PEM. */
+  createKey(): Promise<string>;
+  /** The subject public key info of a private key, PEM. */
+  publicKeyOf(privateKeyPem: string): Promise<string>;
+  /** A certificate for a key that stays with its owner. Rejects if the key cannot be read. PEM. */
+  issueForKey(authority: KeyPair, publicKeyPem: string, request: CertificateRequest): Promise<string>;
   /** What a member proves itself by to its peers: self-signed, valid from 1970 to 9999, so that no clock matters. */
   createPeerIdentity(commonName: string): Promise<PeerIdentity>;
   inspect(certificatePem: string): Promise<CertificateInfo>;

@@ -46,6 +46,10 @@ export class NamedObjects<T extends KubeObject> {
     return watched.informer.get(namespace, name);
   }
 
+  isWatched(namespace: string, name: string): boolean {
+    return this.#watched.has(`${namespace}/${name}`);
+  }
+
   /** Stops watching the objects that were not asked for since the last call. */
   forgetOthers(): void {
     for (const [key, watched] of this.#watched) {

@@ -82,6 +82,11 @@ export class ObservedRoutes {
     return { ingresses, gateways };
   }
 
+  /** Whether the last call of `routes` needed the object. */
+  refersTo(resource: "secrets" | "configmaps", namespace: string, name: string): boolean {
+    return (resource === "secrets" ? this.#secrets : this.#configMaps).isWatched(namespace, name);
+  }
+
   current(): HttpState {
     const { ingresses, gateways } = this.routes();
     this.#hasServed ||= ingresses.served.length > 0;

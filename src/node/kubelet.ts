@@ -104,6 +104,8 @@ export interface KubeletOptions {
   readonly clusterCidr: string;
   readonly serviceCidr: string;
   readonly podNetworkMode: PodNetworkMode;
+  /** True on an agent, which may be behind NAT. */
+  readonly mayRoam?: boolean;
   readonly mtu?: number;
   /** The address of the cluster's DNS; absent while there is none. */
   readonly clusterDns?: string;
@@ -492,8 +494,8 @@ class NodeKubelet implements Kubelet {
   }
 
   #followNodes(signal: AbortSignal): Promise<void> {
-    const { nodeIp, podCidr, podNetworkMode: mode } = this.#options;
-    const own = { nodeIp, podCidr };
+    const { nodeIp, podCidr, podNetworkMode: mode, mayRoam } = this.#options;
+    const own = { nodeIp, podCidr, ...(mayRoam ? { mayRoam } : {}) };
     return runNodeRoutes({ ...this.#options, log: this.#log, own, mode, prepared: () => this.#network }, signal);
   }
 

@@ -371,7 +371,7 @@ describe("the proxy's controller", () => {
       forwards: [],
       namespaces: informers.of(namespaceKind),
       nodes: informers.of(nodeKind),
-      configMaps: informers.of(configMapKind),
+      configMaps: [informers.of(configMapKind)],
       log: silent,
     };
     informers.start(world.signal);
@@ -411,7 +411,7 @@ describe("the proxy's controller", () => {
       forwards: [{ zone: "corp.example", servers: ["192.0.2.53:53"] }],
       namespaces: informer(namespaceKind),
       nodes: informer(nodeKind),
-      configMaps: informer(configMapKind),
+      configMaps: [informer(configMapKind)],
       log: silent,
       events,
     };

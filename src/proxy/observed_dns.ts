@@ -25,14 +25,14 @@ export interface DnsOptions {
   readonly forwards: readonly ForwardedZone[];
   readonly namespaces: Informer<Namespace>;
   readonly nodes: Informer<Node>;
-  /** Those of kube-system. */
-  readonly configMaps: Informer<ConfigMap>;
+  /** Together, they have the ConfigMaps `dnsConfigMapNames` of kube-system. */
+  readonly configMaps: readonly Informer<ConfigMap>[];
   readonly log: Log;
   readonly events?: EventRecorder | undefined;
 }
 
 /** Where people give CoreDNS names of their own: k3s reads the first, kubeadm has the second. */
-const configMapNames: ReadonlySet<string> = new Set(["coredns-custom", "coredns"]);
+export const dnsConfigMapNames: readonly string[] = ["coredns-custom", "coredns"];
 
 /** All that has a name, besides Services and their endpoints, as it is now. */
 export class ObservedDns {
@@ -46,7 +46,7 @@ export class ObservedDns {
   constructor(options: DnsOptions, changed: () => void) {
     const { namespaces, nodes, configMaps } = options;
     this.#options = options;
-    this.synced = Promise.all([namespaces.synced, nodes.synced, configMaps.synced]);
+    this.synced = Promise.all([namespaces.synced, nodes.synced, ...configMaps.map(({ synced }) => synced)]);
     namespaces.on({ add: changed, delete: changed });
     nodes.on({
       add: changed,
@@ -55,11 +55,11 @@ export class ObservedDns {
       delete: changed,
     });
     const read = (configMap: Observed<ConfigMap>) => {
-      if (!configMapNames.has(configMap.metadata.name)) return;
+      if (!dnsConfigMapNames.includes(configMap.metadata.name)) return;
       this.#read();
       changed();
     };
-    configMaps.on({ add: read, update: read, delete: read });
+    for (const informer of configMaps) informer.on({ add: read, update: read, delete: read });
   }
 
   /** `ofNode` are addresses of this node where it answers too. The same object as before when nothing has changed. */
@@ -84,7 +84,7 @@ export class ObservedDns {
 
   #read(): void {
     const { configMaps, log, events } = this.#options;
-    const read = [...configMapNames].flatMap((name) => configMaps.get("kube-system", name) ?? []);
+    const read = dnsConfigMapNames.flatMap((name) => configMaps.flatMap((one) => one.get("kube-system", name) ?? []));
     const parts = read.map((configMap) => ({ configMap, names: namesIn(configMap) }));
     this.#given = joined(parts.map(({ names }) => names));
     // Compiled together, as the proxy does, because all regular expressions share one size limit.

@@ -11,6 +11,7 @@ import { describeError } from "../env/log.ts";
 import { idText } from "../store/membership/members_file.ts";
 import type { NodeCaller } from "../volumes/operations/operation.ts";
 import { DeletionRecorder } from "../volumes/trash/deletion_recorder.ts";
+import type { AgentTunnels } from "./agent_hub/tunnels.ts";
 import { alertFindings } from "./alerts/alert_findings.ts";
 import { runAlerts } from "./alerts/alert_loop.ts";
 import type { ApiServer } from "./api/api_server.ts";
@@ -102,6 +103,7 @@ export function startControlLoops(
   api: ApiServer,
   { checkExtension, readExtension }: RequestFilters,
   { store, servers }: Datastore,
+  tunnels: AgentTunnels,
   meters: ControllerMetrics,
   config: Config,
   env: ServerEnv,
@@ -146,6 +148,7 @@ export function startControlLoops(
         clusterDns: config.disable.includes("dns") ? undefined : config.clusterDns,
         clusterCaPem: api.ca.certificatePem,
         isServerReachable: (nodeName) => servers.reachability(nodeName),
+        isAgentConnected: (nodeName) => tunnels.isConnected(nodeName),
         leaderName: config.nodeName,
         isHostUnresponsive: (address) => isHostUnreachable(env, address, config.httpsListenPort),
         checkExtension,

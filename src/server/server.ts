@@ -6,6 +6,8 @@
 import type { KubeletDirectory } from "../api/kubelet_link.ts";
 import { ControllerMetrics } from "../client/controller_meters.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";
+import { rejectAgentDirectory } from "./agent/agent_files.ts";
+import { openAgentHub } from "./agent_hub/agent_hub.ts";
 import { serveApi } from "./api/api_port.ts";
 import { openApiServer } from "./api/api_server.ts";
 import { serveKubelet } from "./api/kubelet_port.ts";
@@ -41,6 +43,7 @@ export function startServer(config: Config, env: ServerEnv): Promise<Server> {
 async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle): Promise<Server> {
   const { disk, random } = env;
   await disk.makeDirectory(config.dataDir);
+  await rejectAgentDirectory(disk, config.dataDir, "server");
   const credentials = { disk, random, dataDir: config.dataDir };
 
   // The store: nothing is true that is not in it.
@@ -51,11 +54,21 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   lifecycle.atEnd("store", () => datastore.store.close());
   lifecycle.run("membership", datastore.maintainMembership(lifecycle.ending));
 
+  const agents = await openAgentHub(datastore, config, env, lifecycle);
+  const { tunnels } = agents;
   const meters = new ControllerMetrics(env.clock);
   let node: RunningNode | undefined;
   let kubelets: KubeletDirectory = () => undefined;
-  const api = await openApiServer(datastore, config, env, credentials, (nodeName) => kubelets(nodeName), lifecycle);
-  kubelets = kubeletDirectory({ api, datastore }, () => node?.kubelet, config, env);
+  const api = await openApiServer(
+    datastore,
+    config,
+    env,
+    credentials,
+    (nodeName) => kubelets(nodeName),
+    agents,
+    lifecycle,
+  );
+  kubelets = kubeletDirectory({ api, datastore, tunnels }, () => node?.kubelet, config, env);
   const clusterUid = (await api.admin.get(namespaceKind, { name: "kube-system" })).metadata.uid;
   await saveClusterUid(disk, config.dataDir, clusterUid);
 
@@ -63,11 +76,12 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   const front = await createRequestFilters({ api, store: datastore.store, credentials }, config, env, lifecycle.ending);
   lifecycle.atEnd("audit log", () => front.close());
   const history = runHistory(api, datastore, config, env, lifecycle);
-  const operations = openVolumeOperations(api, datastore, config, env, lifecycle);
+  const operations = openVolumeOperations(api, datastore, agents, config, env, lifecycle);
   const apiPort = await serveApi(
     {
       api,
       front,
+      agents: agents.connect(api, clusterUid, operations.route),
       datastore,
       credentials,
       kubelets,
@@ -92,7 +106,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   startAlerts(api, datastore, kubelets, config, env, lifecycle);
   // Of a new cluster: what comes now has its rights by them.
   await api.defaultRoles;
-  startControlLoops(api, front, datastore, meters, config, env, lifecycle);
+  startControlLoops(api, front, datastore, tunnels, meters, config, env, lifecycle);
   if (!config.disable.includes("controllers"))
     startReplicaController(api, datastore, operations.caller, config, env, lifecycle);
 

@@ -30,6 +30,24 @@ export async function membersAt(node: SimulatedNode, { clock }: Simulation): Pro
   return ClusterMembers.parse(await (await clock.complete(node.http.fetch(6443, request), 5000)).json());
 }
 
+/** An agent of the cluster that `firstServer` began, not yet started. Its name is "a" and `number`. */
+export async function agentOf(
+  sim: Simulation,
+  first: SimulatedNode,
+  number: number,
+  options: SimulatedNodeOptions = {},
+): Promise<SimulatedNode> {
+  const authority = new TextDecoder().decode(await first.disk.readFile("/var/lib/wherry/pki/ca.crt"));
+  const token = formatJoinToken({ ...joinToken, caSha256: caHash(authority) });
+  return new SimulatedNode(sim, {
+    name: `a${number}`,
+    address: `192.0.2.${100 + number}`,
+    sharedNetwork: first.sharedNetwork,
+    ...options,
+    flags: ["--agent", "--server", `https://${first.address}:6443`, "--token", token, ...(options.flags ?? [])],
+  });
+}
+
 /** Three servers that have joined, all ready, each with its vote: any one may be lost. */
 export async function fleet(sim: Simulation, options: SimulatedNodeOptions = {}): Promise<SimulatedNode[]> {
   const sharedNetwork = new SharedNetwork(sim);

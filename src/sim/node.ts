@@ -1,13 +1,14 @@
-/** A complete node, running the unmodified `startServer` on a simulated host. */
+/** A complete node, running the unmodified `startServer` or `startAgent` on a simulated host. */
 
 import { Client } from "../client/client.ts";
 import { httpTransport } from "../client/http_transport.ts";
 import type { Transport } from "../client/transport.ts";
 import { sleep } from "../env/clock.ts";
-import type { HttpClient } from "../env/http.ts";
+import type { HttpClient, HttpRelay, RawConnection, RelayedRequest, RelayedResponse } from "../env/http.ts";
 import { describeError } from "../env/log.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import type { DockerVolumes } from "../node/image_volumes/docker_volumes.ts";
+import { startAgent } from "../server/agent/agent.ts";
 import { type Config, readConfig } from "../server/process/config.ts";
 import { type Server, startServer } from "../server/server.ts";
 import { SimulatedDisk } from "./devices/disk.ts";
@@ -23,6 +24,7 @@ import { SimPodNetwork } from "./devices/pod_network.ts";
 import { SimPolicies } from "./devices/policies.ts";
 import { SimPool } from "./devices/pool.ts";
 import { SimulatedProxy } from "./devices/proxy.ts";
+import { connectionPair } from "./devices/raw_connection.ts";
 import { SimDocker } from "./devices/runtime.ts";
 import { SimStorageDirectories } from "./devices/storage_directories.ts";
 import { ProcessLifetime } from "./process_lifetime.ts";
@@ -102,6 +104,8 @@ export class SimulatedNode {
   readonly #random: SeededRandom;
   readonly #dialer: SimDialer;
   readonly #pki: SimulatedPki;
+  /** The upgraded connections that the process has opened. */
+  readonly #dialed: RawConnection[] = [];
   #token: string | undefined;
   #lifetime: ProcessLifetime | undefined;
   #server: Server | undefined;
@@ -154,7 +158,7 @@ export class SimulatedNode {
     );
     this.proxy = new SimulatedProxy(clock, this.#random.fork());
     this.#dialer = new SimDialer((address) => this.answers(address));
-    this.#pki = new SimulatedPki(clock);
+    this.#pki = new SimulatedPki(clock, this.name);
     this.transport = this.#transport();
     this.client = new Client(this.transport);
     sim.signal.addEventListener("abort", () => this.#lifetime?.end());
@@ -192,7 +196,7 @@ export class SimulatedNode {
     const { dockerVolumes } = this;
     let server: Server;
     try {
-      const starting = startServer(this.config, {
+      const starting = (this.config.agent ? startAgent : startServer)(this.config, {
         version: "0.0.0",
         clock: lifetime.clock(clock),
         random: this.#random.fork(),
@@ -200,7 +204,12 @@ export class SimulatedNode {
         log: lifetime.log(log),
         http: lifetime.bind(this.http),
         httpClient: lifetime.bind<HttpClient>({ fetch: (url, init) => this.#fetch(url, init) }),
-        httpRelay: lifetime.bind(relayBy((url, init) => this.#fetch(url, init))),
+        httpRelay: lifetime.bind<HttpRelay>({
+          send: (request) =>
+            request.headers.has("upgrade")
+              ? this.#upgrade(request)
+              : relayBy((url, init) => this.#fetch(url, init)).send(request),
+        }),
         peers: lifetime.bind(this.host.link),
         pki: lifetime.bind(this.#pki),
         containerRuntime: (clusterUid) => lifetime.bind(this.engine.forCluster(clusterUid)),
@@ -231,8 +240,10 @@ export class SimulatedNode {
         },
       });
       server = await Promise.race([starting, killed]);
-      const kubeconfig = await lifetime.bind(this.disk).readFile(this.config.writeKubeconfig);
-      this.#token = /token: "?([^"\s]+)/.exec(new TextDecoder().decode(kubeconfig))?.[1];
+      if (!this.config.agent) {
+        const kubeconfig = await lifetime.bind(this.disk).readFile(this.config.writeKubeconfig);
+        this.#token = /token: "?([^"\s]+)/.exec(new TextDecoder().decode(kubeconfig))?.[1];
+      }
     } catch (error) {
       if (this.#lifetime === lifetime) {
         trace.note(`node ${this.name} cannot start: ${describeError(error)}`);
@@ -262,6 +273,7 @@ export class SimulatedNode {
     this.disk.killProcess();
     this.host.kill();
     this.http.cut();
+    for (const connection of this.#dialed.splice(0)) connection.close();
     this.addresses.processDied();
   }
 
@@ -319,6 +331,23 @@ export class SimulatedNode {
     }
     if (!this.answers(new URL(url).hostname)) throw new Error("connection refused");
     return new Response("", { status: 200 });
+  }
+
+  /** The server sees the subject of the client's certificate, which the simulator does not verify. */
+  async #upgrade({ url, headers, tls, signal }: RelayedRequest): Promise<RelayedResponse> {
+    const { clock } = this.#sim;
+    await sleep(clock, 1);
+    const { hostname, port } = new URL(url);
+    const neighbour = this.sharedNetwork.at(hostname);
+    const carries = () => neighbour !== undefined && this.sharedNetwork.neighboursOf(this).includes(neighbour);
+    if (neighbour === undefined || !carries()) throw new Error("no route to host");
+    const certificate =
+      tls?.certificatePem === undefined ? {} : { certificate: await this.#pki.inspect(tls.certificatePem) };
+    const peer = { address: this.address, ...certificate };
+    const connect = () => connectionPair(clock, carries);
+    const response = await neighbour.http.upgrade(Number(port), new Request(url, { headers, signal }), peer, connect);
+    if (response.switched !== undefined) this.#dialed.push(response.switched);
+    return response;
   }
 
   #transport(): Transport {

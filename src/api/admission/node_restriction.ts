@@ -6,7 +6,7 @@ import type { KubeObject } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isRecord } from "../../lib/record.ts";
 import { type Authorizer, forbiddenObject } from "../authorization.ts";
-import { nodeNameOf } from "../rbac/node_authorizer.ts";
+import { agentNameOf, nodeNameOf } from "../rbac/node_authorizer.ts";
 import type { NodeIndex } from "../rbac/node_index.ts";
 import { equalJson, type Fields } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
@@ -61,6 +61,8 @@ export class NodeRestriction implements AdmissionPlugin {
       case "certificates.k8s.io/certificatesigningrequests":
         return operation === "CREATE" ? nodeRequestProblem(node, request.object) : undefined;
       case "/persistentvolumeclaims":
+        // An agent also provisions volumes, within the limits of AgentRestriction.
+        if (agentNameOf(request.identity) !== undefined) return undefined;
         return subresource === "status" ? undefined : "may only update PVC status";
       case "coordination.k8s.io/leases":
         if (request.namespace !== "kube-node-lease")

@@ -31,6 +31,7 @@ import { upgradePod, upgradeWatch } from "./streams/pod_upgrade.ts";
 import { gitVersion, versionResponse } from "./version.ts";
 import {
   caCertResponse,
+  serveAgents,
   serveBackup,
   serveEncryptionKeys,
   serveJoin,
@@ -143,6 +144,10 @@ export function createHttpHandler(given: HttpOptions): HttpHandler {
   app.get(
     "/wherry/v1/backup",
     signedIn((_, identity) => serveBackup(options, identity)),
+  );
+  app.get(
+    "/wherry/v1/agents",
+    signedIn((_, identity) => serveAgents(options, identity)),
   );
   app.all(
     "/wherry/v1/members/:name?",

@@ -17,6 +17,14 @@ export function nodeNameOf({ name, groups }: Identity): string | undefined {
   return name.startsWith(prefix) && groups.includes("system:nodes") ? name.slice(prefix.length) : undefined;
 }
 
+/** The group of worker nodes, whose further rights are in server/agent_hub/. */
+export const agentsGroup = "system:wherry:agents";
+
+/** The agent that asks; undefined if the identity is not an agent's. */
+export function agentNameOf(identity: Identity): string | undefined {
+  return identity.groups.includes(agentsGroup) ? nodeNameOf(identity) : undefined;
+}
+
 /**
  * Nodes do what kubelets do, and read only what their pods need: who takes over a node has that node's Secrets, not the cluster's. What a
  * node may write is NodeRestriction's affair.

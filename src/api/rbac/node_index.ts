@@ -1,6 +1,8 @@
+import { isMirrorPod } from "../../kinds/core/pod/admission.ts";
 import { type PodReferences, podReferences } from "../../kinds/core/pod/references.ts";
 import { Pod } from "../../kinds/core/pod.ts";
 import { checkMessage } from "../../kinds/machinery/check.ts";
+import { composeServiceOf } from "../../kinds/storage/image_volumes.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Fields, StoredObject } from "../registry/object.ts";
 import { type Follower, type FollowOptions, ObjectFollower } from "../registry/watch/object_follower.ts";
@@ -11,6 +13,9 @@ interface KnownPod {
   readonly namespace: string;
   readonly node: string;
   readonly references: PodReferences;
+  /** Empty for a mirror pod, like `composeService`, because the node itself writes those. */
+  readonly images: readonly string[];
+  readonly composeService: string | undefined;
 }
 
 const text = (fields: unknown, key: string): string => {
@@ -75,7 +80,21 @@ export class NodeIndex implements Follower {
     this.#forget(key);
     const pod = node === "" ? undefined : checkMessage(Pod, object).object.spec;
     if (pod === undefined) return;
-    const entry = { uid, generation, namespace, node, references: podReferences(pod, name) };
+    const isMirror = isMirrorPod({ metadata });
+    const containers = [...pod.containers, ...(pod.initContainers ?? []), ...(pod.ephemeralContainers ?? [])];
+    const images = [
+      ...containers.map(({ image }) => image),
+      ...(pod.volumes ?? []).map(({ image }) => image?.reference),
+    ];
+    const entry = {
+      uid,
+      generation,
+      namespace,
+      node,
+      references: podReferences(pod, name),
+      images: isMirror ? [] : images.flatMap((image) => image ?? []),
+      composeService: isMirror ? undefined : composeServiceOf({ metadata })?.service,
+    };
     this.#pods.set(key, entry);
     const own = this.#byNode.get(node) ?? new Set();
     this.#byNode.set(node, own.add(entry));
@@ -118,6 +137,16 @@ export class NodeIndex implements Follower {
     for (const pod of this.#byNode.get(node) ?? [])
       if (pod.namespace === namespace && uses(pod.references)) return true;
     return false;
+  }
+
+  /** Whether a pod of the node names the image, in exactly this spelling. */
+  needsImage(node: string, image: string): boolean {
+    return [...(this.#byNode.get(node) ?? [])].some(({ images }) => images.includes(image));
+  }
+
+  runsComposeService(node: string, namespace: string, service: string): boolean {
+    const pods = [...(this.#byNode.get(node) ?? [])];
+    return pods.some((pod) => pod.namespace === namespace && pod.composeService === service);
   }
 
   needsVolume(node: string, name: string): boolean {

@@ -32,7 +32,7 @@ import type {
 import type { KubeletDirectory } from "../kubelet_link.ts";
 import { RoleEscalation } from "../rbac/escalation.ts";
 import { NodeAuthorizer } from "../rbac/node_authorizer.ts";
-import { watchNodes } from "../rbac/node_index.ts";
+import { type NodeIndex, watchNodes } from "../rbac/node_index.ts";
 import { watchRoles } from "../rbac/watch_roles.ts";
 import { ServiceResolver } from "../service_resolver.ts";
 import { WebhookClient } from "../webhook_client.ts";
@@ -69,6 +69,8 @@ export interface ApiCoreOptions {
   readonly isServerReachable?: (nodeName: string) => boolean | undefined;
   /** Run after the built-in ones, but before the webhooks. */
   readonly admission?: readonly AdmissionPlugin[];
+  /** Further rights and limits that depend on the pods of each node. */
+  readonly nodeRules?: (index: NodeIndex) => { readonly authorizer: Authorizer; readonly admission: AdmissionPlugin };
   /** Default: only the tokens that the API issues itself. */
   readonly authentication?: AuthenticationOptions;
   /** For webhooks; absent: none can be called. */
@@ -106,7 +108,11 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
   const roles = watchRoles({ storage, hub, clock, log });
   const nodes = watchNodes({ storage, hub, clock, log });
   const loaded = Promise.all([roles.loaded, nodes.loaded]).then(() => undefined);
-  const authorizer = anyOf([mastersAuthorizer, new NodeAuthorizer(nodes.index), roles.index], loaded);
+  const nodeRules = options.nodeRules?.(nodes.index);
+  const authorizer = anyOf(
+    [mastersAuthorizer, new NodeAuthorizer(nodes.index), ...(nodeRules ? [nodeRules.authorizer] : []), roles.index],
+    loaded,
+  );
   const authentication = createAuthentication(options.authentication ?? noTokens, { ...options, storage });
   const registry: Registry = {
     storage,
@@ -121,6 +127,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
       new RoleEscalation(authorizer, roles.index),
       new CertificateRequests(authorizer),
       new NodeRestriction(nodes.index, authorizer),
+      ...(nodeRules ? [nodeRules.admission] : []),
     ]),
     hub,
     indexes: new FieldIndexes(storage, hub),

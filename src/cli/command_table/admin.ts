@@ -29,12 +29,24 @@ export const nodeCommands: readonly CommandEntry[] = [
     name: "token",
     example: "wherry token create --ttl 1h",
     group: "node",
-    summary: "Manage join tokens for new servers",
+    summary: "Manage join tokens for new nodes",
     subcommands: [
       {
         name: "create",
         summary: "Create and print a join token",
         load: () => import("../commands/admin/token_create.ts"),
+      },
+      {
+        name: "list",
+        aliases: ["ls"],
+        summary: "List the join tokens",
+        load: () => import("../commands/admin/token_list.ts"),
+      },
+      {
+        name: "revoke",
+        aliases: ["delete"],
+        summary: "Revoke a join token",
+        load: () => import("../commands/admin/token_revoke.ts"),
       },
     ],
   },
@@ -42,7 +54,7 @@ export const nodeCommands: readonly CommandEntry[] = [
     name: "member",
     example: "wherry member list",
     group: "node",
-    summary: "List or remove the servers of the cluster",
+    summary: "List or remove the servers, witnesses and agents of the cluster",
     subcommands: [
       {
         name: "list",

@@ -16,6 +16,9 @@ import { same } from "../same.ts";
 const graceMs = 50_000;
 /** A server whose connection to its peers is gone, though its machine answers: it is being started anew, most often, and its pods work. */
 const lostGraceMs = 7_000;
+/** An agent without a connection to any server. This covers a restart of the agent, or of its only server. */
+const agentGraceMs = 20_000;
+const askForAgentsEveryMs = 5000;
 const askEveryMs = 10_000;
 /** Until then callers of Services are led to the pods of a server that is lost. */
 const askForServersEveryMs = 250;
@@ -81,6 +84,8 @@ export function runNodeLifecycleController(
   context: ControlContext & {
     /** Whether the node, if it is a server of the cluster, is connected to this one now; undefined: it is none. */
     readonly isServerReachable?: ((nodeName: string) => boolean | undefined) | undefined;
+    /** Whether the node, if it is an agent, is connected to any server; undefined if it is not an agent. */
+    readonly isAgentConnected?: ((nodeName: string) => boolean | undefined) | undefined;
     /** The server on which this runs: it does not lose sight of itself. */
     readonly leaderName?: string | undefined;
     /** Whether the machine at the address of a node does not even refuse a connection. */
@@ -129,13 +134,15 @@ export function runNodeLifecycleController(
   const reconcile: ControllerOptions["reconcile"] = async (name) => {
     let node = nodes.get(undefined, name);
     if (node === undefined) return;
-    const reachable = isServerReachable(name);
-    if (reachable) hear(name);
-    else await askForLease(name);
+    const connected = context.isAgentConnected?.(name);
+    const reachable = connected === undefined ? isServerReachable(name) : undefined;
+    if (connected ?? reachable) hear(name);
+    else if (connected === undefined) await askForLease(name);
     const silentMs = clock.monotonicMs() - (heard.get(name) ?? 0);
     const address = node.status.addresses?.find(({ type }) => type === "InternalIP")?.address;
     const isGone = async () => address !== undefined && (await isHostUnresponsive?.(address)) === true;
-    const isLost = reachable === false ? silentMs >= lostGraceMs || (await isGone()) : silentMs >= graceMs;
+    const limitMs = connected === undefined ? graceMs : agentGraceMs;
+    const isLost = reachable === false ? silentMs >= lostGraceMs || (await isGone()) : silentMs >= limitMs;
     if (isLost) {
       const conditions = unknownConditions(node, clock.now());
       if (!same(conditions, node.status.conditions ?? [])) {
@@ -154,6 +161,7 @@ export function runNodeLifecycleController(
     }
     // A kubelet that says itself that its node is not ready is there, and knows its pods better than this.
     if (conditionOf(node, "Ready")?.status === "Unknown") await markPodsNotReady(name);
+    if (connected !== undefined) return { requeueAfterMs: askForAgentsEveryMs };
     if (reachable === undefined || name === context.leaderName) return { requeueAfterMs: askEveryMs };
     return { requeueAfterMs: isLost ? askForLostEveryMs : askForServersEveryMs };
   };

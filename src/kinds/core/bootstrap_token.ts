@@ -10,8 +10,12 @@ import type { Secret } from "./secret.ts";
 export const bootstrapTokenType = "bootstrap.kubernetes.io/token";
 export const bootstrapTokenNamespace = "kube-system";
 const namePrefix = "bootstrap-token-";
-/** What the token may be used for: `usage-bootstrap-wherry-join`. */
+/** Set on a token that admits every role. */
 const joinUsage = "usage-bootstrap-wherry-join";
+export const joinRoles = ["server", "witness", "agent"] as const;
+export type JoinRole = (typeof joinRoles)[number];
+/** A bound token lacks `joinUsage`, so a server of an earlier release rejects it rather than ignores its role. */
+const usageOf = (role: JoinRole | undefined) => (role === undefined ? joinUsage : `${joinUsage}-${role}`);
 /** "w1", hash of the authority, id, secret. */
 const tokenText = /^w1\.([0-9a-f]{64})\.([a-z0-9]{6})\.([a-z0-9]{16})$/;
 
@@ -54,7 +58,13 @@ export function bootstrapTokenName(id: string): string {
 }
 
 /** The Secret that makes the token valid until `expiresAt` (RFC 3339). */
-export function bootstrapTokenSecret(id: string, secret: string, expiresAt: string, description: string): Secret {
+export function bootstrapTokenSecret(
+  id: string,
+  secret: string,
+  expiresAt: string,
+  description: string,
+  role?: JoinRole,
+): Secret {
   return {
     metadata: { name: bootstrapTokenName(id), namespace: bootstrapTokenNamespace },
     type: bootstrapTokenType,
@@ -63,9 +73,19 @@ export function bootstrapTokenSecret(id: string, secret: string, expiresAt: stri
       "token-secret": secret,
       expiration: expiresAt,
       description,
-      [joinUsage]: "true",
+      [usageOf(role)]: "true",
     },
   };
+}
+
+/** A field of a token's Secret; "" if it is absent. */
+export function tokenField(stored: DeepReadonly<Secret> | undefined, key: string): string {
+  return Buffer.from(stored?.data?.[key] ?? "", "base64").toString();
+}
+
+/** The roles that a token admits. Empty if it is not a join token. */
+export function joinRolesOf(stored: DeepReadonly<Secret> | undefined): JoinRole[] {
+  return joinRoles.filter((role) => [joinUsage, usageOf(role)].some((usage) => tokenField(stored, usage) === "true"));
 }
 
 /** undefined: the token lets its bearer join; else why not. */
@@ -74,15 +94,12 @@ export function joinTokenProblem(
   presented: string,
   nowMs: number,
 ): string | undefined {
-  const text = (key: string) => {
-    const value = stored?.data?.[key];
-    return value === undefined ? "" : atob(value);
-  };
+  const text = (key: string) => tokenField(stored, key);
   const hash = (secret: string) => createHash("sha256").update(secret).digest();
   if (!timingSafeEqual(hash(text("token-secret")), hash(presented)) || stored?.type !== bootstrapTokenType)
-    return "the token is unknown: it was mistyped, was deleted, or belongs to another cluster";
+    return "the token is unknown: it was mistyped, has expired, was revoked, or belongs to another cluster";
   const expires = Date.parse(text("expiration"));
   if (text("expiration") !== "" && !(expires > nowMs)) return "the token has expired";
-  if (text(joinUsage) !== "true") return "the token is not a join token";
+  if (joinRolesOf(stored).length === 0) return "the token is not a join token";
   return undefined;
 }

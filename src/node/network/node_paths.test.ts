@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import {
   nodePathOf,
+  peersWithHandshake,
   routeText,
   shownRoute,
   vxlanDevice,
@@ -66,4 +67,23 @@ test("WireGuard is told who may send what", () => {
     "f8a9535a2d2ff605e8e144d54f4ef5c62313a2055dbb21fddd3fd9c299eb015d",
   ].map((hex) => Buffer.from(hex, "hex").toString("base64"));
   expect(publicKeyOf(own ?? "")).toBe(shown ?? "");
+});
+
+test("an agent sends WireGuard keepalives, and its peers keep the endpoint that they have learned", () => {
+  const underlay = { isOnLink: false, device: "eth0", mtu: 1500, linkMtu: 1500 };
+  const peer = (publicKey: string, mayRoam: boolean) =>
+    nodePathOf(
+      { nodeName: "n", podCidr: "10.42.1.0/24", via: "192.0.2.8", mode: "wireguard", publicKey, mayRoam },
+      underlay,
+    );
+  const known = peersWithHandshake("agent=\t1790000000\nnew=\t0\nserver=\t1790000000\n");
+  const hasEndpoint = (key: string, mayRoam: boolean) =>
+    wireguardConfig("k", [peer(key, mayRoam)], { known }).includes("Endpoint");
+  expect([hasEndpoint("agent=", true), hasEndpoint("new=", true), hasEndpoint("server=", false)]).toEqual([
+    false,
+    true,
+    true,
+  ]);
+  expect(wireguardConfig("k", [peer("server=", false)], { mayRoam: true })).toContain("PersistentKeepalive = 25\n");
+  expect(wireguardConfig("k", [peer("agent=", true)])).not.toContain("PersistentKeepalive");
 });

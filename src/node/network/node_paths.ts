@@ -87,11 +87,30 @@ export function vxlanDevice(nodeIp: string, podCidr: string): string {
   return `link add ${vxlan.device} address ${mac} type vxlan id ${vxlan.vni} dstport ${vxlan.port} local ${nodeIp} nolearning`;
 }
 
-/** For `wg setconf`. */
-export function wireguardConfig(privateKey: string, nodePaths: readonly NodePath[]): string {
-  const peers = nodePaths.map(
-    ({ publicKey, podCidr, via }) =>
-      `[Peer]\nPublicKey = ${publicKey}\nAllowedIPs = ${podCidr}\nEndpoint = ${via}:${wireguard.port}\n`,
-  );
+/** Shorter than the 30 s after which NAT gateways commonly forget a UDP flow. */
+const keepaliveSeconds = 25;
+
+/** The public keys of the peers that have completed a handshake, from the output of `wg show DEVICE latest-handshakes`. */
+export function peersWithHandshake(shown: string): Set<string> {
+  return new Set([...shown.matchAll(/^(\S+)\s+[1-9]\d*$/gm)].map(([, publicKey = ""]) => publicKey));
+}
+
+/**
+ * For `wg syncconf`. A roaming peer in `known` gets no endpoint, so that the kernel keeps the one that it has learned.
+ * That peer's keepalives correct it if the peer moves.
+ */
+export function wireguardConfig(
+  privateKey: string,
+  nodePaths: readonly NodePath[],
+  {
+    mayRoam = false,
+    known = new Set(),
+  }: { readonly mayRoam?: boolean | undefined; readonly known?: ReadonlySet<string> } = {},
+): string {
+  const peers = nodePaths.map(({ publicKey = "", podCidr, via, mayRoam: roams }) => {
+    const endpoint = roams && known.has(publicKey) ? "" : `Endpoint = ${via}:${wireguard.port}\n`;
+    const keepalive = mayRoam ? `PersistentKeepalive = ${keepaliveSeconds}\n` : "";
+    return `[Peer]\nPublicKey = ${publicKey}\nAllowedIPs = ${podCidr}\n${endpoint}${keepalive}`;
+  });
   return `[Interface]\nPrivateKey = ${privateKey}\nListenPort = ${wireguard.port}\n${peers.join("")}`;
 }

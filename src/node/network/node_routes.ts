@@ -30,6 +30,8 @@ const resyncMs = 600_000;
 /** On a Node: how it wishes to reach the others' pods, unless it leaves that to them; and its public key for WireGuard. */
 const modeAnnotation = "wherry.io/pod-network";
 const keyAnnotation = "wherry.io/wireguard-key";
+/** "true" on an agent that uses WireGuard. */
+const roamingAnnotation = "wherry.io/wireguard-roaming";
 
 /** The routes to the pods of all nodes except `own`, whose configured mode is `ownMode`. Sorted by pod CIDR. */
 export function routesOf(nodes: readonly Observed<Node>[], own: string, ownMode: PodNetworkMode): NodeRoute[] {
@@ -40,7 +42,8 @@ export function routesOf(nodes: readonly Observed<Node>[], own: string, ownMode:
       const publicKey = annotations?.[keyAnnotation];
       const theirs = podNetworkModes.find((one) => one === annotations?.[modeAnnotation]) ?? "auto";
       const mode = commonMode(ownMode, theirs);
-      return [{ nodeName: name, podCidr: spec.podCIDR, via, mode, ...(publicKey ? { publicKey } : {}) }];
+      const roaming = annotations?.[roamingAnnotation] === "true" ? { mayRoam: true } : {};
+      return [{ nodeName: name, podCidr: spec.podCIDR, via, mode, ...(publicKey ? { publicKey } : {}), ...roaming }];
     })
     .sort((a, b) => (a.podCidr < b.podCidr ? -1 : 1));
 }
@@ -92,7 +95,7 @@ export async function runNodeRoutes(options: NodeRoutesOptions, signal: AbortSig
 
 /** What they need to know to do the same at their end. */
 async function publishSettings(
-  { client, podNetwork, nodeName, mode }: NodeRoutesOptions,
+  { client, podNetwork, nodeName, mode, own }: NodeRoutesOptions,
   routes: readonly NodeRoute[],
   node: Observed<Node> | undefined,
 ): Promise<void> {
@@ -100,6 +103,7 @@ async function publishSettings(
   const wanted = {
     [modeAnnotation]: mode === "auto" ? undefined : mode,
     [keyAnnotation]: isEncrypted ? await podNetwork.publicKey() : undefined,
+    [roamingAnnotation]: isEncrypted && own.mayRoam ? "true" : undefined,
   };
   const present = node?.metadata.annotations ?? {};
   const changed = Object.entries(wanted).filter(([name, value]) => present[name] !== value);

@@ -40,6 +40,8 @@ export interface NodeNetworkConfig {
 
 /** This node's end of the routes and tunnels. */
 export interface LocalEndpoint {
+  /** The node may be behind NAT, so it sends WireGuard keepalives. */
+  readonly mayRoam?: boolean;
   readonly nodeIp: string;
   readonly podCidr: string;
 }
@@ -54,6 +56,8 @@ export interface NodeRoute {
   readonly mode: PodNetworkMode;
   /** For WireGuard; undefined: the node has told none. */
   readonly publicKey?: string;
+  /** The node may be behind NAT: its WireGuard packets may come from another address than `via`. */
+  readonly mayRoam?: boolean;
 }
 
 export interface NetworkRepairResult {

@@ -77,8 +77,11 @@ export class PodSandboxes {
     if (address !== undefined) {
       await Promise.race([context.networkReady(), givenUp]);
       const { pod } = this.#podContext;
-      if (pod !== undefined)
-        await Promise.race([context.policies.guarded(pod, address.split("/")[0] ?? address), givenUp]);
+      const guarded = pod && context.policies.guarded(pod, address.split("/")[0] ?? address);
+      // If containers have run in the sandbox, the kernel still has its rules, and a restart need not wait for the API.
+      const { containers } = this.#podContext.observation();
+      const hasRun = containers.some((one) => one.sandboxId === sandboxId && one.state !== "created");
+      if (!hasRun) await Promise.race([guarded, givenUp]);
       // Attaching again would replace the link that a runtime with its own network stack is using.
       const sandbox = this.#podContext.observation().sandboxes.find(({ id }) => id === sandboxId);
       if ((await addressState(this.#podContext, sandbox)) !== "held")

@@ -24,6 +24,7 @@ import type { Env } from "../../env/env.ts";
 import type { Listening } from "../../env/http.ts";
 import { formatIpv4, ipv4ToNumber } from "../../lib/ipv4.ts";
 import { exposition } from "../../lib/prometheus_text.ts";
+import type { AgentFront } from "../agent_hub/agent_hub.ts";
 import { clusterStats } from "../console/cluster_stats.ts";
 import { externalEtcdClusterService } from "../datastore/external_etcd.ts";
 import type { Lifecycle } from "../lifecycle.ts";
@@ -45,6 +46,7 @@ export interface ApiPortEnv extends Env {
 export interface ApiPortOptions {
   readonly api: ApiServer;
   readonly front: RequestFilters;
+  readonly agents: AgentFront;
   readonly datastore: Datastore;
   readonly credentials: CredentialOptions;
   readonly kubelets: KubeletDirectory;
@@ -90,7 +92,7 @@ export async function serveApi(
     clock,
     log: log.with({ area: "api" }),
     build: { version: env.version },
-    cluster:
+    cluster: options.agents.clusterService(
       datastore.cluster === undefined
         ? externalEtcdClusterService(authority)
         : createClusterService({
@@ -105,6 +107,7 @@ export async function serveApi(
             version: env.version,
             encryption: api.encryption,
           }),
+    ),
     ...(options.history === undefined ? {} : { history: options.history }),
     images: options.images,
     volumes: options.volumes,
@@ -140,7 +143,7 @@ export async function serveApi(
       port: config.httpsListenPort,
       tls: { ...certificate, clientCaPem: authority.certificatePem },
     },
-    served,
+    options.agents.handler(served),
   );
   lifecycle.first("https", () => listening.close(1000));
   lifecycle.run(

@@ -16,6 +16,7 @@ import type { KeyPair } from "../../env/pki.ts";
 import { allKinds, fallbackKinds } from "../../kinds/all.ts";
 import { loadGatewayDefinitions } from "../../kinds/gateway/definitions.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
+import type { AgentHub } from "../agent_hub/agent_hub.ts";
 import { KeyRing, keyBytes, loadEncryptionKeys } from "../datastore/encryption.ts";
 import { recordChanges } from "../history/changes.ts";
 import { runWhileLeader } from "../leadership.ts";
@@ -54,6 +55,7 @@ export async function openApiServer(
   env: Env,
   credentials: CredentialOptions,
   kubelets: KubeletDirectory,
+  agents: Pick<AgentHub, "nodeRules" | "tunnels">,
   lifecycle: Lifecycle,
 ): Promise<ApiServer> {
   const { clock, random, log } = env;
@@ -77,7 +79,8 @@ export async function openApiServer(
     serviceCidr: config.serviceCidr,
     nodePortRange: { first: config.nodePortRange.from, last: config.nodePortRange.to },
     tolerationSeconds: config.tolerationSeconds,
-    isServerReachable: (nodeName) => servers.reachability(nodeName),
+    isServerReachable: (nodeName) => agents.tunnels.isConnected(nodeName) ?? servers.reachability(nodeName),
+    nodeRules: agents.nodeRules,
     cipher,
     httpClient: env.httpClient,
     kubelets,

@@ -1,4 +1,4 @@
-/** Fetches images from the other servers through their APIs. */
+/** Fetches images from servers through their APIs. */
 import { z } from "zod";
 import { imagePath } from "../../api/image_service.ts";
 import { abortAfter } from "../../env/clock.ts";
@@ -6,22 +6,21 @@ import type { Env } from "../../env/env.ts";
 import { bodyChunks } from "../../env/http.ts";
 import type { ImagePeers, PeerOffer } from "../../node/images/peers.ts";
 
-export interface ImagePeersOptions extends Pick<Env, "clock" | "httpClient"> {
+export interface ImagePeersOptions extends Pick<Env, "clock"> {
   /** The APIs of the other servers. */
   readonly others: () => readonly string[];
-  readonly caPem: string;
-  readonly token: () => Promise<string>;
+  /** Sends a GET request with this node's credentials. */
+  request(url: string, signal: AbortSignal): Promise<Response>;
 }
 
 /** So long a server that is away holds up a pull. */
 const offerMs = 3000;
 const Offer = z.object({ id: z.string(), isPublic: z.boolean() });
 
-export function imagePeers({ clock, httpClient, others, caPem, token }: ImagePeersOptions): ImagePeers {
+export function imagePeers({ clock, others, request }: ImagePeersOptions): ImagePeers {
   const get = async (server: string, query: Record<string, string>, signal: AbortSignal) => {
-    const headers = { authorization: `Bearer ${await token()}` };
     const url = `${server}${imagePath}?${new URLSearchParams(query)}`;
-    const answer = await httpClient.fetch(url, { headers, tls: { caPem }, signal });
+    const answer = await request(url, signal);
     if (answer.ok) return answer;
     await answer.body?.cancel();
     throw new Error(`it responded with HTTP status ${answer.status}`);

@@ -1,4 +1,4 @@
-/** Finds a node's kubelet: the local one is called directly, and the others through their servers. */
+/** Finds a node's kubelet: the local one directly, an agent's through its tunnel, and others through their servers. */
 import type { KubeletDirectory, KubeletLink, PodRef } from "../../api/kubelet_link.ts";
 import { remoteKubelet } from "../../api/remote_kubelet.ts";
 import type { Client } from "../../client/client.ts";
@@ -8,8 +8,10 @@ import type { WebSocketClient } from "../../env/http.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import type { Dialer } from "../../node/host.ts";
+import type { AgentTunnels } from "../agent_hub/tunnels.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
+import { tunnelKubelet } from "../tunnel/kubelet_stream.ts";
 import type { ApiServer } from "./api_server.ts";
 
 export interface KubeletsEnv extends Env {
@@ -21,7 +23,11 @@ const dialLimitMs = 10_000;
 
 /** `own`: undefined until the kubelet runs. */
 export function kubeletDirectory(
-  { api, datastore }: { readonly api: ApiServer; readonly datastore: Datastore },
+  {
+    api,
+    datastore,
+    tunnels,
+  }: { readonly api: ApiServer; readonly datastore: Datastore; readonly tunnels: AgentTunnels },
   own: () => KubeletLink | undefined,
   config: Config,
   env: KubeletsEnv,
@@ -31,7 +37,9 @@ export function kubeletDirectory(
   const token = () => api.core.authentication.servers.issue(config.nodeName);
   return (nodeName) => {
     if (nodeName === config.nodeName) return own();
-    const server = datastore.servers.urlOf(nodeName);
+    const tunnel = tunnels.to(nodeName);
+    if (tunnel !== undefined) return tunnelKubelet(tunnel, nodeName);
+    const server = datastore.servers.urlOf(nodeName) ?? tunnels.forwardUrl(nodeName);
     if (server === undefined) return undefined;
     const { certificatePem: caPem } = api.ca;
     return remoteKubelet({ nodeName, httpClient, webSocketClient, server, caPem, token, connect });

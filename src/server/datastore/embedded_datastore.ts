@@ -4,7 +4,7 @@ import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { EmbeddedStoreOptions } from "../../store/embedded_store.ts";
 import { containsStore, recovering } from "../../store/recovery/recovery.ts";
-import { joinAsServer, membershipOf, ownMemberDetails } from "../members/join.ts";
+import { faultToleranceNotice, joinAsServer, membershipOf, ownMemberDetails } from "../members/join.ts";
 import { type Datastore, logLeaderChanges, maintainMembership, memberServers } from "../members/membership.ts";
 import { serverRemoved, untilRemoved } from "../members/removal.ts";
 import { serveUntilStoreReady } from "../members/startup_listener.ts";
@@ -39,6 +39,8 @@ export async function openEmbeddedDatastore(
     server === undefined || (await containsStore(disk, directory))
       ? undefined
       : await joinAsServer({ ...config, server }, env, identity.publicKeySha256, env.version, ending);
+  const notice = grant && faultToleranceNotice(grant);
+  if (notice !== undefined) log.warn(notice);
   if (grant !== undefined) await adoptCredentials(credentials, grant);
   if (grant?.encryptionKeys) await saveEncryptionKeys(credentials, grant.encryptionKeys);
   else await refuseToFoundAnother(disk, config.dataDir, directory);

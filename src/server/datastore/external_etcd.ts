@@ -316,7 +316,7 @@ export function externalEtcdClusterService(authority: KeyPair): ClusterService {
   return {
     caPem: authority.certificatePem,
     admit: () => refuse(join),
-    createToken: () => refuse(join),
+    createToken: () => refuse(`${join}. For an agent, use --role agent`),
     members: () => refuse("list its members with etcdctl member list"),
     backup: () => {
       throw rejection("back it up with etcdctl snapshot save");

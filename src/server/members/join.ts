@@ -1,5 +1,5 @@
 /**
- * Joins a server or a witness to a cluster. The new member authenticates with a token, and verifies the cluster by the
+ * Joins a server, a witness or an agent to a cluster. The new member authenticates with a token, and verifies the cluster by the
  * CA hash in that token.
  */
 import type { z } from "zod";
@@ -13,6 +13,7 @@ import { abortedWith } from "../../lib/abort.ts";
 import { etcdScheme, type MemberDetails, type MemberSlot } from "../../store/cluster.ts";
 import { readIdText, readMemberText } from "../../store/membership/members_file.ts";
 import type { Config } from "../process/config.ts";
+import type { AgentJoinRequest } from "../tunnel/agent_protocol.ts";
 
 const maxCaBytes = 64 * 1024;
 const attemptTimeoutMs = 45_000;
@@ -45,7 +46,9 @@ export class JoinError extends Error {
 export interface JoinRequest<T> {
   readonly server: string;
   readonly token: string | undefined;
-  readonly applicant: JoiningMember;
+  /** Default: that of servers and witnesses. */
+  readonly path?: string;
+  readonly applicant: JoiningMember | AgentJoinRequest;
   readonly answer: z.ZodType<T>;
 }
 
@@ -54,7 +57,7 @@ export interface JoinRequest<T> {
  * when it is not the one that the token is of.
  */
 export async function requestJoin<T>(
-  { server, token: text, applicant, answer }: JoinRequest<T>,
+  { server, token: text, path = "/wherry/v1/join", applicant, answer }: JoinRequest<T>,
   env: Pick<Env, "httpClient" | "clock" | "log">,
   signal: AbortSignal,
 ): Promise<T> {
@@ -94,7 +97,7 @@ export async function requestJoin<T>(
             "Check the address. If the cluster was re-created, create a new token on it",
         );
       // Trusted from here on: only the holder of that authority's key can answer.
-      const response = await env.httpClient.fetch(`${server}/wherry/v1/join`, {
+      const response = await env.httpClient.fetch(`${server}${path}`, {
         method: "POST",
         headers: { authorization: `Bearer ${text}`, "content-type": "application/json" },
         body: JSON.stringify(applicant),
@@ -150,6 +153,17 @@ export function joinAsServer(
     settings: settingsOf(config),
   };
   return requestJoin({ server, token, applicant, answer: JoinGrant }, env, signal);
+}
+
+/** Advice for a server that has just made the number of voting members even; undefined if none is needed. */
+export function faultToleranceNotice({ members }: MemberGrant): string | undefined {
+  const count = members.length;
+  if (count % 2 === 1 || members.filter(({ role }) => role !== "witness").length < 4) return undefined;
+  const tolerated = count / 2 - 1;
+  return (
+    `this server adds no fault tolerance: ${count} voting members tolerate the loss of ${tolerated}, as ${count - 1} do. ` +
+    "Add another server, or run this host as an agent instead (wherry up --agent)"
+  );
 }
 
 function messageOf(body: string): string {

@@ -5,21 +5,10 @@
 
 import type { ClusterService, MemberGrant } from "../../api/cluster_service.ts";
 import type { Client } from "../../client/client.ts";
-import { nextAlignedTick, rfc3339, sleep } from "../../env/clock.ts";
+import { nextAlignedTick, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
-import {
-  bootstrapTokenName,
-  bootstrapTokenNamespace,
-  bootstrapTokenSecret,
-  caHash,
-  formatJoinToken,
-  joinTokenProblem,
-  parseJoinToken,
-  tokenCharacters,
-} from "../../kinds/core/bootstrap_token.ts";
-import { secretKind } from "../../kinds/core/secret.ts";
-import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { ClusterStore, Member } from "../../store/cluster.ts";
 import { idText, memberText } from "../../store/membership/members_file.ts";
 import { type Store, StoreError } from "../../store/store.ts";
@@ -27,6 +16,7 @@ import { type BackupSource, backupArchive } from "../datastore/backup_archive.ts
 import type { KeyRing } from "../datastore/encryption.ts";
 import type { Config } from "../process/config.ts";
 import { ownMemberDetails, settingsMismatch, settingsOf } from "./join.ts";
+import { checkJoinToken, createJoinToken } from "./join_tokens.ts";
 import { listMembers } from "./member_list.ts";
 
 export interface ClusterServiceOptions extends BackupSource {
@@ -44,8 +34,9 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
     caPem: authority.certificatePem,
 
     async admit(text, readApplicant) {
-      await checkToken(options, text);
+      const token = await checkJoinToken(options, text);
       const applicant = await readApplicant();
+      token.requireRole(applicant.role);
       const { nodeName: name, publicKey, peerAddresses, clientUrls } = applicant;
       const role = applicant.role === "witness" ? "witness" : "learner";
       const namesake = store.members().find((member) => member.name === name && member.publicKey !== publicKey);
@@ -80,15 +71,7 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
       };
     },
 
-    async createToken({ ttlSeconds, description }) {
-      const { client, clock, random } = options;
-      const characters = (length: number) => tokenCharacters(length, (count) => random.bytes(count));
-      const [id, secret] = [characters(6), characters(16)];
-      const expiresAt = rfc3339(clock.now() + ttlSeconds * 1000);
-      await client.create(secretKind, bootstrapTokenSecret(id, secret, expiresAt, description));
-      const caSha256 = caHash(authority.certificatePem);
-      return { token: formatJoinToken({ caSha256, id, secret }), expiresAt };
-    },
+    createToken: (request) => createJoinToken(options, request),
 
     members: async () => listMembers(store, options.clock),
 
@@ -105,20 +88,7 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
   };
 }
 
-async function checkToken({ client, clock }: ClusterServiceOptions, text: string): Promise<void> {
-  const token = parseJoinToken(text);
-  const refused = (why: string) => new StatusError(401, "Unauthorized", why);
-  if (token === undefined) throw refused("this is not a join token: create one with wherry token create");
-  const key = { namespace: bootstrapTokenNamespace, name: bootstrapTokenName(token.id) };
-  const stored = await client.get(secretKind, key).catch((error: unknown) => {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  });
-  const why = joinTokenProblem(stored, token.secret, clock.now());
-  if (why !== undefined) throw refused(`${why}: create a new one with wherry token create`);
-}
-
-async function asStatus<T>(work: Promise<T>): Promise<T> {
+export async function asStatus<T>(work: Promise<T>): Promise<T> {
   try {
     return await work;
   } catch (error) {

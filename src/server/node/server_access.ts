@@ -28,10 +28,12 @@ export function serverAccess({ api, datastore, apiPort, clusterUid }: LocalApi, 
     policyClient: api.admin,
     client: api.admin,
     imagePeers: imagePeers({
-      ...env,
+      clock: env.clock,
       others: () => servers.others(),
-      caPem: api.ca.certificatePem,
-      token: () => api.core.authentication.servers.issue(config.nodeName),
+      async request(url, signal) {
+        const headers = { authorization: `Bearer ${await api.core.authentication.servers.issue(config.nodeName)}` };
+        return env.httpClient.fetch(url, { headers, tls: { caPem: api.ca.certificatePem }, signal });
+      },
     }),
     localServer: { apiPort, ports: serverPortsOf(config, apiPort) },
     podCidr: () => podCidrOf(api.admin, config),

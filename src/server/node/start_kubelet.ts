@@ -99,6 +99,7 @@ export async function startKubelet(
     clusterCidr: config.clusterCidr,
     serviceCidr: config.serviceCidr,
     podNetworkMode: config.podNetwork,
+    mayRoam: config.agent,
     clusterDns: config.clusterDns,
     clusterDomain: config.clusterDomain,
     settings: config.node,

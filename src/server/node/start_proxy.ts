@@ -12,7 +12,7 @@ import { runAddressAnnouncer } from "../../node/load_balancer/announcer.ts";
 import { runHostReport } from "../../node/status/host_report.ts";
 import { type ProxyController, startProxyController } from "../../proxy/controller.ts";
 import { withHttpPortStatus } from "../../proxy/http_ports.ts";
-import type { DnsOptions } from "../../proxy/observed_dns.ts";
+import { type DnsOptions, dnsConfigMapNames } from "../../proxy/observed_dns.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Config } from "../process/config.ts";
@@ -98,9 +98,12 @@ function followNames(
   const namespaces = informers.of(namespaceKind);
   const nodes = informers.of(nodeKind);
   informers.start(lifecycle.ending);
-  const select = { fieldSelector: "metadata.namespace=kube-system" };
-  const configMaps = new Informer(configMapKind, { ...options, select });
-  lifecycle.run("custom DNS records", configMaps.run(lifecycle.ending));
+  // By name, because an agent may not read the other ConfigMaps of kube-system.
+  const configMaps = dnsConfigMapNames.map((name) => {
+    const select = { namespace: "kube-system", fieldSelector: `metadata.name=${name}` };
+    return new Informer(configMapKind, { ...options, select });
+  });
+  for (const informer of configMaps) lifecycle.run("custom DNS records", informer.run(lifecycle.ending));
   const { clusterDomain: domain, clusterDns: address, dnsForward: forwards } = config;
   return { domain, address, forwards, namespaces, nodes, configMaps, log: log.with({ area: "dns" }), events };
 }

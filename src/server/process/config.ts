@@ -6,6 +6,7 @@ import type { TolerationSeconds } from "../../kinds/core/pod/admission.ts";
 import { periodMs } from "../../node/eviction/settings.ts";
 import type { NodeSettings } from "../../node/node_settings.ts";
 import { type AcmeSettings, acmeFlagShapes, acmeFlags, acmeSettingsOf } from "./acme_flags.ts";
+import { agentSetting, agentShape, checkAgentSettings } from "./agent_flags.ts";
 import { evictionFlags } from "./eviction_flags.ts";
 import { ingressFlags } from "./ingress_flags.ts";
 import { type NetworkSettings, networkFlagShapes, networkFlags, networkSettingsOf } from "./network_flags.ts";
@@ -107,6 +108,7 @@ export const upCommand: ServerCommand = {
       title: "Joining and recovery",
       settings: [
         serverSetting,
+        agentSetting,
         {
           name: "token",
           value: "TOKEN",
@@ -255,7 +257,7 @@ export const upCommand: ServerCommand = {
     },
   ],
   notes: [
-    "Exit codes: 0 after SIGTERM or SIGINT; 2 if restarting with the same settings cannot help (invalid flags, or a server that was removed from its cluster); 1 for any other failure.",
+    "Exit codes: 0 after SIGTERM or SIGINT; 2 if restarting with the same settings cannot help (invalid flags, or a node that was removed from its cluster); 1 for any other failure.",
   ],
   example: "wherry up --data-dir /srv/wherry --node-name server1",
 };
@@ -287,6 +289,7 @@ const tolerationSeconds = z
 
 const Settings = z.strictObject({
   ...memberShapes,
+  agent: agentShape,
   "data-dir": absolutePath.default("/var/lib/wherry"),
   "node-name": dnsLabel.optional(),
   "https-listen-port": port.default(6443),
@@ -370,6 +373,8 @@ export interface Config extends NetworkSettings {
   readonly httpsListenPort: number;
   readonly dockerHost: string | undefined;
   readonly writeKubeconfig: string;
+  /** A worker node. Its cluster CIDR, Service CIDR and DNS settings are replaced by the cluster's. */
+  readonly agent: boolean;
   /** A server of the cluster to join. */
   readonly server: string | undefined;
   readonly peerPort: number;
@@ -445,7 +450,8 @@ function oidcOf(values: z.infer<typeof Settings>, sourceOf: (name: string) => st
  * the machine's network is not there.
  */
 export function readConfig(sources: ConfigSources): Config {
-  const { values, sourceOf } = readSettings(upCommand, Settings, sources);
+  const { values, sourceOf, given: names } = readSettings(upCommand, Settings, sources);
+  if (values.agent) checkAgentSettings(upCommand, names, values.disable, sourceOf);
   const given = values["node-ip"];
   if (given !== undefined && !isReachable(given))
     throw new ConfigError(
@@ -490,6 +496,7 @@ export function readConfig(sources: ConfigSources): Config {
     dockerHost: values["docker-host"] ?? (sources.environment.DOCKER_HOST || undefined),
     ...networks,
     writeKubeconfig: values["write-kubeconfig"] ?? `${values["data-dir"]}/kubeconfig.yaml`,
+    agent: values.agent,
     server: values.server,
     peerPort: values["peer-port"],
     kubeletPort: values["kubelet-port"],

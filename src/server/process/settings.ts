@@ -181,7 +181,7 @@ export function readSettings<T>(
   of: ServerCommand,
   schema: z.ZodType<T>,
   sources: SettingSources,
-): { readonly values: T; readonly sourceOf: (name: string) => string } {
+): { readonly values: T; readonly given: readonly string[]; readonly sourceOf: (name: string) => string } {
   const flags = fromFlags(of, sources.argv);
   const variables = fromEnvironment(of, sources.environment);
   const path = flags.config ?? variables.config;
@@ -190,7 +190,7 @@ export function readSettings<T>(
   const sourceOf = (name: string) =>
     name in flags ? `--${name}` : name in variables ? variableOf(name) : `"${name}" in ${String(path)}`;
   const parsed = schema.safeParse(merged);
-  if (parsed.success) return { values: parsed.data, sourceOf };
+  if (parsed.success) return { values: parsed.data, given: Object.keys(merged), sourceOf };
   const texts = parsed.error.issues.map((issue) => {
     const name = String(issue.path[0] ?? "");
     // Nothing secret: no token, and no password in a URL.

@@ -11,6 +11,7 @@ import { realPodFiles } from "../../env/real/fs/pod_files.ts";
 import { installedFiles, removeInstallation, stopService } from "../../env/real/host/installation.ts";
 import { logindSettings, oldLogindSettings } from "../../env/real/host/shutdown_inhibitor.ts";
 import { LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
+import { agentStateFile } from "../../kinds/core/agent_state.ts";
 import { removeBrokenLogLinks } from "../../node/container/log_links.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
@@ -23,11 +24,13 @@ import { removeGuard } from "../../volumes/fencing/real/guard_process.ts";
 import { poolImageName } from "../../volumes/pool/pool_files.ts";
 import { releasePool } from "../../volumes/pool/real/release_pool.ts";
 import { TrashIndex, trashDirectoryName, trashIndexName } from "../../volumes/trash/node_trash.ts";
+import { offlineCacheDirectory } from "../agent/agent_files.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
 import { lockDataDirectory } from "./host.ts";
 
 /** What a node makes in its data directory. Anything else there is somebody else's, and stays. */
 const ownEntries = [
+  agentStateFile,
   "cluster-uid",
   "history",
   "kubeconfig.yaml",
@@ -73,7 +76,7 @@ export async function surveyNode({ dataDir }: Pick<LocalNode, "dataDir">): Promi
     "all containers of this node's pods",
     "the proxy process, its nftables rules and its private address",
     `the bridge ${bridgeName}, the pods' network interfaces, and the rules for their outbound traffic`,
-    `${dataDir} (${present.join(", ")}), including every object of the cluster`,
+    `${dataDir} (${present.join(", ")}), including ${present.includes(agentStateFile) ? "the agent's key" : "every object of the cluster"}`,
   ];
 }
 
@@ -142,6 +145,7 @@ async function removeFromHost(
   await removePolicies();
   await say("Removed the pod network.");
   await unmountBelow(dataDir);
+  await rm(offlineCacheDirectory(dataDir), { recursive: true, force: true });
   for (const path of [logindSettings, oldLogindSettings]) await rm(path, { force: true });
 }
 

@@ -1,4 +1,4 @@
-/** `wherry up`: reads the settings, creates the real I/O implementations and passes them to startServer. */
+/** `wherry up`: reads the settings, creates the real I/O implementations and passes them to startServer or startAgent. */
 
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -38,7 +38,7 @@ import { GuardProcess, guardDirectory } from "../../volumes/fencing/real/guard_p
 import { prepareWatchdog } from "../../volumes/fencing/real/watchdog.ts";
 import { BtrfsPool } from "../../volumes/pool/real/btrfs_pool.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
-import { type Server, startServer } from "../server.ts";
+import type { Server } from "../running_server.ts";
 import { type Config, readConfig, upCommand } from "./config.ts";
 import {
   DataDirectoryInUse,
@@ -128,8 +128,12 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     log: env.log.with({ area: "fencing" }),
   });
   const dockerHost = config.dockerHost ?? "unix:///var/run/docker.sock";
+  // An agent must not load the API server and the store, which would take a third of its memory.
+  const startNode = config.agent
+    ? (await import("../agent/agent.ts")).startAgent
+    : (await import("../server.ts")).startServer;
   const start = (present: Config): Promise<Server> =>
-    startServer(present, {
+    startNode(present, {
       ...env,
       peers: linkWithFallbackAddresses(env.peers, config),
       version,

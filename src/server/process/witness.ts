@@ -7,9 +7,11 @@ import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { realEnv } from "../../env/real/env.ts";
+import { realDisk } from "../../env/real/fs/disk.ts";
 import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
 import type { MemberSlot } from "../../store/cluster.ts";
 import { containsWitness, startWitness, type Witness, WitnessRemoved } from "../../store/witness/witness.ts";
+import { rejectAgentDirectory } from "../agent/agent_files.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import { JoinError, membershipOf, requestJoin } from "../members/join.ts";
 import { untilRemoved, witnessRemoved } from "../members/removal.ts";
@@ -35,6 +37,7 @@ export async function witness(argv: readonly string[], version: string): Promise
       hostAddress,
     };
     config = await waitForAddress(() => readWitnessConfig(sources), realClock, say);
+    await rejectAgentDirectory(realDisk, config.dataDir, "witness");
     unlock = await lockDataDirectory(config.dataDir);
   } catch (error) {
     if (!(error instanceof ConfigError || error instanceof DataDirectoryInUse)) throw error;
@@ -121,7 +124,7 @@ async function join(
   if (server === undefined)
     throw new JoinError(
       "this witness has not joined a cluster yet: start it with --server https://ADDRESS:6443 and --token TOKEN. " +
-        'To get a token, run "wherry token create" on that server',
+        'To get a token, run "wherry token create --role witness" on that server',
     );
   return membershipOf(await requestJoin({ server, token, applicant, answer: MemberGrant }, env, signal));
 }

@@ -34,5 +34,6 @@ export async function startFencing(
   lifecycle.run("fenced volumes", volumes.run(lifecycle.ending));
   lifecycle.run("volume leases", fence.run(lifecycle.ending));
   lifecycle.first("automatic failover", () => fence.disarm());
-  return { fence, runtime: fencedRuntime(runtime, { fence, fencedPods, client, pods }) };
+  // On an agent, the kubelet's client still finds a pod's local volumes while no server is reachable.
+  return { fence, runtime: fencedRuntime(runtime, { fence, fencedPods, client: access.kubeletClient, pods }) };
 }

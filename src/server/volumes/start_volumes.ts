@@ -7,6 +7,7 @@ import { serveVolumeSizes } from "../../volumes/inventory/volume_sizes.ts";
 import { nodeCaller } from "../../volumes/operations/caller.ts";
 import { NodeOperations } from "../../volumes/operations/handlers.ts";
 import type { NodeCaller } from "../../volumes/operations/operation.ts";
+import type { AgentHub } from "../agent_hub/agent_hub.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
@@ -32,6 +33,7 @@ export interface VolumeOperations {
 export function openVolumeOperations(
   api: ApiServer,
   { servers }: Datastore,
+  { tunnels, volumeCalls }: AgentHub,
   { nodeName, disable }: Config,
   { clock, httpClient }: ServerEnv,
   lifecycle: Lifecycle,
@@ -42,7 +44,8 @@ export function openVolumeOperations(
     nodeName,
     own: handlers,
     httpClient,
-    urlOf: (name) => servers.urlOf(name),
+    sendToAgent: (request) => volumeCalls.send(request),
+    urlOf: (name) => servers.urlOf(name) ?? tunnels.forwardUrl(name),
     caPem: api.ca.certificatePem,
     token: () => api.core.authentication.servers.issue(nodeName),
   });

@@ -7,6 +7,8 @@ import {
   type ListenOptions,
   notifyWritten,
   type Peer,
+  type RawConnection,
+  type RelayedResponse,
 } from "../../env/http.ts";
 
 /** HTTP without a network: requests are function calls. Hono settles on microtasks alone, so virtual time suffices. */
@@ -86,6 +88,30 @@ export class SimulatedHttp implements HttpServer {
       { highWaterMark: 0 },
     );
     return new Response(cuttable, { status: response.status, headers: response.headers });
+  }
+
+  /** A request to leave HTTP for a protocol that is not WebSocket. `connect` creates the client's and the server's end. */
+  async upgrade(
+    port: number,
+    request: Request,
+    peer: Peer,
+    connect: () => readonly [RawConnection, RawConnection],
+  ): Promise<RelayedResponse> {
+    const handler = this.#handlers.get(port);
+    if (handler === undefined) throw new Error(`Connection refused: no server listens on port ${port}`);
+    const broken = Promise.withResolvers<never>();
+    request.signal.addEventListener("abort", () => broken.reject(request.signal.reason), { once: true });
+    const answer = await Promise.race([handler.upgrade(request, peer), broken.promise]);
+    if (answer instanceof Response) return { status: answer.status, headers: answer.headers, body: answer.body };
+    if ("protocol" in answer) throw new Error("There are no WebSockets in the simulator");
+    const [client, server] = connect();
+    const close = () => {
+      this.#connections.delete(close);
+      server.close();
+    };
+    this.#connections.add(close);
+    answer.serveRaw(server).then(close, close);
+    return { status: 101, headers: answer.switchTo, body: null, switched: client };
   }
 
   /** A client on the same machine; a URL's port says which server it reaches. */

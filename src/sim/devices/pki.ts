@@ -16,10 +16,12 @@ const dayMs = 86_400_000;
 /** Certificates that are only words about themselves: enough for who is issued what and when it is renewed. */
 export class SimulatedPki implements Pki {
   readonly #clock: Clock;
+  readonly #host: string;
   #identities = 0;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, host = "") {
     this.#clock = clock;
+    this.#host = host;
   }
 
   async createCa(commonName: string, validDays: number): Promise<KeyPair> {
@@ -28,6 +30,19 @@ export class SimulatedPki implements Pki {
 
   async issue(_authority: KeyPair, request: CertificateRequest): Promise<KeyPair> {
     return this.#pair(request);
+  }
+
+  /** As with all keys here, the private key and the public key are the same text. */
+  async createKey(): Promise<string> {
+    return `key ${this.#host} ${this.#clock.now()} ${++this.#identities}`;
+  }
+
+  async publicKeyOf(privateKeyPem: string): Promise<string> {
+    return privateKeyPem;
+  }
+
+  async issueForKey(_authority: KeyPair, publicKeyPem: string, request: CertificateRequest): Promise<string> {
+    return this.#pair(request, publicKeyPem).certificatePem;
   }
 
   async createPeerIdentity(commonName: string): Promise<PeerIdentity> {
@@ -82,8 +97,7 @@ export class SimulatedPki implements Pki {
     return (await this.inspect(certificatePem)).publicKeySha256 === privateKeyPem;
   }
 
-  #pair(request: CertificateRequest): KeyPair {
-    const key = `${request.commonName} ${this.#clock.now()}`;
+  #pair(request: CertificateRequest, key = `${request.commonName} ${this.#clock.now()}`): KeyPair {
     const facts: CertificateInfo = {
       commonName: request.commonName,
       organizations: request.organizations ?? [],

@@ -14,6 +14,8 @@ import { executable, stockKubectl } from "./node_under_test.ts";
 export interface NamespaceOptions {
   /** Default: 192.0.2.10, on a network without anybody else. */
   readonly address?: string;
+  /** Default: 192.0.2.1. */
+  readonly gateway?: string;
   /** The network that it shares with others. */
   readonly wharf?: TestNetwork;
 }
@@ -64,7 +66,7 @@ export class DockerInNamespace {
   }
 
   static async create(name: string, options: NamespaceOptions = {}): Promise<DockerInNamespace> {
-    const { address = "192.0.2.10", wharf } = options;
+    const { address = "192.0.2.10", gateway = "192.0.2.1", wharf } = options;
     const directory = await mkdtemp(join(tmpdir(), `${name}-`));
     const machine = new DockerInNamespace(name, directory);
     await capture("ip", ["netns", "del", name]);
@@ -81,7 +83,7 @@ export class DockerInNamespace {
     }
     await machine.inside("ip", "address", "add", `${address}/24`, "dev", "uplink0");
     await machine.inside("ip", "link", "set", "uplink0", "up");
-    await machine.inside("ip", "route", "add", "default", "via", "192.0.2.1", "dev", "uplink0");
+    await machine.inside("ip", "route", "add", "default", "via", gateway, "dev", "uplink0");
     await mkdir(join(directory, "data"), { recursive: true });
     machine.#kubectl = await stockKubectl();
     return machine;

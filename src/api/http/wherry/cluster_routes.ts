@@ -67,7 +67,7 @@ export async function serveBackup({ cluster, authorizer }: HttpOptions, identity
 /** Far more than any of these needs. */
 const maxBytes = 64 * 1024;
 
-async function readJson<T>(request: Request, schema: z.ZodType<T>): Promise<T> {
+export async function readJson<T>(request: Request, schema: z.ZodType<T>): Promise<T> {
   const body = await readBody(request, maxBytes);
   let value: unknown;
   try {
@@ -93,6 +93,13 @@ export async function serveTraffic({ traffic, authorizer }: HttpOptions, identit
     return seen;
   };
   return jsonResponse(200, await traffic(isSeen));
+}
+
+/** Lists the agents, to those who may list the members. */
+export function serveAgents({ cluster, authorizer }: HttpOptions, identity: Identity): Response {
+  if (cluster?.agents === undefined) return pathNotFound();
+  authorize(authorizer, { identity, verb: "list", group: "wherry", resource: "members" });
+  return jsonResponse(200, { agents: cluster.agents() });
 }
 
 /** GET of all, DELETE of one: an administrator's affair. */

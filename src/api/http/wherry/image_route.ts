@@ -1,19 +1,26 @@
 import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { authorize } from "../../authorization.ts";
 import type { Identity } from "../../core.ts";
+import { agentNameOf } from "../../rbac/node_authorizer.ts";
 import type { HttpOptions } from "../options.ts";
 import { jsonResponse, pathNotFound } from "../respond.ts";
 
-/** Images of this node for the other servers. No role opens it to anybody else: an image may hold what its pods' readers may not see. */
+/**
+ * Serves this node's images to the other servers, and to an agent if one of its pods uses the image. No role opens it
+ * to anybody else, because an image may hold what the readers of its pods may not see.
+ */
 export async function serveImage(options: HttpOptions, identity: Identity, request: Request): Promise<Response> {
-  if (!identity.groups.includes("system:wherry:servers"))
+  const query = new URL(request.url).searchParams;
+  const [name, id] = [query.get("name") ?? "", query.get("id")];
+  if (agentNameOf(identity) !== undefined)
+    authorize(options.authorizer, { identity, verb: "get", group: "wherry", resource: "images", name });
+  else if (!identity.groups.includes("system:wherry:servers"))
     throw new StatusError(
       403,
       "Forbidden",
       `only the cluster's servers can download images; "${identity.name}" is not a server`,
       {},
     );
-  const query = new URL(request.url).searchParams;
-  const [name, id] = [query.get("name") ?? "", query.get("id")];
   const images = options.images?.();
   if (id === null) {
     const offer = await images?.offer(name);

@@ -5,6 +5,7 @@ import { type Finding, severities } from "../../../diagnosis/finding.ts";
 import { beforeInstallFindings, hostFindings } from "../../../diagnosis/host_findings.ts";
 import type { HostDiagnostics } from "../../../env/host_inspector.ts";
 import type { Cli } from "../../cli.ts";
+import { localAgentFindings } from "../../doctor/agent_findings.ts";
 import { applyFixes } from "../../doctor/auto_fix.ts";
 import { readClosedRoutes } from "../../doctor/closed_routes.ts";
 import { nodeCertificates, readClusterInfo } from "../../doctor/cluster_info.ts";
@@ -13,6 +14,7 @@ import { writeBundle } from "../../doctor/write_bundle.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { textWidth, wrapText } from "../../output/word_wrap.ts";
 import { absolutePath } from "../../path.ts";
+import { agentWithoutKubeconfig } from "../../status/agents.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -38,15 +40,18 @@ export function define(cli: Cli) {
       const machine = await inspectLocalHost(cli, dataDir, flags.dockerHost);
       const cluster = await readClusterInfo(cli).catch((error: unknown) => formatError(error));
       const canList = typeof cluster !== "string" && cluster.servers?.hasQuorum !== false;
+      const agent = await agentWithoutKubeconfig(cli, dataDir);
       const findings = bySeverity([
-        ...allFindings(machine, cluster, await nodeCertificates(cli, dataDir)),
+        ...(agent === undefined
+          ? allFindings(machine, cluster, await nodeCertificates(cli, dataDir))
+          : [...localAgentFindings(agent), ...(machine === undefined ? [] : hostFindings(machine))]),
         ...closedRouteFindings(canList ? await readClosedRoutes(cli) : []),
       ]);
       if (output === "json") await cli.print(JSON.stringify(findings.map(withEarlierNames), null, 4));
       else {
         const width = textWidth(cli.env.terminal);
         for (const finding of findings) await cli.print(`${findingText(finding, width)}\n`);
-        await cli.print(wrapText(summary(findings, machine), width).join("\n"));
+        await cli.print(wrapText(summary(findings, machine, agent !== undefined), width).join("\n"));
       }
       if (bundle !== undefined)
         await writeBundle(cli, absolutePath(cli.env.workingDirectory, bundle), { findings, machine, cluster });
@@ -116,8 +121,9 @@ function unreachable(why: string, machine: HostDiagnostics | undefined): Finding
   };
 }
 
-function summary(findings: readonly Finding[], machine: HostDiagnostics | undefined): string {
-  const where = machine === undefined ? "the cluster (there is no node on this host)" : "the cluster and this host";
+function summary(findings: readonly Finding[], machine: HostDiagnostics | undefined, isAgent: boolean): string {
+  const cluster = machine === undefined ? "the cluster (there is no node on this host)" : "the cluster and this host";
+  const where = isAgent ? "this agent and its host" : cluster;
   if (findings.length === 0) return `Checked ${where}: no problems found.`;
   const count = (wanted: Finding["severity"]) => findings.filter(({ severity }) => severity === wanted).length;
   const parts = severities.flatMap((severity) => (count(severity) === 0 ? [] : [`${count(severity)} ${severity}`]));

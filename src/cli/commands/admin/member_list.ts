@@ -1,21 +1,29 @@
 import { Command } from "@commander-js/extra-typings";
+import { isConflict } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";
+import { readAgents } from "../../status/agents.ts";
 import { faultToleranceText, readMembers } from "../../status/members.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("List the cluster's members (servers and witnesses), and how many failures it tolerates")
+    .description("List the cluster's members (servers and witnesses) and agents, and how many failures it tolerates")
     .option("-o, --output <format>", "Output format: json (default: a table)")
     .addHelpText("after", "\nExample:\n  wherry member list")
     .action(async ({ output }) => {
       if (output !== undefined && output !== "json")
         throw new UsageError(`--output "${output}" must be json; omit the flag to print a table`);
       const { api } = await cli.session();
-      const found = await readMembers(api);
-      if (output === "json") return cli.print(JSON.stringify(found, null, 2));
-      const lines = found.members.map(({ name, id, role, isLeader, connected, peerAddresses, roundTripMs }) =>
+      const agents = await readAgents(api);
+      // With an external etcd, the cluster has agents but no members of its own.
+      const found = await readMembers(api).catch((error: unknown) => {
+        if (agents.length > 0 && isConflict(error)) return undefined;
+        throw error;
+      });
+      if (output === "json")
+        return cli.print(JSON.stringify({ ...found, ...(agents.length === 0 ? {} : { agents }) }, null, 2));
+      const lines = (found?.members ?? []).map(({ name, id, role, isLeader, connected, peerAddresses, roundTripMs }) =>
         [
           name || "<not started>",
           id,
@@ -25,9 +33,11 @@ export function define(cli: Cli) {
           peerAddresses.join(","),
         ].join("\t"),
       );
+      for (const { name, servers } of agents)
+        lines.push([name, "-", "agent", servers.length > 0 ? "connected" : "lost", "-", "-"].join("\t"));
       await cli.print(
         alignTabs(["NAME\tID\tROLE\tSTATE\tROUND TRIP\tPEER ADDRESS", ...lines].join("\n"), describeStops),
       );
-      await cli.print(`\n${faultToleranceText(found)}`);
+      if (found !== undefined) await cli.print(`\n${faultToleranceText(found)}`);
     });
 }

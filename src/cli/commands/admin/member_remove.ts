@@ -5,13 +5,14 @@ import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { Cli } from "../../cli.ts";
 import { readList } from "../../client/object.ts";
 import { printable } from "../../output/table.ts";
+import { readAgents } from "../../status/agents.ts";
 import { readMembers } from "../../status/members.ts";
 import { removalWarnings } from "../../volumes/removal_warnings.ts";
 
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Permanently remove a member from the cluster. To add it back, join it again with an empty data directory",
+      "Permanently remove a member or an agent from the cluster. To add it back, join it again with an empty data directory",
     )
     .argument("<member>", "Member name or ID, as shown by wherry member list")
     .addHelpText("after", "\nExample:\n  wherry member remove node3")
@@ -19,7 +20,9 @@ export function define(cli: Cli) {
       const { api } = await cli.session();
       // Needed only for the advice below. If there is a problem, the removal request reports it.
       const known = await readMembers(api).catch(() => undefined);
-      const removed = known?.members.find(({ id, name }) => id === member || name === member);
+      const removed =
+        known?.members.find(({ id, name }) => id === member || name === member) ??
+        (await readAgents(api)).map(({ name }) => ({ name, role: "agent" })).find(({ name }) => name === member);
       // Read before the removal, because the removed server may be the one that serves this command.
       const warning =
         removed?.role === "witness" || known?.hasQuorum === false
@@ -35,7 +38,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** Lists the local volumes that the cluster loses with this server. Undefined if there are none. */
+/** Lists the local volumes that the cluster loses with this node. Undefined if there are none. */
 async function volumeWarning(cli: Cli, node: string): Promise<string | undefined> {
   const { api } = await cli.session();
   try {

@@ -13,6 +13,7 @@ import type { Cli } from "../../cli.ts";
 import { readList } from "../../client/object.ts";
 import { ExitError } from "../../errors.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";
+import { agentsText, agentWithoutKubeconfig, localAgentLines, readAgents } from "../../status/agents.ts";
 import { alertsLine } from "../../status/alerts.ts";
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
 
@@ -29,6 +30,12 @@ export function define(cli: Cli) {
         const { watchStatus } = await import("../../status/live_view.ts");
         const once = (into: Cli): Promise<unknown> => define(into).parseAsync([], { from: "user" });
         await watchStatus(cli, once);
+        return;
+      }
+      const local = await agentWithoutKubeconfig(cli);
+      if (local !== undefined) {
+        await cli.print(alignTabs(localAgentLines(local).join("\n"), describeStops));
+        if (local.ready?.status !== "True") throw new ExitError(1);
         return;
       }
       const { api } = await cli.session();
@@ -51,6 +58,9 @@ export function define(cli: Cli) {
         if (full !== "") lines.push(`Disk full:\t${full}`);
         healthy = healthy && full === "";
       }
+      const agents = await readAgents(api);
+      if (agents.length > 0) lines.push(`Agents:\t${agentsText(agents)}`);
+      healthy = healthy && agents.every((agent) => agent.servers.length > 0);
       if (servers?.hasQuorum === false) {
         // Without quorum, no server knows whether its data is current, so list requests would only time out.
         lines.push("Impact:\trunning pods are not affected, but failed pods cannot be replaced");

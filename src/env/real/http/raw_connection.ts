@@ -1,8 +1,11 @@
+import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { RawConnection } from "../../http.ts";
 
 /** Wraps a socket as a bidirectional byte stream. `head` holds the bytes that were read along with the upgrade. */
 export function rawConnection(socket: Duplex, head?: Uint8Array): RawConnection {
+  // These streams are interactive, and Nagle's algorithm would delay a second small write by up to 40 ms.
+  if (socket instanceof Socket) socket.setNoDelay(true);
   return {
     input: received(socket, head),
     write: (bytes) =>

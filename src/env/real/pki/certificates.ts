@@ -15,7 +15,7 @@ const longAgo = new Date(Date.UTC(2025, 0, 1));
 const always = { notBefore: new Date(0), notAfter: new Date("9999-12-31T23:59:59Z") };
 
 type Made = Record<"createPeerIdentity", (commonName: string) => Promise<KeyPair>> &
-  Pick<Pki, "createCa" | "issue" | "createRequest" | "readRequest" | "certify">;
+  Pick<Pki, "createCa" | "issue" | "issueForKey" | "createRequest" | "readRequest" | "certify">;
 
 /** Makes certificates by WebCrypto, on Bun, Deno and Node. Loaded only when one is to be made: see pki.ts. */
 export function certificateIssuer(clock: Clock, random: Random): Made {
@@ -31,6 +31,32 @@ export function certificateIssuer(clock: Clock, random: Random): Made {
     const bytes = random.bytes(16);
     bytes[0] = ((bytes[0] ?? 0) & 0x3f) | 0x40;
     return Buffer.from(bytes).toString("hex");
+  };
+  const sign = async (authority: KeyPair, publicKey: CryptoKey, request: CertificateRequest): Promise<string> => {
+    const issuer = new x509.X509Certificate(authority.certificatePem);
+    const signingKey = await importKey(authority.privateKeyPem);
+    const names = [
+      ...(request.dnsNames ?? []).map((value) => ({ type: "dns" as const, value })),
+      ...(request.ipAddresses ?? []).map((value) => ({ type: "ip" as const, value })),
+    ];
+    const certificate = await x509.X509CertificateGenerator.create({
+      serialNumber: serialNumber(),
+      subject: distinguishedName(request.commonName, request.organizations ?? []),
+      issuer: issuer.subjectName,
+      ...validity(request.validDays),
+      signingAlgorithm: algorithm,
+      publicKey,
+      signingKey,
+      extensions: [
+        new x509.BasicConstraintsExtension(false, undefined, true),
+        new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
+        new x509.ExtendedKeyUsageExtension(request.usages.map((usage) => extendedUsage[usage])),
+        await x509.AuthorityKeyIdentifierExtension.create(issuer),
+        await x509.SubjectKeyIdentifierExtension.create(publicKey),
+        ...(names.length > 0 ? [new x509.SubjectAlternativeNameExtension(names)] : []),
+      ],
+    });
+    return pem(certificate);
   };
 
   return {
@@ -70,31 +96,16 @@ export function certificateIssuer(clock: Clock, random: Random): Made {
     },
 
     async issue(authority: KeyPair, request: CertificateRequest): Promise<KeyPair> {
-      const issuer = new x509.X509Certificate(authority.certificatePem);
-      const signingKey = await importKey(authority.privateKeyPem);
       const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
-      const names = [
-        ...(request.dnsNames ?? []).map((value) => ({ type: "dns" as const, value })),
-        ...(request.ipAddresses ?? []).map((value) => ({ type: "ip" as const, value })),
-      ];
-      const certificate = await x509.X509CertificateGenerator.create({
-        serialNumber: serialNumber(),
-        subject: distinguishedName(request.commonName, request.organizations ?? []),
-        issuer: issuer.subjectName,
-        ...validity(request.validDays),
-        signingAlgorithm: algorithm,
-        publicKey: keys.publicKey,
-        signingKey,
-        extensions: [
-          new x509.BasicConstraintsExtension(false, undefined, true),
-          new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
-          new x509.ExtendedKeyUsageExtension(request.usages.map((usage) => extendedUsage[usage])),
-          await x509.AuthorityKeyIdentifierExtension.create(issuer),
-          await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
-          ...(names.length > 0 ? [new x509.SubjectAlternativeNameExtension(names)] : []),
-        ],
-      });
-      return { certificatePem: pem(certificate), privateKeyPem: await exportKey(keys.privateKey) };
+      return {
+        certificatePem: await sign(authority, keys.publicKey, request),
+        privateKeyPem: await exportKey(keys.privateKey),
+      };
+    },
+
+    async issueForKey(authority, publicKeyPem, request) {
+      const der = x509.PemConverter.decodeFirst(publicKeyPem);
+      return sign(authority, await crypto.subtle.importKey("spki", der, algorithm, true, ["verify"]), request);
     },
 
     async createRequest(dnsNames) {

@@ -1,4 +1,4 @@
-import { createHash, createPublicKey, X509Certificate } from "node:crypto";
+import { createHash, createPublicKey, generateKeyPairSync, X509Certificate } from "node:crypto";
 import type { Clock } from "../../clock.ts";
 import type { CertificateInfo, KeyPair, Pki } from "../../pki.ts";
 import type { Random } from "../../random.ts";
@@ -16,6 +16,12 @@ export function realPki(clock: Clock, random: Random): Pki {
   return {
     createCa: async (commonName, validDays) => (await maker()).createCa(commonName, validDays),
     issue: async (authority, request) => (await maker()).issue(authority, request),
+    createKey: async () =>
+      String(generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({ type: "pkcs8", format: "pem" })),
+    publicKeyOf: async (privateKeyPem) =>
+      String(createPublicKey(privateKeyPem).export({ type: "spki", format: "pem" })),
+    issueForKey: async (authority, publicKeyPem, request) =>
+      (await maker()).issueForKey(authority, publicKeyPem, request),
     async createPeerIdentity(commonName) {
       const pair = await (await maker()).createPeerIdentity(commonName);
       return { ...pair, publicKeySha256: publicKeySha256(new X509Certificate(pair.certificatePem)) };

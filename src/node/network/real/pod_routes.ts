@@ -8,6 +8,7 @@ import { measurePathMtu } from "../../../env/real/net/path_mtu.ts";
 import {
   type NodePath,
   nodePathOf,
+  peersWithHandshake,
   routeProtocol,
   routeText,
   shownRoute,
@@ -62,7 +63,8 @@ export class PodRoutes {
     await attempt("firewall", () => this.openFirewalls());
     for (const kind of ["vxlan", "wireguard"] as const) {
       const through = nodePaths.filter((nodePath) => nodePath.kind === kind);
-      const prepare = () => (kind === "vxlan" ? this.#prepareVxlan(through, own) : this.#prepareWireguard(through));
+      const prepare = () =>
+        kind === "vxlan" ? this.#prepareVxlan(through, own) : this.#prepareWireguard(through, own);
       const isThere = await attempt(kind, () => prepare().then(() => true));
       // Never in the clear instead.
       if (!isThere) nodePaths = nodePaths.filter((nodePath) => nodePath.kind !== kind);
@@ -141,7 +143,7 @@ export class PodRoutes {
     await runOrThrow("bridge", ["-batch", "-"], batch(vxlanTargets(nodePaths)));
   }
 
-  async #prepareWireguard(nodePaths: readonly NodePath[]): Promise<void> {
+  async #prepareWireguard(nodePaths: readonly NodePath[], { mayRoam }: LocalEndpoint): Promise<void> {
     const { device } = wireguard;
     const isThere = await hasDevice(device);
     if (nodePaths.length === 0) {
@@ -156,7 +158,10 @@ export class PodRoutes {
             "Install the distribution's kernel, or start all servers with --pod-network auto, which does not encrypt",
         );
     }
-    const config = wireguardConfig(await ownPrivateKey(this.#keyFile), nodePaths);
+    // A missing wg is reported below.
+    const shown = await run("wg", ["show", device, "latest-handshakes"]).catch(() => undefined);
+    const known = peersWithHandshake(shown?.stdout ?? "");
+    const config = wireguardConfig(await ownPrivateKey(this.#keyFile), nodePaths, { mayRoam, known });
     try {
       await runOrThrow("wg", ["syncconf", device, "/dev/stdin"], config);
     } catch (error) {

@@ -14,6 +14,7 @@ import { admitUdp, firewalldTable, removeAdmitted } from "./firewalld.ts";
 
 const tableName = "wherry_tunnel";
 const comment = "wherry tunnel";
+const anyAddress = "0.0.0.0/0";
 
 interface Entry {
   readonly address: string;
@@ -21,6 +22,12 @@ interface Entry {
 }
 
 const entriesOf = (nodePaths: readonly NodePath[]): Entry[] =>
+  // The address of a node behind NAT is unknown. WireGuard does not respond to packets without a peer's key.
+  nodePaths.some(({ kind, mayRoam }) => kind === "wireguard" && mayRoam)
+    ? [{ address: anyAddress, port: wireguard.port }, ...byAddress(nodePaths.filter(({ kind }) => kind === "vxlan"))]
+    : byAddress(nodePaths);
+
+const byAddress = (nodePaths: readonly NodePath[]): Entry[] =>
   nodePaths.flatMap(({ kind, via }) =>
     kind === "direct" ? [] : [{ address: via, port: { vxlan, wireguard }[kind].port }],
   );
@@ -99,7 +106,7 @@ async function admitsAll({ family, table }: FirewallChain, entries: readonly Ent
 }
 
 const matchOf = ({ address, port }: Entry) =>
-  `INPUT -s ${address}/32 -p udp -m udp --dport ${port} -m comment --comment "${comment}" -j ACCEPT`;
+  `INPUT ${address === anyAddress ? "" : `-s ${address}/32 `}-p udp -m udp --dport ${port} -m comment --comment "${comment}" -j ACCEPT`;
 
 async function openIptables(tool: IptablesTool, entries: readonly Entry[]): Promise<boolean> {
   const saved = (await savedRules(tool)) ?? "";

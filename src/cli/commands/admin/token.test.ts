@@ -1,0 +1,56 @@
+import { expect, test } from "bun:test";
+import { wherry } from "../../cluster.test_support.ts";
+
+const secret = (fields: Record<string, string>) => ({
+  metadata: { name: `bootstrap-token-${fields["token-id"]}` },
+  data: Object.fromEntries(
+    Object.entries({ "token-secret": "0123456789abcdef", ...fields }).map(([key, value]) => [key, btoa(value)]),
+  ),
+});
+
+test("token create sends a role only if one is given, because earlier servers reject the field", async () => {
+  const answer = () => ({ token: "w1.x", expiresAt: "" });
+  const bodyOf = async (...flags: string[]) =>
+    (await wherry(["token", "create", ...flags], { answer })).requests.at(-1)?.body;
+  expect(await bodyOf()).toEqual({ ttlSeconds: 86_400, description: "" });
+  expect(await bodyOf("--role", "agent")).toMatchObject({ role: "agent" });
+  expect((await wherry(["token", "create", "--role", "worker"], { answer })).code).toBe(2);
+});
+
+test("token list shows roles and expiry, but no secret and no token that cannot join", async () => {
+  const items = [
+    secret({ "token-id": "aaaaaa", expiration: "2020-01-01T00:00:00Z", "usage-bootstrap-wherry-join": "true" }),
+    secret({
+      "token-id": "bbbbbb",
+      expiration: "2099-01-01T00:00:00Z",
+      "usage-bootstrap-wherry-join-agent": "true",
+      description: "shop",
+    }),
+    secret({ "token-id": "cccccc", "usage-bootstrap-authentication": "true" }),
+  ];
+  const { out } = await wherry(["token", "list"], { answer: () => ({ items }) });
+  expect(
+    out
+      .trimEnd()
+      .split("\n")
+      .map((line) => line.trim().split(/ {2,}/)),
+  ).toEqual([
+    ["ID", "ROLE", "EXPIRES", "DESCRIPTION"],
+    ["aaaaaa", "any", "2020-01-01T00:00:00Z (expired)"],
+    ["bbbbbb", "agent", "2099-01-01T00:00:00Z", "shop"],
+  ]);
+});
+
+test("token revoke takes an ID or a whole token, and does not repeat anything else", async () => {
+  const whole = `w1.${"0".repeat(64)}.abc123.0123456789abcdef`;
+  for (const token of ["abc123", whole]) {
+    const { out, requests } = await wherry(["token", "revoke", token], { answer: () => ({}) });
+    expect([out, requests.at(-1)?.path]).toEqual([
+      'token "abc123" revoked\n',
+      "/api/v1/namespaces/kube-system/secrets/bootstrap-token-abc123",
+    ]);
+  }
+  const { code, err } = await wherry(["token", "revoke", `${whole}x`]);
+  expect([code, err.includes("0123456789abcdef")]).toEqual([2, false]);
+  expect((await wherry(["token", "revoke", "abc123"])).err).toContain('token "abc123" not found');
+});

@@ -1,0 +1,32 @@
+/** The findings of `wherry doctor` on an agent, which cannot read the rest of the cluster. */
+import type { Finding } from "../../diagnosis/finding.ts";
+import type { LocalAgent } from "../status/agents.ts";
+
+export function localAgentFindings({ nodeName, servers, ready }: LocalAgent): Finding[] {
+  const failed = servers.filter(({ problem }) => problem !== undefined);
+  const isCutOff = failed.length === servers.length;
+  const findings = failed.map(
+    ({ url, problem }): Finding => ({
+      id: "AgentServerUnreachable",
+      about: url,
+      severity: isCutOff ? "high" : "low",
+      finding: `this agent cannot use the server ${url}: ${problem}`,
+      risk: isCutOff
+        ? "its pods keep running, but get no changes, and the cluster replaces them on other nodes"
+        : "the agent cannot fail over to that server",
+      command: `curl -k ${url}/readyz`,
+      autoFixable: false,
+    }),
+  );
+  if (isCutOff || ready?.status === "True") return findings;
+  const notReady: Finding = {
+    id: "NodeNotReady",
+    about: nodeName,
+    severity: "high",
+    finding: `the node ${nodeName} is not ready${ready?.message ? `: ${ready.message}` : ""}`,
+    risk: "its pods are unavailable, or will be re-created on other nodes",
+    command: "journalctl -u wherry -n 30",
+    autoFixable: false,
+  };
+  return [notReady, ...findings];
+}

@@ -1,0 +1,98 @@
+/** The agents of a cluster, as a server sees them, and the agent on this host. */
+import { z } from "zod";
+import { abortAfter } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import { agentStateFile } from "../../kinds/core/agent_state.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
+import type { Cli } from "../cli.ts";
+import type { ApiConnection } from "../client/api_connection.ts";
+
+const Agent = z.object({ name: z.string(), servers: z.array(z.string()), ingress: z.boolean(), joinedAt: z.string() });
+export type Agent = z.infer<typeof Agent>;
+
+/** Empty if the server's release has no agents, or if the user may not list them. */
+export async function readAgents(api: ApiConnection): Promise<Agent[]> {
+  const response = await api.json({ method: "GET", path: "/wherry/v1/agents" }).catch(() => undefined);
+  return z.object({ agents: z.array(Agent) }).safeParse(response).data?.agents ?? [];
+}
+
+/** "3 of 4 connected; disconnected: a1" */
+export function agentsText(agents: readonly Agent[]): string {
+  const lost = agents.filter(({ servers }) => servers.length === 0).map(({ name }) => name);
+  const connected = `${agents.length - lost.length} of ${agents.length} connected`;
+  return lost.length === 0 ? connected : `${connected}; disconnected: ${lost.join(", ")}`;
+}
+
+const AgentState = z.object({
+  nodeName: z.string(),
+  settings: z.object({ servers: z.array(z.string()), entryPoint: z.string().optional() }),
+});
+const NodeStatus = z.object({
+  status: z.object({
+    conditions: z.array(z.object({ type: z.string(), status: z.string(), message: z.string().optional() })).default([]),
+  }),
+});
+const probeTimeoutMs = 5000;
+
+export interface LocalAgent {
+  readonly nodeName: string;
+  /** `problem` is undefined if the server responds and accepts the agent's certificate. */
+  readonly servers: readonly { readonly url: string; readonly problem: string | undefined }[];
+  /** The Node's Ready condition; undefined if no server responds, or if the Node has none. */
+  readonly ready: { readonly status: string; readonly message?: string | undefined } | undefined;
+}
+
+/** Asks every server for the agent's own Node. Undefined if `dataDir` is not an agent's, or cannot be read. */
+export async function inspectLocalAgent({ env }: Pick<Cli, "env">, dataDir: string): Promise<LocalAgent | undefined> {
+  const read = async (path: string) => new TextDecoder().decode(await env.disk.readFile(`${dataDir}/${path}`));
+  const files = await Promise.all([
+    read(agentStateFile),
+    read("pki/ca.crt"),
+    read("pki/node.crt"),
+    read("pki/node.key"),
+  ]).catch(() => undefined);
+  if (files === undefined) return undefined;
+  const [state, caPem, certificatePem, privateKeyPem] = files;
+  const { nodeName, settings } = AgentState.parse(JSON.parse(state));
+  const probe = async (url: string) => {
+    const limit = abortAfter(env.clock, probeTimeoutMs);
+    try {
+      const init = { tls: { caPem, certificatePem, privateKeyPem }, signal: limit.signal };
+      const response = await env.httpClient.fetch(`${url}/api/v1/nodes/${nodeName}`, init);
+      if (!response.ok) throw readStatus(response.status, await response.text());
+      const { conditions } = NodeStatus.parse(await response.json()).status;
+      return { url, problem: undefined, ready: conditions.find(({ type }) => type === "Ready") };
+    } catch (error) {
+      const problem = limit.signal.aborted ? `no response within ${probeTimeoutMs / 1000} s` : describeError(error);
+      return { url, problem, ready: undefined };
+    } finally {
+      limit.cancel();
+    }
+  };
+  const urls = [...(settings.entryPoint === undefined ? [] : [settings.entryPoint]), ...settings.servers];
+  const servers = await Promise.all(urls.map(probe));
+  return { nodeName, servers, ready: servers.find(({ ready }) => ready !== undefined)?.ready };
+}
+
+/** The agent on this host, if the command has no kubeconfig with which to see the whole cluster. */
+export async function agentWithoutKubeconfig(cli: Cli, dataDir?: string): Promise<LocalAgent | undefined> {
+  if (
+    await cli.session().then(
+      () => true,
+      () => false,
+    )
+  )
+    return undefined;
+  const { environment, runningNode } = cli.env;
+  return inspectLocalAgent(cli, dataDir ?? (environment.WHERRY_DATA_DIR || (await runningNode()) || "/var/lib/wherry"));
+}
+
+/** Lines for `wherry status`. */
+export function localAgentLines({ nodeName, servers, ready }: LocalAgent): string[] {
+  const notReady = ready === undefined ? "unknown" : `NotReady (${ready.message || "no status reported"})`;
+  return [
+    "Role:\tagent; to see the whole cluster, run wherry status on a server",
+    `Node ${nodeName}:\t${ready?.status === "True" ? "Ready" : notReady}`,
+    ...servers.map(({ url, problem }) => `Server ${url}:\t${problem ?? "reachable"}`),
+  ];
+}

@@ -1,0 +1,224 @@
+/** The composition root of an agent: a node without a store. The simulator calls it with simulated effects. */
+import { Client } from "../../client/client.ts";
+import { ClientMetrics } from "../../client/metered_transport.ts";
+import type { Transport } from "../../client/transport.ts";
+import { nextAlignedTick, sleep } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
+import { isForbidden } from "../../kinds/meta/status_error.ts";
+import type { NodeOperationRequest } from "../../kinds/storage/node_operations.ts";
+import type { TunnelStream } from "../../protocols/tunnel/tunnel_stream.ts";
+import { nodeCaller } from "../../volumes/operations/caller.ts";
+import { NodeOperations } from "../../volumes/operations/handlers.ts";
+import { imagePeers } from "../api/image_peers.ts";
+import { Lifecycle } from "../lifecycle.ts";
+import type { NodeAccess } from "../node/node_access.ts";
+import { type RunningNode, startNode } from "../node/start_node.ts";
+import type { Config } from "../process/config.ts";
+import { ConfigError } from "../process/settings.ts";
+import type { Server } from "../running_server.ts";
+import type { ServerEnv } from "../server_env.ts";
+import { AgentCertificate, AgentSettings, agentPaths } from "../tunnel/agent_protocol.ts";
+import { fetchThrough, HttpStreamHeader, serveHttpStream } from "../tunnel/http_stream.ts";
+import { KubeletStreamHeader, serveKubeletStream } from "../tunnel/kubelet_stream.ts";
+import { operationBody, serveOperation } from "../tunnel/volume_stream.ts";
+import { offlineCacheDirectory } from "./agent_files.ts";
+import { AgentIdentity, wantsIngress } from "./identity.ts";
+import { OfflineCache } from "./offline_cache.ts";
+import { poolTransport, tunnelClient } from "./pool_transport.ts";
+import { ServerPool } from "./server_pool.ts";
+
+/** How soon an agent learns of a new server. */
+const syncEveryMs = 10_000;
+const retryMs = 2000;
+
+/**
+ * Resolves once the node's components run, even if no server is reachable. The result's client has the agent's rights.
+ * Rejects with ConfigError or JoinError if the agent cannot join, or was removed.
+ */
+export async function startAgent(config: Config, env: ServerEnv): Promise<Server> {
+  const lifecycle = new Lifecycle(env);
+  try {
+    return await startParts(config, env, lifecycle);
+  } catch (error) {
+    await lifecycle.stop();
+    throw error;
+  }
+}
+
+async function startParts(given: Config, env: ServerEnv, lifecycle: Lifecycle): Promise<Server> {
+  const { clock } = env;
+  const { ending } = lifecycle;
+  const log = env.log.with({ area: "agent" });
+  await env.disk.makeDirectory(given.dataDir);
+  const identity = await AgentIdentity.open(given, { ...env, log }, ending);
+  const config = withClusterSettings(given, identity.settings);
+  if (wantsIngress(given) && !wantsIngress(config))
+    log.warn(
+      "this agent does not serve Ingresses, because it ran with --disable ingress before and gave up that right. " +
+        "To regain it, start the agent once with --server and a valid --token",
+    );
+
+  const started = Promise.withResolvers<RunningNode>();
+  const removed = Promise.withResolvers<ConfigError>();
+  const handlers = new NodeOperations(config.nodeName, clock, ending);
+  const pool = new ServerPool(
+    {
+      ...env,
+      log,
+      tls: () => identity.tls,
+      serve: async (header, stream) => serveServer(header, stream, await started.promise, handlers),
+      removed: () => removed.resolve(agentRemoved(config)),
+    },
+    ending,
+  );
+  pool.setServers(serverUrls(config, identity.settings));
+  const cache = new OfflineCache(poolTransport(pool, "kubelet"), {
+    disk: env.disk,
+    log,
+    directory: offlineCacheDirectory(config.dataDir),
+    epoch: `${(await env.readHostInfo()).bootId} ${identity.settings.clusterUid}`,
+  });
+  const failure = removed.promise.then((error) => cache.clear().then(() => error));
+  // A removed agent must not start anything from its cache. One that is cut off goes on after a few seconds.
+  const first = await Promise.race([failure, pool.preferred().catch(() => undefined)]);
+  if (first instanceof ConfigError) throw first;
+  void failure.then(env.failed);
+  lifecycle.run("cluster settings", followCluster(pool, identity, config, { ...env, log }, ending));
+
+  const caller = nodeCaller(async (request) => {
+    if (request.nodeName === config.nodeName) return handlers.open({ ...request, access: "servers" });
+    return operateElsewhere(pool, request);
+  }, clock);
+  const access = agentAccess(pool, cache, identity.settings, env);
+  const node = await startNode(access, { handlers, caller }, config, env, lifecycle);
+  if (node === undefined) throw new ConfigError("an agent cannot run with --disable kubelet");
+  started.resolve(node);
+  return {
+    url: config.server ?? identity.settings.servers[0] ?? "",
+    client: access.client,
+    // The cached Node is Ready too, so a connection is needed as well.
+    ready: node.ready.then(() => pool.untilConnected(ending)),
+    stop: () => lifecycle.stop(),
+  };
+}
+
+/** The cluster's networks take the place of the flags' defaults. */
+function withClusterSettings(config: Config, settings: AgentSettings): Config {
+  const { clusterCidr, serviceCidr, nodePortRange, clusterDomain, clusterDns } = settings;
+  return {
+    ...config,
+    ...{ clusterCidr, serviceCidr, nodePortRange, clusterDomain, clusterDns },
+    ingress: { ...config.ingress, clusterNetworks: [clusterCidr, serviceCidr] },
+    disable: settings.ingress ? config.disable : [...config.disable, "ingress"],
+  };
+}
+
+function serverUrls({ server }: Config, { servers, entryPoint }: AgentSettings): string[] {
+  const first = server ?? entryPoint;
+  return [...new Set([...(first === undefined ? [] : [first]), ...servers])];
+}
+
+function agentAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSettings, env: ServerEnv): NodeAccess {
+  const requests = new ClientMetrics(env.clock, "tunnel");
+  const clientOver = (transport: Transport) => new Client(requests.follow(transport));
+  const client = clientOver(poolTransport(pool, "wherry"));
+  const reducedPods = (path: string) => (path === "/api/v1/pods" ? agentPaths.pods : path);
+  return {
+    clusterUid: settings.clusterUid,
+    kubeletClient: clientOver(cache),
+    proxyClient: client,
+    storageClient: client,
+    policyClient: clientOver(poolTransport(pool, "wherry", reducedPods)),
+    client,
+    imagePeers: imagePeers({
+      clock: env.clock,
+      others: () => pool.connected().map(({ url }) => url),
+      async request(url, signal) {
+        const server = pool.connected().find((one) => url.startsWith(`${one.url}/`));
+        if (server === undefined) throw new Error("it is no longer connected");
+        return tunnelClient(server).fetch(url, { signal });
+      },
+    }),
+    localServer: undefined,
+    podCidr: async () => settings.podCidr,
+    confirmQuorum: () => client.get(namespaceKind, { name: "default" }),
+    otherServers: () => pool.urls(),
+    revision: () => 0,
+    requestMetrics: () => requests.families(),
+  };
+}
+
+/** Serves a stream that a server has opened. The server has authorized its own client. */
+function serveServer(header: unknown, stream: TunnelStream, { kubelet }: RunningNode, handlers: NodeOperations) {
+  const http = HttpStreamHeader.safeParse(header).data;
+  if (http === undefined) return serveKubeletStream(KubeletStreamHeader.parse(header), stream, kubelet);
+  return serveHttpStream(http, stream, "http://agent", (request) =>
+    http.type === "volumes" ? serveOperation(handlers, request) : kubelet.serve(http.method, http.path, request.signal),
+  );
+}
+
+/** Calls another node through a server. During a move, only the server that runs it permits that, so each is tried. */
+async function operateElsewhere(
+  pool: ServerPool,
+  { nodeName, operation, body, signal }: Omit<NodeOperationRequest, "access">,
+) {
+  const preferred = await pool.preferred();
+  const init = { method: "POST", body: JSON.stringify({ nodeName, operation, body }), signal };
+  let denial: unknown;
+  for (const { tunnel } of [preferred, ...pool.connected().filter(({ url }) => url !== preferred.url)])
+    try {
+      return await operationBody(nodeName, fetchThrough(tunnel, "api", agentPaths.volumes, init));
+    } catch (error) {
+      if (!isForbidden(error)) throw error;
+      denial = error;
+    }
+  throw denial;
+}
+
+/** Learns of new and removed servers, and renews the certificate, until `signal` is aborted. */
+async function followCluster(
+  pool: ServerPool,
+  identity: AgentIdentity,
+  config: Config,
+  { clock, log }: Pick<ServerEnv, "clock" | "log">,
+  signal: AbortSignal,
+): Promise<void> {
+  const post = async (path: string, body: unknown): Promise<unknown> => {
+    const { tunnel } = await pool.preferred();
+    const response = await fetchThrough(tunnel, "api", path, { method: "POST", body: JSON.stringify(body), signal });
+    const text = await response.text();
+    if (!response.ok) throw readStatus(response.status, text);
+    return JSON.parse(text);
+  };
+  let isFailing = false;
+  while (!signal.aborted) {
+    await pool.untilConnected(signal);
+    try {
+      const settings = AgentSettings.parse(await post(agentPaths.sync, { ingress: wantsIngress(config) }));
+      // Before the write, which fails on a full disk.
+      pool.setServers(serverUrls(config, { ...identity.settings, ...settings }));
+      await identity.setSettings(settings);
+      if (await identity.needsRenewal()) {
+        await identity.setCertificate(AgentCertificate.parse(await post(agentPaths.certificate, {})).certificatePem);
+        log.info("renewed this agent's certificate");
+      }
+      isFailing = false;
+      await nextAlignedTick(clock, syncEveryMs, signal);
+    } catch (error) {
+      if (signal.aborted) return;
+      const level = isFailing ? "debug" : "warn";
+      log[level]("cannot update the list of servers or the certificate; retrying", { error: describeError(error) });
+      isFailing = true;
+      await sleep(clock, retryMs, signal);
+    }
+  }
+}
+
+function agentRemoved({ dataDir, nodeName }: Config): ConfigError {
+  return new ConfigError(
+    `This agent was removed from its cluster (wherry member remove ${nodeName}). Its pods are still running, but are ` +
+      `no longer managed. To stop them and clean up this host, run: wherry uninstall --data-dir ${dataDir}`,
+  );
+}

@@ -1,0 +1,32 @@
+/** Where an agent keeps its files. */
+import { createHash } from "node:crypto";
+import type { Disk } from "../../env/disk.ts";
+import { agentStateFile } from "../../kinds/core/agent_state.ts";
+import { ConfigError } from "../process/settings.ts";
+
+export const agentStatePath = (dataDir: string) => `${dataDir}/${agentStateFile}`;
+
+/** Under /run, because it holds Secrets and must not outlive a restart of the host. */
+export const offlineCacheDirectory = (dataDir: string) =>
+  `/run/wherry-agent/${createHash("sha256").update(dataDir).digest("hex").slice(0, 16)}`;
+
+/** Rejects with ConfigError if a server or a witness is about to use an agent's data directory. */
+export async function rejectAgentDirectory(disk: Disk, dataDir: string, role: "server" | "witness"): Promise<void> {
+  if (!(await disk.exists(agentStatePath(dataDir)))) return;
+  throw new ConfigError(
+    `${dataDir} belongs to an agent, and cannot be used by a ${role}. To start the agent, run wherry up --agent, or set ` +
+      `WHERRY_AGENT=true. To change this node's role, run wherry uninstall --data-dir ${dataDir} first`,
+  );
+}
+
+/** Rejects with ConfigError if an agent is about to use the data directory of a server or a witness. */
+export async function rejectMemberDirectory(disk: Disk, dataDir: string): Promise<void> {
+  const has = (entry: string) => disk.exists(`${dataDir}/${entry}`);
+  const isServer = (await has("store")) || (await has("pki/ca.key"));
+  if (!isServer && !(await has("witness"))) return;
+  throw new ConfigError(
+    `${dataDir} belongs to a ${isServer ? "server" : "witness"}, and cannot be used by an agent. Choose an empty ` +
+      `--data-dir. To change this node's role, remove it from its cluster (wherry member remove), and run ` +
+      `wherry uninstall --data-dir ${dataDir} first`,
+  );
+}

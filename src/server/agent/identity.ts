@@ -1,0 +1,155 @@
+/** The agent's key, certificate and cluster settings in its data directory, and joining a cluster to obtain them. */
+import { z } from "zod";
+import { abortAfter } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import type { ClientTls } from "../../env/http.ts";
+import { describeError } from "../../env/log.ts";
+import { saveClusterUid } from "../datastore/cluster_uid.ts";
+import { requestJoin } from "../members/join.ts";
+import type { Config } from "../process/config.ts";
+import { ConfigError } from "../process/settings.ts";
+import { AgentGrant, AgentSettings, agentPaths } from "../tunnel/agent_protocol.ts";
+import { agentStatePath, rejectMemberDirectory } from "./agent_files.ts";
+
+type IdentityEnv = Pick<Env, "disk" | "pki" | "clock" | "log" | "httpClient">;
+
+const AgentState = z.object({ version: z.literal(1), nodeName: z.string(), settings: AgentSettings });
+/** An agent that is cut off must still start, so it does not wait longer for a right that it can do without. */
+const regainTimeoutMs = 10_000;
+
+export const wantsIngress = ({ disable }: Config) => !disable.includes("ingress") && !disable.includes("proxy");
+
+export class AgentIdentity {
+  readonly #config: Config;
+  readonly #env: IdentityEnv;
+  #tls: Required<Pick<ClientTls, "caPem" | "certificatePem" | "privateKeyPem">>;
+  #settings: AgentSettings;
+
+  private constructor(config: Config, env: IdentityEnv, privateKeyPem: string, { settings, ...pems }: AgentGrant) {
+    this.#config = config;
+    this.#env = env;
+    this.#tls = { ...pems, privateKeyPem };
+    this.#settings = settings;
+  }
+
+  /** Joins the cluster if the agent has not joined yet. Rejects with ConfigError or JoinError. */
+  static async open(config: Config, env: IdentityEnv, signal: AbortSignal): Promise<AgentIdentity> {
+    const { dataDir } = config;
+    await rejectMemberDirectory(env.disk, dataDir);
+    if (!(await env.disk.exists(agentStatePath(dataDir)))) {
+      const key = await loadKey(dataDir, env);
+      return new AgentIdentity(config, env, key, await join(config, env, key, signal));
+    }
+    const { key, grant } = await load(config, env);
+    const canJoin = config.server !== undefined && config.token !== undefined;
+    if ((await env.pki.inspect(grant.certificatePem)).notAfter <= env.clock.now()) {
+      if (canJoin) return new AgentIdentity(config, env, key, await join(config, env, key, signal));
+      throw new ConfigError(
+        `this agent's certificate (${dataDir}/pki/node.crt) has expired. Check the host's clock. If it is right, run ` +
+          "wherry token create --role agent on a server, and start this agent once with --server and the new --token",
+      );
+    }
+    if (!canJoin || !wantsIngress(config) || grant.settings.ingress) return new AgentIdentity(config, env, key, grant);
+    const limit = abortAfter(env.clock, regainTimeoutMs);
+    const regained = await join(config, env, key, limit.signal).catch((error: unknown) => {
+      env.log.warn("cannot regain the right to serve Ingresses", { error: describeError(error) });
+      return grant;
+    });
+    limit.cancel();
+    return new AgentIdentity(config, env, key, regained);
+  }
+
+  get tls(): ClientTls {
+    return this.#tls;
+  }
+
+  get settings(): AgentSettings {
+    return this.#settings;
+  }
+
+  /** Writes only on a change. */
+  async setSettings(received: AgentSettings): Promise<void> {
+    const { entryPoint } = this.#settings;
+    const settings = entryPoint === undefined ? received : { ...received, entryPoint };
+    if (JSON.stringify(settings) === JSON.stringify(this.#settings)) return;
+    await saveState(this.#config, this.#env, settings);
+    this.#settings = settings;
+  }
+
+  /** True once half of the certificate's lifetime has passed. */
+  async needsRenewal(): Promise<boolean> {
+    const { notBefore, notAfter } = await this.#env.pki.inspect(this.#tls.certificatePem);
+    return this.#env.clock.now() > (notBefore + notAfter) / 2;
+  }
+
+  /** The key stays the same, so the certificate is replaced in one atomic step. */
+  async setCertificate(certificatePem: string): Promise<void> {
+    await writeText(this.#env, `${this.#config.dataDir}/pki/node.crt`, certificatePem);
+    this.#tls = { ...this.#tls, certificatePem };
+  }
+}
+
+const readText = async ({ disk }: IdentityEnv, path: string) => new TextDecoder().decode(await disk.readFile(path));
+const writeText = ({ disk }: IdentityEnv, path: string, text: string) =>
+  disk.writeFileAtomic(path, new TextEncoder().encode(text), { mode: 0o600 });
+
+function saveState({ dataDir, nodeName }: Config, env: IdentityEnv, settings: AgentSettings): Promise<void> {
+  return writeText(env, agentStatePath(dataDir), `${JSON.stringify({ version: 1, nodeName, settings }, null, 2)}\n`);
+}
+
+/** The key is on disk before a server sees it, so that an interrupted join can be repeated. */
+async function loadKey(dataDir: string, env: IdentityEnv): Promise<string> {
+  const path = `${dataDir}/pki/node.key`;
+  if (await env.disk.exists(path)) return readText(env, path);
+  const key = await env.pki.createKey();
+  await env.disk.makeDirectory(`${dataDir}/pki`);
+  await writeText(env, path, key);
+  return key;
+}
+
+async function load({ dataDir, nodeName }: Config, env: IdentityEnv) {
+  const read = async () => {
+    const state = AgentState.parse(JSON.parse(await readText(env, agentStatePath(dataDir))));
+    const pem = (name: string) => readText(env, `${dataDir}/pki/${name}`);
+    const [caPem, certificatePem, key] = await Promise.all([pem("ca.crt"), pem("node.crt"), pem("node.key")]);
+    if (!(await env.pki.matches({ certificatePem, privateKeyPem: key })))
+      throw new Error("pki/node.crt does not belong to pki/node.key");
+    return { joinedAs: state.nodeName, key, grant: { caPem, certificatePem, settings: state.settings } };
+  };
+  const found = await read().catch((cause: unknown) => {
+    throw new ConfigError(
+      `Cannot use the agent's files in ${dataDir}: ${describeError(cause)}. To join again, delete ` +
+        `${agentStatePath(dataDir)} and start this agent with --server and a new --token`,
+    );
+  });
+  if (found.joinedAs === nodeName) return found;
+  throw new ConfigError(
+    `${dataDir} belongs to the agent "${found.joinedAs}", but this node is named "${nodeName}": start it with --node-name ${found.joinedAs}`,
+  );
+}
+
+async function join(config: Config, env: IdentityEnv, key: string, signal: AbortSignal): Promise<AgentGrant> {
+  const { server, token, nodeName, dataDir } = config;
+  if (server === undefined)
+    throw new ConfigError(
+      "this agent has not joined a cluster yet: start it with --server https://ADDRESS:6443 and --token TOKEN. " +
+        'To get a token, run "wherry token create --role agent" on that server',
+    );
+  const applicant = { nodeName, publicKeyPem: await env.pki.publicKeyOf(key), ingress: wantsIngress(config) };
+  const granted = await requestJoin(
+    { server, token, path: agentPaths.join, applicant, answer: AgentGrant },
+    env,
+    signal,
+  );
+  await writeText(env, `${dataDir}/pki/ca.crt`, granted.caPem);
+  await writeText(env, `${dataDir}/pki/node.crt`, granted.certificatePem);
+  await saveClusterUid(env.disk, dataDir, granted.settings.clusterUid);
+  // Last, because it marks the join as complete.
+  await saveState(config, env, withEntryPoint(granted.settings, server));
+  return { ...granted, settings: withEntryPoint(granted.settings, server) };
+}
+
+/** Remembers the URL by which the agent joined. From behind NAT, it may be the only one that works. */
+function withEntryPoint(settings: AgentSettings, server: string): AgentSettings {
+  return settings.servers.includes(server) ? settings : { ...settings, entryPoint: server };
+}

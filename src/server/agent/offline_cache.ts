@@ -1,0 +1,279 @@
+/** Lets the kubelet restart containers while no server can respond, also after a restart of the agent. See DESIGN.md. */
+import { createHash } from "node:crypto";
+import { z } from "zod";
+import type { ApiCall, Transport, TransportEvent, WatchCall } from "../../client/transport.ts";
+import type { Env } from "../../env/env.ts";
+import { describeError } from "../../env/log.ts";
+import { type PodReferences, podReferences } from "../../kinds/core/pod/references.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+import { isRecord } from "../../lib/record.ts";
+
+export interface OfflineCacheOptions extends Pick<Env, "disk" | "log"> {
+  readonly directory: string;
+  /** Entries are void under another one. It must change when the host restarts, and when the agent joins anew. */
+  readonly epoch: string;
+}
+
+/** What an entry is about. It is kept while a pod needs that. */
+const Subject = z.object({ plural: z.string(), namespace: z.string(), name: z.string() });
+type Subject = z.infer<typeof Subject>;
+/** `object` is null if the server responded with NotFound. */
+const Entry = z.object({ epoch: z.string(), subject: Subject, object: z.unknown() });
+
+interface Known {
+  readonly subject: Subject;
+  /** Of the file's content, so that only changes are written. */
+  readonly digest: string;
+  /** Of a claim. */
+  readonly volumeName?: string | undefined;
+  /** Of a pod. */
+  readonly references?: PodReferences | undefined;
+}
+
+const cachedResources: ReadonlySet<string> = new Set([
+  "secrets",
+  "configmaps",
+  "services",
+  "nodes",
+  "runtimeclasses",
+  "persistentvolumeclaims",
+  "persistentvolumes",
+]);
+/** Exists only while the entries of pods are complete. */
+const podList: Subject = { plural: "podlist", namespace: "", name: "" };
+
+const hash = (text: string) => createHash("sha256").update(text).digest("hex").slice(0, 32);
+const fileOf = (subject: Subject, variant = "") =>
+  hash(JSON.stringify([subject.plural, subject.namespace, subject.name, variant]));
+const podSubject = ({ metadata }: Observed<Pod>): Subject => ({
+  plural: "pods",
+  namespace: metadata.namespace ?? "",
+  name: metadata.uid,
+});
+const isUnavailable = (error: unknown) => error instanceof StatusError && error.code >= 500;
+const fieldOf = (value: unknown, key: string) => (isRecord(value) ? value[key] : undefined);
+/** Sound: a server sent it as a pod. */
+const asPod = (object: unknown) => object as Observed<Pod>;
+
+/** The entry for a request; undefined if its response is not cached. */
+function entryOf({ verb, resource: { plural }, namespace = "", name = "", subresource, body }: ApiCall) {
+  if (subresource === "token") {
+    const uid = fieldOf(fieldOf(fieldOf(body, "spec"), "boundObjectRef"), "uid");
+    const subject = { plural: "tokens", namespace, name: String(uid) };
+    return { subject, file: fileOf(subject, JSON.stringify(body)) };
+  }
+  const isRead = subresource === undefined && (verb === "get" || (verb === "list" && plural === "services"));
+  const subject = { plural, namespace, name };
+  return isRead && cachedResources.has(plural) ? { subject, file: fileOf(subject) } : undefined;
+}
+
+/** Wraps the kubelet's transport. Its only list and watch of pods must be those of this node's pods. */
+export class OfflineCache implements Transport {
+  readonly #inner: Transport;
+  readonly #options: OfflineCacheOptions;
+  /** By file name. */
+  readonly #known = new Map<string, Known>();
+  /** Changes of the files run one at a time. */
+  #lastChange: Promise<unknown>;
+  /** The kubelet's pods came from the cache, so they have no resourceVersion to watch from. */
+  #isListStale = false;
+  #hasWarned = false;
+
+  constructor(inner: Transport, options: OfflineCacheOptions) {
+    this.#inner = inner;
+    this.#options = options;
+    this.#lastChange = this.#load().catch((error: unknown) => this.#fail(error));
+  }
+
+  async send(call: ApiCall, signal?: AbortSignal): Promise<unknown> {
+    if (call.verb === "list" && call.resource.plural === "pods") return this.#listPods(call, signal);
+    const entry = entryOf(call);
+    if (entry === undefined) return this.#inner.send(call, signal);
+    const { subject, file } = entry;
+    try {
+      const object = await this.#inner.send(call, signal);
+      // A CSI volume's object says which node may use it, so an old copy must not start a pod.
+      const isCsi = subject.plural === "persistentvolumes" && fieldOf(fieldOf(object, "spec"), "csi") !== undefined;
+      if (!isCsi) await this.#change(() => this.#put(file, subject, object));
+      return object;
+    } catch (error) {
+      if (isNotFound(error)) await this.#change(() => this.#put(file, subject, null));
+      const cached = isUnavailable(error) ? await this.#change(() => this.#get(file)) : undefined;
+      if (cached === undefined) throw error;
+      if (cached !== null) return cached;
+      throw new StatusError(404, "NotFound", `${subject.plural} "${subject.name}" not found`, {});
+    }
+  }
+
+  async *watch(call: WatchCall, signal: AbortSignal): AsyncIterable<TransportEvent> {
+    if (call.resource.plural !== "pods") return yield* this.#inner.watch(call, signal);
+    if (this.#isListStale) {
+      // This watch waits for a connection, and its first event proves that a server can serve a list again.
+      const query = {
+        ...call.query,
+        resourceVersion: "",
+        sendInitialEvents: "true",
+        resourceVersionMatch: "NotOlderThan",
+      };
+      for await (const _ of this.#inner.watch({ ...call, query }, signal))
+        throw new StatusError(410, "Expired", "the pods were read from the offline cache");
+      return;
+    }
+    for await (const event of this.#inner.watch(call, signal)) {
+      const pod = asPod(event.object);
+      if (event.type === "DELETED") await this.#change(() => this.#dropPods([fileOf(podSubject(pod))]));
+      else if (event.type !== "BOOKMARK") await this.#change(() => this.#putPod(pod));
+      yield event;
+    }
+  }
+
+  /** Deletes all entries. */
+  async clear(): Promise<void> {
+    await this.#change(() => this.#remove([...this.#known.keys()]));
+  }
+
+  async #listPods(call: ApiCall, signal: AbortSignal | undefined): Promise<unknown> {
+    const { limit: _, ...query } = call.query ?? {};
+    let list: unknown;
+    try {
+      list = await this.#inner.send({ ...call, query }, signal);
+    } catch (error) {
+      const items = isUnavailable(error) ? await this.#change(() => this.#cachedPods()) : undefined;
+      if (!isUnavailable(error)) throw error;
+      // With a limit, here none, the request waits for a connection.
+      if (items === undefined)
+        return this.#recordPods(await this.#inner.send({ ...call, query: { ...query, limit: "0" } }, signal));
+      this.#isListStale = true;
+      return { metadata: {}, items };
+    }
+    return this.#recordPods(list);
+  }
+
+  async #recordPods(list: unknown): Promise<unknown> {
+    this.#isListStale = false;
+    const items = fieldOf(list, "items");
+    const pods = Array.isArray(items) ? items.map(asPod) : [];
+    await this.#change(async () => {
+      for (const pod of pods) await this.#putPod(pod);
+      const listed = new Set(pods.map((pod) => fileOf(podSubject(pod))));
+      await this.#dropPods(this.#filesOf("pods").filter((file) => !listed.has(file)));
+      await this.#put(fileOf(podList), podList, true);
+    });
+    return list;
+  }
+
+  async #cachedPods(): Promise<unknown[] | undefined> {
+    if (!this.#known.has(fileOf(podList))) return undefined;
+    return Promise.all(this.#filesOf("pods").map((file) => this.#get(file)));
+  }
+
+  async #putPod(pod: Observed<Pod>): Promise<void> {
+    const subject = podSubject(pod);
+    const file = fileOf(subject);
+    if (!this.#known.has(file)) {
+      // A volume may have been put on hold since it was cached, and a new pod must then not start on it.
+      const { claims } = podReferences(pod.spec, pod.metadata.name);
+      for (const name of claims) {
+        const claim = fileOf({ plural: "persistentvolumeclaims", namespace: subject.namespace, name });
+        const volume = fileOf({
+          plural: "persistentvolumes",
+          namespace: "",
+          name: this.#known.get(claim)?.volumeName ?? "",
+        });
+        await this.#remove([claim, volume]);
+      }
+    }
+    await this.#put(file, subject, pod);
+  }
+
+  /** Also deletes the entries that no remaining pod needs. */
+  async #dropPods(files: readonly string[]): Promise<void> {
+    await this.#remove(files);
+    const entries = [...this.#known];
+    const pods = entries.flatMap(([, { subject, references }]) => (references ? [{ ...subject, ...references }] : []));
+    const isNeeded = ({ plural, namespace, name }: Subject): boolean => {
+      const own = pods.filter((pod) => pod.namespace === namespace);
+      if (plural === "secrets") return own.some(({ secrets }) => secrets.has(name));
+      if (plural === "configmaps") return own.some(({ configMaps }) => configMaps.has(name));
+      if (plural === "persistentvolumeclaims") return own.some(({ claims }) => claims.has(name));
+      if (plural === "persistentvolumes")
+        return entries.some(([, one]) => one.volumeName === name && isNeeded(one.subject));
+      if (plural === "tokens") return own.some((pod) => pod.name === name);
+      return plural !== "services" || name !== "" || own.length > 0;
+    };
+    await this.#remove(entries.flatMap(([file, { subject }]) => (isNeeded(subject) ? [] : [file])));
+  }
+
+  #filesOf(plural: string): string[] {
+    return [...this.#known].flatMap(([file, { subject }]) => (subject.plural === plural ? [file] : []));
+  }
+
+  async #get(file: string): Promise<unknown> {
+    if (!this.#known.has(file)) return undefined;
+    const { disk, directory } = this.#options;
+    return Entry.parse(JSON.parse(new TextDecoder().decode(await disk.readFile(`${directory}/${file}`)))).object;
+  }
+
+  async #put(file: string, subject: Subject, object: unknown): Promise<void> {
+    const { disk, directory, epoch } = this.#options;
+    // A list's own resourceVersion changes with every write to the store.
+    const stable = subject.plural === "services" && subject.name === "" ? { items: fieldOf(object, "items") } : object;
+    const text = JSON.stringify({ epoch, subject, object: stable });
+    if (this.#known.get(file)?.digest === hash(text)) return;
+    await disk.writeFileAtomic(`${directory}/${file}`, new TextEncoder().encode(text));
+    this.#remember(file, subject, object, text);
+  }
+
+  #remember(file: string, subject: Subject, object: unknown, text: string): void {
+    const pod = subject.plural === "pods" ? asPod(object) : undefined;
+    const volumeName = fieldOf(fieldOf(object, "spec"), "volumeName");
+    this.#known.set(file, {
+      subject,
+      digest: hash(text),
+      volumeName: typeof volumeName === "string" ? volumeName : undefined,
+      references: pod && podReferences(pod.spec, pod.metadata.name),
+    });
+  }
+
+  async #remove(files: readonly string[]): Promise<void> {
+    const { disk, directory } = this.#options;
+    for (const file of files) if (this.#known.delete(file)) await disk.remove(`${directory}/${file}`);
+  }
+
+  async #load(): Promise<void> {
+    const { disk, directory, epoch } = this.#options;
+    await disk.makeDirectory(directory);
+    for (const file of await disk.list(directory)) {
+      const path = `${directory}/${file}`;
+      // Other names are temporary files of a write that was interrupted.
+      const text = /^[0-9a-f]{32}$/.test(file) ? new TextDecoder().decode(await disk.readFile(path)) : undefined;
+      const entry = text === undefined ? undefined : Entry.parse(JSON.parse(text));
+      if (text !== undefined && entry?.epoch === epoch) this.#remember(file, entry.subject, entry.object, text);
+      else await disk.remove(path);
+    }
+  }
+
+  /** Resolves with undefined if the work fails. */
+  #change<T>(work: () => Promise<T>): Promise<T | undefined> {
+    const result = this.#lastChange.then(work).catch((error: unknown) => this.#fail(error));
+    this.#lastChange = result;
+    return result;
+  }
+
+  /** An entry may now be missing or out of date, so all are deleted. The pods return with the next list. */
+  async #fail(error: unknown): Promise<undefined> {
+    const { disk, log, directory } = this.#options;
+    if (!this.#hasWarned)
+      log.warn("cannot use the offline cache; containers may not restart while no server is reachable", {
+        directory,
+        error: describeError(error),
+      });
+    this.#hasWarned = true;
+    this.#known.clear();
+    for (const file of await disk.list(directory).catch(() => []))
+      await disk.remove(`${directory}/${file}`).catch(() => undefined);
+    return undefined;
+  }
+}

@@ -1,0 +1,65 @@
+/** The API over the agent's tunnels. A request is sent once, to one server. */
+import { httpTransport } from "../../client/http_transport.ts";
+import type { Transport } from "../../client/transport.ts";
+import type { HttpClient } from "../../env/http.ts";
+import { describeError } from "../../env/log.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { abortedWith } from "../../lib/abort.ts";
+import { fetchThrough } from "../tunnel/http_stream.ts";
+import type { ConnectedServer, ServerPool } from "./server_pool.ts";
+
+/** The statuses with which a server reports that it has no quorum, or that its disk is full. */
+const serverFailures: ReadonlySet<number> = new Set([503, 504, 507]);
+
+/** Sends every request to that server. `rewrite` maps a request's path, without its query. */
+export function tunnelClient({ tunnel }: ConnectedServer, rewrite = (path: string) => path): HttpClient {
+  return {
+    fetch(url, init = {}) {
+      const { pathname, search } = new URL(url);
+      return fetchThrough(tunnel, "api", rewrite(pathname) + search, init);
+    },
+  };
+}
+
+/** `userAgent` becomes the field manager of writes. */
+export function poolTransport(pool: ServerPool, userAgent: string, rewrite?: (path: string) => string): Transport {
+  const over = (server: ConnectedServer) =>
+    httpTransport({ http: tunnelClient(server, rewrite), server: server.url, userAgent });
+  return {
+    async send(call, signal) {
+      // A paged list is an informer's. Like a watch, it waits for a connection, so that no back-off delays it.
+      if (call.query?.limit !== undefined) await pool.untilConnected(signal ?? new AbortController().signal);
+      const server = await pool.preferred();
+      try {
+        return await over(server).send(call, signal);
+      } catch (error) {
+        if (signal?.aborted) throw error;
+        if (!(error instanceof StatusError)) {
+          const message = `no complete response from ${server.url}: ${describeError(error)}`;
+          throw new StatusError(503, "ServiceUnavailable", message, undefined, error);
+        }
+        if (serverFailures.has(error.code)) pool.reportFailure(server);
+        throw error;
+      }
+    },
+
+    async *watch(call, signal) {
+      // Waiting here, rather than failing, lets an informer resume without its back-off.
+      await pool.untilConnected(signal);
+      if (signal.aborted) return;
+      const server = await pool.preferred();
+      const watch = abortedWith(signal);
+      const end = () => watch.abort();
+      server.superseded.addEventListener("abort", end);
+      if (server.superseded.aborted) end();
+      try {
+        yield* over(server).watch(call, watch.signal);
+      } catch (error) {
+        if (!watch.signal.aborted) throw error;
+      } finally {
+        server.superseded.removeEventListener("abort", end);
+        end();
+      }
+    },
+  };
+}

@@ -1,0 +1,194 @@
+/** The agent's tunnels to all servers, and the choice of the server that gets its API requests. */
+import { abortAfter, sleep } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import { type ClientTls, type RawConnection, readBodyText } from "../../env/http.ts";
+import { describeError } from "../../env/log.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { abortedWith } from "../../lib/abort.ts";
+import { backoffDelayMs } from "../../lib/backoff.ts";
+import { Tunnel, type TunnelOptions } from "../../protocols/tunnel/tunnel.ts";
+import { agentPaths, removedReason, tunnelProtocol } from "../tunnel/agent_protocol.ts";
+
+export interface ServerPoolOptions extends Pick<Env, "clock" | "random" | "log" | "httpRelay"> {
+  /** The agent's current credentials. */
+  tls(): ClientTls;
+  readonly serve: TunnelOptions["serve"];
+  /** Called if a server reports that this agent was removed from the cluster. */
+  removed(): void;
+}
+
+export interface ConnectedServer {
+  readonly url: string;
+  readonly tunnel: Tunnel;
+}
+
+/** The server that gets API requests. */
+export interface PreferredServer extends ConnectedServer {
+  /** Aborted when another server, or none, is preferred. */
+  readonly superseded: AbortSignal;
+}
+
+const dialTimeoutMs = 10_000;
+/** With jitter, up to twice as long. It must stay well below the node controller's grace for agents. */
+const maxRedialMs = 2000;
+/** After the last tunnel is lost, requests wait this long for another. Later requests fail at once. */
+const reconnectGraceMs = 5000;
+/** If all servers fail, as without a quorum, the agent moves on no faster than this. */
+const minStayMs = 3000;
+
+export class ServerPool {
+  readonly #options: ServerPoolOptions;
+  readonly #signal: AbortSignal;
+  readonly #dialers = new Map<string, AbortController>();
+  readonly #connected = new Map<string, Tunnel>();
+  #preferred: { readonly server: PreferredServer; readonly abort: AbortController } | undefined;
+  /** When `#preferred` last changed. */
+  #chosenMs: number;
+  readonly #waiting = new Set<() => void>();
+
+  /** All tunnels close when `signal` is aborted. */
+  constructor(options: ServerPoolOptions, signal: AbortSignal) {
+    this.#options = options;
+    this.#signal = signal;
+    this.#chosenMs = options.clock.monotonicMs();
+  }
+
+  /** Connects to these servers, and disconnects from all others. */
+  setServers(urls: readonly string[]): void {
+    for (const [url, dialer] of this.#dialers)
+      if (!urls.includes(url)) {
+        dialer.abort();
+        this.#dialers.delete(url);
+      }
+    for (const url of urls)
+      if (!this.#dialers.has(url)) {
+        const dialer = abortedWith(this.#signal);
+        this.#dialers.set(url, dialer);
+        void this.#stayConnected(url, dialer.signal);
+      }
+  }
+
+  urls(): string[] {
+    return [...this.#dialers.keys()];
+  }
+
+  connected(): ConnectedServer[] {
+    return [...this.#connected].map(([url, tunnel]) => ({ url, tunnel }));
+  }
+
+  /** Waits briefly for a connection. Rejects with StatusError 503 if there is none. */
+  async preferred(): Promise<PreferredServer> {
+    const { clock } = this.#options;
+    const leftMs = this.#chosenMs + reconnectGraceMs - clock.monotonicMs();
+    if (this.#preferred === undefined && leftMs > 0) {
+      const limit = abortAfter(clock, leftMs);
+      await this.untilConnected(limit.signal).finally(() => limit.cancel());
+    }
+    if (this.#preferred !== undefined) return this.#preferred.server;
+    throw new StatusError(503, "ServiceUnavailable", `no server is reachable (${this.urls().join(", ")})`);
+  }
+
+  /** Resolves when a server is connected, or when `signal` or the pool's own signal is aborted. */
+  untilConnected(signal: AbortSignal): Promise<void> {
+    const signals = [signal, this.#signal];
+    if (this.#preferred !== undefined || signals.some(({ aborted }) => aborted)) return Promise.resolve();
+    return new Promise((resolve) => {
+      const done = () => {
+        this.#waiting.delete(done);
+        for (const one of signals) one.removeEventListener("abort", done);
+        resolve();
+      };
+      this.#waiting.add(done);
+      for (const one of signals) one.addEventListener("abort", done);
+    });
+  }
+
+  /** The server is connected but cannot serve, for example because it is cut off from the others. */
+  reportFailure(server: PreferredServer): void {
+    const urls = [...this.#connected.keys()];
+    if (server.superseded.aborted || urls.length < 2) return;
+    if (this.#options.clock.monotonicMs() - this.#chosenMs < minStayMs) return;
+    this.#prefer(urls[(urls.indexOf(server.url) + 1) % urls.length]);
+  }
+
+  #prefer(url: string | undefined): void {
+    const { clock, log } = this.#options;
+    const before = this.#preferred;
+    const tunnel = url === undefined ? undefined : this.#connected.get(url);
+    const abort = new AbortController();
+    this.#preferred = url && tunnel ? { server: { url, tunnel, superseded: abort.signal }, abort } : undefined;
+    this.#chosenMs = clock.monotonicMs();
+    before?.abort.abort();
+    if (this.#signal.aborted) return;
+    if (this.#preferred === undefined) log.warn("no server is reachable; pods keep running");
+    else {
+      log.info("sending API requests to a server", { server: url });
+      for (const done of [...this.#waiting]) done();
+    }
+  }
+
+  /** Never rejects. */
+  async #stayConnected(url: string, signal: AbortSignal): Promise<void> {
+    const { clock, random, log, removed } = this.#options;
+    for (let failures = 0; !signal.aborted; ) {
+      try {
+        const reason = await this.#hold(url, await this.#dial(url, signal), signal);
+        if (!signal.aborted) log.warn("lost the connection to a server; reconnecting", { server: url, reason });
+        failures = 0;
+      } catch (error) {
+        if (signal.aborted) return;
+        if (error instanceof StatusError && error.reason === removedReason) return removed();
+        const level = failures++ === 0 ? "warn" : "debug";
+        log[level]("cannot connect to a server; retrying", { server: url, error: describeError(error) });
+      }
+      await sleep(clock, backoffDelayMs(Math.min(failures, 10), 100, maxRedialMs) * (1 + random.fraction()), signal);
+    }
+  }
+
+  /** Resolves with the reason when the tunnel has closed. */
+  async #hold(url: string, connection: RawConnection, signal: AbortSignal): Promise<string> {
+    const { clock, random, serve } = this.#options;
+    const tunnel = new Tunnel({ connection, clock, serve, isDialer: true });
+    const close = () => tunnel.close("the agent no longer uses this server");
+    signal.addEventListener("abort", close);
+    if (signal.aborted) close();
+    this.#connected.set(url, tunnel);
+    if (this.#preferred === undefined) this.#prefer(url);
+    const reason = await tunnel.closed;
+    signal.removeEventListener("abort", close);
+    if (this.#connected.get(url) === tunnel) this.#connected.delete(url);
+    if (this.#preferred?.server.tunnel === tunnel) {
+      // At random, so that the agents of a failed server spread over the others.
+      const urls = [...this.#connected.keys()];
+      this.#prefer(urls[Math.floor(random.fraction() * urls.length)]);
+    }
+    return reason;
+  }
+
+  async #dial(url: string, signal: AbortSignal): Promise<RawConnection> {
+    const { httpRelay, clock, tls } = this.#options;
+    // It is never aborted after the upgrade, because that would close the connection.
+    const attempt = new AbortController();
+    const cancel = () => attempt.abort();
+    const timeout = clock.schedule(dialTimeoutMs, cancel);
+    signal.addEventListener("abort", cancel);
+    try {
+      const { status, body, switched } = await httpRelay.send({
+        url: url + agentPaths.tunnel,
+        method: "GET",
+        headers: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol }),
+        body: null,
+        tls: tls(),
+        signal: attempt.signal,
+      });
+      if (switched !== undefined) return switched;
+      throw readStatus(status, await readBodyText(body, 64 * 1024));
+    } catch (error) {
+      throw attempt.signal.aborted ? new Error(`no response within ${dialTimeoutMs / 1000} s`) : error;
+    } finally {
+      timeout.cancel();
+      signal.removeEventListener("abort", cancel);
+    }
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * What an agent may do beyond a kubelet's rights (api/rbac/node_authorizer.ts), because it also runs the proxy, DNS,
+ * NetworkPolicies and the provisioner of its volumes. restriction.ts limits the writes to its own objects.
+ */
+import type { Attributes, Authorizer, Decision, EffectiveRules, ResourceAttributes } from "../../api/authorization.ts";
+import { agentNameOf } from "../../api/rbac/node_authorizer.ts";
+import type { NodeIndex } from "../../api/rbac/node_index.ts";
+import { eventsRule, on, read } from "../../api/rbac/rule_builders.ts";
+import { ruleAllows } from "../../api/rbac/rules.ts";
+import { dnsConfigMapNames } from "../../proxy/observed_dns.ts";
+import type { AgentRegistry } from "./registry.ts";
+
+/** None of these resources holds credentials. */
+const rules = [
+  on(read, "", "nodes namespaces services persistentvolumes persistentvolumeclaims"),
+  on(read, "discovery.k8s.io", "endpointslices"),
+  on(read, "networking.k8s.io", "ingresses ingressclasses networkpolicies"),
+  on(read, "gateway.networking.k8s.io", "gatewayclasses gateways httproutes grpcroutes referencegrants"),
+  on(read, "storage.k8s.io", "storageclasses"),
+  eventsRule,
+  on("create update patch delete", "", "persistentvolumes"),
+  on("create update", "", "persistentvolumeclaims"),
+  on("update", "", "persistentvolumeclaims/status"),
+  on("get create update", "storage.k8s.io", "csistoragecapacities"),
+].map((rule) => rule());
+
+export interface AgentAuthorizerOptions {
+  readonly registry: Pick<AgentRegistry, "get">;
+  readonly index: NodeIndex;
+  /** Whether an Ingress or a Gateway that Wherry serves refers to the object. */
+  isRouteReference(resource: "secrets" | "configmaps", namespace: string, name: string): boolean;
+}
+
+export class AgentAuthorizer implements Authorizer {
+  readonly #options: AgentAuthorizerOptions;
+
+  constructor(options: AgentAuthorizerOptions) {
+    this.#options = options;
+  }
+
+  decide(attributes: Attributes): Decision {
+    const agent = agentNameOf(attributes.identity);
+    if (agent === undefined || "path" in attributes) return { allowed: false };
+    return { allowed: rules.some((rule) => ruleAllows(rule, attributes)) || this.#allows(agent, attributes) };
+  }
+
+  #allows(agent: string, attributes: ResourceAttributes): boolean {
+    const { registry, index, isRouteReference } = this.#options;
+    const { verb, group, resource, subresource, namespace = "", name = "" } = attributes;
+    if (subresource) return false;
+    const reads = verb === "get" || verb === "list" || verb === "watch";
+    const isForRoutes = (kind: "secrets" | "configmaps") =>
+      registry.get(agent)?.ingress === true && isRouteReference(kind, namespace, name);
+    switch (`${group}/${resource}`) {
+      case "/secrets":
+        return reads && isForRoutes("secrets");
+      case "/configmaps":
+        return (
+          reads && ((namespace === "kube-system" && dnsConfigMapNames.includes(name)) || isForRoutes("configmaps"))
+        );
+      case "coordination.k8s.io/leases":
+        // The holders of load balancer addresses.
+        return reads && namespace === "kube-system";
+      case "apps/deployments":
+        // A Compose service with image volumes is changed to the Recreate strategy by the node that finds them.
+        return (verb === "get" || verb === "patch") && index.runsComposeService(agent, namespace, name);
+      case "wherry/images":
+        return verb === "get" && index.needsImage(agent, name);
+      default:
+        return false;
+    }
+  }
+
+  rulesOf(): EffectiveRules {
+    return { rules: [], problems: [] };
+  }
+}

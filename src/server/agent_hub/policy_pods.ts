@@ -1,0 +1,45 @@
+/**
+ * Serves all pods of the cluster to agents, reduced to what NetworkPolicies need. Whole pods would reveal the
+ * environment and the commands of other nodes' pods.
+ */
+import { jsonResponse, streamResponse } from "../../api/http/respond.ts";
+import { pullStream } from "../../api/http/streams/pull_stream.ts";
+import type { Client, WatchEvent } from "../../client/client.ts";
+import { type Pod, podKind } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+
+/** It keeps the fields that policy/policy_pod.ts reads. */
+function reduced({ metadata, spec, status }: Observed<Pod>) {
+  const { namespace, name, uid, resourceVersion, labels } = metadata;
+  const containers = [...spec.containers, ...(spec.initContainers ?? [])].map(({ name, ports }) => ({ name, ports }));
+  return {
+    metadata: { namespace, name, uid, resourceVersion, labels },
+    spec: { nodeName: spec.nodeName, hostNetwork: spec.hostNetwork, containers },
+    status: { phase: status.phase, podIP: status.podIP },
+  };
+}
+
+const line = (type: string, object: unknown) => Buffer.from(`${JSON.stringify({ type, object })}\n`);
+
+/** A list or a watch, in Kubernetes' format. */
+export async function servePolicyPods(client: Client, query: URLSearchParams): Promise<Response> {
+  if (query.get("watch") !== "true") {
+    const page = await client.list(podKind, { limit: 500, continue: query.get("continue") ?? undefined });
+    const metadata = { resourceVersion: page.resourceVersion, continue: page.continue };
+    return jsonResponse(200, { metadata, items: page.items.map(reduced) });
+  }
+  const watch = new AbortController();
+  const options = { resourceVersion: query.get("resourceVersion") ?? undefined, allowWatchBookmarks: true };
+  return streamResponse(
+    pullStream<WatchEvent<Pod>>({
+      source: client.watch(podKind, options, watch.signal),
+      encode: (event) =>
+        event.type === "BOOKMARK"
+          ? line(event.type, { metadata: { resourceVersion: event.resourceVersion } })
+          : line(event.type, reduced(event.object)),
+      lastWords: (error) => line("ERROR", error instanceof StatusError ? error.toStatus() : {}),
+      release: () => watch.abort(),
+    }),
+  );
+}

@@ -1,0 +1,192 @@
+/**
+ * Admission for agents, in addition to NodeRestriction. An agent writes only the volumes on its own disk, and must not
+ * attract other nodes' pods, because it can read the Secrets of the pods that it runs.
+ */
+import type { AdmissionPlugin, AdmissionRequest } from "../../api/admission/admission.ts";
+import { forbiddenObject } from "../../api/authorization.ts";
+import { agentNameOf } from "../../api/rbac/node_authorizer.ts";
+import type { NodeIndex } from "../../api/rbac/node_index.ts";
+import { equalJson } from "../../api/registry/object.ts";
+import type { Client, ObjectName } from "../../client/client.ts";
+import type { Deployment } from "../../kinds/apps/deployment.ts";
+import type { Node } from "../../kinds/core/node.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
+import type { CSIStorageCapacity } from "../../kinds/storage/csi_storage_capacity.ts";
+import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
+import { deletableHostPath } from "../../kinds/storage/local_path.ts";
+import { isReplicated, replicaAnnotation, replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
+import type { AgentRegistry } from "./registry.ts";
+
+export interface AgentRestrictionOptions {
+  readonly registry: Pick<AgentRegistry, "get">;
+  readonly index: NodeIndex;
+  /** With an administrator's rights. */
+  readonly client: () => Client;
+}
+
+type Volume = Observed<PersistentVolume>;
+type Claim = Observed<PersistentVolumeClaim>;
+/** Why the request is rejected, as the end of a sentence that begins with the agent's name. */
+type Problem = string | undefined;
+
+const hostnameLabel = "kubernetes.io/hostname";
+
+/** Sound: admission gets objects that were checked against the schema of the request's kind. */
+const objectsOf = <T extends KubeObject>({ object, old }: AdmissionRequest) =>
+  [object, old] as unknown as readonly [object: Observed<T> | undefined, old: Observed<T> | undefined];
+
+export class AgentRestriction implements AdmissionPlugin {
+  readonly name = "AgentRestriction";
+  readonly #options: AgentRestrictionOptions;
+
+  constructor(options: AgentRestrictionOptions) {
+    this.#options = options;
+  }
+
+  validate(request: AdmissionRequest): Promise<void> | undefined {
+    const agent = agentNameOf(request.identity);
+    return agent === undefined ? undefined : this.#validate(agent, request);
+  }
+
+  async #validate(agent: string, request: AdmissionRequest): Promise<void> {
+    const problem = await this.#problem(agent, request);
+    if (problem === undefined) return;
+    const { group, plural } = request.kind;
+    throw forbiddenObject({ group, resource: plural }, request.name, `agent "${agent}" ${problem}`);
+  }
+
+  #problem(agent: string, request: AdmissionRequest): Problem | Promise<Problem> {
+    switch (`${request.kind.group}/${request.kind.plural}`) {
+      case "/nodes":
+        return this.#nodeProblem(agent, ...objectsOf<Node>(request));
+      case "/persistentvolumes": {
+        const [volume, old] = objectsOf<PersistentVolume>(request);
+        return old === undefined ? volume && this.#newVolumeProblem(agent, volume) : volumeProblem(agent, volume, old);
+      }
+      case "/persistentvolumeclaims":
+        return this.#claimProblem(agent, request.subresource, ...objectsOf<PersistentVolumeClaim>(request));
+      case "storage.k8s.io/csistoragecapacities": {
+        const own = { matchLabels: { [hostnameLabel]: agent } };
+        const isOwn = objectsOf<CSIStorageCapacity>(request).every((one) => !one || equalJson(one.nodeTopology, own));
+        return isOwn && request.name.endsWith(`-${agent}`) ? undefined : "can only report its own storage capacity";
+      }
+      case "apps/deployments": {
+        const [now, old] = objectsOf<Deployment>(request).map(
+          (one) => one && [owned(one), { ...one.spec, strategy: null }],
+        );
+        return equalJson(now, old) ? undefined : "can only change the strategy of a Deployment";
+      }
+      case "certificates.k8s.io/certificatesigningrequests":
+        // Such a certificate would outlive the agent's removal.
+        return "cannot request other certificates than its own";
+      default:
+        return undefined;
+    }
+  }
+
+  #nodeProblem(agent: string, node: Observed<Node> | undefined, old: Observed<Node> | undefined): Problem {
+    const hostname = node?.metadata.labels?.[hostnameLabel];
+    // Local volumes select their node by this label.
+    if (hostname !== undefined && hostname !== agent && hostname !== old?.metadata.labels?.[hostnameLabel])
+      return `can only set the label ${hostnameLabel} to its own name`;
+    const podCidr = this.#options.registry.get(agent)?.podCidr;
+    if (node?.spec?.podCIDR !== old?.spec?.podCIDR && node?.spec?.podCIDR !== podCidr)
+      return `can only use the pod CIDR ${podCidr}`;
+    return undefined;
+  }
+
+  async #newVolumeProblem(agent: string, volume: Volume): Promise<Problem> {
+    const { csi, claimRef: { namespace = "", name = "", uid } = {} } = volume.spec;
+    // A reference to a Secret would let the agent read it.
+    const hasSecret = Object.keys(csi ?? {}).some((field) => field.endsWith("SecretRef"));
+    const isHeld = volume.metadata.annotations?.[holdAnnotation] !== undefined;
+    if (!isOn(agent, volume) || isHeld || hasSecret || namespace === "" || name === "")
+      return "can only create volumes on its own disk, each for a claim";
+    const claim = await this.#find(persistentVolumeClaimKind, { namespace, name });
+    if (claim !== undefined && claim.metadata.uid === uid && selectedNodeOf(claim) === agent) return undefined;
+    const service = imageVolumeOf(volume)?.service ?? "";
+    const isImageVolume =
+      name.startsWith(`${service}.`) && this.#options.index.runsComposeService(agent, namespace, service);
+    return claim === undefined && isImageVolume
+      ? undefined
+      : "can only create volumes for claims that were scheduled to it";
+  }
+
+  async #claimProblem(
+    agent: string,
+    subresource: string | undefined,
+    claim: Claim | undefined,
+    old: Claim | undefined,
+  ) {
+    if (claim === undefined) return "cannot delete claims";
+    const { namespace = "", name } = claim.metadata;
+    if (old !== undefined && subresource === undefined) {
+      const { [volumeAnnotations.selectedNode]: _, ...annotations } = old.metadata.annotations ?? {};
+      const isHandedBack = equalJson([owned(claim), claim.spec], [{ ...owned(old), annotations }, old.spec]);
+      return selectedNodeOf(old) === agent && isHandedBack ? undefined : "can only hand a claim back to the scheduler";
+    }
+    if (old !== undefined && this.#options.index.needs(agent, namespace, ({ claims }) => claims.has(name)))
+      return undefined;
+    const { volumeName } = claim.spec;
+    const volume = volumeName ? await this.#find(persistentVolumeKind, { name: volumeName }) : undefined;
+    const reference = volume?.spec.claimRef;
+    const isOwn = volume && isOn(agent, volume) && reference?.namespace === namespace && reference.name === name;
+    return isOwn ? undefined : "can only write the claims of the volumes on its own disk";
+  }
+
+  async #find<T extends KubeObject>(kind: Kind<T>, name: ObjectName): Promise<Observed<T> | undefined> {
+    try {
+      return await this.#options.client().get(kind, name);
+    } catch (error) {
+      if (isNotFound(error)) return undefined;
+      throw error;
+    }
+  }
+}
+
+/** `volume` is undefined for a deletion. */
+function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): Problem {
+  if (volume === undefined) {
+    const isOurs = isOn(agent, old) || deletableHostPath(old) !== undefined;
+    return isOurs && old.status.phase !== "Bound" ? undefined : "can only delete unbound volumes on its own disk";
+  }
+  const [before, after] = [replicaRecordOf(old), replicaRecordOf(volume)];
+  // Any node that has a copy can report a conflict, which only stops pods from starting.
+  const isReport = after?.state === "Conflict" && after.holder === before?.holder && after.standby === before.standby;
+  if (!isOn(agent, old) && !isReport) return "can only change the volumes on its own disk";
+  // The holder completes a switchover. Only the leader chooses a standby, which receives the data and may get the pods.
+  const isKnown = (node: string | undefined) =>
+    node === undefined || node === before?.holder || node === before?.standby;
+  if (!isKnown(after?.holder) || !isKnown(after?.standby)) return "cannot choose the nodes of a replicated volume";
+  const metadataOf = (one: Volume) => ({
+    ...owned(one),
+    annotations: { ...one.metadata.annotations, [replicaAnnotation]: "" },
+  });
+  if (!isOn(agent, old) && !equalJson([metadataOf(volume), volume.spec], [metadataOf(old), old.spec]))
+    return "can only report a conflict on another node's volume";
+  // A hold permits a change of the volume's node, and names pods that an administrator's command will create.
+  if (volume.metadata.annotations?.[holdAnnotation] !== old.metadata.annotations?.[holdAnnotation])
+    return "cannot change the hold on a volume";
+  const isSame = equalJson({ ...volume.spec, capacity: null }, { ...old.spec, capacity: null });
+  return isSame ? undefined : "can only change the capacity and the metadata of a volume";
+}
+
+/** Whether the volume's data is on the node, and no other node can mount it. */
+function isOn(nodeName: string, volume: Volume): boolean {
+  if (isReplicated(volume)) return replicaRecordOf(volume)?.holder === nodeName;
+  const own = [{ matchExpressions: [{ key: hostnameLabel, operator: "In", values: [nodeName] }] }];
+  return volume.spec.local !== undefined && equalJson(volume.spec.nodeAffinity?.required?.nodeSelectorTerms, own);
+}
+
+const selectedNodeOf = ({ metadata }: Claim) => metadata.annotations?.[volumeAnnotations.selectedNode];
+
+/** The metadata that a client can set. */
+function owned({ metadata }: Claim | Volume | Observed<Deployment>) {
+  const { labels = {}, annotations = {}, finalizers = [], ownerReferences = [] } = metadata;
+  return { labels, annotations, finalizers, ownerReferences };
+}

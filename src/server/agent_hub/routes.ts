@@ -1,0 +1,145 @@
+/** The front of the API for agents: it checks their certificates, serves their own routes, and accepts their tunnels. */
+
+import { errorResponse, jsonResponse } from "../../api/http/respond.ts";
+import { pullStream } from "../../api/http/streams/pull_stream.ts";
+import { readJson } from "../../api/http/wherry/cluster_routes.ts";
+import { storeUnavailable } from "../../api/registry/storage/object_storage.ts";
+import type { VolumeService } from "../../api/volume_service.ts";
+import type { Client } from "../../client/client.ts";
+import type { Clock } from "../../env/clock.ts";
+import { type HttpHandler, notifyWritten, type Peer, type ProtocolSwitch, whenWritten } from "../../env/http.ts";
+import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
+import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
+import { StoreError } from "../../store/store.ts";
+import { checkJoinToken } from "../members/join_tokens.ts";
+import {
+  AgentJoinRequest,
+  AgentSyncRequest,
+  AgentVolumeCall,
+  agentPaths,
+  tunnelProtocol,
+} from "../tunnel/agent_protocol.ts";
+import { HttpStreamHeader, serveHttpStream } from "../tunnel/http_stream.ts";
+import { operationResponse } from "../tunnel/volume_stream.ts";
+import { type Enrollment, isAgent } from "./enrollment.ts";
+import { servePolicyPods } from "./policy_pods.ts";
+import type { AgentRecord, AgentRegistry } from "./registry.ts";
+import type { AgentTunnels } from "./tunnels.ts";
+import type { AgentVolumeCalls } from "./volume_calls.ts";
+
+export interface AgentRoutesOptions {
+  readonly enrollment: Enrollment;
+  readonly registry: AgentRegistry;
+  readonly tunnels: AgentTunnels;
+  readonly volumeCalls: AgentVolumeCalls;
+  readonly volumes: VolumeService;
+  /** With an administrator's rights. */
+  readonly client: Client;
+  readonly clock: Clock;
+}
+
+/** `api`, extended for agents. The requests of all other clients pass through unchanged. */
+export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): HttpHandler {
+  const { enrollment, registry, tunnels, volumeCalls, volumes, client, clock } = options;
+
+  const join = async (request: Request) => {
+    const token = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "")?.[1] ?? "";
+    (await checkJoinToken({ client, clock }, token)).requireRole("agent");
+    return jsonResponse(200, await enrollment.join(await readJson(request, AgentJoinRequest)));
+  };
+
+  const serve = async (request: Request, peer: Peer): Promise<Response> => {
+    const agent = await enrollment.authenticate(peer);
+    const url = new URL(request.url);
+    switch (`${request.method} ${url.pathname}`) {
+      case `POST ${agentPaths.sync}`: {
+        const { ingress } = await readJson(request, AgentSyncRequest);
+        const current = agent.ingress && !ingress ? await enrollment.dropIngress(agent) : agent;
+        return jsonResponse(200, enrollment.settingsOf(current));
+      }
+      case `POST ${agentPaths.certificate}`:
+        return jsonResponse(200, { certificatePem: await enrollment.certificateOf(agent) });
+      case `POST ${agentPaths.volumes}`: {
+        const { body, ...target } = await readJson(request, AgentVolumeCall);
+        await volumeCalls.authorize(agent.name, { ...target, body });
+        return operationResponse(await volumes({ ...target, body, access: "servers", signal: request.signal }));
+      }
+      case `GET ${agentPaths.pods}`:
+        return servePolicyPods(client, url.searchParams);
+      default:
+        return api.fetch(request, peer);
+    }
+  };
+
+  /** Calls `revoke` once the agent is removed or loses a right. Returns a function that cancels that. */
+  const onRevoked = ({ name, id, ingress }: AgentRecord, revoke: () => void) => {
+    const check = () => {
+      const now = registry.get(name);
+      if (now?.id !== id || (ingress && !now.ingress)) revoke();
+    };
+    check();
+    return registry.onChange(check);
+  };
+
+  /** A request outside a tunnel, such as that of kubectl with an agent's certificate. A watch ends with the agent. */
+  const serveDirectly = async (request: Request, peer: Peer): Promise<Response> => {
+    const agent = await enrollment.authenticate(peer);
+    const response = await serve(request, peer);
+    if (response.body === null || response.headers.has("content-length")) return response;
+    return revocable(response, (revoke) => onRevoked(agent, revoke));
+  };
+
+  const accept = async (request: Request, peer: Peer): Promise<ProtocolSwitch> => {
+    const agent = await enrollment.authenticate(peer);
+    const { origin, pathname } = new URL(request.url);
+    if (pathname !== agentPaths.tunnel || request.headers.get("upgrade") !== tunnelProtocol)
+      throw badRequest(`an agent can upgrade a connection only to ${tunnelProtocol}, at ${agentPaths.tunnel}`);
+    return {
+      switchTo: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol }),
+      async serveRaw(connection) {
+        const tunnel = new Tunnel({
+          connection,
+          clock,
+          isDialer: false,
+          serve: async (header, stream) =>
+            serveHttpStream(HttpStreamHeader.parse(header), stream, origin, (one) => serve(one, peer).catch(rejection)),
+        });
+        const forget = onRevoked(agent, () => tunnel.close("its rights were revoked"));
+        await tunnels.hold(agent.name, peer.address, tunnel).finally(forget);
+      },
+    };
+  };
+
+  return {
+    fetch(request, peer) {
+      if (request.method === "POST" && request.url.endsWith(agentPaths.join)) return join(request).catch(rejection);
+      return isAgent(peer) ? serveDirectly(request, peer).catch(rejection) : api.fetch(request, peer);
+    },
+    upgrade: (request, peer) => (isAgent(peer) ? accept(request, peer).catch(rejection) : api.upgrade(request, peer)),
+  };
+}
+
+function rejection(error: unknown): Response {
+  if (error instanceof StatusError) return errorResponse(error);
+  if (error instanceof StoreError) return errorResponse(storeUnavailable(error));
+  throw error;
+}
+
+/** The same response, whose body ends when `subscribe` calls back. */
+function revocable(response: Response, subscribe: (revoke: () => void) => () => void): Response {
+  const reader = (response.body ?? new ReadableStream<Uint8Array>()).getReader();
+  const cancel = () => void reader.cancel().catch(() => undefined);
+  const forget = subscribe(cancel);
+  const next = async (): Promise<IteratorResult<Uint8Array>> => {
+    const { done, value } = await reader.read();
+    return done ? { done, value: undefined } : { value };
+  };
+  const release = () => {
+    forget();
+    cancel();
+  };
+  const body = pullStream({ source: { next }, encode: (bytes) => bytes, release });
+  const wrapped = new Response(body, { status: response.status, headers: response.headers });
+  whenWritten(wrapped, () => notifyWritten(response));
+  return wrapped;
+}

@@ -1,0 +1,99 @@
+/** The tunnels that agents have opened to this server, and where to find the agents that have none here. */
+import { sleep } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import { describeError } from "../../env/log.ts";
+import type { Tunnel } from "../../protocols/tunnel/tunnel.ts";
+import type { Servers } from "../members/membership.ts";
+import type { AgentRegistry } from "./registry.ts";
+
+export interface AgentTunnelsOptions extends Pick<Env, "clock" | "log"> {
+  readonly registry: AgentRegistry;
+  readonly servers: Pick<Servers, "reachability" | "urlOf">;
+  /** This server's. */
+  readonly nodeName: string;
+}
+
+/** After a restart of this server, all agents reconnect at once and share a few writes. */
+const publishEveryMs = 250;
+const retryMs = 2000;
+
+export class AgentTunnels {
+  readonly #options: AgentTunnelsOptions;
+  /** Oldest first. An agent has several if it knows this server by several addresses, or has just reconnected. */
+  readonly #tunnels = new Map<string, readonly Tunnel[]>();
+  #wake = () => {};
+
+  constructor(options: AgentTunnelsOptions) {
+    this.#options = options;
+  }
+
+  /** Resolves when the tunnel has closed. */
+  async hold(agent: string, address: string, tunnel: Tunnel): Promise<void> {
+    const { log } = this.#options;
+    this.#tunnels.set(agent, [...(this.#tunnels.get(agent) ?? []), tunnel]);
+    log.info("an agent connected", { agent, address });
+    this.#wake();
+    const reason = await tunnel.closed;
+    const rest = (this.#tunnels.get(agent) ?? []).filter((other) => other !== tunnel);
+    if (rest.length === 0) this.#tunnels.delete(agent);
+    else this.#tunnels.set(agent, rest);
+    log.info("an agent disconnected", { agent, address, reason });
+    this.#wake();
+  }
+
+  /** This server's own tunnel to the agent. */
+  to(agent: string): Tunnel | undefined {
+    return this.#tunnels.get(agent)?.at(-1);
+  }
+
+  /** The reachable servers that have a tunnel to the agent, sorted. */
+  serversOf(agent: string): string[] {
+    const { registry, servers, nodeName } = this.#options;
+    const others = registry.serversOf(agent).filter((name) => name !== nodeName && servers.reachability(name) === true);
+    return [...others, ...(this.#tunnels.has(agent) ? [nodeName] : [])].sort();
+  }
+
+  /** Whether any server has a tunnel to the node; undefined if the node is not an agent. */
+  isConnected(nodeName: string): boolean | undefined {
+    return this.#options.registry.get(nodeName) && this.serversOf(nodeName).length > 0;
+  }
+
+  /** The URL of another server that can reach the agent. */
+  forwardUrl(agent: string): string | undefined {
+    const { registry, servers, nodeName } = this.#options;
+    // Others still forward to this server, so forwarding from here could make a loop.
+    if (registry.tunnelsOf(nodeName).has(agent)) return undefined;
+    const server = this.serversOf(agent).find((name) => name !== nodeName);
+    return server === undefined ? undefined : servers.urlOf(server);
+  }
+
+  /** Publishes the connected agents whenever the store has another list, until `signal` is aborted. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { registry, nodeName, clock, log } = this.#options;
+    const wake = () => this.#wake();
+    const forget = registry.onChange(wake);
+    signal.addEventListener("abort", wake, { once: true });
+    while (!signal.aborted) {
+      const connected = [...this.#tunnels.keys()].sort();
+      const published = registry.tunnelsOf(nodeName);
+      if (connected.length === published.size && connected.every((agent) => published.has(agent))) {
+        await new Promise<void>((resolve) => {
+          this.#wake = resolve;
+        });
+        continue;
+      }
+      try {
+        await registry.publishTunnels(nodeName, connected);
+        await sleep(clock, publishEveryMs, signal);
+      } catch (error) {
+        log.debug("cannot publish the connected agents; retrying", { error: describeError(error) });
+        await sleep(clock, retryMs, signal);
+      }
+    }
+    forget();
+  }
+
+  closeAll(reason: string): void {
+    for (const tunnel of [...this.#tunnels.values()].flat()) tunnel.close(reason);
+  }
+}

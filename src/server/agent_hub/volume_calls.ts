@@ -1,0 +1,89 @@
+/**
+ * Volume operations to and from agents. An agent may call another node only about a volume that it holds, that it is the
+ * standby of, or that a server is moving to or from it just now.
+ */
+import { z } from "zod";
+import type { Client } from "../../client/client.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+import type { NodeOperationRequest } from "../../kinds/storage/node_operations.ts";
+import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import { operateThrough } from "../tunnel/volume_stream.ts";
+import type { AgentTunnels } from "./tunnels.ts";
+
+/** By an operation that a server runs on an agent: what the agent may meanwhile call for the same volume. */
+const delegated: ReadonlyMap<string, readonly string[]> = new Map([
+  ["move-copy", ["move-read"]],
+  ["move-finish", ["move-read", "move-summarize"]],
+  ["move-discard", ["directory-inspect"]],
+]);
+/** Lists of names and epochs, with which a node detects that its copy is out of date. */
+const open: ReadonlySet<string> = new Set(["replica-volumes", "replica-status"]);
+
+const OfMove = z.object({ volumeName: z.string() });
+const OfReplica = z.object({ volume: z.string() });
+
+export class AgentVolumeCalls {
+  readonly #tunnels: Pick<AgentTunnels, "to">;
+  readonly #client: () => Client;
+  /** The delegating operations that are in flight. */
+  readonly #running = new Set<NodeOperationRequest>();
+
+  /** `client` has an administrator's rights. */
+  constructor(tunnels: Pick<AgentTunnels, "to">, client: () => Client) {
+    this.#tunnels = tunnels;
+    this.#client = client;
+  }
+
+  /** Runs an operation on an agent. Undefined if this server has no tunnel to the node. */
+  send(request: NodeOperationRequest): Promise<AsyncIterable<Uint8Array>> | undefined {
+    const tunnel = this.#tunnels.to(request.nodeName);
+    if (tunnel === undefined) return undefined;
+    if (!delegated.has(request.operation)) return operateThrough(tunnel, request);
+    const end = () => {
+      this.#running.delete(request);
+      request.signal.removeEventListener("abort", end);
+    };
+    this.#running.add(request);
+    request.signal.addEventListener("abort", end);
+    async function* untilEnd(body: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+      try {
+        yield* body;
+      } finally {
+        end();
+      }
+    }
+    return operateThrough(tunnel, request).then(untilEnd, (error: unknown) => {
+      end();
+      throw error;
+    });
+  }
+
+  /** Rejects with StatusError 403 unless the agent may make the call. */
+  async authorize(agent: string, call: Pick<NodeOperationRequest, "nodeName" | "operation" | "body">): Promise<void> {
+    const { nodeName, operation, body } = call;
+    if (open.has(operation)) return;
+    const moved = OfMove.safeParse(body).data?.volumeName;
+    for (const running of this.#running) {
+      const isDelegated = running.nodeName === agent && delegated.get(running.operation)?.includes(operation);
+      if (isDelegated && moved !== undefined && OfMove.safeParse(running.body).data?.volumeName === moved) return;
+    }
+    if (operation === "replica-sync" || operation === "replica-stream") {
+      const record = await this.#replicaRecord(OfReplica.safeParse(body).data?.volume);
+      const [holder, standby] = operation === "replica-sync" ? [agent, nodeName] : [nodeName, agent];
+      if (record?.holder === holder && record.standby === standby) return;
+    }
+    const message = `agent "${agent}" may not run the volume operation "${operation}" on node "${nodeName}"`;
+    throw new StatusError(403, "Forbidden", message, {});
+  }
+
+  async #replicaRecord(name: string | undefined) {
+    if (!name) return undefined;
+    try {
+      return replicaRecordOf(await this.#client().get(persistentVolumeKind, { name }));
+    } catch (error) {
+      if (isNotFound(error)) return undefined;
+      throw error;
+    }
+  }
+}

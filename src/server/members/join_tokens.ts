@@ -1,0 +1,63 @@
+/** Creates and checks the tokens with which servers, witnesses and agents join. */
+import type { GrantedToken, JoinTokenRequest } from "../../api/cluster_service.ts";
+import type { Client } from "../../client/client.ts";
+import { rfc3339 } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import type { KeyPair } from "../../env/pki.ts";
+import {
+  bootstrapTokenName,
+  bootstrapTokenNamespace,
+  bootstrapTokenSecret,
+  caHash,
+  formatJoinToken,
+  type JoinRole,
+  joinRolesOf,
+  joinTokenProblem,
+  parseJoinToken,
+  tokenCharacters,
+} from "../../kinds/core/bootstrap_token.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+
+interface TokenOptions extends Pick<Env, "clock"> {
+  /** With an administrator's rights. */
+  readonly client: Client;
+}
+
+export async function createJoinToken(
+  { client, clock, random, authority }: TokenOptions & Pick<Env, "random"> & { readonly authority: KeyPair },
+  { ttlSeconds, description, role }: JoinTokenRequest,
+): Promise<GrantedToken> {
+  const characters = (length: number) => tokenCharacters(length, (count) => random.bytes(count));
+  const [id, secret] = [characters(6), characters(16)];
+  const expiresAt = rfc3339(clock.now() + ttlSeconds * 1000);
+  await client.create(secretKind, bootstrapTokenSecret(id, secret, expiresAt, description, role));
+  return { token: formatJoinToken({ caSha256: caHash(authority.certificatePem), id, secret }), expiresAt };
+}
+
+export interface CheckedToken {
+  /** Throws StatusError 403 if the token is bound to another role. */
+  requireRole(role: JoinRole): void;
+}
+
+/** Rejects with StatusError 401 unless the token is valid. */
+export async function checkJoinToken({ client, clock }: TokenOptions, text: string): Promise<CheckedToken> {
+  const token = parseJoinToken(text);
+  const refused = (why: string) => new StatusError(401, "Unauthorized", why);
+  if (token === undefined) throw refused("this is not a join token: create one with wherry token create");
+  const key = { namespace: bootstrapTokenNamespace, name: bootstrapTokenName(token.id) };
+  const stored = await client.get(secretKind, key).catch((error: unknown) => {
+    if (isNotFound(error)) return undefined;
+    throw error;
+  });
+  const why = joinTokenProblem(stored, token.secret, clock.now());
+  if (why !== undefined) throw refused(`${why}: create a new one with wherry token create`);
+  const roles = joinRolesOf(stored);
+  return {
+    requireRole(role) {
+      if (roles.includes(role)) return;
+      const message = `the token is for the role ${roles.join(" or ")}, not ${role}`;
+      throw new StatusError(403, "Forbidden", `${message}: create one with wherry token create --role ${role}`, {});
+    },
+  };
+}

@@ -1,0 +1,25 @@
+import { expect, test } from "bun:test";
+import { readConfig } from "./config.ts";
+
+const read = (argv: readonly string[], environment: Record<string, string> = {}) =>
+  readConfig({ argv, environment, readYaml: () => undefined, hostName: () => "host", hostAddress: () => "192.0.2.7" });
+
+test("--agent is a flag or a variable, and is off by default", () => {
+  expect([read([]).agent, read(["--agent"]).agent, read([], { WHERRY_AGENT: "true" }).agent]).toEqual([
+    false,
+    true,
+    true,
+  ]);
+  expect(() => read([], { WHERRY_AGENT: "yes" })).toThrow('WHERRY_AGENT "yes" must be true or false');
+});
+
+test("an agent rejects the settings that it would ignore", () => {
+  expect(() => read(["--agent", "--etcd-port", "2379"])).toThrow(
+    "--etcd-port cannot be used with --agent: it applies only to servers",
+  );
+  expect(() => read(["--agent"], { WHERRY_CLUSTER_CIDR: "10.50.0.0/16" })).toThrow(
+    "gets this setting from the servers",
+  );
+  expect(() => read(["--agent", "--disable", "kubelet"])).toThrow("an agent exists to run pods");
+  expect(read(["--agent", "--disable", "ingress", "--pod-network", "wireguard"]).disable).toEqual(["ingress"]);
+});

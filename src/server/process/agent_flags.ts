@@ -1,0 +1,41 @@
+/** The flag `--agent`, and the settings that do not apply to an agent. */
+import { z } from "zod";
+import { ConfigError, type ServerCommand, type Setting } from "./settings.ts";
+
+export const agentSetting: Setting = {
+  name: "agent",
+  value: "",
+  help: "Run a worker node, which has no store, no vote and none of the cluster's keys; needs --server and --token at its first start",
+};
+
+export const agentShape = z
+  .union([z.boolean(), z.enum(["true", "false"]).transform((text) => text === "true")], {
+    error: "must be true or false",
+  })
+  .default(false);
+
+const serverGroups = ["Listeners", "Datastore", "ACME certificates", "Authentication", "Node failure", "Audit log"];
+const serverSettings = ["write-kubeconfig", "recover", "load-balancer-pool", "history-maxage", "history-maxsize"];
+const clusterSettings = ["cluster-cidr", "service-cidr", "service-node-port-range", "cluster-dns", "cluster-domain"];
+
+/** Throws ConfigError if a setting was given that an agent would ignore. */
+export function checkAgentSettings(
+  { groups }: ServerCommand,
+  given: readonly string[],
+  disabled: readonly string[],
+  sourceOf: (name: string) => string,
+): void {
+  const reject = (what: string, why: string) =>
+    new ConfigError(`${what} cannot be used with ${sourceOf("agent")}: ${why}`);
+  const inGroups = groups.filter(({ title }) => serverGroups.includes(title)).flatMap(({ settings }) => settings);
+  for (const name of given) {
+    if (clusterSettings.includes(name)) throw reject(sourceOf(name), "an agent gets this setting from the servers");
+    if (serverSettings.includes(name) || inGroups.some((setting) => setting.name === name))
+      throw reject(sourceOf(name), "it applies only to servers");
+  }
+  for (const part of disabled) {
+    if (part === "kubelet") throw reject(`${sourceOf("disable")} kubelet`, "an agent exists to run pods");
+    if (part === "scheduler" || part === "controllers")
+      throw reject(`${sourceOf("disable")} ${part}`, "it runs only on servers");
+  }
+}

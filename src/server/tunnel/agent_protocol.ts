@@ -1,0 +1,56 @@
+/** What agents and servers exchange. They may be of different releases, so unknown fields are ignored. */
+import { z } from "zod";
+import { dnsLabel } from "../process/settings.ts";
+
+export const agentPaths = {
+  /** POST, with a join token. All other paths need an agent's certificate. */
+  join: "/wherry/v1/agent/join",
+  tunnel: "/wherry/v1/agent/tunnel",
+  sync: "/wherry/v1/agent/sync",
+  certificate: "/wherry/v1/agent/certificate",
+  /** Runs a volume operation on another node. */
+  volumes: "/wherry/v1/agent/volumes",
+  /** Lists and watches all pods, reduced to what NetworkPolicies need. */
+  pods: "/wherry/v1/agent/pods",
+} as const;
+
+/** The value of the Upgrade header. */
+export const tunnelProtocol = "wherry-tunnel/1";
+/** The reason of the Status that rejects the certificate of a removed agent. */
+export const removedReason = "AgentRemoved";
+
+export const AgentSyncRequest = z.object({
+  /** Whether the agent serves Ingresses. If it does not, it loses the right to read their Secrets. */
+  ingress: z.boolean(),
+});
+
+export const AgentJoinRequest = AgentSyncRequest.extend({
+  nodeName: dnsLabel,
+  publicKeyPem: z.string().max(1024),
+});
+export type AgentJoinRequest = z.infer<typeof AgentJoinRequest>;
+
+/** What an agent needs to know of its cluster. Nothing in it is secret. */
+export const AgentSettings = z.object({
+  clusterUid: z.string(),
+  clusterCidr: z.string(),
+  serviceCidr: z.string(),
+  nodePortRange: z.object({ from: z.number(), to: z.number() }),
+  clusterDomain: z.string(),
+  clusterDns: z.string(),
+  podCidr: z.string(),
+  /** Whether the agent may read the Secrets of Ingresses and Gateways. */
+  ingress: z.boolean(),
+  /** The URLs of all servers, sorted. */
+  servers: z.array(z.url()),
+  /** Set by the agent: the URL by which it joined, if no server has that address. */
+  entryPoint: z.url().optional(),
+});
+export type AgentSettings = z.infer<typeof AgentSettings>;
+
+export const AgentVolumeCall = z.object({ nodeName: z.string(), operation: z.string(), body: z.unknown().optional() });
+
+export const AgentCertificate = z.object({ certificatePem: z.string() });
+
+export const AgentGrant = AgentCertificate.extend({ caPem: z.string(), settings: AgentSettings });
+export type AgentGrant = z.infer<typeof AgentGrant>;

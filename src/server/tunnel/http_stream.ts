@@ -1,0 +1,94 @@
+/** An HTTP request as a stream of a tunnel. Request bodies are buffered, and response bodies are streamed. */
+import { z } from "zod";
+import { pullStream } from "../../api/http/streams/pull_stream.ts";
+import { notifyWritten, setResponseAborter } from "../../env/http.ts";
+import type { Tunnel } from "../../protocols/tunnel/tunnel.ts";
+import type { TunnelStream } from "../../protocols/tunnel/tunnel_stream.ts";
+
+const HeaderList = z.array(z.tuple([z.string(), z.string()]));
+
+export const HttpStreamHeader = z.object({
+  /** A server serves "api". An agent serves the others. */
+  type: z.enum(["api", "kubelet", "volumes"]),
+  method: z.string(),
+  /** With the query. */
+  path: z.string().startsWith("/"),
+  headers: HeaderList,
+});
+export type HttpStreamHeader = z.infer<typeof HttpStreamHeader>;
+
+const Reply = z.object({ status: z.int().min(200).max(599), headers: HeaderList });
+
+/** Above the API's own limit, so that the API reports a body that is too large. */
+const maxRequestBytes = 4 * 1024 * 1024;
+const emptyStatuses: ReadonlySet<number> = new Set([204, 205, 304]);
+
+export type TunnelRequestInit = Pick<RequestInit, "method" | "headers" | "body" | "signal">;
+
+/** Like fetch. The request's body must be a string or bytes. Reading the response throws if it is cut short. */
+export async function fetchThrough(
+  tunnel: Tunnel,
+  type: HttpStreamHeader["type"],
+  path: string,
+  { method = "GET", headers, body, signal }: TunnelRequestInit,
+): Promise<Response> {
+  signal?.throwIfAborted();
+  const bytes = typeof body === "string" ? Buffer.from(body) : (body ?? new Uint8Array());
+  if (!(bytes instanceof Uint8Array))
+    throw new TypeError("Cannot send this body: only strings and bytes are supported");
+  const stream = tunnel.open({ type, method, path, headers: [...new Headers(headers)] });
+  const cancel = () => {
+    signal?.removeEventListener("abort", cancel);
+    stream.reset("the request was cancelled");
+  };
+  signal?.addEventListener("abort", cancel);
+  // A failure to write also rejects the reply.
+  stream.write(bytes).then(() => stream.end(), cancel);
+  try {
+    const reply = Reply.parse(await stream.replied);
+    if (emptyStatuses.has(reply.status)) {
+      cancel();
+      return new Response(null, reply);
+    }
+    return new Response(
+      pullStream({ source: stream.chunks(), encode: (chunk) => chunk.bytes, release: cancel }),
+      reply,
+    );
+  } catch (error) {
+    cancel();
+    throw error;
+  }
+}
+
+/** Serves a stream that `fetchThrough` opened. `origin` completes the request's URL. */
+export async function serveHttpStream(
+  { method, path, headers }: HttpStreamHeader,
+  stream: TunnelStream,
+  origin: string,
+  handle: (request: Request) => Promise<Response>,
+): Promise<void> {
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const { bytes } of stream.chunks()) {
+    length += bytes.length;
+    if (length > maxRequestBytes) throw new Error(`the request body is longer than ${maxRequestBytes} bytes`);
+    chunks.push(bytes);
+  }
+  const body = length === 0 ? null : Buffer.concat(chunks);
+  const response = await handle(new Request(origin + path, { method, headers, body, signal: stream.signal }));
+  const reader = response.body?.getReader();
+  const cancel = () => void reader?.cancel().catch(() => undefined);
+  stream.signal.addEventListener("abort", cancel, { once: true });
+  setResponseAborter(response, () => stream.reset("the client does not read the response"));
+  try {
+    stream.reply({ status: response.status, headers: [...response.headers] });
+    while (reader !== undefined && !stream.signal.aborted) {
+      const { done, value } = await reader.read();
+      if (done) return;
+      await stream.write(value);
+    }
+  } finally {
+    cancel();
+    notifyWritten(response);
+  }
+}

@@ -1,0 +1,57 @@
+/** Volume operations as streams of a tunnel: the server's client, and the agent's handler. */
+
+import { z } from "zod";
+import { errorResponse } from "../../api/http/respond.ts";
+import { pullStream } from "../../api/http/streams/pull_stream.ts";
+import { bodyChunks, readBodyText } from "../../env/http.ts";
+import { describeError } from "../../env/log.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { NodeOperationRequest } from "../../kinds/storage/node_operations.ts";
+import type { Tunnel } from "../../protocols/tunnel/tunnel.ts";
+import type { NodeOperations } from "../../volumes/operations/handlers.ts";
+import { AgentVolumeCall } from "./agent_protocol.ts";
+import { fetchThrough } from "./http_stream.ts";
+
+const Call = AgentVolumeCall.extend({ access: z.enum(["admins", "servers"]) });
+const maxStatusBytes = 64 * 1024;
+
+/** The response body of an operation. Rejects with StatusError. */
+export async function operationBody(
+  nodeName: string,
+  responding: Promise<Response>,
+): Promise<AsyncIterable<Uint8Array>> {
+  try {
+    const response = await responding;
+    if (response.ok) return bodyChunks(response.body);
+    throw readStatus(response.status, await readBodyText(response.body, maxStatusBytes));
+  } catch (error) {
+    if (error instanceof StatusError) throw error;
+    throw new StatusError(503, "ServiceUnavailable", `cannot reach node "${nodeName}": ${describeError(error)}`);
+  }
+}
+
+export function operateThrough(
+  tunnel: Tunnel,
+  { nodeName, operation, body, access, signal }: NodeOperationRequest,
+): Promise<AsyncIterable<Uint8Array>> {
+  const init = { method: "POST", body: JSON.stringify({ nodeName, operation, body, access }), signal };
+  return operationBody(nodeName, fetchThrough(tunnel, "volumes", "/", init));
+}
+
+export function operationResponse(body: AsyncIterable<Uint8Array>): Response {
+  return new Response(
+    pullStream({ source: body[Symbol.asyncIterator](), encode: (bytes) => bytes, release: () => undefined }),
+  );
+}
+
+/** Serves a request of `operateThrough`. The server has authorized it. */
+export async function serveOperation(handlers: NodeOperations, request: Request): Promise<Response> {
+  const { body, ...call } = Call.parse(await request.json());
+  try {
+    return operationResponse(handlers.open({ ...call, body, signal: request.signal }));
+  } catch (error) {
+    if (error instanceof StatusError) return errorResponse(error);
+    throw error;
+  }
+}

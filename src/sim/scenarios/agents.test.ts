@@ -1,0 +1,367 @@
+import { expect, test } from "bun:test";
+import type { Client } from "../../client/client.ts";
+import { describeError } from "../../env/log.ts";
+import { bootstrapTokenSecret, type JoinRole } from "../../kinds/core/bootstrap_token.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { type Pod, podKind } from "../../kinds/core/pod.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { ingressKind } from "../../kinds/networking/ingress.ts";
+import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
+import { ConfigError } from "../../server/process/settings.ts";
+import { agentOf, firstServer, fleet, joinToken } from "../fleet.ts";
+import { SharedNetwork, SimulatedNode, type SimulatedNodeOptions } from "../node.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+
+const namespace = "default";
+const mergePatch = "application/merge-patch+json";
+
+function tools(sim: Simulation, server: SimulatedNode) {
+  const { clock } = sim;
+  const now = <T>(work: Promise<T>) => clock.complete(work, 60_000);
+  const admin = (via = server): Client => via.server.client;
+  const until = async (what: string, condition: () => boolean | Promise<boolean>, limitMs = 30_000) => {
+    for (let waitedMs = 0; !(await condition()); waitedMs += 500) {
+      if (waitedMs > limitMs) throw new Error(`not within ${limitMs} ms: ${what}`);
+      await clock.advance(500);
+    }
+  };
+  const peer = { address: "192.0.2.200" };
+  return {
+    now,
+    admin,
+    until,
+    async join(number: number, options?: SimulatedNodeOptions) {
+      const agent = await agentOf(sim, server, number, options);
+      await now(agent.start());
+      await now(agent.server.ready);
+      return agent;
+    },
+    /** The status of a request, with its message if it failed. */
+    outcome: (work: Promise<unknown>) =>
+      now(
+        work.then(
+          () => "ok",
+          (error) => (error instanceof StatusError ? `${error.code} ${error.message}` : describeError(error)),
+        ),
+      ),
+    async run(name: string, nodeName: string, spec: Partial<NonNullable<Pod["spec"]>> = {}, via = server) {
+      const containers = [
+        { name: "main", image: "nginx:1", command: ["sim", "print", `I am ${name}`, "sleep", "99999999"] },
+      ];
+      const metadata = { namespace, name };
+      const nodeSelector = { "kubernetes.io/hostname": nodeName };
+      await now(admin(via).create(podKind, { metadata, spec: { nodeSelector, containers, ...spec } }));
+      await until(
+        `${name} runs`,
+        async () => (await now(admin(via).get(podKind, metadata))).status.phase === "Running",
+      );
+    },
+    async readiness(name: string, via = server) {
+      const { status } = await now(admin(via).get(nodeKind, { name }));
+      return status.conditions?.find(({ type }) => type === "Ready")?.status;
+    },
+    /** As the administrator. */
+    async http(path: string, init: RequestInit = {}, via = server) {
+      const token = new TextDecoder().decode(await via.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
+      const request = new Request(`https://n1:6443${path}`, { ...init, headers: { authorization: `Bearer ${token}` } });
+      return now(via.http.fetch(6443, request, peer));
+    },
+    /** With an agent's certificate, outside its tunnel. */
+    async asAgent(agent: SimulatedNode, path: string) {
+      const certificate = JSON.parse(
+        new TextDecoder().decode(await agent.disk.readFile("/var/lib/wherry/pki/node.crt")),
+      );
+      return now(server.http.fetch(6443, new Request(`https://n1:6443${path}`), { ...peer, certificate }));
+    },
+  };
+}
+
+async function oneServer(sim: Simulation, options?: SimulatedNodeOptions) {
+  const { first, flags } = await firstServer(sim, new SharedNetwork(sim), options);
+  return { server: first, flags, ...tools(sim, first) };
+}
+
+test("agents join at once, get separate pod CIDRs and no secrets, run pods with volumes, and serve their logs", async () => {
+  await simulate(1, async (sim) => {
+    const { server, now, admin, run, http, until } = await oneServer(sim, { images: ["nginx:1", "built:1"] });
+    const agents = await Promise.all([1, 2, 3].map((number) => agentOf(sim, server, number)));
+    await now(Promise.all(agents.map((agent) => agent.start().then(() => agent.server.ready))));
+    const { items } = await now(admin().list(nodeKind));
+    expect(new Set(items.map(({ spec }) => spec.podCIDR)).size).toBe(4);
+    expect(await agents[0]?.disk.list("/var/lib/wherry/pki")).toEqual(["ca.crt", "node.crt", "node.key"]);
+
+    const claim = { namespace, name: "data" };
+    const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+    await now(admin().create(persistentVolumeClaimKind, { metadata: claim, spec }));
+    await run("db", "a1", { volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }] });
+    expect(await now((await http("/api/v1/namespaces/default/pods/db/log")).text())).toBe("I am db\n");
+    expect(await now((await http("/api/v1/nodes/a1/proxy/healthz")).text())).toBe("ok");
+    await run("built", "a2", { containers: [{ name: "main", image: "built:1" }] });
+
+    await now(admin().delete(podKind, { namespace, name: "db" }));
+    await now(admin().delete(persistentVolumeClaimKind, claim));
+    await until(
+      "the volume is gone",
+      async () => (await now(admin().list(persistentVolumeKind))).items.length === 0,
+      60_000,
+    );
+
+    const revision = async () => (await now(admin().list(nodeKind))).resourceVersion;
+    await sim.clock.advance(20_000);
+    const before = await revision();
+    await sim.clock.advance(60_000);
+    expect(await revision()).toBe(before);
+  });
+});
+
+test("an agent reads only what its pods and its proxy need, and writes only its own objects", async () => {
+  await simulate(2, async (sim) => {
+    const { server, now, admin, run, join, outcome, asAgent, until } = await oneServer(sim);
+    const [edge, inner] = [await join(1), await join(2, { flags: ["--disable", "ingress"] })];
+    for (const name of ["own", "other", "tls"])
+      await now(admin().create(secretKind, { metadata: { namespace, name }, stringData: { key: name } }));
+    await run("own", "a1", { volumes: [{ name: "s", secret: { secretName: "own" } }] });
+    await run("other", "n1", {
+      containers: [{ name: "main", image: "nginx:1", env: [{ name: "PASSWORD", value: "hunter2" }] }],
+    });
+    const defaultBackend = { service: { name: "web", port: { number: 80 } } };
+    const tls = [{ hosts: ["shop.example"], secretName: "tls" }];
+    await now(admin().create(ingressKind, { metadata: { namespace, name: "shop" }, spec: { defaultBackend, tls } }));
+    await now(admin().create(networkPolicyKind, { metadata: { namespace, name: "deny" }, spec: { podSelector: {} } }));
+    await sim.clock.advance(2000);
+
+    const read = async (agent: SimulatedNode, name: string, inNamespace = namespace) =>
+      (await outcome(agent.server.client.get(secretKind, { namespace: inNamespace, name }))).slice(0, 3);
+    expect([await read(edge, "own"), await read(edge, "tls"), await read(edge, "other")]).toEqual(["ok", "ok", "403"]);
+    expect([await read(inner, "own"), await read(inner, "tls")]).toEqual(["403", "403"]);
+    expect(await read(edge, `bootstrap-token-${joinToken.id}`, "kube-system")).toBe("403");
+    const { client } = edge.server;
+    for (const list of [() => client.list(secretKind), () => client.list(configMapKind), () => client.list(podKind)])
+      expect(await outcome(list())).toStartWith("403");
+    for (const path of ["/wherry/v1/backup", "/wherry/v1/members", "/wherry/v1/image?name=nginx:2"])
+      expect([path, (await asAgent(edge, path)).status]).toEqual([path, 403]);
+    const pods = await now((await asAgent(edge, "/wherry/v1/agent/pods")).text());
+    expect([pods.includes('"other"'), pods.includes("hunter2")]).toEqual([true, false]);
+    // Under a policy, a pod starts only if the agent can watch all pods.
+    await run("policed", "a2");
+
+    const relabel = { metadata: { labels: { "kubernetes.io/hostname": "n1" } } };
+    expect(await outcome(client.patch(nodeKind, { name: "a1" }, mergePatch, relabel))).toContain("to its own name");
+    expect(await outcome(client.patch(nodeKind, { name: "a2" }, mergePatch, relabel))).toContain(
+      "not allowed to modify",
+    );
+    const storage = { storage: "1Gi" };
+    const accessModes = ["ReadWriteOnce"];
+    const claim = await now(
+      admin().create(persistentVolumeClaimKind, {
+        metadata: { namespace, name: "db" },
+        spec: { accessModes, resources: { requests: storage } },
+      }),
+    );
+    const volumeOn = (node: string) => ({
+      metadata: { name: `on-${node}` },
+      spec: {
+        accessModes,
+        capacity: storage,
+        claimRef: { namespace, name: "db", uid: claim.metadata.uid },
+        local: { path: "/srv/db" },
+        nodeAffinity: {
+          required: {
+            nodeSelectorTerms: [
+              { matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: [node] }] },
+            ],
+          },
+        },
+      },
+    });
+    expect(await outcome(client.create(persistentVolumeKind, volumeOn("a1")))).toContain(
+      "claims that were scheduled to it",
+    );
+    expect(await outcome(client.create(persistentVolumeKind, volumeOn("n1")))).toContain("on its own disk");
+    await now(admin().create(persistentVolumeKind, volumeOn("n1")));
+    expect(await outcome(client.delete(persistentVolumeKind, { name: "on-n1" }))).toContain("on its own disk");
+    expect(await outcome(client.delete(persistentVolumeClaimKind, claim.metadata))).toStartWith("403");
+
+    // The right to read the Secrets of Ingresses can be given up without a token, but not regained.
+    const restart = async (flags: readonly string[]) => {
+      edge.kill();
+      Object.assign(edge.config, { token: undefined, disable: flags });
+      await now(edge.start());
+      await sim.clock.advance(3000);
+    };
+    await restart(["ingress"]);
+    await restart([]);
+    expect(await read(edge, "tls")).toBe("403");
+    edge.kill();
+    Object.assign(edge.config, { token: (await agentOf(sim, server, 3)).config.token });
+    await now(edge.start());
+    await until("the right is back", async () => (await read(edge, "tls")) === "ok");
+  });
+});
+
+test("a join is rejected for a wrong token, role or name, and for a data directory of the other role", async () => {
+  await simulate(3, async (sim) => {
+    const { server, flags, now, admin, join, outcome } = await oneServer(sim);
+    const { sharedNetwork } = server;
+    const tokenFor = async (id: string, role: JoinRole | undefined, expiresAt = "2027-01-01T00:00:00Z") => {
+      await now(admin().create(secretKind, bootstrapTokenSecret(id, joinToken.secret, expiresAt, "", role)));
+      return ["--token", flags[3]?.replace(`.${joinToken.id}.`, `.${id}.`) ?? ""];
+    };
+    let hosts = 10;
+    const start = (name: string, ...more: string[]) => {
+      const address = `192.0.2.${++hosts}`;
+      const node = new SimulatedNode(sim, {
+        name: `host${hosts}`,
+        address,
+        sharedNetwork,
+        flags: [...flags, "--node-name", name, ...more],
+      });
+      return outcome(node.start());
+    };
+    const [witness, agentOnly] = [await tokenFor("witnes", "witness"), await tokenFor("agent1", "agent")];
+    expect(await start("x", ...witness)).toContain("the token is for the role witness, not server");
+    expect(await start("x", ...agentOnly)).toContain("the token is for the role agent, not server");
+    expect(await start("x", "--agent", ...witness)).toContain("the token is for the role witness, not agent");
+    expect(await start("x", "--agent", ...(await tokenFor("expire", "agent", "2025-01-01T00:00:00Z")))).toContain(
+      "has expired",
+    );
+    expect(await start("x", "--agent", "--token", `${flags[3]?.slice(0, -1)}x`)).toContain("the token is unknown");
+    const agent = await join(1, { flags: agentOnly });
+    expect(await start("n1", "--agent")).toContain('a member named "n1"');
+    expect(await start("a1", "--agent")).toContain('an agent named "a1" with a different key');
+    expect(await start("a1")).toContain('an agent named "a1"');
+    await now(admin().create(nodeKind, { metadata: { name: "old" } }));
+    expect(await start("old", "--agent")).toContain("wherry delete node old");
+
+    for (const [node, text] of [
+      [agent, "belongs to an agent"],
+      [server, "belongs to a server"],
+    ] as const) {
+      node.kill();
+      Object.assign(node.config, { agent: !node.config.agent });
+      expect(await outcome(node.start())).toContain(text);
+    }
+  });
+});
+
+test("an agent that is cut off restarts crashed containers, also after its own restart, and then catches up", async () => {
+  await simulate(4, async (sim) => {
+    const { server, now, admin, run, join, until, readiness } = await oneServer(sim);
+    const agent = await join(1);
+    await now(admin().create(secretKind, { metadata: { namespace, name: "login" }, stringData: { key: "value" } }));
+    const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+    await now(admin().create(persistentVolumeClaimKind, { metadata: { namespace, name: "data" }, spec }));
+    await run("db", "a1", {
+      volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }],
+      containers: [
+        {
+          name: "main",
+          image: "nginx:1",
+          envFrom: [{ secretRef: { name: "login" } }],
+          volumeMounts: [{ name: "data", mountPath: "/data" }],
+        },
+      ],
+    });
+    await run("doomed", "a1");
+    const crashAll = async () => {
+      const before = agent.running();
+      for (const id of before) agent.engine.kill(id);
+      await until(
+        "the containers run again",
+        () => agent.running().filter((id) => !before.includes(id)).length === 2,
+        60_000,
+      );
+    };
+
+    server.sharedNetwork.network.partition(["a1"], ["n1"]);
+    await until("the node is lost", async () => (await readiness("a1")) === "Unknown", 40_000);
+    await crashAll();
+    const running = agent.running();
+    agent.kill();
+    await now(agent.start());
+    await sim.clock.advance(10_000);
+    expect(agent.running()).toEqual(running);
+    await crashAll();
+
+    await now(admin().delete(podKind, { namespace, name: "doomed" }, { gracePeriodSeconds: 0 }));
+    server.sharedNetwork.network.heal();
+    await until("the node is back", async () => (await readiness("a1")) === "True", 20_000);
+    await until("the deleted pod has stopped", () => agent.running().length === 1, 40_000);
+    const restarts = async () =>
+      (await now(admin().get(podKind, { namespace, name: "db" }))).status.containerStatuses?.[0]?.restartCount;
+    await until("the restarts are reported", async () => (await restarts()) === 2, 40_000);
+  });
+});
+
+test("an agent learns all servers, fails over, and stays Ready while it reaches any one", async () => {
+  await simulate(5, async (sim) => {
+    const [n1, n2, n3] = await fleet(sim);
+    if (n1 === undefined || n2 === undefined || n3 === undefined) throw new Error("there are three");
+    const { now, run, join, http, readiness } = tools(sim, n1);
+    const { network } = n1.sharedNetwork;
+    await join(1);
+    await sim.clock.advance(2000);
+    expect(await now((await http("/wherry/v1/agents")).json())).toMatchObject({
+      agents: [{ name: "a1", servers: ["n1", "n2", "n3"] }],
+    });
+
+    // The agent's server is cut off from the other servers, but not from the agent.
+    network.partition(["n1"], ["n2", "n3"]);
+    await sim.clock.advance(30_000);
+    await run("one", "a1", {}, n2);
+    network.heal();
+
+    network.partition(["a1"], ["n2", "n3"]);
+    await sim.clock.advance(90_000);
+    expect(await readiness("a1", n2)).toBe("True");
+    expect(await now((await http("/api/v1/namespaces/default/pods/one/log", {}, n3)).text())).toBe("I am one\n");
+    network.heal();
+    await sim.clock.advance(5000);
+
+    n1.cutPower();
+    await sim.clock.advance(15_000);
+    await run("two", "a1", {}, n2);
+    expect(await readiness("a1", n2)).toBe("True");
+  });
+});
+
+test("a removed agent loses its tunnel, its watches and its certificate at once, and exits", async () => {
+  await simulate(6, async (sim) => {
+    const { now, admin, join, http, asAgent, until, outcome } = await oneServer(sim);
+    const agent = await join(1);
+    const watch = (await asAgent(agent, "/api/v1/services?watch=true")).text();
+    expect((await http("/wherry/v1/members/a1", { method: "DELETE" })).status).toBe(200);
+    expect(await sim.clock.complete(watch, 100)).toContain('"kubernetes"');
+    expect((await asAgent(agent, "/api/v1/services")).status).toBe(401);
+    await until("the agent exits", () => agent.failure !== undefined, 2000);
+    expect(agent.failure).toBeInstanceOf(ConfigError);
+    expect(await outcome(agent.start())).toContain("This agent was removed from its cluster");
+
+    await now(admin().delete(nodeKind, { name: "a1" }));
+    await join(2, { flags: ["--node-name", "a1"] });
+    expect((await asAgent(agent, "/api/v1/services")).status).toBe(401);
+  });
+});
+
+test("an agent renews its certificate, and needs a token again only if that has expired", async () => {
+  await simulate(7, async (sim) => {
+    const { now, join, until, outcome } = await oneServer(sim);
+    const agent = await join(1);
+    const certificate = async () => new TextDecoder().decode(await agent.disk.readFile("/var/lib/wherry/pki/node.crt"));
+    const first = await certificate();
+    sim.clock.jumpWallClock(200 * 86_400_000);
+    await until("the renewal", async () => (await certificate()) !== first);
+    agent.kill();
+    Object.assign(agent.config, { token: undefined, server: undefined });
+    sim.clock.jumpWallClock(200 * 86_400_000);
+    await now(agent.start().then(() => agent.server.ready));
+    await sim.clock.advance(1000);
+    agent.kill();
+    sim.clock.jumpWallClock(400 * 86_400_000);
+    expect(await outcome(agent.start())).toContain("has expired");
+  });
+});
