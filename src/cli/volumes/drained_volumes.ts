@@ -22,7 +22,7 @@ export async function waitForVolumesToLeave(cli: Cli, node: string, leftMs: () =
   const { client, clock } = await volumeCluster(cli);
   const { items } = await client.listAll(persistentVolumeKind).catch((error) => {
     // Draining needs no rights on volumes.
-    if (isForbidden(error)) return { items: [] };
+    if (isForbidden(error) || isNotFound(error)) return { items: [] };
     throw error;
   });
   const wait = async (name: string): Promise<string[]> => {

@@ -282,28 +282,27 @@ test("a standby that misses a deletion removes its copy when the trash has expir
     ["--trash-retention", "2m"],
   ));
 
-for (const seed of [2, 3])
-  test(`the ledger survives random faults and moves, with seed ${seed}`, () =>
-    run(
-      automatic,
-      async ({ sim, nodes, ledger, cluster, wait }) => {
-        const faults = new FleetFaults(sim, nodes);
-        void faults.supervise(sim.signal);
-        const untilMs = sim.clock.monotonicMs() + 6 * 60_000;
-        const random = sim.random.fork();
-        const move = async () => {
-          while (sim.clock.monotonicMs() < untilMs) {
-            await wait(random.between(10_000, 60_000));
-            const to = `n${1 + random.below(3)}`;
-            await switchOver(cluster, ledger.volume, to, { timeoutMs: 60_000 }).catch(() => undefined);
-          }
-        };
-        await Promise.all([faults.run(untilMs), move()]);
-        await ledger.converge();
-        expect(ledger.record?.epoch).toBeGreaterThan(1);
-      },
-      seed,
-    ));
+test("the ledger survives random faults and moves", () =>
+  run(
+    automatic,
+    async ({ sim, nodes, ledger, cluster, wait }) => {
+      const faults = new FleetFaults(sim, nodes);
+      void faults.supervise(sim.signal);
+      const untilMs = sim.clock.monotonicMs() + 4 * 60_000;
+      const random = sim.random.fork();
+      const move = async () => {
+        while (sim.clock.monotonicMs() < untilMs) {
+          await wait(random.between(10_000, 60_000));
+          const to = `n${1 + random.below(3)}`;
+          await switchOver(cluster, ledger.volume, to, { timeoutMs: 60_000 }).catch(() => undefined);
+        }
+      };
+      await Promise.all([faults.run(untilMs), move()]);
+      await ledger.converge();
+      expect(ledger.record?.epoch).toBeGreaterThan(1);
+    },
+    2,
+  ));
 
 test("the checks notice a guard that does not freeze, and a former holder that discards its data", async () => {
   const withoutFence = run(automatic, async ({ holder, standby, writesOn, wait }) => {

@@ -19,7 +19,13 @@ export interface VolumeRow {
   readonly lastGoodBackup?: string | undefined;
   readonly lastBackupResult?: string | undefined;
   readonly replication?:
-    | { readonly state: string; readonly standby?: string | undefined; readonly copyAgeSeconds?: number | undefined }
+    | {
+        readonly state: string;
+        readonly standby?: string | undefined;
+        readonly copyAgeSeconds?: number | undefined;
+        /** Why the volume is in this state, or would not fail over. */
+        readonly reason?: string | undefined;
+      }
     | undefined;
   readonly hold?: { readonly operation: string; readonly message: string } | undefined;
 }
@@ -50,6 +56,7 @@ export function volumeRow(volume: Observed<PersistentVolume>, nowMs: number): Vo
     replication: record && {
       state: record.state,
       standby: record.standby,
+      reason: record.reason ?? record.failoverBlocked,
       copyAgeSeconds: ageMs === undefined ? undefined : Math.round(ageMs / 1000),
     },
     hold: hold && { operation: hold.operation, message: describeHold(hold) },

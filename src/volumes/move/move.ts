@@ -1,12 +1,15 @@
 /** Moves a local-path volume to another node. The steps and their failures are in DESIGN.md. */
+
 import { describeError } from "../../env/log.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { localPathLocation } from "../../kinds/storage/local_path.ts";
+import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { checkStoppable, heldError, releaseHold, stopPods, takeHold, updateHold } from "../hold/hold.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
+import { cancelSwitchover, switchOver as switchHolder } from "../replication/switchover.ts";
 import { checkDirectories, checkPodsFit, refusal, volumeArguments } from "./move_checks.ts";
 import { type MoveRecord, moveRecordOf } from "./move_record.ts";
 import { copyLive, copyRest, discardCopy } from "./operations.ts";
@@ -30,6 +33,7 @@ export async function moveVolume(
   const { client, caller, clock } = cluster;
   const { report, force } = options;
   const volume = await client.get(persistentVolumeKind, { name: volumeName });
+  if (isReplicated(volume)) return switchHolder(cluster, volumeName, to, { force, onProgress: report });
   const source = localPathLocation(volume);
   if (source === undefined)
     throw refusal(
@@ -110,6 +114,7 @@ async function finish(cluster: VolumeCluster, volumeName: string, move: MoveReco
 /** Resolves to false if no move holds the volume. Rejects if the volume has already switched to the target. */
 export async function cancelMove(cluster: VolumeCluster, volumeName: string, options: MoveOptions): Promise<boolean> {
   const { client } = cluster;
+  if (await cancelSwitchover(cluster, volumeName)) return true;
   const held = await updateHold(client, volumeName, (hold, volume) => {
     if (hold === undefined) return undefined;
     const move = moveRecordOf(volume);

@@ -54,7 +54,7 @@ export async function preparePromotion(
     throw new Error(
       node === record.holder
         ? `node ${node} already holds volume ${name}`
-        : `node ${record.holder} is running and has the latest data; to move the volume without loss, run "wherry volume move ${name} --to ${node}"`,
+        : `node ${record.holder} is running and has the latest data; to move the volume without loss, run "wherry volume move pv/${name} --to ${node}"`,
     );
   if (status.hasData) return { ...promotion, source: { kind: "data", epoch: status.epoch } };
   if (status.ageMs === undefined) throw new Error(`node ${node} has no complete copy of volume ${name}; ${seeCopies}`);

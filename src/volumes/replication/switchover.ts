@@ -90,14 +90,15 @@ async function moveObstacle(
 
 /**
  * Makes `toNode` the holder. If it is not the standby, it first becomes the standby and receives a full copy while the
- * pods keep running. Then the pods are deleted, and their controllers re-create them on `toNode`.
+ * pods keep running. Then the pods are deleted, and their controllers re-create them on `toNode`. Resolves to
+ * false if it already was the holder.
  */
 export async function switchOver(
   reader: RecordReader,
   volumeName: string,
   toNode: string,
   options: MoveOptions = {},
-): Promise<void> {
+): Promise<boolean> {
   const { client, clock } = reader;
   await client.get(nodeKind, { name: toNode });
   const volume = await client.get(persistentVolumeKind, { name: volumeName });
@@ -111,9 +112,18 @@ export async function switchOver(
     return { ...record, requested: { node: toNode, action: "switchover" } };
   });
   if (requested === undefined) throw new Error(`volume ${volumeName} is not a replicated volume`);
-  if (requested.holder === toNode) return;
+  if (requested.holder === toNode) return false;
   const failure = (record: ReplicaRecord) =>
     record.requested?.node === toNode ? undefined : (record.reason ?? "the move was cancelled");
   const { holder } = await waitForNextEpoch(reader, volumeName, requested.epoch, failure, options);
   if (holder !== toNode) throw new Error(`volume ${volumeName} was taken over by node ${holder} during the move`);
+  return true;
+}
+
+/** Withdraws a requested move. Resolves to false if there is none. Pods that were stopped start again on the holder. */
+export async function cancelSwitchover({ client, clock }: RecordReader, volumeName: string): Promise<boolean> {
+  const withdrawn = await changeRecord(client, volumeName, clock.now(), (record) =>
+    record.requested?.action === "switchover" ? { ...record, requested: undefined } : undefined,
+  );
+  return withdrawn !== undefined;
 }
