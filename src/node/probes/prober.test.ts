@@ -1,0 +1,43 @@
+import { expect, test } from "bun:test";
+import { SimDialer } from "../../sim/devices/host.ts";
+import { SimDocker } from "../../sim/devices/runtime.ts";
+import { simulate } from "../../sim/simulation.ts";
+import type { ObservedContainer } from "../container/runtime.ts";
+import { Prober } from "./prober.ts";
+
+test("a frozen container is not ready, and fails its liveness probe only if it still does not respond when thawed", async () => {
+  await simulate(1, async ({ clock, random }) => {
+    let responds = true;
+    let thawsAtMs: number | undefined;
+    const prober = new Prober({
+      effects: {
+        clock,
+        runtime: new SimDocker({ clock, random }).forCluster("cluster"),
+        http: { fetch: () => Promise.reject(new Error("unused")) },
+        dialer: new SimDialer(() => responds),
+      },
+      lastFrozenMs: () => thawsAtMs && Math.min(thawsAtMs, clock.monotonicMs()),
+      tried() {},
+      changed() {},
+      warning() {},
+      unhealthy() {},
+      lastKnown: () => ({ ready: false, started: true }),
+    });
+    const probe = { tcpSocket: { port: 80 }, periodSeconds: 1, failureThreshold: 2 };
+    const spec = { name: "main", livenessProbe: probe, readinessProbe: probe };
+    const container: ObservedContainer = {
+      ...{ id: "1", sandboxId: "0", pod: { namespace: "shop", name: "db", uid: "u" }, name: "main", attempt: 0 },
+      ...{ state: "running", image: "db", imageId: "db", createdAtMs: clock.now(), labels: {} },
+    };
+    prober.sync([{ spec, container }], "10.42.0.2");
+    await clock.advance(2000);
+    expect(prober.state(container, spec)).toEqual({ started: true, ready: true });
+    responds = false;
+    thawsAtMs = clock.monotonicMs() + 60_000;
+    await clock.advance(60_000);
+    expect(prober.state(container, spec)).toEqual({ started: true, ready: false });
+    await clock.advance(5000);
+    expect(prober.state(container, spec).failed).toEqual({ probe: "liveness" });
+    prober.stop();
+  });
+});
