@@ -5,7 +5,7 @@ import { simulate } from "../../sim/simulation.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import { Prober } from "./prober.ts";
 
-test("a frozen container is not ready, and fails its liveness probe only if it still does not respond when thawed", async () => {
+test("a frozen container is not ready, and can fail its liveness probe only after it is thawed", async () => {
   await simulate(1, async ({ clock, random }) => {
     let responds = true;
     let thawsAtMs: number | undefined;

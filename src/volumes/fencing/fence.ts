@@ -167,7 +167,7 @@ export class Fence {
   #leasedEpoch(name: string): number {
     const { epoch, expiresAtMs } = this.#leases.get(name) ?? noLease;
     if (typeof epoch === "number" && expiresAtMs > this.#options.guard.nowMs()) return epoch;
-    const cause = "the cluster has no quorum, or the volume is failing over to another node";
+    const cause = this.#wanted.has(name) ? "there is no quorum, or the volume is failing over" : "it is not the holder";
     throw notNow(`this node has no lease on volume ${name}: ${cause}`);
   }
 

@@ -7,7 +7,7 @@ export interface GuardOrder {
   readonly podUid: string;
   /** The pod's volumes and their epochs, without white space. The guard only stores it. */
   readonly epochs: string;
-  /** The pod is frozen from this time of `Guard.nowMs` on. With "kill", its processes are killed without running again. */
+  /** The pod is frozen from this time of `Guard.nowMs` on. With "kill", it is killed and never runs again. */
   readonly until: number | "kill";
 }
 

@@ -1,4 +1,4 @@
-/** Tests the real guard on real containers. A file takes the place of the watchdog; test/vm/fencing.ts has a real one. */
+/** Tests the real guard on real containers. A file replaces the watchdog; test/vm/fencing.ts has a real one. */
 import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { randomUUID } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -122,7 +122,7 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
     return { runtime, id, uid: pod.uid, startWriter, written, writes, order };
   }
 
-  test("a pod is frozen when its lease expires, with containers that start later, and thawed by a new lease", async () => {
+  test("a pod is frozen when its lease expires, with later containers, and thawed by a new lease", async () => {
     const { uid, order, startWriter, written, writes } = await startPod();
     const guard = newGuard();
     expect([await guard.canFreeze(uid), await guard.canFreeze(randomUUID())]).toEqual([true, false]);
@@ -146,11 +146,7 @@ describe.skipIf(!hasDocker)("with containers (needs Docker)", () => {
     await guard.enforce(order(0));
     await twoPasses();
     const frozenAt = written();
-    // With cgroups v1, Docker reports that the container is still frozen.
-    await docker
-      .getContainer(id)
-      .unpause()
-      .catch(() => undefined);
+    await docker.getContainer(id).unpause();
     await twoPasses();
     await guard.enforce(order("kill"));
     await until(async () => (await runtime.list()).containers.every(({ state }) => state === "exited"));

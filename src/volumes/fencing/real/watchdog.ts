@@ -9,7 +9,7 @@ const toolTimeoutMs = 3000;
 /** WDIOF_MAGICCLOSE. Without it, a guard that dies would stop the watchdog. */
 const magicClose = 0x100;
 
-/** Resolves with the path of a watchdog that resets the host after `watchdogSeconds`. Loads softdog if there is none. */
+/** Resolves with the path of a watchdog that resets the host after `watchdogSeconds`. Loads softdog if needed. */
 export async function prepareWatchdog(device: string): Promise<string> {
   const unusable = (cause: string) =>
     new Error(

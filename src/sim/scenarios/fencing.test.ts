@@ -1,0 +1,72 @@
+/** Tests the fence of a replicated volume in a cluster of three complete servers. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { replicaRecordOf, replicatedDriver } from "../../kinds/storage/replicated.ts";
+import { storageClassKind } from "../../kinds/storage/storage_class.ts";
+import { fleet } from "../fleet.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
+import { simulate } from "../simulation.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+test("a pod runs through an orderly stop of the leader, and is frozen but not restarted without quorum", async () => {
+  await simulate(3, async (sim) => {
+    const { clock } = sim;
+    const [holder, second, third] = await fleet(sim);
+    if (holder === undefined || second === undefined || third === undefined) throw new Error("a server is missing");
+    const done = <T>(work: Promise<T>) => clock.complete(work, 60_000);
+    const isArmed = async () => {
+      const [volume] = (await done(second.client.list(persistentVolumeKind))).items;
+      return volume !== undefined && replicaRecordOf(volume)?.armed;
+    };
+    const untilArmed = async () => {
+      for (let tries = 0; tries < 60 && !(await isArmed()); tries++) await clock.advance(500);
+      expect(await isArmed()).toBe(true);
+    };
+    const metadata = { namespace: "default", name: "db" };
+    const { client } = holder;
+    await done(
+      client.create(storageClassKind, {
+        metadata: { name: "failover" },
+        provisioner: replicatedDriver,
+        volumeBindingMode: "WaitForFirstConsumer",
+        parameters: { failoverAfter: "10m" },
+      }),
+    );
+    const preference = { matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: [holder.name] }] };
+    const resources = { requests: { storage: "1Gi" } };
+    const claim = { metadata, spec: { storageClassName: "failover", accessModes: ["ReadWriteOnce"], resources } };
+    await done(client.create(persistentVolumeClaimKind, claim));
+    await done(
+      client.create(podKind, {
+        metadata,
+        spec: {
+          affinity: {
+            nodeAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, preference }] },
+          },
+          containers: [{ name: "db", image: "nginx:1", livenessProbe: { tcpSocket: { port: 80 }, periodSeconds: 1 } }],
+          volumes: [{ name: "data", persistentVolumeClaim: { claimName: "db" } }],
+        },
+      }),
+    );
+    await clock.runUntil(() => holder.running().length === 1, 60_000, "the pod");
+    await untilArmed();
+    const containers = holder.running();
+
+    await done(holder.stop());
+    await clock.advance(17_000);
+    expect([await isArmed(), holder.guard.isRunning, holder.engine.frozenPods.size]).toEqual([false, false, 0]);
+    await done(holder.start());
+    await untilArmed();
+
+    holder.sharedNetwork.network.partition([holder.name], [second.name, third.name]);
+    await clock.runUntil(() => holder.engine.frozenPods.size === 1, 15_300, "the freeze");
+    await clock.advance(10_000);
+    holder.sharedNetwork.network.heal();
+    await clock.runUntil(() => holder.engine.frozenPods.size === 0, 20_000, "the thaw");
+    await clock.advance(5000);
+    expect(holder.running()).toEqual(containers);
+  });
+});
