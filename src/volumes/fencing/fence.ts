@@ -301,7 +301,7 @@ export class Fence {
     events.report(volume, "Warning", "FailoverNotArmed", `Automatic failover is off on node ${nodeName}: ${cause}`);
   }
 
-  /** The guard kills the processes of armed volumes. This covers the others, and releases the pod when nothing is left. */
+  /** The guard kills only the pods of armed volumes. This stops the others too, and then forgets the pod. */
   #killSuperseded(): void {
     const { pods, runtime, log } = this.#options;
     for (const { uid, epochs, sandboxIds } of pods.list()) {
