@@ -135,6 +135,10 @@ async function commandLine(): Promise<number> {
     workingDirectory: process.cwd(),
     version,
     runningNode: async () => (await import("./server/process/host.ts")).runningNode(),
+    restoreFiles: {
+      list: async (path) => (await import("./volumes/restore/real/files.ts")).realRestoreFiles.list(path),
+      freeBytes: async (path) => (await import("./volumes/restore/real/files.ts")).realRestoreFiles.freeBytes(path),
+    },
     uninstall: {
       survey: async (node) => (await import("./server/process/uninstall.ts")).surveyHost(node),
       remove: async (node, say) => (await import("./server/process/uninstall.ts")).cleanHost(node, say),

@@ -74,7 +74,7 @@ export function directoryDestination(disk: Disk, path: string): Destination {
 
 async function sizeOf(disk: Disk, path: string): Promise<number> {
   try {
-    const file = await disk.open(path);
+    const file = await disk.open(path, { readOnly: true });
     try {
       return await file.size();
     } finally {
@@ -90,7 +90,7 @@ async function sizeOf(disk: Disk, path: string): Promise<number> {
 /** A file's bytes. Rejects with BackupError when it cannot be read. */
 export async function* readFile(disk: Disk, path: string): AsyncGenerator<Uint8Array> {
   try {
-    const file = await disk.open(path);
+    const file = await disk.open(path, { readOnly: true });
     try {
       for (let offset = 0; ; ) {
         const piece = await file.read(offset, readBytes);

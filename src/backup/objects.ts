@@ -29,11 +29,7 @@ export function objectsOf(
   revision: number | undefined,
   random: Random,
 ): BackedUpNamespace {
-  const at = revision ?? manifest.revision;
-  if (at < manifest.oldestRevision || at > manifest.revision)
-    throw new BackupError(
-      `--revision ${at} is not in this backup, which has revisions ${manifest.oldestRevision} to ${manifest.revision}`,
-    );
+  const at = checkRevision(manifest, revision);
   const keys = new TextDecoder().decode(credentials["encryption.keys"]).trim().split("\n");
   const encryption = new ValueCipher(
     random,
@@ -62,4 +58,20 @@ export function objectsOf(
       `Namespace "${namespace}" did not exist at revision ${at}. The namespaces were: ${[...names].sort().join(", ")}`,
     );
   return { objects: found, volumes };
+}
+
+/** The names of the nodes or namespaces as of `revision` (default: the newest). */
+export function namesIn({ manifest, snapshot }: Backup, plural: "nodes" | "namespaces", revision?: number): string[] {
+  const prefix = `/registry/core/${plural}/`;
+  const heads = headsAt(snapshot, checkRevision(manifest, revision));
+  return heads.flatMap(({ name }) => (name.startsWith(prefix) ? [name.slice(prefix.length)] : []));
+}
+
+function checkRevision(manifest: Backup["manifest"], revision: number | undefined): number {
+  const at = revision ?? manifest.revision;
+  if (at < manifest.oldestRevision || at > manifest.revision)
+    throw new BackupError(
+      `--revision ${at} is not in this backup, which has revisions ${manifest.oldestRevision} to ${manifest.revision}`,
+    );
+  return at;
 }

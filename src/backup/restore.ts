@@ -21,6 +21,8 @@ export interface RestoreOptions {
   readonly dataDir: string;
   /** Undefined: the newest. */
   readonly revision?: number | undefined;
+  /** More files for the data directory, by name. They are durable before the store is. */
+  readonly files?: Readonly<Record<string, Uint8Array>>;
 }
 
 export interface Restored {
@@ -68,6 +70,8 @@ export async function restoreBackup(backup: Backup, options: RestoreOptions, env
     await disk.makeDirectory(`${dataDir}/pki`);
     for (const file of credentialFiles)
       await disk.writeFileAtomic(`${dataDir}/pki/${file}`, credentials[file], { mode: 0o600 });
+    for (const [name, content] of Object.entries(options.files ?? {}))
+      await disk.writeFileAtomic(`${dataDir}/${name}`, content, { mode: 0o600 });
     // Who this server is to others: a new one, for the old one may still be somewhere.
     const identity = await loadPeerIdentity(env.pki, "restored", { ...env, dataDir });
     const [making, directory] = [`${dataDir}/store.restoring`, `${dataDir}/store`];

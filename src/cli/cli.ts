@@ -12,6 +12,7 @@ import type { TcpServer } from "../env/tcp_server.ts";
 import type { Terminal } from "../env/terminal.ts";
 import type { KindRegistry } from "../kinds/registry.ts";
 import type { Restic } from "../volumes/backup/restic.ts";
+import type { RestoreFiles } from "../volumes/restore/files.ts";
 import type { ApiConnection } from "./client/api_connection.ts";
 
 /** All I/O that a command can do. main.ts passes the real implementations, and tests pass fakes. */
@@ -40,6 +41,8 @@ export interface CliEnv {
   readonly version: string;
   /** The data directory of the node on this host, if a trusted one is running. */
   runningNode(): Promise<string | undefined>;
+  /** Used to check the free space before a cluster is restored on this host. */
+  readonly restoreFiles?: Pick<RestoreFiles, "list" | "freeBytes">;
   /** Removes a node from this host. main.ts supplies it, because the CLI may not import the server. */
   readonly uninstall: Uninstall;
 }

@@ -5,8 +5,8 @@
  * everything else.
  */
 export interface Disk {
-  /** Opens for reading and writing. `create: "new"` fails with EEXIST, `true` creates when absent (mode 0600). */
-  open(path: string, options?: { readonly create?: boolean | "new" }): Promise<DiskFile>;
+  /** Opens for writing too, unless `readOnly`. `create: "new"` fails with EEXIST, `true` creates (mode 0600). */
+  open(path: string, options?: { readonly create?: boolean | "new"; readonly readOnly?: boolean }): Promise<DiskFile>;
   /** The whole file. ENOENT when absent. */
   readFile(path: string): Promise<Uint8Array>;
   /** Replaces `path` atomically and durably: temporary file (mode 0600), sync, rename, sync of the directory. */

@@ -28,6 +28,7 @@ import { startRejoining } from "./rejoining.ts";
 import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
 import { startReplicaController } from "./volumes/start_replication.ts";
+import { resumeClusterRestore } from "./volumes/start_restore.ts";
 import { openVolumeOperations } from "./volumes/start_volumes.ts";
 
 export type { Server };
@@ -101,6 +102,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
     lifecycle.run("etcd's certificates", port.renewing);
   }
 
+  await resumeClusterRestore(api.admin, operations.caller, config, env, lifecycle);
   startReencryption(api, datastore, env, lifecycle);
   startScheduledBackups(api, datastore, operations.caller, config, env, lifecycle);
   startAlerts(api, datastore, kubelets, config, env, lifecycle);

@@ -15,6 +15,7 @@ import type { Restic } from "../volumes/backup/restic.ts";
 import type { Guard } from "../volumes/fencing/guard.ts";
 import type { DirectoryCopies } from "../volumes/move/directory_copies.ts";
 import type { Pool } from "../volumes/pool/pool.ts";
+import type { RestoreFiles } from "../volumes/restore/files.ts";
 import type { ApiPortEnv } from "./api/api_port.ts";
 import type { KubeletsEnv } from "./api/kubelets.ts";
 import type { EmbeddedDatastoreEnv } from "./datastore/embedded_datastore.ts";
@@ -30,6 +31,8 @@ export interface ServerEnv extends ApiPortEnv, KubeletsEnv, EmbeddedDatastoreEnv
   /** Absent where no program can be run, as in the simulator. */
   readonly restic?: Restic;
   readonly freezer?: Freezer;
+  /** Absent where `restic` is. */
+  readonly restoreFiles?: RestoreFiles;
   readonly podNetwork: PodNetwork;
   /** Freezes the pods of volumes whose lease has expired. */
   readonly guard: Guard;

@@ -11,6 +11,8 @@ import type { DockerVolumes } from "../node/image_volumes/docker_volumes.ts";
 import { startAgent } from "../server/agent/agent.ts";
 import { type Config, readConfig } from "../server/process/config.ts";
 import { type Server, startServer } from "../server/server.ts";
+import type { Restic } from "../volumes/backup/restic.ts";
+import type { RestoreFiles } from "../volumes/restore/files.ts";
 import { SimulatedDisk } from "./devices/disk.ts";
 import { SimGuard } from "./devices/guard.ts";
 import { SimDialer, SimPodFiles, SimPower, simHostInfo } from "./devices/host.ts";
@@ -85,6 +87,8 @@ export class SimulatedNode {
   isPowered = true;
   /** The simulated engine has no volumes. A test that needs them sets this before `start`. */
   dockerVolumes: DockerVolumes | undefined;
+  /** The simulator has no restic. A test that restores volumes sets this before `start`. */
+  restoring: { readonly restic: Restic; readonly restoreFiles: RestoreFiles } | undefined;
   readonly policies = new SimPolicies();
   readonly files = new SimPodFiles();
   readonly plugins: SimPlugins;
@@ -193,7 +197,7 @@ export class SimulatedNode {
       throw new Error(`The node ${this.name} was killed while it started`);
     });
     killed.catch(() => undefined);
-    const { dockerVolumes } = this;
+    const { dockerVolumes, restoring } = this;
     let server: Server;
     try {
       const starting = (this.config.agent ? startAgent : startServer)(this.config, {
@@ -222,6 +226,10 @@ export class SimulatedNode {
         podFiles: lifetime.bind(this.files),
         plugins: lifetime.bind(this.plugins),
         pool: lifetime.bind(this.pool),
+        ...(restoring && {
+          restic: { ...restoring.restic, open: (...args) => lifetime.bind(restoring.restic.open(...args)) },
+          restoreFiles: lifetime.bind(restoring.restoreFiles),
+        }),
         storageDirectories: lifetime.bind(this.folders),
         dialer: lifetime.bind(this.#dialer),
         openEtcdStore: () => Promise.reject(new Error("There is no gRPC in the simulator")),

@@ -14,47 +14,121 @@ import type { Cli } from "../cli.ts";
 import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
 import { findObject } from "../client/object.ts";
 import { ExitError, formatError } from "../errors.ts";
-import { VolumeRestore } from "./restore_volumes.ts";
-import type { Claim, Volume } from "./restored_claims.ts";
+import type { DataRestore } from "./restore_data.ts";
+import { readVolumeState, VolumeRestore } from "./restore_volumes.ts";
+import { type Claim, planRestoredClaim, type Volume } from "./restored_claims.ts";
+
+export interface NamespaceRestoreOptions {
+  /** Absent if no volume data is restored. */
+  readonly data?: DataRestore | undefined;
+  readonly newName?: string | undefined;
+  /** Also replace the data of claims that exist. */
+  readonly inPlace?: boolean | undefined;
+  readonly allowEmpty?: boolean | undefined;
+}
 
 /** Creates the objects that are missing, and leaves the others as they are. Exits with 1 if that is incomplete. */
 export async function restoreNamespace(
   cli: Cli,
   backup: Backup,
-  namespace: string,
+  original: string,
   revision: number | undefined,
+  options: NamespaceRestoreOptions = {},
 ): Promise<void> {
   const { api } = await cli.session();
-  const backedUp = objectsOf(backup, namespace, revision, cli.env.random);
-  const found = restorableObjects(backedUp.objects);
-  const claimNames = new Set(found.filter(isClaim).map(nameOf));
+  const { data, newName: namespace = original, inPlace = false, allowEmpty = false } = options;
+  const backedUp = objectsOf(backup, original, revision, cli.env.random);
+  const restorable = restorableObjects(backedUp.objects).map((each) => inNamespace(each, original, namespace));
+  const claimNames = new Set(restorable.filter(isClaim).map(nameOf));
   // Sound: stored objects were validated against their kinds' schemas.
-  const claims = backedUp.objects
+  const saved = backedUp.objects
     .filter((each) => isClaim(each) && claimNames.has(nameOf(each)))
     .map(({ object }) => object as unknown as Claim);
   const volumes = backedUp.volumes.map(({ object }) => object as unknown as Volume);
+  const clusterUid = namespace === original ? backup.manifest.clusterUid : undefined;
   await checkNotTerminating(api, namespace);
-  const storage = new VolumeRestore(cli, api, namespace);
-  await storage.reserve({ manifest: backup.manifest, claims, volumes });
+
+  // The data comes before any workload, because a StatefulSet would create its missing claim with an empty volume.
+  const done = new Set<RestorableObject | undefined>();
   let failed = false;
-  for (const each of found) {
-    const name = `${each.plural}/${nameOf(each)}`;
-    const claim = isClaim(each) ? claims.find(({ metadata }) => metadata.name === nameOf(each)) : undefined;
-    const object = claim === undefined ? each.object : storage.claimToCreate(each.object, claim);
-    if (object === undefined) continue;
-    try {
-      await create(api, namespace, { ...each, object });
-      await cli.print(`${name} restored`);
-    } catch (error) {
-      if (isAlreadyExists(error)) {
-        await cli.print(`${name} already exists, unchanged`);
+  if (data !== undefined) {
+    const first = restorable.find(({ plural }) => plural === "namespaces");
+    if (first !== undefined && !(await createAndReport(cli, api, namespace, first))) throw new ExitError(1);
+    done.add(first);
+    const { state, existing } = await readVolumeState(api, namespace, { clusterUid, claims: saved, volumes });
+    for (const claim of saved.filter((each) => data.hasData(each))) {
+      const { name } = claim.metadata;
+      const current = existing.find(({ metadata }) => metadata.name === name);
+      const { action } = planRestoredClaim(claim, state);
+      const survives = namespace === original && (action === "rebind" || action === "recreate");
+      // A claim without a volume has no data to replace.
+      const hasVolume = state.present?.some(({ metadata }) => metadata.name === current?.spec.volumeName) ?? false;
+      if (!inPlace && (hasVolume || (current === undefined && survives))) {
+        await cli.warn(`persistentvolumeclaims/${name} keeps the data that it has. To replace it, add --in-place`);
         continue;
       }
-      failed = true;
-      await cli.warn(formatError(error, `${name} could not be restored`));
+      await data.restoreClaim(claim, volumes, { namespace, name, inPlace: true });
+      done.add(restorable.find((each) => isClaim(each) && nameOf(each) === name));
+      claimNames.delete(name);
     }
+    for (const { metadata } of inPlace ? saved.filter((each) => !data.hasData(each)) : [])
+      await cli.warn(
+        `WARNING: the backup has NO DATA for persistentvolumeclaims/${metadata.name}, so none was replaced`,
+      );
+    failed = !(await data.restoreImages(backedUp.objects));
+  }
+
+  const found = restorable.filter((each) => !done.has(each));
+  const claims = saved
+    .filter(({ metadata }) => claimNames.has(metadata.name))
+    .map((claim) => ({ ...claim, metadata: { ...claim.metadata, namespace } }));
+  const storage = new VolumeRestore(cli, api, namespace);
+  await storage.reserve({ clusterUid, claims, volumes }, allowEmpty);
+  for (const each of found) {
+    const claim = isClaim(each) ? claims.find(({ metadata }) => metadata.name === nameOf(each)) : undefined;
+    const object = claim === undefined ? each.object : storage.claimToCreate(each.object, claim);
+    if (object !== undefined && !(await createAndReport(cli, api, namespace, { ...each, object }))) failed = true;
   }
   if (!(await storage.finish()) || failed) throw new ExitError(1);
+}
+
+/** Returns false if the object neither exists nor could be created. */
+async function createAndReport(
+  cli: Cli,
+  api: ApiConnection,
+  namespace: string,
+  each: RestorableObject,
+): Promise<boolean> {
+  const name = `${each.plural}/${nameOf(each)}`;
+  try {
+    await create(api, namespace, each);
+    await cli.print(`${name} restored`);
+  } catch (error) {
+    if (!isAlreadyExists(error)) {
+      await cli.warn(formatError(error, `${name} could not be restored`));
+      return false;
+    }
+    await cli.print(`${name} already exists, unchanged`);
+  }
+  return true;
+}
+
+/** Moves an object to another namespace. References to the old one are changed only in role bindings. */
+function inNamespace({ plural, object }: RestorableObject, from: string, to: string): RestorableObject {
+  if (from === to) return { plural, object };
+  const metadata = isRecord(object.metadata) ? object.metadata : {};
+  if (plural === "namespaces") {
+    const labels = { ...(isRecord(metadata.labels) ? metadata.labels : {}), "kubernetes.io/metadata.name": to };
+    return { plural, object: { ...object, metadata: { ...metadata, name: to, labels } } };
+  }
+  const moved = { ...object, metadata: { ...metadata, namespace: to } };
+  if (plural === "services" && isRecord(object.spec) && object.spec.clusterIP !== "None")
+    return { plural, object: { ...moved, spec: withoutAllocatedAddresses(object.spec) } };
+  if (plural !== "rolebindings" || !Array.isArray(object.subjects)) return { plural, object: moved };
+  const subjects = object.subjects.map((subject: unknown) =>
+    isRecord(subject) && subject.namespace === from ? { ...subject, namespace: to } : subject,
+  );
+  return { plural, object: { ...moved, subjects } };
 }
 
 const isClaim = ({ plural }: RestorableObject) => plural === "persistentvolumeclaims";

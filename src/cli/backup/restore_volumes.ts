@@ -1,5 +1,4 @@
 /** The volumes of a namespace that is being restored: reserves the surviving ones, and reports on the others. */
-import type { Backup } from "../../backup/archive.ts";
 import type { AnyRecord } from "../../backup/restored_objects.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -19,9 +18,37 @@ import { type Claim, type ClaimPlan, locationOf, planRestoredClaim, type Volume 
 const bindTimeoutMs = 30_000;
 
 export interface BackedUpStorage {
-  readonly manifest: Backup["manifest"];
+  /** Undefined if the namespace is restored under a new name, which must not take over the original's storage. */
+  readonly clusterUid: string | undefined;
   readonly claims: readonly Claim[];
   readonly volumes: readonly Volume[];
+}
+
+export async function readVolumeState(api: ApiConnection, namespace: string, { clusterUid, volumes }: BackedUpStorage) {
+  const [present, existing, nodes, system] = await Promise.all([
+    readList(api, persistentVolumeKind, undefined).catch(ifForbidden),
+    readList(api, persistentVolumeClaimKind, namespace),
+    readList(api, nodeKind, undefined).catch(ifForbidden),
+    readObject(api, namespaceKind, undefined, "kube-system").catch(ifForbidden),
+  ]);
+  const state = {
+    backedUp: volumes,
+    present,
+    nodes: nodes?.map(({ metadata }) => metadata.name) ?? [],
+    isSameCluster: clusterUid !== undefined && system?.metadata.uid === clusterUid,
+  };
+  return { state, existing };
+}
+
+/** An empty volume must not pass for the restored one, so the claim waits unless the user allows it. */
+function withoutEmptyVolume(claim: Claim, plan: ClaimPlan): ClaimPlan {
+  const { volumeName } = claim.spec;
+  if (plan.action !== "provision" || !volumeName) return plan;
+  return {
+    action: "hold",
+    volumeName,
+    why: `${plan.why}, and NO DATA for it was restored from the backup. If it was deleted recently, "wherry undelete pvc ${claim.metadata.name} --replace" brings its data back`,
+  };
 }
 
 export class VolumeRestore {
@@ -42,25 +69,16 @@ export class VolumeRestore {
    * Reserves every surviving volume before any claim is created, so that no other claim can take one. A reservation
    * names the claim but no UID, so an interrupted restore can be repeated.
    */
-  async reserve({ manifest, claims, volumes }: BackedUpStorage): Promise<void> {
+  async reserve(storage: BackedUpStorage, allowEmpty: boolean): Promise<void> {
+    const { claims } = storage;
     if (claims.length === 0) return;
     const api = this.#api;
-    const [present, existing, nodes, system] = await Promise.all([
-      readList(api, persistentVolumeKind, undefined).catch(ifForbidden),
-      readList(api, persistentVolumeClaimKind, this.#namespace),
-      readList(api, nodeKind, undefined).catch(ifForbidden),
-      readObject(api, namespaceKind, undefined, "kube-system").catch(ifForbidden),
-    ]);
-    this.#present = present ?? [];
-    const state = {
-      backedUp: volumes,
-      present,
-      nodes: nodes?.map(({ metadata }) => metadata.name) ?? [],
-      isSameCluster: system?.metadata.uid === manifest.clusterUid,
-    };
+    const { state, existing } = await readVolumeState(api, this.#namespace, storage);
+    this.#present = state.present ?? [];
     for (const claim of claims) {
       const { name } = claim.metadata;
-      const plan = planRestoredClaim(claim, state);
+      const planned = planRestoredClaim(claim, state);
+      const plan = allowEmpty ? planned : withoutEmptyVolume(claim, planned);
       const current = existing.find(({ metadata }) => metadata.name === name);
       if (current !== undefined && !isWaitingFor(current, plan)) continue;
       this.#plans.set(name, plan);
@@ -139,7 +157,9 @@ export class VolumeRestore {
     for (const [name, plan] of this.#plans) {
       const claim = `persistentvolumeclaims/${name}`;
       if (plan.action === "provision")
-        await cli.warn(`${claim} gets a new volume, which is empty: ${plan.why}. Backups do not contain volume data`);
+        await cli.warn(
+          `${claim} gets a new volume, which is empty: ${plan.why}. No data for it was restored from the backup`,
+        );
       if (plan.action === "hold") {
         isComplete = false;
         const target = `pvc ${name} -n ${this.#namespace}`;
@@ -148,7 +168,7 @@ export class VolumeRestore {
             ? `Choose one with: wherry patch ${target} -p '{"spec":{"volumeName":"NAME"}}'`
             : `It waits for ${plan.volumeName}: provide or free that volume and restore again`;
         await cli.warn(
-          `error: ${claim} has no volume: ${plan.why}. ${next}. To start empty instead, delete the claim and apply its manifest`,
+          `error: ${claim} has no volume: ${plan.why}. ${next}. To start empty instead, delete the claim, and apply its manifest or restore again with --allow-empty`,
         );
       }
       if (plan.action !== "rebind" && plan.action !== "recreate") continue;
@@ -156,7 +176,7 @@ export class VolumeRestore {
       reserved.add(volume.metadata.name);
       if (!(await this.#awaitBinding(volume, claim))) isComplete = false;
       else if (plan.action === "rebind")
-        await cli.warn(`${claim} is bound to its volume ${volume.metadata.name} again`);
+        await cli.warn(`${claim} is bound to its volume ${volume.metadata.name} again, with the data that it has now`);
       else
         await cli.warn(
           `${claim} is bound to its volume ${volume.metadata.name}, which was re-created from the backup: check that the data is still in ${locationOf(volume)}`,

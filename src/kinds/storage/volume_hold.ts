@@ -47,10 +47,10 @@ export function describeHold({ operation, reason, finish, cancel }: VolumeHold):
 }
 
 /**
- * True while `wherry volume move` or `adopt` holds the volume. The API then allows its node affinity and local path to
+ * True while a move, an adoption or a restore holds the volume. The API then allows its node affinity and local path to
  * change, and the scheduler assigns none of its pods.
  */
 export function isRelocating(volume: Annotated): boolean {
   const operation = holdOf(volume)?.operation;
-  return operation === "move" || operation === "adopt";
+  return operation === "move" || operation === "adopt" || operation === "restore";
 }

@@ -20,6 +20,7 @@ import {
   type Recorded,
   recordsOf,
   setLastPod,
+  unavailableSlots,
 } from "./records.ts";
 
 export interface ImageVolumesOptions extends Pick<Env, "clock" | "random" | "log"> {
@@ -171,8 +172,13 @@ export class ImageVolumes {
   async #assign(pod: Observed<Pod>, service: ComposeService, paths: readonly string[]): Promise<MountedVolume[]> {
     const { client, docker, nodeName } = this.#options;
     const { uid } = pod.metadata;
+    // This is read first, so that a volume that becomes available in between is among the records.
+    const unavailable = await unavailableSlots(client, service);
     const records = (await recordsOf(client, service, nodeName)).filter(({ isLive }) => isLive);
-    const slot = (await this.#chooseSlot(records, uid)) ?? this.#newSlot();
+    const chosen = await this.#chooseSlot(records, uid);
+    const [obstacle] = chosen === undefined ? unavailable.values() : [unavailable.get(chosen)];
+    if (obstacle !== undefined) throw new RuntimeError("Unknown", `waiting for the image's volume at ${obstacle}`);
+    const slot = chosen ?? this.#newSlot();
     const own = records.filter((record) => record.slot === slot);
     await ensureRecreateStrategy(client, service);
     for (const record of own) if (record.lastPod !== uid) await setLastPod(client, record, uid);

@@ -16,6 +16,7 @@ import {
   lastPodAnnotation,
 } from "../../kinds/storage/image_volumes.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
+import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 
 export interface Recorded extends ImageVolume {
   readonly volume: Observed<PersistentVolume>;
@@ -41,6 +42,30 @@ export async function recordsOf(client: Client, service: ComposeService, node: s
     const lastPod = volume.metadata.annotations?.[lastPodAnnotation];
     return [{ ...record, volume, lastPod, isLive: isClaimed(volume) && hasClaim }];
   });
+}
+
+/**
+ * The slots of a service, on any node, that must not be mounted now, each with the reason. A restore holds a volume
+ * while it replaces its data, and creates a claim without a volume if it has no data for it.
+ */
+export async function unavailableSlots(client: Client, service: ComposeService): Promise<Map<string, string>> {
+  const labelSelector = `${imageVolumeKey},${composeProjectLabel}=${service.project}`;
+  const claims = await client.list(persistentVolumeClaimKind, { namespace: service.namespace, labelSelector });
+  const { items } = await client.list(persistentVolumeKind, { labelSelector });
+  const slots = new Map<string, string>();
+  for (const claim of claims.items) {
+    const record = imageVolumeOf(claim);
+    if (record === undefined || !isSameService(record, service) || claim.metadata.deletionTimestamp) continue;
+    const volume = items.find(({ metadata }) => metadata.name === claim.spec.volumeName);
+    const hold = volume && holdOf(volume);
+    if (hold !== undefined) slots.set(record.slot, `${record.path}: ${describeHold(hold)}`);
+    else if (volume === undefined)
+      slots.set(
+        record.slot,
+        `${record.path}: its volume is missing. To start empty, delete the claim ${claim.metadata.name}`,
+      );
+  }
+  return slots;
 }
 
 /** The names of all recorded Docker volumes of a node. */

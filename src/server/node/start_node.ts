@@ -60,6 +60,7 @@ export async function startNode(
     handlers,
     caller,
     clock: env.clock,
+    clusterUid: access.clusterUid,
     config,
     env,
     runtime,

@@ -12,6 +12,7 @@ import { ingressFlags } from "./ingress_flags.ts";
 import { type NetworkSettings, networkFlagShapes, networkFlags, networkSettingsOf } from "./network_flags.ts";
 import { nodeFlagShapes, nodeFlags, nodeSettingsOf } from "./node_flags.ts";
 import { isReachable } from "./reachable_address.ts";
+import { restoreArgumentsOf, restoreFlagShapes, restoreFlags } from "./restore_flags.ts";
 import {
   absolutePath,
   ConfigError,
@@ -120,6 +121,7 @@ export const upCommand: ServerCommand = {
           value: "MODE",
           help: "Disaster recovery; may lose recent writes.\nsnapshot: start a single-server cluster from the intact part of a corrupt store\nmajority: continue as a one-server cluster after quorum is permanently lost",
         },
+        ...restoreFlags,
       ],
     },
     {
@@ -315,6 +317,7 @@ const Settings = z.strictObject({
     .transform((text) => (/^\d{1,5}d$/.test(text) ? Number.parseInt(text, 10) * 86_400_000 : periodMs(text)))
     .pipe(z.number({ error: "must be a duration such as 12h or 7d, or 0 to turn the trash off" })),
   recover: z.enum(["snapshot", "majority"], { error: "must be snapshot or majority" }).optional(),
+  ...restoreFlagShapes,
   "store-reads": z.enum(["quorum", "lease"], { error: "must be quorum or lease" }).optional(),
   "encrypt-resources": listed
     .pipe(
@@ -394,6 +397,8 @@ export interface Config extends NetworkSettings {
   readonly storeReads: "quorum" | "lease";
   /** What becomes of a store that is damaged and alone, or of one whose majority is lost; absent: the start is refused, or waits. */
   readonly recover?: "snapshot" | "majority" | undefined;
+  /** The arguments of the `wherry restore` that runs if the data directory has no store. */
+  readonly restore?: readonly string[] | undefined;
   readonly tokenAuthFile: string | undefined;
   /** People who sign in elsewhere: see api/authentication/oidc_users.ts. */
   readonly oidc: (Omit<OidcSettings, "caPem"> & { readonly caFile: string | undefined }) | undefined;
@@ -508,6 +513,7 @@ export function readConfig(sources: ConfigSources): Config {
     trashRetentionMs: values["trash-retention"],
     storeReads: values["store-reads"] ?? "quorum",
     recover: values.recover,
+    restore: restoreArgumentsOf(values, sourceOf),
     encryptResources: values["encrypt-resources"].map((name) => {
       const [plural = "", ...group] = name.split(".");
       return { group: group.join("."), plural };
@@ -557,9 +563,10 @@ function datastoreOf(
     server: "to add a server, start it with the same --datastore-endpoint",
     "etcd-port": "connect etcd clients to the external etcd directly",
     recover: "restore an external etcd with etcdctl snapshot restore",
+    restore: "a backup is restored into the embedded store",
     "store-reads": "an external etcd confirms reads itself",
   };
-  for (const name of ["server", "etcd-port", "recover", "store-reads"] as const)
+  for (const name of ["server", "etcd-port", "recover", "restore", "store-reads"] as const)
     if (values[name] !== undefined)
       throw new ConfigError(`${sourceOf(name)} cannot be used with ${given}: ${clashes[name]}`);
   const [caFile, certFile, keyFile] = files.map((name) => values[name]);

@@ -111,6 +111,8 @@ export interface SettingSources {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Reads and parses the YAML file. Throws when it cannot be read. */
   readonly readYaml: (path: string) => unknown;
+  /** Values that replace the built-in defaults. */
+  readonly defaults?: Readonly<Record<string, string>>;
 }
 
 export function variableOf(name: string): string {
@@ -125,6 +127,7 @@ function unknownSetting(of: ServerCommand, given: string, shown: string): Config
 const repeatable: ReadonlySet<string> = new Set([
   "disable",
   "dns-forward",
+  "restore-map-node",
   "load-balancer-pool",
   "ingress-trusted-proxies",
   "ingress-proxy-protocol-from",
@@ -186,9 +189,13 @@ export function readSettings<T>(
   const variables = fromEnvironment(of, sources.environment);
   const path = flags.config ?? variables.config;
   const file = typeof path === "string" ? fromFile(of, path, sources.readYaml) : {};
-  const merged: Record<string, unknown> = { ...file, ...variables, ...flags };
+  const merged: Record<string, unknown> = { ...sources.defaults, ...file, ...variables, ...flags };
   const sourceOf = (name: string) =>
-    name in flags ? `--${name}` : name in variables ? variableOf(name) : `"${name}" in ${String(path)}`;
+    name in flags
+      ? `--${name}`
+      : name in variables
+        ? variableOf(name)
+        : `"${name}" in ${name in file ? String(path) : "the restored backup"}`;
   const parsed = schema.safeParse(merged);
   if (parsed.success) return { values: parsed.data, given: Object.keys(merged), sourceOf };
   const texts = parsed.error.issues.map((issue) => {

@@ -41,6 +41,8 @@ const ownEntries = [
   "proxy",
   "public-images.json",
   "pulled-images.json",
+  "restore-plan.json",
+  "restored-settings.json",
   "store",
   trashIndexName,
   "wireguard.key",

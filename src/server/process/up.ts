@@ -1,9 +1,13 @@
 /** `wherry up`: reads the settings, creates the real I/O implementations and passes them to startServer or startAgent. */
 
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parse as parseYaml } from "yaml";
+import { restoredSettingsFile } from "../../backup/restored_settings.ts";
+import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { realEnv } from "../../env/real/env.ts";
@@ -32,11 +36,13 @@ import { countFlows, readKernelFlows } from "../../proxy/dataplane/conntrack/flo
 import { connectProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { bootedPath } from "../../proxy/dataplane/systemd_scope.ts";
+import { containsStore } from "../../store/recovery/recovery.ts";
 import { dockerFreezer } from "../../volumes/backup/real/freezer.ts";
 import { lazyRestic } from "../../volumes/backup/real/lazy_restic.ts";
 import { GuardProcess, guardDirectory } from "../../volumes/fencing/real/guard_process.ts";
 import { prepareWatchdog } from "../../volumes/fencing/real/watchdog.ts";
 import { BtrfsPool } from "../../volumes/pool/real/btrfs_pool.ts";
+import { realRestoreFiles } from "../../volumes/restore/real/files.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import type { Server } from "../running_server.ts";
 import { type Config, readConfig, upCommand } from "./config.ts";
@@ -50,6 +56,7 @@ import {
   waitForAddress,
   waitForAddressChange,
 } from "./host.ts";
+import { readRestoredSettings } from "./restore_flags.ts";
 import { ConfigError, serverHelp } from "./settings.ts";
 
 /**
@@ -97,6 +104,21 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     if (!(error instanceof DataDirectoryInUse || error instanceof NetworkInUse)) throw error;
     say(`error: ${error.message}`);
     return 1;
+  }
+
+  try {
+    const code = await restoreIfEmpty(config, env);
+    if (code !== 0) {
+      await unlock();
+      return code;
+    }
+    const defaults = await readRestoredSettings(env.disk, config.dataDir);
+    if (defaults !== undefined)
+      config = await waitForAddress(() => readConfig({ ...sources, defaults }), realClock, say);
+  } catch (error) {
+    await unlock();
+    say(`error: ${describeError(error)}`);
+    return codeOf(error);
   }
 
   const doors = new NetnsDialer(selfCommand("inner-door"));
@@ -155,6 +177,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         statePath: join(config.dataDir, "frozen-containers.json"),
         thawCommand: selfCommand("thaw-containers"),
       }),
+      restoreFiles: realRestoreFiles,
       addressLink,
       guard,
       policyLink: new KernelPolicies(),
@@ -226,6 +249,45 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   } finally {
     await server?.stop();
     await unlock();
+  }
+}
+
+/**
+ * Runs `wherry restore` for `--restore`, and resolves with its exit code. It is a child process, so that the server does
+ * not retain the memory that decrypting and unpacking a backup takes.
+ */
+async function restoreIfEmpty(
+  { restore, dataDir, server, localStoragePath }: Config,
+  { disk, log }: Env,
+): Promise<number> {
+  if (restore === undefined) return 0;
+  if (await containsStore(disk, join(dataDir, "store"))) {
+    // Starting would look like a successful restore, although the cluster is another one, and probably empty.
+    if (!(await disk.exists(join(dataDir, restoredSettingsFile))))
+      throw new ConfigError(
+        `--restore never overwrites a cluster, and ${dataDir} has one that was not restored from a backup. Choose an empty --data-dir, or remove --restore`,
+      );
+    log.info("--restore has no effect, because the data directory was already restored", { dataDir });
+    return 0;
+  }
+  if (server !== undefined)
+    throw new ConfigError(
+      "--restore cannot be used with --server: restore the first server, and join the others to it",
+    );
+  const { executable, args } = selfCommand("restore");
+  const child = spawn(executable, [...args, ...restore, `--data-dir=${dataDir}`, "--starting"], {
+    // Standard output is reserved for the line that reports readiness.
+    stdio: ["inherit", 2, 2],
+    env: { ...process.env, WHERRY_DEFAULT_LOCAL_STORAGE_PATH: localStoragePath },
+  });
+  const stop = () => child.kill();
+  const signals = ["SIGTERM", "SIGINT"] as const;
+  for (const signal of signals) process.on(signal, stop);
+  try {
+    const [code] = await once(child, "exit");
+    return typeof code === "number" && !child.killed ? code : 1;
+  } finally {
+    for (const signal of signals) process.off(signal, stop);
   }
 }
 

@@ -18,6 +18,7 @@ import { startBackup } from "./start_backup.ts";
 import { startMoves } from "./start_moves.ts";
 import { startPool } from "./start_pool.ts";
 import { startReplication } from "./start_replication.ts";
+import { startRestore } from "./start_restore.ts";
 import { startTrash } from "./start_trash.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
@@ -62,6 +63,7 @@ export async function startVolumes(context: VolumeContext) {
   startMoves(context, trash);
   serveVolumeSizes(handlers, env.diskStats, env.pool);
   startReplication(context, pool, trash);
+  startRestore(context, trash);
 
   return { storagePlugins: [pool.plugin], trash };
 }

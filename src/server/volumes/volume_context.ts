@@ -17,6 +17,7 @@ export interface VolumeContext {
   /** Calls any node, including this one, with the rights of a server. */
   readonly caller: NodeCaller;
   readonly clock: Clock;
+  readonly clusterUid: string;
   readonly config: Config;
   readonly env: ServerEnv;
   readonly runtime: ContainerRuntime;

@@ -4,6 +4,7 @@ import { type Deployment, deploymentKind } from "../../kinds/apps/deployment.ts"
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
+import { editable } from "../../kinds/kind.ts";
 import { composeProjectLabel, composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
 import type { DockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
@@ -103,6 +104,27 @@ test("each replica keeps its volume through an update, a deleted pod and a resta
     expect(fresh.filter((name) => !original.includes(name))).toHaveLength(2);
     expect([...volumes].sort()).toEqual(fresh);
     expect((await now(client.list(persistentVolumeKind))).items).toHaveLength(2);
+  });
+});
+
+test("a service waits while its volume is held or missing, and then gets the same volume", async () => {
+  await simulate(1, async (sim) => {
+    const { client, now, mounted } = await boot(sim);
+    await now(client.create(deploymentKind, deployment()));
+    const original = await mounted();
+    const name = (await now(client.list(persistentVolumeKind))).items[0]?.metadata.name ?? "";
+    const patch = (metadata: unknown) => now(client.patch(persistentVolumeKind, { name }, mergePatch, { metadata }));
+    await patch({ annotations: { "wherry.io/hold": "a test" } });
+    await now(client.deleteCollection(podKind, { namespace }));
+    expect(await mounted()).toEqual([]);
+    const { metadata, spec } = editable(await patch({ annotations: { "wherry.io/hold": null } }));
+    await now(client.delete(persistentVolumeKind, { name }));
+    await patch({ finalizers: null });
+    expect(await mounted()).toEqual([]);
+    const { labels, annotations } = metadata;
+    await now(client.create(persistentVolumeKind, { metadata: { name, labels, annotations }, spec }));
+    await sim.clock.advance(60_000);
+    expect(await mounted()).toEqual(original);
   });
 });
 

@@ -86,14 +86,14 @@ async function boot(sim: Simulation) {
       await now(client.delete(namespaceKind, { name: namespace }));
       while (!(await now(client.get(namespaceKind, { name: namespace }).then(() => false, isNotFound)))) await settle();
       await settle();
-      return async (clusterUid = backup.manifest.clusterUid) => {
+      return async (clusterUid = backup.manifest.clusterUid, allowEmpty = true) => {
         const lines: string[] = [];
         const write = async (line: string) => void lines.push(line);
         const session = async () => ({ api, namespace });
         const cli = { env: { clock, random: sim.random }, session, print: write, warn: write } as unknown as Cli;
         const given = { ...backup, manifest: { ...backup.manifest, clusterUid } };
         const code = await now(
-          restoreNamespace(cli, given, namespace, undefined).then(
+          restoreNamespace(cli, given, namespace, undefined, { allowEmpty }).then(
             () => 0,
             (error: unknown) => (error instanceof ExitError ? error.code : Promise.reject(error)),
           ),

@@ -3,10 +3,13 @@ import type { Client } from "../../client/client.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
+import { lastPodAnnotation } from "../../kinds/storage/image_volumes.ts";
 
 /** The pods that are assigned to a node and may still run containers on the volume. */
-export async function podsOfVolume(client: Client, { spec }: Observed<PersistentVolume>): Promise<Observed<Pod>[]> {
-  const { namespace, name } = spec.claimRef ?? {};
+export async function podsOfVolume(client: Client, volume: Observed<PersistentVolume>): Promise<Observed<Pod>[]> {
+  const { namespace, name } = volume.spec.claimRef ?? {};
+  // A pod's spec does not mention the volumes of its image.
+  const imageUser = volume.metadata.annotations?.[lastPodAnnotation];
   if (!namespace || !name) return [];
   const { items } = await client.listAll(podKind, { namespace });
   return items.filter(
@@ -14,11 +17,12 @@ export async function podsOfVolume(client: Client, { spec }: Observed<Persistent
       pod.nodeName &&
       status.phase !== "Succeeded" &&
       status.phase !== "Failed" &&
-      pod.volumes?.some((volume) =>
-        volume.ephemeral === undefined
-          ? volume.persistentVolumeClaim?.claimName === name
-          : `${metadata.name}-${volume.name}` === name,
-      ),
+      (metadata.uid === imageUser ||
+        pod.volumes?.some((volume) =>
+          volume.ephemeral === undefined
+            ? volume.persistentVolumeClaim?.claimName === name
+            : `${metadata.name}-${volume.name}` === name,
+        )),
   );
 }
 

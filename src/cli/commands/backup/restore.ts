@@ -1,22 +1,55 @@
-import { Command } from "@commander-js/extra-typings";
-import { checkEmpty, restoreBackup } from "../../../backup/restore.ts";
-import { readBackup } from "../../backup/destination.ts";
+import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { BackupError } from "../../../backup/backup_error.ts";
+import { keyFileName } from "../../../backup/names.ts";
+import { namesIn } from "../../../backup/objects.ts";
+import { checkEmpty } from "../../../backup/restore.ts";
+import { dnsLabelProblems, dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
+import { parseNodeMap } from "../../../volumes/restore/node_map.ts";
+import { restoreCluster } from "../../backup/restore_cluster.ts";
+import { claimInBackup, DataRestore } from "../../backup/restore_data.ts";
 import { restoreNamespace } from "../../backup/restore_namespace.ts";
+import { openSource, parsePointInTime } from "../../backup/restore_source.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { parseInteger } from "../../flags.ts";
-import { absolutePath } from "../../path.ts";
+import { commaSeparated, parseInteger } from "../../flags.ts";
+import { absolutePath, baseName } from "../../path.ts";
+
+const examples = `
+Examples:
+  wherry restore /mnt/backups --data-dir /var/lib/wherry
+  wherry restore /mnt/backups/wherry-20261123T120000Z.tar.gz.age --namespace shop
+  wherry restore /mnt/backups --at 2d -n shop --volume data --new-name data-old
+  wherry restore /mnt/backups -n shop --volume uploads --path images/logo.png --in-place
+  wherry restore /mnt/backups -n shop --dump db-0 > shop.sql`;
+
+type Scope = "cluster" | "namespace" | "volume" | "dump";
 
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Restore a backup into a new data directory, from which wherry up starts the first server. With --namespace, restore the missing objects of one namespace into the running cluster instead",
+      "Restore a backup into a new data directory, from which wherry up starts the first server; wherry up --restore does both. With --namespace or --volume, restore into the running cluster instead",
     )
-    .argument("<file>", "Backup file created by wherry backup")
+    .argument("<source>", "Backup file, or the directory or s3://BUCKET/PREFIX that contains the backups")
+    .option(
+      "--at <time>",
+      "Use the last backup up to this time, date or age, such as 2026-11-23T12:00:00Z or 2d (default: the newest)",
+      (text) => parsePointInTime(text, cli.env.clock.now()),
+    )
     .option("--data-dir <dir>", "Empty directory to restore into (default: $WHERRY_DATA_DIR, or /var/lib/wherry)")
+    .option("--volume <claim>", "Restore only the data of this PersistentVolumeClaim")
+    .option("--path <path>", "Restore only this file or directory, relative to the root of --volume", parseInnerPath)
+    .option(
+      "--in-place",
+      "Replace the data of existing claims. Their pods are restarted, and the old data goes to the trash",
+    )
+    .option("--new-name <name>", "Restore the namespace, or the claim of --volume, under this name")
+    .option("--map-node <old=new>", "Restore the volumes of node OLD onto node NEW; repeatable", commaSeparated)
+    .option("--dump <pod>", "Write the saved output of this pod's dump command to standard output")
+    .option("--no-volumes", "Restore only the objects, without volume data and images")
+    .option("--allow-empty", "Give a namespace's claim a new, empty volume if its data is gone and not in the backup")
     .option(
       "--revision <number>",
-      "Restore the state at an earlier revision that the backup contains (default: the latest)",
+      "Restore the objects at an earlier revision that the backup contains (default: the latest)",
       parseInteger,
     )
     .option(
@@ -24,49 +57,77 @@ export function define(cli: Cli) {
       "Decrypt with the passphrase in this file (default: $WHERRY_BACKUP_PASSPHRASE, or a prompt)",
     )
     .option("-i, --identity <file>", "Decrypt with the age private key in this file")
-    .addHelpText(
-      "after",
-      "\nExamples:\n  wherry restore /mnt/backups/wherry-20261123T120000Z.tar.gz.age --data-dir /var/lib/wherry\n  wherry restore /mnt/backups/wherry-20261123T120000Z.tar.gz.age --namespace shop",
-    )
-    .action(async (file, { dataDir: given, revision, ...flags }) => {
+    .addOption(new Option("--starting", "Set by wherry up --restore").hideHelp())
+    .addHelpText("after", examples)
+    .action(async (given, flags) => {
       const { env } = cli;
-      const { namespace } = cli.flags;
-      if (namespace !== undefined) {
-        if (given !== undefined)
-          throw new UsageError(
-            "--namespace and --data-dir cannot be used together: a namespace is restored into the running cluster",
-          );
-        // Fail on a bad kubeconfig before prompting for a passphrase.
-        await cli.session();
-        return restoreNamespace(cli, await readBackup(cli, file, flags), namespace, revision);
-      }
-      const { environment, workingDirectory } = env;
-      const dataDir = absolutePath(workingDirectory, given ?? (environment.WHERRY_DATA_DIR || "/var/lib/wherry"));
-      await checkEmpty(env.disk, dataDir);
-      const backup = await readBackup(cli, file, flags);
-      const { manifest } = backup;
-      const restored = await restoreBackup(backup, { dataDir, revision }, env);
-      await cli.print(
-        `Restored the backup of ${manifest.created} into ${dataDir} (revision ${restored.revision}, ${restored.keys} keys)`,
-      );
-      const settings = Object.entries(manifest.settings).filter(([name, value]) => usual[name] !== value);
-      const flagsOfUp = settings.map(([name, value]) => ` --${name} ${value}`).join("");
-      await cli.print(`To start the server, run: wherry up --data-dir ${dataDir}${flagsOfUp}`);
-      await cli.print(
-        "Then join any other servers as new members, each with an empty data directory. For a join token, run: wherry token create",
-      );
-      if (restored.nodes.length > 0)
-        await cli.print(
-          `Nodes in the backup: ${restored.nodes.join(", ")}. If a node is permanently lost, delete it so that its pods start elsewhere: wherry delete node NAME`,
+      const { volume, dump, path, newName, revision, inPlace = false } = flags;
+      const scope = scopeOf(cli, flags);
+      checkFlags(scope, flags);
+      if (scope === "cluster") {
+        const { environment, workingDirectory } = env;
+        const dataDir = absolutePath(
+          workingDirectory,
+          flags.dataDir ?? (environment.WHERRY_DATA_DIR || "/var/lib/wherry"),
         );
+        await checkEmpty(env.disk, dataDir);
+        return restoreCluster(cli, await openSource(cli, given, flags), { ...flags, dataDir });
+      }
+      // Fail on a bad kubeconfig before prompting for a passphrase.
+      const { namespace } = await cli.session();
+      const source = await openSource(cli, given, flags);
+      const nodeMap = parseNodeMap(flags.mapNode ?? [], namesIn(source.backup, "nodes", revision));
+      const data = await DataRestore.open(cli, source, nodeMap);
+      if (scope === "namespace" && (data !== undefined || !(inPlace || flags.mapNode)))
+        return restoreNamespace(cli, source.backup, namespace, revision, { ...flags, data });
+      if (data === undefined)
+        throw new BackupError(
+          `${source.path} has NO VOLUME DATA, so nothing was restored: it was made without volumes, or ${keyFileName(baseName(source.path))} is missing beside it`,
+        );
+      if (dump !== undefined) return data.writeDump(namespace, dump);
+      const { claim, volumes } = claimInBackup(cli, source, { namespace, name: volume ?? "", revision });
+      await data.restoreClaim(claim, volumes, { namespace, name: newName ?? claim.metadata.name, inPlace, path });
     });
 }
 
-/** The defaults of `wherry up`. */
-const usual: Readonly<Record<string, string>> = {
-  "cluster-cidr": "10.42.0.0/16",
-  "service-cidr": "10.43.0.0/16",
-  "service-node-port-range": "30000-32767",
-  "cluster-dns": "10.43.0.10",
-  "cluster-domain": "cluster.local",
-};
+type Flags = Readonly<Record<string, unknown>> & { readonly newName?: string };
+
+function scopeOf(cli: Cli, { volume, dump }: Flags): Scope {
+  if (dump !== undefined) return "dump";
+  if (volume !== undefined) return "volume";
+  return cli.flags.namespace === undefined ? "cluster" : "namespace";
+}
+
+const scopesOfFlags: readonly (readonly [key: string, flag: string, scopes: readonly Scope[], rule: string])[] = [
+  ["dataDir", "--data-dir", ["cluster"], "a namespace or volume is restored into the running cluster"],
+  ["volume", "--volume", ["volume"], "a dump belongs to a pod"],
+  ["path", "--path", ["volume"], "it requires --volume"],
+  ["inPlace", "--in-place", ["namespace", "volume"], "it requires --namespace or --volume"],
+  ["newName", "--new-name", ["namespace", "volume"], "it requires --namespace or --volume"],
+  ["allowEmpty", "--allow-empty", ["namespace"], "it requires --namespace, without --volume"],
+  ["mapNode", "--map-node", ["cluster", "namespace", "volume"], "a dump is not written to a node"],
+  ["revision", "--revision", ["cluster", "namespace", "volume"], "a dump has no revisions"],
+];
+
+function checkFlags(scope: Scope, flags: Flags): void {
+  for (const [key, flag, scopes, rule] of scopesOfFlags)
+    if (flags[key] !== undefined && !scopes.includes(scope))
+      throw new UsageError(
+        scope === "cluster"
+          ? `${flag} cannot be used here: ${rule}`
+          : `--${scope} and ${flag} cannot be used together: ${rule}`,
+      );
+  const needsData = scope === "volume" || scope === "dump" ? `--${scope}` : flags.inPlace && "--in-place";
+  if (flags.volumes === false && needsData)
+    throw new UsageError(`--no-volumes and ${needsData} cannot be used together`);
+  const { newName } = flags;
+  const [problem] =
+    newName === undefined ? [] : (scope === "volume" ? dnsSubdomainProblems : dnsLabelProblems)(newName);
+  if (problem !== undefined) throw new UsageError(`--new-name "${newName}" is invalid: ${problem}`);
+}
+
+function parseInnerPath(text: string): string {
+  const parts = text.split("/").filter((part) => part !== "" && part !== ".");
+  if (parts.length > 0 && !parts.includes("..")) return parts.join("/");
+  throw new InvalidArgumentError('It must be a file or directory inside the volume, without "..".');
+}

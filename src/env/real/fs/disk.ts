@@ -120,7 +120,9 @@ async function openFile(path: string, flags: number, mode: number): Promise<Real
 /** The machine's disk, through node:fs (Bun and Deno). */
 export const realDisk: Disk = {
   open: (path, options) => {
-    const { O_RDWR, O_CREAT, O_EXCL } = fs.constants;
+    const { O_RDONLY, O_NONBLOCK, O_RDWR, O_CREAT, O_EXCL } = fs.constants;
+    // Without O_NONBLOCK, opening a FIFO would wait for a writer.
+    if (options?.readOnly) return openFile(path, O_RDONLY | O_NONBLOCK, 0);
     const create = options?.create ?? false;
     return openFile(path, O_RDWR | (create === false ? 0 : O_CREAT) | (create === "new" ? O_EXCL : 0), 0o600);
   },

@@ -1,0 +1,89 @@
+/** Connects `volumes/restore/` to a node, and completes the restore of a cluster on its first server. */
+import type { Client } from "../../client/client.ts";
+import { unknownConditions } from "../../control/nodes/node_lifecycle.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { editable } from "../../kinds/kind.ts";
+import { KubeletRoot } from "../../node/kubelet_root.ts";
+import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
+import type { NodeCaller } from "../../volumes/operations/operation.ts";
+import {
+  type ClusterPlan,
+  clusterPlanFile,
+  encodeClusterPlan,
+  readClusterPlan,
+} from "../../volumes/restore/cluster_plan.ts";
+import type { Target } from "../../volumes/restore/operations.ts";
+import { serveRestore } from "../../volumes/restore/serve.ts";
+import type { Trash } from "../../volumes/trash/trash.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { Config } from "../process/config.ts";
+import type { ServerEnv } from "../server_env.ts";
+import type { VolumeContext } from "./volume_context.ts";
+
+export function startRestore({ handlers, config, env, runtime, clusterUid }: VolumeContext, trash: Trash): void {
+  const { restic, restoreFiles: files, clock, random, pool } = env;
+  if (restic === undefined || files === undefined) return;
+  const docker = env.dockerVolumes?.(clusterUid);
+  const isInUse = async ({ volume, dockerVolume }: Target) => {
+    const users = dockerVolume === undefined ? undefined : await docker?.usersOf(dockerVolume);
+    if (users?.some(({ state }) => state === "running" || state === "paused")) return true;
+    return isLocalVolumeInUse(env.podFiles, new KubeletRoot(config.dataDir).pods, volume);
+  };
+  serveRestore(handlers, {
+    ...{ restic, files, clock, random, pool, trash, runtime, docker, isInUse },
+    nodeName: config.nodeName,
+    baseDirectory: config.localStoragePath,
+    directories: env.storageDirectories,
+    log: env.log.with({ area: "restore" }),
+  });
+}
+
+/**
+ * Does nothing unless `wherry restore` left a plan in the data directory. It must be awaited before the controllers and
+ * the kubelet start: by then every volume without its data is held. The data is restored in the background.
+ */
+export async function resumeClusterRestore(
+  client: Client,
+  caller: NodeCaller,
+  { dataDir, nodeName }: Config,
+  env: ServerEnv,
+  lifecycle: Lifecycle,
+): Promise<void> {
+  const { disk, clock } = env;
+  const path = `${dataDir}/${clusterPlanFile}`;
+  if (!(await disk.exists(path))) return;
+  const { applyTakeover, planTakeover } = await import("../../volumes/restore/takeover.ts");
+  const { completeClusterRestore } = await import("../../volumes/restore/cluster_restore.ts");
+  const log = env.log.with({ area: "restore" });
+  const save = (plan: ClusterPlan) => disk.writeFileAtomic(path, encodeClusterPlan(plan), { mode: 0o600 });
+  const plan = await readClusterPlan(disk, path);
+  let { takeover } = plan;
+  if (takeover === undefined) {
+    const host = { nodeName, wasNode: (await env.podFiles.kindOf(new KubeletRoot(dataDir).path)) !== undefined };
+    const [nodes, pods] = await Promise.all([client.list(nodeKind), client.listAll(podKind)]);
+    takeover = planTakeover(plan.nodeMap, host, nodes.items, pods.items);
+    await save({ ...plan, takeover });
+  }
+  if (!takeover.isApplied) {
+    const markUnreachable: Parameters<typeof applyTakeover>[0]["markUnreachable"] = (node) => {
+      const copy = editable(node);
+      copy.status.conditions = editable(unknownConditions(node, clock.now()));
+      return client.updateStatus(nodeKind, copy);
+    };
+    await applyTakeover({ client, clock, log, markUnreachable }, plan, takeover);
+    takeover = { ...takeover, pods: [], isApplied: true };
+    await save({ ...plan, takeover });
+  }
+  const options = { client, caller, clock, log, save };
+  const completing = completeClusterRestore(options, { ...plan, takeover }, takeover, lifecycle.ending);
+  lifecycle.run(
+    "restore",
+    completing.then(async (isComplete) => {
+      if (!isComplete) return;
+      await disk.remove(path);
+      await disk.syncDirectory(dataDir);
+      log.info("the restore has finished", { backup: plan.source });
+    }),
+  );
+}

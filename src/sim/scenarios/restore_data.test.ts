@@ -1,0 +1,294 @@
+/** Tests restores of volume data on simulated nodes: of a cluster onto a new host, and into a running cluster. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { readArchive } from "../../backup/archive.ts";
+import { restoreCluster } from "../../cli/backup/restore_cluster.ts";
+import { claimInBackup, DataRestore } from "../../cli/backup/restore_data.ts";
+import { restoreNamespace } from "../../cli/backup/restore_namespace.ts";
+import type { RestoreSource } from "../../cli/backup/restore_source.ts";
+import type { Cli } from "../../cli/cli.ts";
+import { httpConnection } from "../../cli/client/http_connection.ts";
+import { sleep } from "../../env/clock.ts";
+import { bodyChunks } from "../../env/http.ts";
+import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { localPathClass, localPathVolume } from "../../kinds/storage/local_path.ts";
+import { holdOf } from "../../kinds/storage/volume_hold.ts";
+import type { ResticRepository, Snapshot } from "../../volumes/backup/restic.ts";
+import { tagsOf } from "../../volumes/backup/tags.ts";
+import type { RestoreFiles } from "../../volumes/restore/files.ts";
+import { SimulatedPki } from "../devices/pki.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
+import { SimulatedNode } from "../node.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+const namespace = "shop";
+const dataDir = "/var/lib/wherry";
+const archive = "wherry-20261123T120000Z.tar.gz.age";
+const encode = (text: string) => new TextEncoder().encode(text);
+const claimSpec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+
+/** A host whose restic restores each snapshot as the files `first` and `last`, a second apart. */
+function hostWith(sim: Simulation, name: string, snapshots: readonly Snapshot[], images: readonly string[] = []) {
+  const { clock } = sim;
+  const node = new SimulatedNode(sim, { name, images, address: name === "n1" ? "192.0.2.7" : "198.51.100.9" });
+  const { files, client } = node;
+  const state = { cuts: 0, freeBytes: 1e10, failure: undefined as string | undefined };
+  const cutPower = () => {
+    state.cuts++;
+    node.cutPower();
+    node.engine.restart();
+  };
+  /** Work that is in progress at a power cut is never finished. */
+  const work = async (ms: number) => {
+    const { cuts } = state;
+    await sleep(clock, ms);
+    if (state.cuts !== cuts) throw new Error("power cut");
+  };
+  const repository: Partial<ResticRepository> = {
+    snapshots: async () => [...snapshots],
+    sizeBytes: async () => 1e6,
+    async restore({ id, root }, target) {
+      await files.writeFile(`${target}/${root}/first`, encode(id), 0o644);
+      await work(1000);
+      if (state.failure !== undefined) throw new Error(state.failure);
+      await files.writeFile(`${target}/${root}/last`, encode(id), 0o644);
+    },
+    async *dump() {
+      yield encode("shop:1");
+    },
+  };
+  const restoreFiles: Partial<RestoreFiles> = {
+    kindOf: async (path) => ((await files.kindOf(path)) === "directory" ? "directory" : undefined),
+    list: (path) => files.list(path),
+    resolve: async (path) => path,
+    isMountPoint: async () => false,
+    makeDirectory: (path) => files.makeDirectory(path, 0o700),
+    remove: (path) => files.removeTree(path),
+    rename: (from, to) => work(300).then(() => files.moveDirectory(from, to)),
+    sync: () => work(300),
+    freeBytes: async () => state.freeBytes,
+  };
+  const restic = { version: async () => "0.14.0", open: () => repository as ResticRepository };
+  node.restoring = { restic, restoreFiles: restoreFiles as RestoreFiles };
+
+  const now = <T>(work: Promise<T>) => clock.complete(work, 300_000);
+  const lines: string[] = [];
+  const write = async (line: string) => void lines.push(line);
+  const httpClient = { fetch: (url: string, init?: RequestInit) => node.http.fetch(6443, new Request(url, init)) };
+  const token = async () => new TextDecoder().decode(await node.disk.readFile(`${dataDir}/pki/admin.token`)).trim();
+  const session = async () => {
+    const unused = undefined as never;
+    const api = httpConnection({
+      access: { server: "https://boat:6443", token: await token() } as never,
+      ...{ httpClient, clock, webSocketClient: unused, httpRelay: unused },
+      ...{ userAgent: "test", requestTimeoutMs: 0, warn() {} },
+    });
+    return { api, namespace };
+  };
+  const env = {
+    ...{ clock, random: sim.random.fork(), disk: node.disk, pki: new SimulatedPki(clock), environment: {} },
+    terminal: { writeError: write },
+    restic,
+    restoreFiles,
+  };
+  const cli = { env, session, print: write, warn: write } as unknown as Cli;
+
+  /** For each running container, the `last` file of its volume. It fails if one runs on incomplete data. */
+  const running = () =>
+    [...node.engine.containers.values()]
+      .filter((container) => container.state === "running")
+      .map(({ config }) => {
+        const text = files.text(`${config.mounts.find((each) => each.containerPath === "/data")?.hostPath}/last`);
+        if (text === undefined) throw new Error(`${config.pod.name} runs without its data`);
+        return `${config.pod.namespace}/${config.pod.name} ${text}`;
+      })
+      .sort();
+  const watch = async (ms: number, until = (_running: string[]) => false) => {
+    for (let waited = 0; waited < ms && !until(running()); waited += 100) await clock.advance(100);
+    return running();
+  };
+  const backUp = async (): Promise<RestoreSource> => {
+    const headers = { authorization: `Bearer ${await now(token())}` };
+    const { body } = await now(httpClient.fetch("https://boat:6443/wherry/v1/backup", { headers }));
+    const backup = await now(readArchive(archive, bodyChunks(body)));
+    return { path: `/backups/${archive}`, backup, repository: { to: "/backups", password: "secret" } };
+  };
+  const nodes = async () =>
+    (await now(client.list(nodeKind))).items.map(
+      ({ metadata, status }) => `${metadata.name} ${status.conditions?.find(({ type }) => type === "Ready")?.status}`,
+    );
+  return { node, client, cli, cutPower, lines, state, now, watch, backUp, nodes };
+}
+
+/** The shop runs `db-0` on n1. With three nodes, the others exist only as objects, each with one more replica. */
+async function shop(sim: Simulation, nodeNames: readonly string[]) {
+  const snapshots: Snapshot[] = [];
+  const host = hostWith(sim, "n1", snapshots, ["shop:1"]);
+  const { node, client, now } = host;
+  await now(node.start());
+  await now(node.server.ready);
+  await now(client.create(namespaceKind, { metadata: { name: namespace } }));
+  const paths: string[] = [];
+  for (const [index, nodeName] of nodeNames.entries()) {
+    const labels = { "kubernetes.io/hostname": nodeName, disk: "ssd" };
+    const allocatable = { pods: "10", cpu: "1", memory: "1Gi" };
+    const status = { conditions: [{ type: "Ready", status: "True" }], allocatable, capacity: allocatable };
+    if (index > 0) await now(client.create(nodeKind, { metadata: { name: nodeName, labels }, status }));
+    const metadata = { namespace, name: `data-db-${index}` };
+    const claim = await now(client.create(persistentVolumeClaimKind, { metadata, spec: claimSpec }));
+    const volume = localPathVolume(claim, localPathClass, nodeName, `${dataDir}/storage`);
+    paths.push(volume.spec?.local?.path ?? "");
+    await now(client.create(persistentVolumeKind, volume));
+    const label = { backup: archive, node: nodeName, volume: volume.metadata.name, consistency: "frozen" } as const;
+    snapshots.push({ id: `a${index}`, time: "", root: "data", tags: tagsOf({ kind: "volume", ...label }) });
+  }
+  const image = { kind: "image", backup: archive, node: "n1", image: "shop:1", imageId: "1" } as const;
+  snapshots.push({ id: "b", time: "", root: "image.tar", tags: tagsOf(image) });
+  await node.files.makeDirectory(paths[0] ?? "", 0o777);
+  await node.files.writeFile(`${paths[0]}/last`, encode("live"), 0o644);
+  const labels = { app: "db" };
+  const containers = [{ name: "db", image: "shop:1", volumeMounts: [{ name: "data", mountPath: "/data" }] }];
+  await now(
+    client.create(statefulSetKind, {
+      metadata: { namespace, name: "db" },
+      spec: {
+        ...{ replicas: nodeNames.length, podManagementPolicy: "Parallel", selector: { matchLabels: labels } },
+        template: { metadata: { labels }, spec: { containers } },
+        volumeClaimTemplates: [{ metadata: { name: "data" }, spec: claimSpec }],
+      },
+    }),
+  );
+  expect(await host.watch(5000)).toEqual(["shop/db-0 live"]);
+  const pods = (await now(client.list(podKind, { namespace }))).items;
+  expect(pods.map(({ spec }) => spec.nodeName)).toEqual([...nodeNames]);
+  return { ...host, snapshots, source: await host.backUp() };
+}
+
+const restored = ["shop/db-0 a0", "shop/db-1 a1", "shop/db-2 a2"];
+const isBack = (running: string[]) => running.length === restored.length;
+
+test("three nodes come back on one new host within 30 s", async () => {
+  await simulate(1, async (sim) => {
+    const { node: old, snapshots, source } = await shop(sim, ["n1", "n2", "n3"]);
+    old.cutPower();
+    const name = "spare";
+    const { node, client, cli, now, watch, nodes } = hostWith(sim, name, snapshots);
+    await now(restoreCluster(cli, source, { dataDir }));
+    await now(node.start());
+    expect(await watch(30_000, isBack)).toEqual(restored);
+    expect(await nodes()).toEqual([`${name} True`]);
+    expect((await now(client.get(nodeKind, { name }))).metadata.labels?.disk).toBe("ssd");
+    const claims = (await now(client.list(persistentVolumeClaimKind))).items;
+    expect(claims.map(({ status }) => status.phase)).toEqual(["Bound", "Bound", "Bound"]);
+    expect(await now(node.disk.exists(`${dataDir}/restore-plan.json`))).toBe(false);
+  });
+});
+
+test.each(["spare", "n1"])("power cuts throughout a restore on %s never start a pod on partial data", async (name) => {
+  await simulate(2, async (sim) => {
+    const { node: old, snapshots, source } = await shop(sim, ["n1", "n2", "n3"]);
+    old.cutPower();
+    const { node, cli, cutPower, now, watch } = hostWith(sim, name, snapshots);
+    await now(restoreCluster(cli, source, { dataDir }));
+    for (const lifeMs of [5, 10, 15, 20, 30, 700, 1700, 2500, 2800, 3100, 3400]) {
+      node.start().catch(() => undefined);
+      await sim.clock.advance(lifeMs % 100);
+      await watch(lifeMs - (lifeMs % 100));
+      cutPower();
+    }
+    await now(node.start());
+    expect(await watch(120_000, isBack)).toEqual(restored);
+  });
+});
+
+test("on a host that was a node, its data is kept, and the other nodes are awaited until they are deleted", async () => {
+  await simulate(1, async (sim) => {
+    const { node, client, cli, source, now, watch, nodes } = await shop(sim, ["n1", "n2", "n3"]);
+    await now(node.stop());
+    for (const name of ["store", "pki", "cluster-uid"])
+      await now(node.disk.rename(`${dataDir}/${name}`, `${dataDir}/old-${name}`));
+    await now(restoreCluster(cli, source, { dataDir }));
+    await now(node.start());
+    expect((await nodes()).slice(1)).toEqual(["n2 Unknown", "n3 Unknown"]);
+    expect(await watch(10_000)).toEqual(["shop/db-0 live"]);
+    const reasons = (await now(client.list(persistentVolumeKind))).items.flatMap((each) => holdOf(each)?.reason ?? []);
+    expect(reasons.sort().map((reason) => /"(.*)"/.exec(reason)?.[1])).toEqual([
+      "wherry delete node n2",
+      "wherry delete node n3",
+    ]);
+    await now(client.delete(nodeKind, { name: "n2" }));
+    expect(await watch(30_000, ({ length }) => length === 2)).toEqual(["shop/db-0 live", "shop/db-1 a1"]);
+  });
+});
+
+test("a backup without volume data warns and starts no pod, and a small disk is rejected before any write", async () => {
+  await simulate(1, async (sim) => {
+    const { node: old, snapshots, source } = await shop(sim, ["n1"]);
+    old.cutPower();
+    const { node, cli, lines, state, now, watch } = hostWith(sim, "n1", snapshots, ["shop:1"]);
+    state.freeBytes = 1e6;
+    expect(await now(restoreCluster(cli, source, { dataDir }).catch(String))).toContain("the volumes need 65 MB");
+    expect(await now(node.disk.exists(dataDir))).toBe(false);
+    await now(restoreCluster(cli, { ...source, repository: undefined }, { dataDir }));
+    expect(lines.join("\n")).toContain("WARNING: NO DATA is restored for these volumes: shop/data-db-0 (on n1)");
+    await now(node.start());
+    expect(await watch(20_000)).toEqual([]);
+  });
+});
+
+test("a claim is restored in place only on request, a failure changes nothing, and a power cut is finished", async () => {
+  await simulate(1, async (sim) => {
+    const { node, cli, cutPower, lines, state, source, now, watch } = await shop(sim, ["n1"]);
+    const { claim, volumes } = claimInBackup(cli, source, { namespace, name: "data-db-0" });
+    const restore = async (inPlace: boolean) => {
+      const data = await DataRestore.open(cli, source, {});
+      await data?.restoreClaim(claim, volumes, { namespace, name: "data-db-0", inPlace });
+    };
+    expect(await now(restore(false).catch(String))).toContain("Add --in-place");
+    state.failure = "the repository is damaged";
+    expect(await now(restore(true).catch(String))).toContain("the repository is damaged");
+    expect(await watch(2000)).toEqual(["shop/db-0 live"]);
+
+    state.failure = undefined;
+    restore(true).catch(() => undefined);
+    const path = volumes[0]?.spec.local?.path ?? "";
+    await watch(60_000, () => node.files.text(`${path}/last`) === undefined);
+    cutPower();
+    await now(node.start());
+    expect(await watch(10_000)).toEqual([]);
+    const [held] = (await now(node.client.list(persistentVolumeKind))).items;
+    expect(held && holdOf(held)?.finish).toBe(
+      `wherry restore /backups/${archive} --namespace shop --volume data-db-0 --in-place`,
+    );
+    await now(restore(true));
+    expect(await watch(30_000, ({ length }) => length > 0)).toEqual(["shop/db-0 a0"]);
+    const trashed = [...node.files.files.keys()].filter((file) => /\/\.trash\/.*\/last$/.test(file));
+    expect(trashed.map((file) => node.files.text(file))).toEqual(["live"]);
+    expect(lines.at(-1)).toBe("persistentvolumeclaims/data-db-0 restored with its data (1.0 MB) on node n1");
+  });
+});
+
+test("a namespace comes back with its data, beside the original or after its deletion, and never empty", async () => {
+  await simulate(1, async (sim) => {
+    const { client, cli, lines, source, now, watch } = await shop(sim, ["n1"]);
+    const data = await now(DataRestore.open(cli, source, {}));
+    const restore = (options: Parameters<typeof restoreNamespace>[4]) =>
+      now(restoreNamespace(cli, source.backup, namespace, undefined, options).then(() => "ok", String));
+    expect([await restore({ data }), await restore({ data, newName: "copy" })]).toEqual(["ok", "ok"]);
+    expect(await watch(10_000)).toEqual(["copy/db-0 a0", "shop/db-0 live"]);
+
+    await now(client.delete(namespaceKind, { name: namespace }));
+    await sim.clock.advance(60_000);
+    expect(await restore({})).toContain("exit with 1");
+    expect(lines.at(-1)).toContain("NO DATA for it was restored");
+    expect(await watch(10_000)).toEqual(["copy/db-0 a0"]);
+    expect(await restore({ data })).toBe("ok");
+    expect(await watch(10_000)).toEqual(["copy/db-0 a0", "shop/db-0 a0"]);
+  });
+});

@@ -1,0 +1,23 @@
+/** What a restore needs from the node's disk. No method follows a symbolic link in the last part of a path. */
+export interface RestoreFiles {
+  kindOf(path: string): Promise<"directory" | "symlink" | "other" | undefined>;
+  /** Empty if the directory does not exist. */
+  list(directory: string): Promise<readonly string[]>;
+  /** The path with every symbolic link resolved. A path that does not exist is returned unchanged. */
+  resolve(path: string): Promise<string>;
+  isMountPoint(path: string): Promise<boolean>;
+  /** Creates the directory and its parents with mode 0700. */
+  makeDirectory(path: string): Promise<void>;
+  /** It is not an error if `path` does not exist. Never crosses into another file system. */
+  remove(path: string): Promise<void>;
+  /** Atomic and durable. */
+  rename(from: string, to: string): Promise<void>;
+  /** Like `rename`, but copies if it must, as into a project quota or another subvolume. It is not atomic or durable. */
+  move(from: string, to: string): Promise<void>;
+  /** Gives the directory `to` the entries, owner, mode and times of `from`, and removes `from` and its empty parent. */
+  moveContents(from: string, to: string): Promise<void>;
+  /** Writes everything on the file system of `path` to disk. */
+  sync(path: string): Promise<void>;
+  /** On the file system that has `path`, or its nearest existing parent. */
+  freeBytes(path: string): Promise<number>;
+}

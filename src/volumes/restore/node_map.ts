@@ -1,0 +1,26 @@
+/** Which node takes the place of each node in a backup: the values of `--map-node OLD=NEW`. */
+import { BackupError } from "../../backup/backup_error.ts";
+
+export type NodeMap = Readonly<Record<string, string>>;
+
+const nodeName = "[a-z0-9](?:[-a-z0-9.]*[a-z0-9])?";
+const entryPattern = new RegExp(`^(${nodeName})=(${nodeName})$`);
+
+/** `known` are the nodes in the backup. A mistyped name is an error, because its volumes would go to another node. */
+export function parseNodeMap(entries: readonly string[], known: readonly string[]): NodeMap {
+  const map = new Map<string, string>();
+  for (const entry of entries) {
+    const [, from, to] = entryPattern.exec(entry) ?? [];
+    if (from === undefined || to === undefined)
+      throw new BackupError(`the node mapping "${entry}" is invalid: use OLD=NEW, such as server2=spare`);
+    if (!known.includes(from))
+      throw new BackupError(`the backup has no node ${from} to map. Its nodes are: ${known.join(", ") || "none"}`);
+    if ((map.get(from) ?? to) !== to)
+      throw new BackupError(`node ${from} is mapped to both ${map.get(from)} and ${to}: choose one`);
+    map.set(from, to);
+  }
+  return Object.fromEntries(map);
+}
+
+export const mappedNode = (map: NodeMap, node: string): string | undefined =>
+  Object.hasOwn(map, node) ? map[node] : undefined;

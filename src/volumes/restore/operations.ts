@@ -1,0 +1,127 @@
+/** The requests that a restore sends to a node. `serve.ts` handles them. */
+import { z } from "zod";
+import { Repository } from "../backup/repository.ts";
+import type { Download, Operation } from "../operations/operation.ts";
+import { TrashEntry } from "../trash/trash.ts";
+
+export const Snapshot = z.object({
+  id: z.string().regex(/^[0-9a-f]+$/),
+  time: z.string(),
+  tags: z.array(z.string()).readonly(),
+  root: z.string().regex(/^(?!\.\.?$)[^/\0]+$/),
+});
+
+const isPlain = (path: string) =>
+  path.split("/").every((part) => !["", ".", ".."].includes(part) && !part.includes("\0"));
+/** Relative to a volume's root. */
+const InnerPath = z.string().refine(isPlain, 'must be a relative path without "." or ".."');
+
+const DockerVolumeName = z.string().regex(/^[a-zA-Z0-9][\w.-]*$/);
+
+/** Where a volume's data is, or will be, on the node. */
+export const Target = z.object({
+  /** The name of the PersistentVolume, which may not exist yet. */
+  volume: z.string().regex(/^[a-z0-9][a-z0-9.-]*$/),
+  /** Absent for a volume in the btrfs pool. */
+  directory: z
+    .string()
+    .refine((path) => path.startsWith("/") && isPlain(path.slice(1)), "must be a normalized absolute path")
+    .optional(),
+  /** Set if the directory belongs to a Docker volume. */
+  dockerVolume: DockerVolumeName.optional(),
+  /** Absent if the volume's size is not enforced. */
+  limitBytes: z.number().positive().optional(),
+});
+export type Target = z.infer<typeof Target>;
+
+export const RestoreProgress = z.object({ doneBytes: z.number(), totalBytes: z.number(), elapsedMs: z.number() });
+export type RestoreProgress = z.infer<typeof RestoreProgress>;
+
+function operation<Request, Result>(
+  name: string,
+  request: z.ZodType<Request>,
+  result: z.ZodType<Result>,
+): Operation<Request, Result> {
+  return { name, allowed: "admins", request, result };
+}
+
+export const listSnapshots = operation("restore-list", z.object({ repository: Repository }), z.array(Snapshot));
+
+/** Where the node creates `local-path` volumes. */
+export const describeStorage = operation("restore-storage", z.object({}), z.object({ baseDirectory: z.string() }));
+
+/** Creates the Docker volume behind an image's VOLUME if it does not exist, and returns its directory. */
+export const ensureDockerVolume = operation(
+  "restore-docker-volume",
+  z.object({ name: DockerVolumeName }),
+  z.object({ directory: z.string() }),
+);
+
+export const inspectTarget = operation(
+  "restore-inspect",
+  z.object({ target: Target }),
+  z.object({
+    /** "nothing" includes an empty directory. "copies": the pool has snapshots of the volume, but no data. */
+    contains: z.enum(["nothing", "copies", "data"]),
+    /** The pool's epoch marker. */
+    epoch: z.number().optional(),
+  }),
+);
+
+const StageRequest = z.object({
+  repository: Repository,
+  snapshot: Snapshot,
+  target: Target,
+  path: InnerPath.optional(),
+});
+export type StageRequest = z.infer<typeof StageRequest>;
+
+/** Writes a snapshot beside the target, and syncs it. The target is not changed, so its pods may be running. */
+export const stageData: Operation<StageRequest, { stageId: string; bytes: number }, RestoreProgress> = {
+  name: "restore-stage",
+  allowed: "admins",
+  request: StageRequest,
+  result: z.object({ stageId: z.string(), bytes: z.number() }),
+  progress: RestoreProgress,
+};
+
+const CommitRequest = z.object({
+  target: Target,
+  stageId: z.string(),
+  /** Replace only this path, and leave the rest of the target as it is. */
+  path: InnerPath.optional(),
+  /** Recorded in the trash with the data that is replaced. */
+  volume: TrashEntry.shape.volume,
+  /** Written as the pool's epoch marker. */
+  epoch: z.int().positive().optional(),
+});
+export type CommitRequest = z.infer<typeof CommitRequest>;
+
+const Committed = z.object({
+  /** Where the replaced data is: a directory in the trash, or a snapshot in the pool. */
+  trashPath: z.string().optional(),
+  keptSnapshot: z.string().optional(),
+});
+export type Committed = z.infer<typeof Committed>;
+
+/** Renames staged data into place. No pod may be using the target. */
+export const commitData = operation("restore-commit", CommitRequest, Committed);
+
+export const discardStage = operation(
+  "restore-discard",
+  z.object({ target: Target, stageId: z.string() }),
+  z.object({}),
+);
+
+/** Does nothing if the node has an image of that name, because that image may be newer. */
+export const loadImage = operation(
+  "restore-image",
+  z.object({ repository: Repository, snapshot: Snapshot, image: z.string() }),
+  z.object({ isLoaded: z.boolean() }),
+);
+
+export const downloadDump: Download<{ repository: Repository; snapshot: z.infer<typeof Snapshot> }> = {
+  name: "restore-dump",
+  allowed: "admins",
+  request: z.object({ repository: Repository, snapshot: Snapshot }),
+};

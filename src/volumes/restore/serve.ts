@@ -1,0 +1,51 @@
+/** Registers the operations of `operations.ts` on a node. */
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import type { DockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
+import type { OperationHandlers } from "../operations/operation.ts";
+import { NodeRestore, type NodeRestoreOptions } from "./node_restore.ts";
+import {
+  commitData,
+  describeStorage,
+  discardStage,
+  downloadDump,
+  ensureDockerVolume,
+  inspectTarget,
+  listSnapshots,
+  loadImage,
+  stageData,
+} from "./operations.ts";
+
+export interface ServeRestoreOptions extends NodeRestoreOptions {
+  readonly baseDirectory: string;
+  readonly docker: Pick<DockerVolumes, "ensure"> | undefined;
+  readonly runtime: Pick<ContainerRuntime, "imageStatus" | "loadImage">;
+}
+
+export function serveRestore(handlers: OperationHandlers, options: ServeRestoreOptions): void {
+  const { restic, runtime, docker, baseDirectory } = options;
+  const node = new NodeRestore(options);
+  handlers.handle(listSnapshots, ({ repository }, { signal }) => restic.open(repository, signal).snapshots());
+  handlers.handle(describeStorage, async () => ({ baseDirectory }));
+  handlers.handle(ensureDockerVolume, async ({ name }) => {
+    if (docker === undefined) throw new StatusError(501, "NotImplemented", "this node has no Docker volumes");
+    return { directory: await docker.ensure(name) };
+  });
+  handlers.handle(inspectTarget, ({ target }) => node.inspect(target));
+  handlers.handle(stageData, (request, context) => node.stage(request, context));
+  // A commit is not aborted with its caller, because it is short and half of one leaves the volume unusable.
+  handlers.handle(commitData, (request) => node.commit(request));
+  handlers.handle(discardStage, async ({ target, stageId }) => {
+    await node.discard(target, stageId);
+    return {};
+  });
+  handlers.handle(loadImage, async ({ repository, snapshot, image }, { signal }) => {
+    if ((await runtime.imageStatus(image)) !== undefined) return { isLoaded: false };
+    await runtime.loadImage(restic.open(repository, signal).dump(snapshot), signal);
+    if ((await runtime.imageStatus(image)) !== undefined) return { isLoaded: true };
+    throw new StatusError(409, "RestoreFailed", `snapshot ${snapshot.id} does not contain the image ${image}`);
+  });
+  handlers.serve(downloadDump, async ({ repository, snapshot }, signal) =>
+    restic.open(repository, signal).dump(snapshot),
+  );
+}
