@@ -1,7 +1,8 @@
 /** Explains why pods do not start while a move, restore or rollback holds their volume. */
 import { timeMs } from "../kinds/meta/timestamp.ts";
-import { holdOf } from "../kinds/storage/volume_hold.ts";
-import type { Cause } from "./diagnosis.ts";
+import { holdOf, type VolumeHold } from "../kinds/storage/volume_hold.ts";
+import { isRecord } from "../lib/record.ts";
+import type { Cause, Diagnosis } from "./diagnosis.ts";
 import type { Finding } from "./finding.ts";
 import { podsUsing } from "./local_volumes.ts";
 import type { StorageState } from "./storage_state.ts";
@@ -9,7 +10,7 @@ import type { StorageState } from "./storage_state.ts";
 /** A younger hold most likely belongs to a command that is still running. */
 const overdueMs = 600_000;
 
-function heldVolumes({ pods, volumes = [] }: StorageState) {
+function heldVolumes({ pods, volumes = [] }: Pick<StorageState, "pods" | "volumes">) {
   return volumes.flatMap((volume) => {
     const hold = holdOf(volume);
     const { namespace, name } = volume.spec.claimRef ?? {};
@@ -23,15 +24,34 @@ function heldVolumes({ pods, volumes = [] }: StorageState) {
 export function heldVolumeCauses(state: StorageState): Cause[] {
   return heldVolumes(state)
     .filter(({ isNeeded }) => isNeeded)
-    .map(({ hold, summary }) => {
-      const cancel = hold.cancel === undefined ? "" : `cancel it with "${hold.cancel}", or `;
-      const text =
-        hold.operation === "unknown"
-          ? "No container starts on a held volume. To release it, run"
-          : `The pods start when the ${hold.operation} finishes. If its command is no longer running, ${cancel}finish it with`;
-      const evidence = hold.since === "" ? undefined : `held since ${hold.since}`;
-      return { id: "VolumeHeld", summary, evidence, remedy: { text, command: hold.finish } };
-    });
+    .map(causeOf);
+}
+
+/** For a pod without a controller that exists only in a hold, until the hold is released. */
+export function diagnoseSavedPod(
+  name: string,
+  namespace: string,
+  volumes: NonNullable<StorageState["volumes"]>,
+): Diagnosis | undefined {
+  const held = heldVolumes({ pods: [], volumes }).find(({ hold }) =>
+    hold.pods?.some(
+      ({ manifest: { metadata } }) => isRecord(metadata) && metadata.namespace === namespace && metadata.name === name,
+    ),
+  );
+  if (held === undefined) return undefined;
+  const state = "stopped until its volume is released";
+  const nothing = { timeline: [], containers: [], lastLogLines: [] };
+  return { subject: `pod/${name}`, namespace, state, healthy: false, causes: [causeOf(held)], ...nothing };
+}
+
+function causeOf({ hold, summary }: { readonly hold: VolumeHold; readonly summary: string }): Cause {
+  const cancel = hold.cancel === undefined ? "" : `cancel it with "${hold.cancel}", or `;
+  const text =
+    hold.operation === "unknown"
+      ? "No container starts on a held volume. To release it, run"
+      : `The pods start when the ${hold.operation} finishes. If its command is no longer running, ${cancel}finish it with`;
+  const evidence = hold.since === "" ? undefined : `held since ${hold.since}`;
+  return { id: "VolumeHeld", summary, evidence, remedy: { text, command: hold.finish } };
 }
 
 /** Includes volumes that no pod waits for, because a pod without a controller exists only in the hold. */

@@ -67,7 +67,7 @@ export async function adoptDirectory(
   if (localPathLocation(volume) !== undefined && lastSegment(path) !== lastSegment(oldPath))
     report("the volume's reclaim policy is now Retain, because Wherry did not create this directory");
   if (remaining !== undefined && (oldNode !== nodeName || oldPath !== path))
-    report(`the previous directory, ${oldPath} on ${oldNode}, was left as it is`);
+    report(`nothing was deleted at the previous location, ${oldPath} on ${oldNode}`);
   return path;
 }
 
@@ -87,6 +87,10 @@ async function chooseDirectory(
   const found = await Promise.all(
     candidates.map((each) => caller.call(nodeName, inspectDirectory, { volumeName: volume.metadata.name, path: each })),
   );
+  if (found.some(({ containsStorage }) => containsStorage))
+    throw refusal(
+      `${path ?? oldPath} contains all volumes of node "${nodeName}". Give the directory of this one volume`,
+    );
   const pathsWith = (wanted: string) => [
     ...new Set(found.filter(({ state }) => state === wanted).map((one) => one.path)),
   ];

@@ -125,6 +125,7 @@ test("a renamed node adopts the directory once the old node is deleted, but not 
     await shop.clock.advance(90_000);
     expect(await failure(shop, adopt())).toContain("has no directory");
     expect(await failure(shop, adopt("/srv/../etc"))).toContain("must be absolute");
+    expect(await failure(shop, adopt("/n2"))).toContain("contains all volumes");
     disks.n2.directories.set(shop.path, "");
     expect(await failure(shop, adopt())).toContain("is empty");
     disks.n2.directories.set(shop.path, "ledger");

@@ -2,7 +2,6 @@
 
 import { describeError } from "../../env/log.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
-import { StatusError } from "../../kinds/meta/status_error.ts";
 import { localPathLocation } from "../../kinds/storage/local_path.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
@@ -99,8 +98,7 @@ async function switchOver(
       () => `The move was cancelled, and the volume stays on node "${move.from}"`,
       () => "The volume may still be held: run this command again to finish the move, or use --cancel",
     );
-    const { code, reason } = error instanceof StatusError ? error : { code: 500, reason: "InternalError" };
-    throw new StatusError(code, reason, `cannot move volume "${volumeName}": ${describeError(error)}. ${outcome}`);
+    throw new Error(`cannot move volume "${volumeName}": ${describeError(error)}. ${outcome}`);
   }
 }
 

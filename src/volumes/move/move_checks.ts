@@ -4,7 +4,6 @@ import type { Node } from "../../kinds/core/node.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { matchesNodeSelection, tolerates } from "../../kinds/core/pod/node_fit.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { StatusError } from "../../kinds/meta/status_error.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { podsOfVolume } from "../hold/volume_pods.ts";
 import { nodeOfVolume } from "../inventory/volume_rows.ts";
@@ -18,7 +17,7 @@ type Volume = Observed<PersistentVolume>;
 /** The target keeps this much free, so that the copy does not fill the disk under the store and other pods. */
 const reserveBytes = 200e6;
 
-export const refusal = (message: string): StatusError => new StatusError(409, "Refused", message);
+export const refusal = (message: string): Error => new Error(message);
 
 /** The volume as the arguments of a command: "data -n shop", or "pv/NAME" if it has no claim. */
 export function volumeArguments({ metadata, spec: { claimRef }, status }: Volume): string {

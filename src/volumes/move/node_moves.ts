@@ -121,13 +121,14 @@ export class NodeMoves {
   }
 
   async #inspect(path: string): Promise<Inspection> {
-    const { files, directories } = this.#options;
+    const { files, directories, baseDirectory } = this.#options;
+    const known = { path, containsStorage: `${baseDirectory}/`.startsWith(`${path}/`) };
     const kind = await files.kindOf(path);
-    if (kind !== undefined && kind !== "directory") return { path, state: "notDirectory", freeBytes: 0 };
+    if (kind !== undefined && kind !== "directory") return { ...known, state: "notDirectory", freeBytes: 0 };
     const freeBytes = await directories.freeBytes(path);
-    if (kind === undefined) return { path, state: "missing", freeBytes };
+    if (kind === undefined) return { ...known, state: "missing", freeBytes };
     const hasData = (await directories.list(path)).some((name) => name !== "lost+found");
-    return { path, state: hasData ? "data" : "empty", freeBytes };
+    return { ...known, state: hasData ? "data" : "empty", freeBytes };
   }
 
   async #sourcePath(volumeName: string): Promise<string> {

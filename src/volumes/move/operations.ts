@@ -11,6 +11,8 @@ const Inspection = z.object({
   path: z.string(),
   state: z.enum(["missing", "empty", "data", "notDirectory"]),
   freeBytes: z.number(),
+  /** True if the node's storage directory is at or below the path. */
+  containsStorage: z.boolean(),
 });
 export type Inspection = z.infer<typeof Inspection>;
 

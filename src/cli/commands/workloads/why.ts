@@ -1,8 +1,11 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { diagnoseDeleted } from "../../../diagnosis/deleted_object.ts";
 import { diagnose } from "../../../diagnosis/diagnose.ts";
+import { diagnoseSavedPod } from "../../../diagnosis/held_volumes.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
+import { readList } from "../../client/object.ts";
 import { UsageError } from "../../errors.ts";
 import { textWidth } from "../../output/word_wrap.ts";
 import { observe, pastEvents } from "../../why/observe.ts";
@@ -24,7 +27,10 @@ export function define(cli: Cli) {
           const { api, namespace } = await cli.session();
           const name = args.at(-1)?.split("/").at(-1) ?? "";
           const nowMs = cli.env.clock.now();
-          const gone = diagnoseDeleted(name, namespace, await pastEvents(api, namespace, nowMs), nowMs);
+          const volumes = await readList(api, persistentVolumeKind, undefined).catch(() => []);
+          const gone =
+            diagnoseSavedPod(name, namespace, volumes) ??
+            diagnoseDeleted(name, namespace, await pastEvents(api, namespace, nowMs), nowMs);
           if (gone === undefined) throw absent;
           return gone;
         },
