@@ -37,7 +37,8 @@ function callerOf(token: string) {
     const own = new NodeOperations(nodeName, realClock, new AbortController().signal);
     for (const allowed of ["admins", "servers"] as const) own.handle(operation(allowed), async () => nodeName);
     own.start();
-    const volumes = nodeRoute({ nodeName, own, httpClient, urlOf, caPem: "", token: async () => "server" });
+    const peers = { httpClient, urlOf, caPem: "", token: async () => "server" };
+    const volumes = nodeRoute({ nodeName, own, ...peers, sendToAgent: () => undefined });
     servers.set(nodeName, testServer({ authenticate, volumes }).handler);
   }
   servers.set("old", testServer({ authenticate }).handler);
