@@ -12,9 +12,12 @@ import { type CertificateView, certificateFindings } from "./certificate_finding
 import { command, quoted } from "./command_text.ts";
 import type { Finding } from "./finding.ts";
 import { heldVolumeFindings } from "./held_volumes.ts";
+import type { NodeStorage } from "./node_storage_findings.ts";
 import { isDone, isPodFailing, isReady } from "./pod_view.ts";
+import { protectionFindings } from "./protection_findings.ts";
 import { stuckPodFindings } from "./stuck_pods.ts";
 import { volumeFindings } from "./volume_problems.ts";
+import type { Backups } from "./volume_protection.ts";
 
 /** The input of the cluster checks. Data that could not be read is undefined or empty. */
 export interface ClusterSnapshot {
@@ -39,8 +42,9 @@ export interface ClusterSnapshot {
   /** Only those that match `mountFailureSelector` are needed. */
   readonly events?: readonly Observed<Event>[];
   readonly services: readonly Observed<Service>[];
-  /** "none": nobody has set one up. undefined: it may not be read. */
-  readonly backups: "none" | { readonly problem: string | undefined } | undefined;
+  readonly backups: Backups;
+  /** The reports of those nodes that have volumes and responded. */
+  readonly nodeStorage?: readonly NodeStorage[];
   readonly certificates: readonly CertificateView[];
 }
 
@@ -59,6 +63,7 @@ export function clusterFindings(snapshot: ClusterSnapshot): Finding[] {
     ...stuckPodFindings(snapshot),
     ...clockFindings(snapshot),
     ...backupFindings(snapshot),
+    ...protectionFindings(snapshot),
     ...snapshot.certificates.flatMap((one) => certificateFindings(one, snapshot.nowMs)),
     ...podFindings(snapshot),
     ...claimFindings(snapshot),

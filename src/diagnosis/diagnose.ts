@@ -10,6 +10,7 @@ import { heldVolumeCauses } from "./held_volumes.ts";
 import { nodeCauses } from "./node_causes.ts";
 import type { Observation } from "./observation.ts";
 import { isDone, isPodFailing, isReady } from "./pod_view.ts";
+import { replicaCauses } from "./replica_problems.ts";
 import { creationCauses, schedulingCauses } from "./scheduling_causes.ts";
 import { serviceCauses } from "./service_causes.ts";
 import { stuckPodCauses } from "./stuck_pods.ts";
@@ -26,7 +27,7 @@ export function diagnose(observation: Observation): Diagnosis {
   const worst = waited.find((pod) => isPodFailing(pod, nowMs));
   const wanted = workload?.replicas ?? waited.length;
   const ready = waited.filter(isReady).length;
-  const volumes = [...heldVolumeCauses(observation), ...volumeCauses(observation)];
+  const volumes = [...heldVolumeCauses(observation), ...volumeCauses(observation), ...replicaCauses(observation)];
   // A stuck pod does not harm a workload that has already replaced it.
   const isReplaced = subject.kind !== "Pod" && subject.kind !== "Node" && ready > 0 && ready >= wanted;
   const stuck = isReplaced ? [] : stuckPodCauses(observation);

@@ -1,6 +1,5 @@
 /** The tasks that run only on the leader. */
 
-import type { KubeletDirectory } from "../api/kubelet_link.ts";
 import type { ControllerMetrics } from "../client/controller_meters.ts";
 import type { CertificateAuthority } from "../control/access/certificate_signing.ts";
 import type { IssueSecretToken } from "../control/access/token_secrets.ts";
@@ -12,7 +11,7 @@ import { idText } from "../store/membership/members_file.ts";
 import type { NodeCaller } from "../volumes/operations/operation.ts";
 import { DeletionRecorder } from "../volumes/trash/deletion_recorder.ts";
 import type { AgentTunnels } from "./agent_hub/tunnels.ts";
-import { alertFindings } from "./alerts/alert_findings.ts";
+import { alertFindings, type FindingSources } from "./alerts/alert_findings.ts";
 import { runAlerts } from "./alerts/alert_loop.ts";
 import type { ApiServer } from "./api/api_server.ts";
 import type { RequestFilters } from "./api/request_filters.ts";
@@ -77,7 +76,7 @@ export function startScheduledBackups(
 export function startAlerts(
   api: ApiServer,
   { store, cluster }: Datastore,
-  kubelets: KubeletDirectory,
+  { kubelets, caller }: Pick<FindingSources, "kubelets" | "caller">,
   { nodeName }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -87,6 +86,7 @@ export function startAlerts(
     ...env,
     client,
     kubelets,
+    caller,
     servers: () => cluster && listMembers(cluster, env.clock),
     caPem: authority.certificatePem,
   };

@@ -105,7 +105,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   await resumeClusterRestore(api.admin, operations.caller, config, env, lifecycle);
   startReencryption(api, datastore, env, lifecycle);
   startScheduledBackups(api, datastore, operations.caller, config, env, lifecycle);
-  startAlerts(api, datastore, kubelets, config, env, lifecycle);
+  startAlerts(api, datastore, { kubelets, caller: operations.caller }, config, env, lifecycle);
   // Of a new cluster: what comes now has its rights by them.
   await api.defaultRoles;
   startControlLoops(api, front, datastore, tunnels, meters, config, env, lifecycle);

@@ -184,7 +184,9 @@ export function createHttpHandler(given: HttpOptions): HttpHandler {
     signedIn(({ env }, identity) => serveTimeSeries(options, identity, env.url)),
   );
 
-  get("/metrics", () => textResponse(200, metrics.text(version) + control.metricsText() + (options.metrics?.() ?? "")));
+  get("/metrics", async () =>
+    textResponse(200, metrics.text(version) + control.metricsText() + ((await options.metrics?.()) ?? "")),
+  );
   get("/.well-known/openid-configuration", (context) => openidConfigResponse(options, context.env.url.host));
   get("/openid/v1/jwks", () => jwksResponse(options));
   const accept = (context: Context<Bindings>) => context.req.header("accept") ?? null;

@@ -62,7 +62,7 @@ export interface HttpOptions {
   /** Conditions of /readyz and /livez. */
   readonly checks?: readonly HealthCheck[];
   /** More lines for /metrics, in Prometheus' text format. */
-  readonly metrics?: () => string;
+  readonly metrics?: () => string | Promise<string>;
   /** JSON of an object that many receive, made once. Default: made each time. */
   readonly jsonBytes?: JsonBytes;
 }

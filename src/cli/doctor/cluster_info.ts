@@ -13,6 +13,7 @@ import { findBackupState } from "../backup/schedule.ts";
 import type { Cli } from "../cli.ts";
 import { readList } from "../client/object.ts";
 import { readMembers } from "../status/members.ts";
+import { readLastKnownVolumes, readNodeStorage } from "./volume_info.ts";
 
 const nothing = { nodes: [], leases: [], pods: [], claims: [], services: [], backups: undefined, certificates: [] };
 
@@ -23,7 +24,7 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
   const servers = await readMembers(api).catch(() => undefined);
   const nowMs = cli.env.clock.now();
   // No server knows then whether what it has is the newest: lists would only fail, after a while.
-  if (servers?.hasQuorum === false) return { ...nothing, nowMs, servers };
+  if (servers?.hasQuorum === false) return { ...nothing, nowMs, servers, volumes: await readLastKnownVolumes(cli) };
   const none = () => [];
   const [nodes, leases, pods, claims, volumes, events, services, backups, certificates] = await Promise.all([
     readList(api, nodeKind, undefined).catch(none),
@@ -34,12 +35,13 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
     readList(api, eventKind, undefined, { fieldSelector: mountFailureSelector }).catch(none),
     readList(api, serviceKind, undefined).catch(none),
     findBackupState(api).then(
-      (state) => (state === undefined ? "none" : { problem: backupProblem(state, nowMs) }),
+      (state) => (state === undefined ? "none" : { problem: backupProblem(state, nowMs), state }),
       () => undefined,
     ),
     servedCertificates(cli).catch(none),
   ]);
-  return { nowMs, servers, nodes, leases, pods, claims, volumes, events, services, backups, certificates };
+  const nodeStorage = await readNodeStorage(cli, nodes, volumes);
+  return { nowMs, servers, nodes, leases, pods, claims, volumes, events, services, backups, certificates, nodeStorage };
 }
 
 /** Those that applications show to the world. Their keys come along, and are not looked at. */

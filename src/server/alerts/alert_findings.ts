@@ -15,6 +15,7 @@ import {
 } from "../../diagnosis/cluster_findings.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { diskFindings } from "../../diagnosis/host_findings.ts";
+import { isUnreachable } from "../../diagnosis/node_causes.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
@@ -30,10 +31,13 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { readNodeHealth } from "../../volumes/health/node_health.ts";
+import type { NodeCaller } from "../../volumes/operations/operation.ts";
 
 export interface FindingSources extends Pick<Env, "clock" | "pki"> {
   readonly client: Client;
   readonly kubelets: KubeletDirectory;
+  readonly caller: NodeCaller;
   readonly servers: () => ClusterSnapshot["servers"];
   /** Of the cluster; its servers renew their own certificates. */
   readonly caPem: string;
@@ -69,6 +73,8 @@ export async function alertFindings(sources: FindingSources): Promise<Finding[]>
     backupState(client, clock.now()),
     servedCertificates(sources),
   ]);
+  const reachable = nodes.items.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
+  const nodeStorage = await readNodeHealth(sources, reachable, volumes.items);
   const facts: ClusterSnapshot = {
     nowMs: clock.now(),
     servers: servers(),
@@ -80,6 +86,7 @@ export async function alertFindings(sources: FindingSources): Promise<Finding[]>
     events: events.items,
     services: [],
     backups,
+    nodeStorage,
     certificates: certificates,
   };
   const applications = {
@@ -101,7 +108,7 @@ async function backupState(client: Client, nowMs: number): Promise<ClusterSnapsh
   try {
     const { data } = await client.get(configMapKind, scheduleObject);
     const state = BackupState.safeParse(data);
-    return state.success ? { problem: backupProblem(state.data, nowMs) } : undefined;
+    return state.success ? { problem: backupProblem(state.data, nowMs), state: state.data } : undefined;
   } catch (error) {
     if (!isNotFound(error)) throw error;
     // One that is set, and not carried out yet.

@@ -30,6 +30,7 @@ import { externalEtcdClusterService } from "../datastore/external_etcd.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import { createClusterService, type Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
+import { volumeMetricsText } from "../volumes/volume_metrics.ts";
 import type { ApiServer } from "./api_server.ts";
 import { oidcSettings } from "./authentication.ts";
 import { clusterTraffic } from "./cluster_traffic.ts";
@@ -118,7 +119,10 @@ export async function serveApi(
       isNew: () => isNew,
       ending: lifecycle.ending,
     }),
-    metrics: () => exposition([...options.meters.families(), ...api.requests.families(), ...front.families()]),
+    metrics: async () =>
+      exposition([...options.meters.families(), ...api.requests.families(), ...front.families()]) +
+      // The other metrics are most needed when the store cannot be read.
+      (await volumeMetricsText(api.admin, env.clock).catch(() => "")),
     jsonBytes: createJsonBytes(),
   });
   const { consoleApp } = env;

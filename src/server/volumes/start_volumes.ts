@@ -2,6 +2,7 @@
 
 import type { VolumeService } from "../../api/volume_service.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
+import { serveNodeHealth } from "../../volumes/health/node_health.ts";
 import { serveVolumeUse } from "../../volumes/hold/volume_use.ts";
 import { serveVolumeSizes } from "../../volumes/inventory/volume_sizes.ts";
 import { nodeCaller } from "../../volumes/operations/caller.ts";
@@ -61,6 +62,7 @@ export async function startVolumes(context: VolumeContext) {
   const trash = startTrash(context);
   const pool = startPool(context, trash);
   startMoves(context, trash);
+  serveNodeHealth(handlers, { clock: env.clock, pool: env.pool, restic: env.restic });
   serveVolumeSizes(handlers, env.diskStats, env.pool);
   startReplication(context, pool, trash);
   startRestore(context, trash);

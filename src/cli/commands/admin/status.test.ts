@@ -12,7 +12,7 @@ const server = (name: string, connected: boolean) => ({
 const members = { members: [server("a", true), server("b", false), server("c", false)], tolerates: 0 };
 
 describe("status", () => {
-  test("without a quorum it says who is lost, and asks for no objects", async () => {
+  test("without a quorum it says who is lost, and requests only the last known volumes", async () => {
     const answer: Answer = ({ path }) => {
       if (path === "/version") return { gitVersion: "v1.35.0" };
       if (path.startsWith("/readyz")) return new Response("ok");
@@ -25,7 +25,9 @@ describe("status", () => {
     expect(out).toMatch(/^Unreachable: +b, c$/m);
     expect(out).toMatch(/^Next step: +start the unreachable members/m);
     expect(out).toMatch(/^Last resort: +.*"wherry up --recover majority"\n +to continue .*writes may be lost$/m);
-    expect(requests.filter(({ path }) => path.startsWith("/api"))).toEqual([]);
+    expect(requests.map(({ path }) => path).filter((path) => path.startsWith("/api"))).toEqual([
+      "/api/v1/persistentvolumes?resourceVersion=0",
+    ]);
   });
 });
 
@@ -120,4 +122,54 @@ test("status is not well while a scheduled backup failed", async () => {
   const { code, out } = await wherry(["status"], { answer });
   expect(code).toBe(1);
   expect(out).toMatch(/^Backups: +FAILED, no backup has succeeded yet: on n1: no room$/m);
+});
+
+describe("status with a volume", () => {
+  const created = "2026-01-01T00:00:00Z";
+  const node = {
+    metadata: { name: "boat", creationTimestamp: created },
+    spec: {},
+    status: { conditions: [{ type: "Ready", status: "True" }] },
+  };
+  const cluster =
+    (annotations: object, schedule?: object): Answer =>
+    ({ path }) => {
+      const volume = {
+        metadata: { name: "pv1", creationTimestamp: created, annotations },
+        spec: { local: { path: "/srv" }, claimRef: { namespace: "shop", name: "data" } },
+        status: { phase: "Bound" },
+      };
+      if (path === "/version") return { gitVersion: "v1.35.0" };
+      if (path.startsWith("/readyz")) return new Response("ok");
+      if (path.startsWith("/api/v1/nodes?")) return { items: [node] };
+      if (path.startsWith("/api/v1/persistentvolumes?")) return { items: [volume] };
+      if (path.endsWith("/configmaps/wherry-backup")) return schedule && { metadata: {}, data: schedule };
+      return path.includes("?limit") ? { items: [] } : undefined;
+    };
+
+  test("a volume that was never backed up does not change the exit code if there is no schedule", async () => {
+    const { code, out } = await wherry(["status"], { answer: cluster({}) });
+    expect(out).toMatch(/^Volumes: +shop\/data +never backed up$/m);
+    expect(code).toBe(0);
+  });
+
+  test("a failed scheduled backup is shown with the age of the last good one, as text and as JSON", async () => {
+    const [lastGood, last] = ["2026-11-22T03:00:00Z", "2026-11-23T03:00:00Z"];
+    const status = {
+      version: 1,
+      lastGood: { time: lastGood, to: "/b", backup: "x.age", bytes: 1 },
+      lastAttempt: { time: last, result: "failed", problem: "the disk is full" },
+    };
+    const schedule = { set: last, to: "/b", due: "2026-11-24T03:00:00Z", last, volumes: "on" };
+    const answer = cluster({ "wherry.io/backup-status": JSON.stringify(status) }, schedule);
+    const { code, out } = await wherry(["status"], { answer });
+    expect(out).toMatch(/^Volumes: +shop\/data +backup FAILED \(last good: 33h ago\)$/m);
+    expect(out).toMatch(/^Problem: +.*the disk is full\n +wherry backup schedule --volumes/m);
+    expect(code).toBe(1);
+    expect(JSON.parse((await wherry(["status", "-o", "json"], { answer })).out)).toMatchObject({
+      healthy: false,
+      volumes: [{ namespace: "shop", claim: "data", backup: { result: "failed", lastGood, ageSeconds: 33 * 3600 } }],
+      volumeProblems: [{ id: "VolumeBackupFailed" }],
+    });
+  });
 });

@@ -1,7 +1,9 @@
-import { Command } from "@commander-js/extra-typings";
+import { Command, Option } from "@commander-js/extra-typings";
 import { backupProblem } from "../../../backup/backup_problem.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
@@ -11,21 +13,24 @@ import { isRecord } from "../../../lib/record.ts";
 import { findBackupState } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
 import { readList } from "../../client/object.ts";
+import { readLastKnownVolumes, readNodeStorage } from "../../doctor/volume_info.ts";
 import { ExitError } from "../../errors.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";
 import { agentsText, agentWithoutKubeconfig, localAgentLines, readAgents } from "../../status/agents.ts";
 import { alertsLine } from "../../status/alerts.ts";
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
+import { readVolumesReport, volumeLines, volumeProblemsOf } from "../../status/volumes.ts";
 
 export function define(cli: Cli) {
   return new Command()
-    .description("Show the health of the cluster: API, quorum, nodes, pods, backups and alerts")
+    .description("Show the health of the cluster: API, quorum, nodes, pods, backups, volumes and alerts")
     .option("-w, --watch", "Show a live view that also lists failing pods and recent warnings; press q to quit")
+    .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]).conflicts("watch"))
     .addHelpText(
       "after",
-      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses).\n\nExits with 1 if the API, a member, a node, the backups or the alert configuration has a problem. Pods that are not ready do not affect the exit code.\n\nExamples:\n  wherry status\n  wherry status --watch",
+      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses).\n\nExits with 1 if the API, a member, a node, the backups, a volume or the alert configuration has a problem. Warnings and pods that are not ready do not affect the exit code.\n\nExamples:\n  wherry status\n  wherry status --watch",
     )
-    .action(async ({ watch }) => {
+    .action(async ({ watch, output }) => {
       if (watch === true) {
         const { watchStatus } = await import("../../status/live_view.ts");
         const once = (into: Cli): Promise<unknown> => define(into).parseAsync([], { from: "user" });
@@ -48,8 +53,18 @@ export function define(cli: Cli) {
         `API:\t${problems.length === 0 ? "ready" : `not ready: ${problems.join(", ")}`}`,
       ];
       let healthy = problems.length === 0;
+      const report: Record<string, unknown> = { server: api.server, version, apiProblems: problems };
+      const finish = async (isHealthy: boolean) => {
+        await cli.print(
+          output === "json"
+            ? JSON.stringify({ healthy: isHealthy, ...report }, null, 4)
+            : alignTabs(lines.join("\n"), describeStops),
+        );
+        if (!isHealthy) throw new ExitError(1);
+      };
       const servers = await readMembers(api).catch(() => undefined);
       if (servers !== undefined) {
+        report.cluster = servers;
         healthy = healthy && servers.hasQuorum && servers.members.every(({ connected }) => connected);
         lines.push(`Cluster:\t${faultToleranceText(servers)}`);
         const lost = unreachableMembersText(servers, cli.env.clock.now());
@@ -63,7 +78,23 @@ export function define(cli: Cli) {
       healthy = healthy && agents.every((agent) => agent.servers.length > 0);
       if (servers?.hasQuorum === false) {
         // Without quorum, no server knows whether its data is current, so list requests would only time out.
-        lines.push("Impact:\trunning pods are not affected, but failed pods cannot be replaced");
+        const volumes = await readLastKnownVolumes(cli);
+        const nowMs = cli.env.clock.now();
+        const frozen = volumeProblemsOf({
+          nowMs,
+          servers,
+          volumes,
+          nodes: [],
+          pods: [],
+          claims: [],
+          backups: undefined,
+        }).filter(({ id }) => id === "VolumeFrozen");
+        report.volumeProblems = frozen;
+        lines.push(
+          frozen.length === 0
+            ? "Impact:\trunning pods are not affected, but failed pods cannot be replaced"
+            : `Impact:\tthe pods that use ${frozen.map(({ about }) => about).join(", ")} are frozen (automatic failover);\n\tother pods keep running, but failed pods cannot be replaced`,
+        );
         lines.push(
           "Next step:\tstart the unreachable members or restore the network; the cluster then recovers automatically",
         );
@@ -71,8 +102,7 @@ export function define(cli: Cli) {
           'Last resort:\tif they are permanently lost, restart this server with "wherry up --recover majority"',
           "\tto continue as a one-server cluster; recent writes may be lost",
         );
-        await cli.print(alignTabs(lines.join("\n"), describeStops));
-        throw new ExitError(1);
+        return finish(false);
       }
       const objects = await Promise.all([
         readList(api, nodeKind, undefined),
@@ -86,11 +116,13 @@ export function define(cli: Cli) {
       if (objects instanceof StatusError) {
         // For example, the servers are connected but have no leader yet. The lines so far help to find the cause.
         lines.push(`Objects:\tcannot be read: ${objects.message}`);
-        await cli.print(alignTabs(lines.join("\n"), describeStops));
-        throw new ExitError(1);
+        report.error = objects.message;
+        return finish(false);
       }
       const [nodes, pods, services, deployments] = objects;
       const now = cli.env.clock.now();
+      const nodeReports: object[] = [];
+      report.nodes = nodeReports;
       for (const node of nodes) {
         const ready = node.status.conditions?.find(({ type }) => type === "Ready");
         const isReady = ready?.status === "True";
@@ -110,6 +142,8 @@ export function define(cli: Cli) {
         ];
         healthy = healthy && problems.length === 0;
         lines.push(...problems);
+        const messages = problems.map((line) => line.replace("\t", " "));
+        nodeReports.push({ name: node.metadata.name, ready: isReady, problems: messages });
       }
       if (nodes.length === 0) {
         healthy = false;
@@ -120,25 +154,45 @@ export function define(cli: Cli) {
         pod.status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
       const ready = pods.filter(isReady).length;
       const ended = pods.filter(({ status }) => status.phase === "Succeeded").length;
+      report.pods = { ready, completed: ended, notReady: pods.length - ready - ended };
       lines.push(
         `Pods:\t${ready} ready, ${ended} completed, ${pods.length - ready - ended} not ready`,
         `Workloads:\t${counted(deployments.length, "deployment")}, ${counted(services.length, "service")}`,
       );
       const backups = await findBackupState(api).catch(() => undefined);
+      const problem = backups && backupProblem(backups, now);
       if (backups !== undefined) {
-        const problem = backupProblem(backups, now);
+        report.backups = { to: backups.to, last: backups.last, due: backups.due, checked: backups.checked, problem };
         healthy = healthy && problem === undefined;
         lines.push(
           `Backups:\t${problem ?? `${backups.last === undefined ? "none taken yet" : `last taken ${backups.last}`}, destination ${backups.to}`}`,
         );
       }
+      // A user who may not list volumes still gets the rest.
+      const [volumes, claims] = await Promise.all([
+        readList(api, persistentVolumeKind, undefined).catch(() => []),
+        readList(api, persistentVolumeClaimKind, undefined).catch(() => []),
+      ]);
+      const protection = await readVolumesReport(cli, {
+        nowMs: now,
+        servers,
+        nodes,
+        pods,
+        volumes,
+        claims,
+        backups: backups && { problem, state: backups },
+        nodeStorage: await readNodeStorage(cli, nodes, volumes),
+      });
+      Object.assign(report, protection);
+      lines.push(...volumeLines(protection));
+      healthy = healthy && !protection.volumeProblems.some(({ severity }) => severity === "high");
       const alerts = await alertsLine(api).catch(() => undefined);
       if (alerts !== undefined) {
         healthy = healthy && alerts.isHealthy;
+        report.alerts = { healthy: alerts.isHealthy, message: alerts.text };
         lines.push(`Alerts:\t${alerts.text}`);
       }
-      await cli.print(alignTabs(lines.join("\n"), describeStops));
-      if (!healthy) throw new ExitError(1);
+      await finish(healthy);
     });
 }
 

@@ -55,7 +55,7 @@ export function Home({ cluster, members, nowMs }: HomeProps) {
     services: cluster.objects.services,
     backups:
       lastBackup !== undefined
-        ? { problem: backupProblem(lastBackup, nowMs) }
+        ? { problem: backupProblem(lastBackup, nowMs), state: lastBackup }
         : backup.failure?.status === 404
           ? "none"
           : undefined,

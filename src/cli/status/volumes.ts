@@ -1,0 +1,119 @@
+/** The volume lines of `wherry status`: the age of each volume's last good backup and of its standby copy. */
+import type { ClusterSnapshot } from "../../diagnosis/cluster_findings.ts";
+import type { Finding } from "../../diagnosis/finding.ts";
+import { protectionFindings } from "../../diagnosis/protection_findings.ts";
+import { volumeFindings } from "../../diagnosis/volume_problems.ts";
+import { type BackupResult, type VolumeProtection, volumeProtection } from "../../diagnosis/volume_protection.ts";
+import { formatTime } from "../../kinds/meta/timestamp.ts";
+import { type ReplicaState, replicationParameters } from "../../kinds/storage/replicated.ts";
+import { humanDuration } from "../../lib/duration.ts";
+import { exactCopyAgeMs } from "../../volumes/replication/copy_status.ts";
+import type { Cli } from "../cli.ts";
+import { printable } from "../output/table.ts";
+import { volumeCluster } from "../volumes/volume_cluster.ts";
+
+/** This is the format of `-o json`. A field that does not apply, or is unknown, is absent. */
+export interface VolumeStatus {
+  readonly namespace: string;
+  readonly claim: string;
+  readonly volume: string;
+  readonly node?: string | undefined;
+  readonly backup: {
+    readonly result: BackupResult;
+    /** RFC 3339. */
+    readonly lastGood?: string | undefined;
+    readonly ageSeconds?: number | undefined;
+  };
+  readonly replication?:
+    | {
+        readonly state: ReplicaState;
+        readonly standby?: string | undefined;
+        readonly copyAgeSeconds?: number | undefined;
+        readonly failoverArmed?: boolean | undefined;
+      }
+    | undefined;
+}
+
+export interface VolumesReport {
+  readonly volumes: readonly VolumeStatus[];
+  /** Findings of high and medium severity. */
+  readonly volumeProblems: readonly Finding[];
+}
+
+type Input = Pick<
+  ClusterSnapshot,
+  "nowMs" | "nodes" | "pods" | "volumes" | "claims" | "backups" | "servers" | "nodeStorage"
+>;
+
+export const volumeProblemsOf = (input: Input) =>
+  [...volumeFindings(input), ...protectionFindings(input)].filter(({ severity }) => severity !== "low");
+
+export async function readVolumesReport(cli: Cli, input: Input): Promise<VolumesReport> {
+  const cluster = await volumeCluster(cli);
+  const volumes = await Promise.all(
+    volumeProtection(input).map(async (row) =>
+      volumeStatus(row, await exactCopyAgeMs(cluster, row.volume), input.nowMs),
+    ),
+  );
+  return { volumes, volumeProblems: volumeProblemsOf(input) };
+}
+
+function volumeStatus(row: VolumeProtection, copyAgeMs: number | undefined, nowMs: number): VolumeStatus {
+  const { namespace, claim, volume, node, backup, lastGoodMs, record } = row;
+  const seconds = (ms: number) => Math.max(0, Math.round(ms / 1000));
+  return {
+    namespace,
+    claim,
+    volume: volume.metadata.name,
+    node,
+    backup:
+      lastGoodMs === undefined
+        ? { result: backup }
+        : { result: backup, lastGood: formatTime(lastGoodMs), ageSeconds: seconds(nowMs - lastGoodMs) },
+    replication: record && {
+      state: record.state,
+      standby: record.standby,
+      copyAgeSeconds: copyAgeMs === undefined ? undefined : seconds(copyAgeMs),
+      failoverArmed:
+        replicationParameters(volume).failoverAfterMs === undefined
+          ? undefined
+          : record.armed && record.state === "Protected" && record.failoverBlocked === undefined,
+    },
+  };
+}
+
+export function volumeLines({ volumes, volumeProblems }: VolumesReport): string[] {
+  const width = Math.max(0, ...volumes.map(({ namespace, claim }) => `${namespace}/${claim}`.length));
+  const rows = volumes.map(({ namespace, claim, node, backup, replication }) => {
+    const parts = [...(node ? [`on ${node}`] : []), backupText(backup), ...replicationText(replication)];
+    return `${`${namespace}/${claim}`.padEnd(width)}  ${parts.join(", ")}`;
+  });
+  return [
+    ...rows.map((row, index) => `${index === 0 ? "Volumes:" : ""}\t${printable(row)}`),
+    ...volumeProblems.flatMap(({ severity, finding, command }) => [
+      `${severity === "high" ? "Problem" : "Warning"}:\t${printable(finding)}`,
+      `\t  ${printable(command)}`,
+    ]),
+  ];
+}
+
+function backupText({ result, ageSeconds }: VolumeStatus["backup"]): string {
+  if (result === "excluded") return "excluded from backups";
+  if (result === "unsupported") return "not backed up (not a local volume)";
+  const age = ageSeconds === undefined ? undefined : `${humanDuration(ageSeconds * 1000)} ago`;
+  if (result === "good" || result === "none") return age === undefined ? "never backed up" : `backed up ${age}`;
+  return `backup ${result.toUpperCase()} (last good: ${age ?? "never"})`;
+}
+
+function replicationText(replication: VolumeStatus["replication"]): string[] {
+  if (replication === undefined) return [];
+  const { state, standby, copyAgeSeconds, failoverArmed } = replication;
+  const copy =
+    standby === undefined
+      ? "no standby"
+      : copyAgeSeconds === undefined
+        ? `no copy on ${standby} yet`
+        : `copy on ${standby} ${humanDuration(copyAgeSeconds * 1000)} old`;
+  const failover = failoverArmed === undefined ? [] : [failoverArmed ? "failover armed" : "failover NOT armed"];
+  return [`${copy} (${state})`, ...failover];
+}

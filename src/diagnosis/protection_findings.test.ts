@@ -1,0 +1,177 @@
+import { describe, expect, test } from "bun:test";
+import { protectionFindings } from "./protection_findings.ts";
+import { replicaCauses } from "./replica_problems.ts";
+
+type Input = Parameters<typeof replicaCauses>[0];
+
+const nowMs = Date.parse("2026-12-19T12:00:00Z");
+const ago = (minutes: number) => new Date(nowMs - minutes * 60_000).toISOString();
+const node = (name: string, status = "True") => ({
+  metadata: { name },
+  status: { conditions: [{ type: "Ready", status }] },
+});
+const volume = (annotations: Record<string, string>, spec: object, createdMinutesAgo = 9000) => ({
+  metadata: { name: "pv1", annotations, creationTimestamp: ago(createdMinutesAgo) },
+  spec: { claimRef: { namespace: "shop", name: "data" }, ...spec },
+  status: { phase: "Bound" },
+});
+const onN1 = {
+  local: { path: "/srv/db" },
+  nodeAffinity: {
+    required: { nodeSelectorTerms: [{ matchFields: [{ key: "metadata.name", operator: "In", values: ["n1"] }] }] },
+  },
+};
+function backedUp(result: string, minutesAgo: number) {
+  const lastGood = { time: ago(result === "good" ? minutesAgo : 1500), to: "/b", backup: "x.age", bytes: 1 };
+  const lastAttempt = { time: ago(minutesAgo), result, problem: "the disk is full" };
+  return volume({ "wherry.io/backup-status": JSON.stringify({ version: 1, lastGood, lastAttempt }) }, onN1);
+}
+function replicated(fields: object, volumeAttributes = {}) {
+  const record = {
+    version: 1,
+    sequence: 1,
+    epoch: 1,
+    holder: "n1",
+    standby: "n2",
+    state: "Protected",
+    since: ago(5),
+    armed: false,
+  };
+  const csi = { driver: "replicated.wherry.io", volumeAttributes };
+  return volume({ "wherry.io/replica": JSON.stringify({ ...record, ...fields }) }, { csi });
+}
+const schedule = (fields: object = {}, problem?: string) => ({
+  problem,
+  state: {
+    set: ago(9000),
+    to: "/b",
+    due: ago(-600),
+    last: ago(60),
+    file: "x.age",
+    volumes: "on",
+    checked: ago(60),
+    ...fields,
+  },
+});
+// Sound: no other fields are read.
+const input = (given: object) =>
+  ({ nowMs, nodes: [node("n1"), node("n2")], backups: "none", ...given }) as unknown as Input;
+const find = (given: object) => protectionFindings(input(given));
+const ids = (given: object) => find(given).map(({ id, severity }) => `${id} ${severity}`);
+
+describe("backups", () => {
+  test("without a schedule, nothing about a local volume is above low severity", () => {
+    expect(ids({ volumes: [volume({}, onN1)] })).toEqual([]);
+    const nodeStorage = [{ node: "n1", resticProblem: "not installed", kept: [] }];
+    expect(ids({ volumes: [backedUp("failed", 5)], nodeStorage })).toEqual([
+      "ResticMissing low",
+      "VolumeBackupFailed low",
+    ]);
+  });
+
+  test("a failed or inconsistent backup is reported with its cause and the age of the last good one", () => {
+    expect(ids({ volumes: [backedUp("good", 59)], backups: schedule() })).toEqual([]);
+    expect(ids({ volumes: [backedUp("inconsistent", 59)], backups: schedule() })).toEqual([
+      "VolumeBackupInconsistent medium",
+    ]);
+    const [failed, ...others] = find({
+      volumes: [backedUp("failed", 59)],
+      backups: schedule({ volumeProblem: "the same" }),
+    });
+    expect(others).toEqual([]);
+    expect(failed).toMatchObject({ about: "shop/data", severity: "high" });
+    expect(failed?.finding).toEndWith("failed: the disk is full");
+    expect(failed?.risk).toStartWith("its last good backup is 25h old");
+  });
+
+  test("a volume is overdue if the schedule skipped it or is late, but not if it is newer than the backup", () => {
+    expect(ids({ volumes: [backedUp("good", 1500)], backups: schedule() })).toEqual(["VolumeBackupOverdue high"]);
+    const late = schedule({ last: ago(1500), due: ago(60) }, "MISSED");
+    expect(ids({ volumes: [backedUp("good", 1500)], backups: late })).toEqual(["VolumeBackupOverdue high"]);
+    expect(ids({ volumes: [backedUp("good", 5)], backups: late })).toEqual([]);
+    expect(ids({ volumes: [volume({}, onN1, 30)], backups: schedule() })).toEqual([]);
+  });
+
+  test("excluded volumes and NFS volumes are never overdue", () => {
+    const claims = [{ metadata: { annotations: { "wherry.io/backup": "false" } }, spec: { volumeName: "pv1" } }];
+    expect(ids({ volumes: [volume({}, onN1)], claims, backups: schedule() })).toEqual([]);
+    expect(ids({ volumes: [volume({}, { nfs: {} })], backups: schedule() })).toEqual([]);
+  });
+
+  test("a schedule of an earlier release is reported only if there are volumes", () => {
+    const [volumes, backups] = [[volume({}, onN1)], schedule({ volumes: undefined })];
+    expect(find({ volumes, backups })).toMatchObject([
+      { id: "VolumesNotBackedUp", severity: "medium", command: "wherry backup schedule --volumes" },
+    ]);
+    expect(ids({ backups })).toEqual([]);
+    expect(ids({ volumes, backups: schedule({ volumes: "off" }) })).toEqual(["VolumesNotBackedUp low"]);
+  });
+
+  test.each([
+    [{ checkProblem: "pack damaged" }, "BackupCheckFailed high"],
+    [{ checked: ago(4000) }, "BackupCheckOverdue medium"],
+    [{ volumeProblem: "dump of pod shop/db-0: NOT SAVED" }, "BackupIncomplete medium"],
+  ])("the schedule's state %j is reported as %s", (fields, id) => {
+    expect(ids({ volumes: [backedUp("good", 59)], backups: schedule(fields) })).toEqual([id]);
+  });
+});
+
+describe("replicated volumes", () => {
+  const automatic = { failoverAfter: "30s" };
+
+  test.each([
+    [{}, {}, []],
+    [{ armed: true }, automatic, []],
+    [{ state: "Copying" }, {}, []],
+    [{ state: "Alone", standby: undefined, since: ago(0) }, {}, []],
+    [{ state: "Alone", standby: undefined }, {}, ["VolumeNoStandby medium"]],
+    [{ state: "Copying", since: ago(45) }, {}, ["VolumeBehind medium"]],
+    [{ state: "Behind", copiedAt: ago(5) }, {}, ["VolumeBehind medium"]],
+    [{}, automatic, ["FailoverNotArmed medium"]],
+    [{ armed: true, failoverBlocked: "the standby is cordoned" }, automatic, ["FailoverNotArmed medium"]],
+    [{ state: "Conflict" }, {}, ["VolumeConflict high"]],
+    [{ state: "Fencing", armed: true }, automatic, ["VolumeFrozen high"]],
+    [{ state: "Promoting" }, {}, ["VolumePromotionStuck high"]],
+    [{ version: 2 }, {}, ["ReplicaRecordUnreadable high"]],
+  ])("the record %j with the parameters %j is reported as %j", (fields, parameters, expected) => {
+    expect(ids({ volumes: [replicated(fields, parameters)] })).toEqual(expected);
+  });
+
+  test("on a single server, having no standby is only informational", () => {
+    const volumes = [replicated({ state: "Alone", standby: undefined })];
+    expect(ids({ volumes, nodes: [node("n1")] })).toEqual(["VolumeNoStandby low"]);
+  });
+
+  test("a volume whose holder is lost is not reported twice", () => {
+    const nodes = [node("n1", "Unknown"), node("n2")];
+    expect(ids({ nodes, volumes: [replicated({ state: "Behind", copiedAt: ago(3) })] })).toEqual([]);
+  });
+
+  test("a conflict is a cause only for the pods that use the volume", () => {
+    const volumes = [replicated({ state: "Conflict" })];
+    const pod = (claimName: string) => ({
+      metadata: { namespace: "shop" },
+      spec: { volumes: [{ persistentVolumeClaim: { claimName } }] },
+      status: { phase: "Running" },
+    });
+    expect(replicaCauses(input({ volumes, pods: [pod("data")] }))).toMatchObject([{ id: "VolumeConflict" }]);
+    expect(replicaCauses(input({ volumes, pods: [pod("other")] }))).toEqual([]);
+  });
+
+  test("without quorum, only armed volumes are frozen", () => {
+    const withoutQuorum = { servers: { hasQuorum: false }, nodes: [] };
+    expect(ids({ ...withoutQuorum, volumes: [replicated({ armed: true }, automatic)] })).toEqual(["VolumeFrozen high"]);
+    expect(ids({ ...withoutQuorum, volumes: [replicated({}, automatic)] })).toEqual([]);
+  });
+
+  test.each([
+    [{ poolSpace: { totalBytes: 100, freeBytes: 50 } }, []],
+    [{ resticProblem: "not installed" }, []],
+    [{ poolSpace: { totalBytes: 100, freeBytes: 5 } }, ["PoolNearlyFull high"]],
+    [{ poolProblem: { isFull: true, message: "cannot grow" } }, ["PoolNearlyFull high"]],
+    [{ poolProblem: { isFull: false, message: "missing" } }, ["PoolUnavailable high"]],
+    [{ kept: [{ volume: "pv1", snapshot: "kept-1" }] }, ["VolumeDataKept low"]],
+  ])("the standby's report %j is reported as %j", (report, expected) => {
+    expect(ids({ volumes: [replicated({})], nodeStorage: [{ node: "n2", kept: [], ...report }] })).toEqual(expected);
+  });
+});

@@ -1,0 +1,36 @@
+import { expect, test } from "bun:test";
+import { type ProtectionInput, volumeProtection } from "../../diagnosis/volume_protection.ts";
+import { exposition } from "../../lib/prometheus_text.ts";
+import { volumeFamilies } from "./volume_metrics.ts";
+
+test("a replicated volume that is behind and was never backed up has a series for each fact", () => {
+  const copiedAt = "2026-12-19T12:00:00Z";
+  const record = {
+    version: 1,
+    sequence: 1,
+    epoch: 1,
+    holder: "n1",
+    standby: "n2",
+    state: "Behind",
+    since: copiedAt,
+    copiedAt,
+    armed: true,
+  };
+  const volume = {
+    metadata: { name: "pv1", annotations: { "wherry.io/replica": JSON.stringify(record) } },
+    spec: {
+      claimRef: { namespace: "shop", name: "data" },
+      csi: { driver: "replicated.wherry.io", volumeAttributes: { failoverAfter: "30s" } },
+    },
+    status: { phase: "Bound" },
+  };
+  // Sound: no other fields are read.
+  const rows = volumeProtection({ volumes: [volume] } as unknown as ProtectionInput);
+  const lines = exposition(volumeFamilies(rows, Date.parse(copiedAt) + 90_000)).split("\n");
+  const labels = 'namespace="shop",persistentvolumeclaim="data",persistentvolume="pv1"';
+  expect(lines).toContain(`wherry_volume_backup_last_success_timestamp_seconds{${labels}} 0`);
+  expect(lines).toContain(`wherry_volume_replica_lag_seconds{${labels}} 90`);
+  expect(lines).toContain(`wherry_volume_failover_armed{${labels}} 0`);
+  expect(lines).toContain(`wherry_volume_replica_state{${labels},state="Behind"} 1`);
+  expect(lines).toContain(`wherry_volume_replica_state{${labels},state="Protected"} 0`);
+});
