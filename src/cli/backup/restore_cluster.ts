@@ -48,7 +48,10 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     const volume = object as unknown as Volume;
     const oldNode = nodeOfVolume(volume);
     const { snapshot, warnings = [] } = contents.volume(volume.metadata.name) ?? {};
-    return oldNode === undefined || volume.metadata.deletionTimestamp ? [] : [{ volume, oldNode, snapshot, warnings }];
+    const { metadata, spec, status } = volume;
+    const isDeleted =
+      metadata.deletionTimestamp || (status.phase === "Released" && spec.persistentVolumeReclaimPolicy === "Delete");
+    return oldNode === undefined || isDeleted ? [] : [{ volume, oldNode, snapshot, warnings }];
   });
   const images = contents.images(imageFilter(() => allObjects(cli, backup, revision)));
   const plan: ClusterPlan = { version: 1, source: path, repository, nodeMap, volumes, images };

@@ -3,6 +3,7 @@ import { sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { isReplicated, replicaRecordOf, replicaRecordPatch } from "../../kinds/storage/replicated.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
@@ -42,6 +43,8 @@ class NodeAbsent extends Error {}
 
 interface Step {
   readonly subject: Readonly<Record<string, string>>;
+  /** The node that later steps must wait for if this one cannot reach it. */
+  readonly node?: string;
   run(): Promise<void>;
   without(plan: ClusterPlan): ClusterPlan;
   explain?(problem: string): Promise<void>;
@@ -74,13 +77,17 @@ export async function completeClusterRestore(
       } catch (error) {
         if (signal.aborted) return false;
         const problem = describeError(error);
-        if (!(error instanceof NodeAbsent)) {
+        // A node with the name of one in the backup looks ready before it serves requests.
+        const isUnavailable = error instanceof StatusError && error.code === 503;
+        if (isUnavailable && step.node !== undefined) absent.add(step.node);
+        const isWaiting = isUnavailable || error instanceof NodeAbsent;
+        if (!isWaiting) {
           step.failures = (step.failures ?? 0) + 1;
           step.notBeforeMs = clock.monotonicMs() + Math.min(firstRetryMs * 2 ** step.failures, longestFailureRetryMs);
         }
         if (problem === step.problem) continue;
         step.problem = problem;
-        if (error instanceof NodeAbsent) log.info("a part of the restore is waiting", { ...step.subject, problem });
+        if (isWaiting) log.info("a part of the restore is waiting", { ...step.subject, problem });
         else log.error("a part of the restore failed, and will be retried", { ...step.subject, problem });
         await step.explain?.(problem).catch(() => undefined);
       }
@@ -119,6 +126,7 @@ function stepsOf(context: Context): Step[] {
   const images = plan.images.map(
     (pending): Step => ({
       subject: { image: pending.image },
+      node: successorOf(takeover, pending.node),
       async run() {
         const { repository } = plan;
         if (repository === undefined) return;

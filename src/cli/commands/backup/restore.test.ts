@@ -1,0 +1,30 @@
+import { expect, test } from "bun:test";
+import { parsePointInTime } from "../../backup/restore_source.ts";
+import { wherry } from "../../cluster.test_support.ts";
+
+test.each([
+  ["--in-place", "it requires --namespace or --volume"],
+  ["-n shop --data-dir /srv", "--namespace and --data-dir cannot be used together"],
+  ["-n shop --path a", "it requires --volume"],
+  ["--volume data --path a/../../b", "inside the volume"],
+  ["--volume data --no-volumes", "--no-volumes and --volume cannot be used together"],
+  ["--volume data --dump db-0", "--dump and --volume cannot be used together"],
+  ["-n shop --new-name Shop", '--new-name "Shop" is invalid'],
+  ["--at 2026-02-30", "It must be a time"],
+  ["--at yesterday", "It must be a time"],
+])("wherry restore SOURCE %s is a usage error", async (flags, message) => {
+  const result = await wherry(["restore", "/backups", ...flags.split(" ")], { answer: () => ({}) });
+  expect(result.code).toBe(2);
+  expect(JSON.stringify(result)).toContain(JSON.stringify(message).slice(1, -1));
+});
+
+test("--at takes a time, the end of a day or an age, in UTC unless it has a zone", () => {
+  const at = (text: string) => new Date(parsePointInTime(text, Date.parse("2026-11-23T12:00:00Z"))).toISOString();
+  expect(["2026-11-20 08:30", "2026-11-20T08:30:00+01:00", "2026-11-20", "1h30m", "2d"].map(at)).toEqual([
+    "2026-11-20T08:30:00.000Z",
+    "2026-11-20T07:30:00.000Z",
+    "2026-11-20T23:59:59.000Z",
+    "2026-11-23T10:30:00.000Z",
+    "2026-11-21T12:00:00.000Z",
+  ]);
+});
