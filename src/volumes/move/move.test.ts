@@ -94,8 +94,8 @@ test("a move that cannot succeed is refused before any pod is stopped", async ()
     expect(await move()).toContain("already exists");
     disks.n1.directories.clear();
     expect(await move()).toContain("is missing");
-    await run(takeHold(cluster, name, { operation: "restore", reason: "it is being restored", finish: "restore it" }));
-    expect(await move()).toContain('finish it with "restore it"');
+    await run(takeHold(cluster, name, { operation: "rollback", reason: "it is rolled back", finish: "roll it back" }));
+    expect(await move()).toContain('finish it with "roll it back"');
     const changed = editable(await shop.volume());
     changed.spec.local = { path: "/elsewhere" };
     expect(await failure(shop, client.update(persistentVolumeKind, changed))).toContain("immutable");
