@@ -102,7 +102,7 @@ export interface RunningApiCore extends ApiCore {
 export function createApiCore(options: ApiCoreOptions): RunningApiCore {
   const { store, clock, random, log, kinds, tolerationSeconds } = options;
   const storage = new ObjectStorage(store, clock, options.cipher);
-  const hub = new WatchHub(storage, log);
+  const hub = new WatchHub(storage, log, clock);
   const httpClient = options.httpClient ?? noHttpClient;
   const webhooks = new WebhookClient({ httpClient, clock, services: new ServiceResolver(storage) });
   const roles = watchRoles({ storage, hub, clock, log });

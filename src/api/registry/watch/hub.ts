@@ -1,3 +1,4 @@
+import type { Clock } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import { type Store, StoreError, type Watch, type WatchEvent } from "../../../store/store.ts";
 import { deepFreeze, type StoredObject } from "../object.ts";
@@ -30,6 +31,8 @@ export interface Subscription {
 const root = "/registry/";
 const keptEvents = 1_000;
 const keptBytes = 8 << 20;
+/** Events are retained for one to two of these periods. kube-apiserver's watch cache aims for the same time. */
+const keptMs = 75_000;
 
 interface Feed {
   /** Events after this revision are kept. */
@@ -53,7 +56,11 @@ export class WatchHub {
   #revision = 0;
   readonly #waiting = new Set<{ readonly revision: number; resolve(): void }>();
 
-  constructor(storage: ObjectStorage, log: Log) {
+  readonly #clock: Clock;
+  #expiry: ReturnType<Clock["schedule"]> | undefined;
+
+  constructor(storage: ObjectStorage, log: Log, clock: Clock) {
+    this.#clock = clock;
     this.#storage = storage;
     this.#store = storage.store;
     this.#log = log;
@@ -137,6 +144,8 @@ export class WatchHub {
   #end(reason: StoreError): void {
     this.#watch?.cancel();
     this.#watch = undefined;
+    this.#expiry?.cancel();
+    this.#expiry = undefined;
     const feeds = [...this.#feeds.values()];
     this.#feeds.clear();
     for (const feed of feeds) for (const listener of feed.listeners) listener.ended(reason);
@@ -148,7 +157,11 @@ export class WatchHub {
     this.#revision = revision;
     for (const stored of events) {
       const feed = this.#feeds.get(resourceOf(stored.kv.key));
-      if (feed === undefined) continue;
+      if (feed === undefined) {
+        // An Event that expires is deleted by the store, and would otherwise stay in the cache of decoded objects.
+        if (stored.type === "delete") this.#storage.forget(stored.kv);
+        continue;
+      }
       const event = this.#decode(stored);
       if (event === undefined) continue;
       feed.events.push(event);
@@ -159,8 +172,26 @@ export class WatchHub {
         feed.bytes -= oldest.size;
         feed.floor = oldest.revision;
       }
+      this.#expireLater();
       for (const listener of feed.listeners) listener.event(event);
     }
+  }
+
+  /** Without this, a burst of changes would stay in memory, decoded, until the next burst replaced it. */
+  #expireLater(): void {
+    if (this.#expiry !== undefined) return;
+    const revision = this.#revision;
+    this.#expiry = this.#clock.schedule(keptMs, () => {
+      this.#expiry = undefined;
+      for (const feed of this.#feeds.values()) {
+        const count = feed.events.findLastIndex((event) => event.revision <= revision) + 1;
+        for (const expired of feed.events.splice(0, count)) {
+          feed.bytes -= expired.size;
+          feed.floor = expired.revision;
+        }
+        if (feed.events.length > 0) this.#expireLater();
+      }
+    });
   }
 
   #decode({ type, kv, previous }: WatchEvent): HubEvent | undefined {

@@ -125,6 +125,20 @@ describe("a watch", () => {
     expect(await pending).toBeUndefined();
   });
 
+  test("cannot resume from memory after a few minutes, because changes are not retained for longer", async () => {
+    const cluster = await TestCluster.started();
+    const first = await cluster.create("configmaps", labelled("a", "x"));
+    const resourceVersion = String(valueAt(first, "metadata.resourceVersion"));
+    const live = cluster.watch("configmaps");
+    await live.names(1);
+    for (const name of ["b", "c"]) await cluster.create("configmaps", labelled(name, "x"));
+    await live.names(2);
+    await cluster.store.compact(cluster.store.revision);
+    expect(await cluster.watch("configmaps", { resourceVersion }).names(1)).toEqual(["ADDED b"]);
+    for (let period = 0; period < 2; period++) await cluster.clock.advance(75_000);
+    expect((await rejectionOf(cluster.watch("configmaps", { resourceVersion }).next())).code).toBe(410);
+  });
+
   test("from a compacted revision is 410 Expired", async () => {
     const cluster = await TestCluster.started();
     await cluster.create("configmaps", labelled("a", "x"));

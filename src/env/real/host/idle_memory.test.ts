@@ -30,7 +30,7 @@ function startProcess() {
 
 test("What a start has left is given back once, when the process has come to rest", async () => {
   const { state, run } = startProcess();
-  await run(0.5, 20);
+  await run(0.1, 20);
   expect(state.shrunk).toBe(0);
   await run(0.004, 10);
   expect(state.shrunk).toBe(1);
@@ -59,4 +59,17 @@ test("A large heap is left alone, for the pause would be felt", async () => {
   state.heapBytes = 500 * megabyte;
   await run(0, 60);
   expect(state.shrunk).toBe(0);
+});
+
+test("After heavy work, memory is released again while caches and history expire, and then no more", async () => {
+  const { state, run } = startProcess();
+  await run(0, 10);
+  state.heapBytes = 100 * megabyte;
+  await run(1, 60);
+  await run(0, 70);
+  expect(state.shrunk).toBe(2);
+  await run(0, 13 * 60);
+  expect(state.shrunk).toBe(7);
+  await run(0, 3600);
+  expect(state.shrunk).toBe(7);
 });

@@ -19,7 +19,14 @@ const restAfterWork = 12;
 /** So much work leaves enough behind. */
 const workMs = 500;
 /** The pause grows with the heap: 30 to 60 ms with 30 MB after a start, less later. A larger heap is left to the collector. */
-const largestHeap = 48 * 2 ** 20;
+const largestHeap = 192 * 2 ** 20;
+/**
+ * Heavy work also leaves live data that expires later: the watch cache within three minutes, and the store's history
+ * within eleven. So memory is released again this many times, at this number of checks (2.5 minutes) apart.
+ */
+const heavyWorkMs = 5000;
+const repeats = 5;
+const restBetweenRepeats = 30;
 
 /**
  * A start and a burst of work leave compiled code that is not needed again, and garbage that nobody collects while nothing is
@@ -32,6 +39,7 @@ export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): voi
   let worked = workMs;
   let wanted = restAfterStart;
   let quiet = 0;
+  let repeatsLeft = 0;
   let before = memory.processorMs();
   const check = () => {
     const now = memory.processorMs();
@@ -40,8 +48,10 @@ export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): voi
     if (used > restMs) {
       worked += used;
       quiet = 0;
-    } else if (++quiet >= wanted && worked >= workMs) {
+    } else if (++quiet >= wanted && (worked >= workMs || (repeatsLeft > 0 && quiet >= restBetweenRepeats))) {
+      repeatsLeft = worked >= heavyWorkMs ? repeats : Math.max(0, repeatsLeft - 1);
       worked = 0;
+      quiet = 0;
       wanted = restAfterWork;
       if (memory.heapBytes() <= largestHeap) memory.shrink();
     }
