@@ -10,6 +10,7 @@ export function hostFindings(hostInfo: HostDiagnostics, sharedPorts: readonly nu
     ...memoryFindings(hostInfo),
     ...clockFindings(hostInfo),
     ...dockerFindings(hostInfo),
+    ...shimFindings(hostInfo),
     ...bootFindings(hostInfo),
     ...inotifyFindings(hostInfo),
     ...portFindings(hostInfo, sharedPorts),
@@ -186,6 +187,29 @@ function dockerFindings({ docker, dockerSettings, units }: HostDiagnostics): Fin
           : `mkdir -p /etc/docker && printf '%s\\n' '${settings}' > /etc/docker/daemon.json && ${reload}`,
       // Without systemd nobody knows whether that file is the one that this Docker reads.
       autoFixable: settings !== undefined && units !== undefined,
+    },
+  ];
+}
+
+/** Measured with `bun run bench idle`: an idle shim's PSS. */
+const shimBytes = 2.6e6;
+/** Below this, sharing saves too little to be worth an upgrade. */
+const leastContainers = 20;
+
+function shimFindings({ docker }: HostDiagnostics): Finding[] {
+  if ("problem" in docker || Number.parseInt(docker.version, 10) >= 24) return [];
+  const { runningContainers: count = 0 } = docker;
+  if (count < leastContainers) return [];
+  // The eight shared shims are larger than single ones.
+  const savedMb = Math.round(((count - 14) * shimBytes) / 1e7) * 10;
+  return [
+    {
+      id: "DockerShimsNotShared",
+      severity: "low",
+      finding: `Docker ${docker.version} runs a shim process for each of its ${count} containers`,
+      risk: `they use up to ${savedMb} MB that Docker 24 or later would save, because pods share shims there`,
+      command: "docker version   # then upgrade: https://docs.docker.com/engine/install/",
+      autoFixable: false,
     },
   ];
 }

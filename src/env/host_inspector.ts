@@ -51,6 +51,7 @@ export interface MemoryDiagnostics {
 export interface DockerDiagnostics {
   readonly version: string;
   readonly liveRestore: boolean;
+  readonly runningContainers?: number;
   readonly rootDir: string;
   readonly storageDriver: string;
 }

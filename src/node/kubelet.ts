@@ -67,6 +67,8 @@ import type { StoragePlugin } from "./volumes/storage_plugin.ts";
 export interface KubeletOptions {
   readonly emptyTrash?: EvictionOptions["emptyTrash"];
   readonly client: Client;
+  /** Only on a server: an administrator's client, which may set the Node's role and any label or taint. */
+  readonly serverClient?: Client | undefined;
   /** Of this node. Whoever gives it starts it. */
   readonly pods: Informer<Pod>;
   readonly runtime: ContainerRuntime;
@@ -209,7 +211,8 @@ class NodeKubelet implements Kubelet {
       kubeletPort: options.kubeletPort,
       kubeletVersion: options.kubeletVersion,
       hostInfo: options.hostInfo,
-      thresholds: options.settings.eviction.thresholds,
+      settings: options.settings,
+      serverClient: options.serverClient,
       problems: () =>
         [this.#runtimeProblem, this.#networkProblem, this.#shutdown.problem].filter((problem) => problem !== undefined),
       networkProblems: () => this.#repair.problems,
@@ -267,7 +270,7 @@ class NodeKubelet implements Kubelet {
       settings,
       startQueue: new StartQueue(clock, hostInfo.cpus),
       nodeIp,
-      allocatable: allocatableOf(hostInfo, settings.eviction.thresholds),
+      allocatable: allocatableOf(hostInfo, settings),
       dns: {
         clusterDns: options.clusterDns,
         clusterDomain: options.clusterDomain,
@@ -292,6 +295,7 @@ class NodeKubelet implements Kubelet {
     this.#eviction = new Eviction({
       ...options,
       settings: eviction,
+      reservedBytes: settings.reserved.memoryBytes,
       log,
       events,
       files: options.kernelFiles,

@@ -1,5 +1,13 @@
+import type { DeclaredTaint } from "../kinds/core/declared_taints.ts";
 import { defaultEvictionSettings, type EvictionSettings } from "./eviction/settings.ts";
 import type { ShutdownSettings } from "./graceful_shutdown.ts";
+
+/** What is withheld from pods: the sum of `--system-reserved` and `--kube-reserved`. */
+export interface Reserved {
+  readonly cpuMillis: number;
+  readonly memoryBytes: number;
+  readonly storageBytes: number;
+}
 
 /** Pod settings of one node, from the flags of `wherry up` that the Kubernetes kubelet also has. */
 export interface NodeSettings {
@@ -13,6 +21,11 @@ export interface NodeSettings {
   readonly shutdown: ShutdownSettings;
   /** When the node is short of something, and what goes then. */
   readonly eviction: EvictionSettings;
+  readonly reserved: Reserved;
+  readonly maxPods: number;
+  /** From `--node-label` and `--node-taint`. */
+  readonly labels: Readonly<Record<string, string>>;
+  readonly taints: readonly DeclaredTaint[];
 }
 
 export const defaultNodeSettings: NodeSettings = {
@@ -20,4 +33,8 @@ export const defaultNodeSettings: NodeSettings = {
   seccompDefault: false,
   shutdown: { graceSeconds: 0, criticalSeconds: 0 },
   eviction: defaultEvictionSettings,
+  reserved: { cpuMillis: 0, memoryBytes: 0, storageBytes: 0 },
+  maxPods: 110,
+  labels: {},
+  taints: [],
 };

@@ -1,4 +1,6 @@
+import { changesOnlyDeclaredTaints } from "../../kinds/core/declared_taints.ts";
 import type { Node } from "../../kinds/core/node.ts";
+import { isRestrictedLabel } from "../../kinds/core/node_labels.ts";
 import { isMirrorPod } from "../../kinds/core/pod/admission.ts";
 import { podReferences } from "../../kinds/core/pod/references.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -11,20 +13,6 @@ import type { NodeIndex } from "../rbac/node_index.ts";
 import { equalJson, type Fields } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 import { nodeRequestProblem } from "./certificate_requests.ts";
-
-const kubeletLabels: readonly string[] = [
-  "kubernetes.io/hostname",
-  "kubernetes.io/arch",
-  "kubernetes.io/os",
-  "beta.kubernetes.io/arch",
-  "beta.kubernetes.io/os",
-  "beta.kubernetes.io/instance-type",
-  "node.kubernetes.io/instance-type",
-  "failure-domain.beta.kubernetes.io/region",
-  "failure-domain.beta.kubernetes.io/zone",
-  "topology.kubernetes.io/region",
-  "topology.kubernetes.io/zone",
-];
 
 /** A node writes its own Node and Lease, and about its own pods. Texts are Kubernetes'. */
 export class NodeRestriction implements AdmissionPlugin {
@@ -136,15 +124,19 @@ function newPodProblem(quoted: string, node: string, pod: DeepReadonly<Pod>): st
 }
 
 /** By labels and taints a node could draw pods, and their Secrets, to itself. */
-function nodeProblem(quoted: string, { operation, object, old }: AdmissionRequest): string | undefined {
+function nodeProblem(quoted: string, { operation, object, old, identity }: AdmissionRequest): string | undefined {
   if (operation === "DELETE" || object === undefined) return undefined;
   const [now, before] = [object as Node, old as DeepReadonly<Node> | undefined];
-  if (before !== undefined && !equalJson(now.spec?.taints ?? [], before.spec?.taints ?? []))
-    return `node ${quoted} is not allowed to modify taints`;
+  // An agent applies its --node-taint at every start.
+  const mayChange = (from: DeepReadonly<Node>) =>
+    agentNameOf(identity) === undefined
+      ? equalJson(now.spec?.taints ?? [], from.spec?.taints ?? [])
+      : changesOnlyDeclaredTaints(now, from);
+  if (before !== undefined && !mayChange(before)) return `node ${quoted} is not allowed to modify taints`;
   // By an owner that is gone it would have itself deleted, and could come back with other labels and taints (CVE-2025-5187).
   if (before !== undefined && !equalJson(object.metadata.ownerReferences ?? [], before.metadata?.ownerReferences ?? []))
     return `node ${quoted} is not allowed to modify ownerReferences`;
-  const forbidden = changedLabels(now, before).filter(isForbidden).sort();
+  const forbidden = changedLabels(now, before).filter(isRestrictedLabel).sort();
   if (forbidden.length === 0) return undefined;
   return operation === "CREATE"
     ? `node ${quoted} is not allowed to set the following labels: ${forbidden.join(", ")}`
@@ -154,12 +146,4 @@ function nodeProblem(quoted: string, { operation, object, old }: AdmissionReques
 function changedLabels(now: KubeObject, before: DeepReadonly<KubeObject> | undefined): string[] {
   const [a, b] = [now.metadata?.labels ?? {}, before?.metadata?.labels ?? {}];
   return [...new Set([...Object.keys(a), ...Object.keys(b)])].filter((key) => a[key] !== b[key]);
-}
-
-function isForbidden(label: string): boolean {
-  const domain = label.includes("/") ? label.slice(0, label.indexOf("/")) : "";
-  const isIn = (...domains: string[]) => domains.some((each) => domain === each || domain.endsWith(`.${each}`));
-  if (isIn("node-restriction.kubernetes.io")) return true;
-  if (!isIn("kubernetes.io", "k8s.io")) return false;
-  return !kubeletLabels.includes(label) && !isIn("kubelet.kubernetes.io", "node.kubernetes.io");
 }

@@ -73,6 +73,7 @@ export function sandboxConfig(
       (spec.securityContext?.sysctls ?? []).map(({ name, value }) => [dottedSysctl(name), value]),
     ),
     ...podLimits(spec),
+    ...(spec.volumes?.some(isStorage) ? { hasStorage: true } : {}),
     labels: {},
   };
 }
@@ -233,4 +234,8 @@ function refuseRoot(pod: Observed<Pod>, container: AnyContainer, imageUser: stri
     throw new ConfigError(
       `container has runAsNonRoot and image has non-numeric user (${named}), cannot verify user is non-root ${where}`,
     );
+}
+
+function isStorage(volume: NonNullable<Observed<Pod>["spec"]["volumes"]>[number]): boolean {
+  return Boolean(volume.persistentVolumeClaim ?? volume.ephemeral ?? volume.csi ?? volume.nfs ?? volume.hostPath);
 }

@@ -22,6 +22,8 @@ export const labels = {
   podAddress: "io.wherry.pod-address",
   image: "io.wherry.image",
   shareProcesses: "io.wherry.share-processes",
+  /** On the sandbox of a pod that shares its containerd shim with other pods. */
+  sharedShim: "io.wherry.shared-shim",
   /** On a short-lived container through which files of an image are read. */
   imageReader: "io.wherry.image-reader",
 } as const;

@@ -89,6 +89,8 @@ export interface ImageAccounts {
 }
 
 export interface SandboxConfig {
+  /** The pod mounts storage that outlives it, which can hang, and which backups pause the pod for. */
+  readonly hasStorage?: boolean;
   readonly pod: { readonly namespace: string; readonly name: string; readonly uid: string };
   readonly attempt: number;
   readonly hostname: string;

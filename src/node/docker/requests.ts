@@ -89,6 +89,8 @@ export interface SandboxNamespaces {
   readonly shareProcessNamespace: boolean;
   /** The cgroup of the pod as a whole, where it has one. */
   readonly cgroupParent?: string;
+  /** The shim that the pod shares with other pods; undefined if it has a dedicated one. */
+  readonly sharedShim?: string | undefined;
 }
 
 function deviceBody({ hostPath, containerPath }: NonNullable<ContainerConfig["devices"]>[number]) {

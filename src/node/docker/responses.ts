@@ -19,6 +19,7 @@ export const Info = z.object({
   KernelVersion: z.string(),
   LiveRestoreEnabled: z.boolean().default(false),
   CgroupDriver: z.string().default("cgroupfs"),
+  ContainerdCommit: z.object({ ID: z.string().default("") }).nullish(),
   DockerRootDir: z.string().default(""),
   /** "name=apparmor", "name=seccomp,profile=default", "name=selinux". */
   SecurityOptions: z.array(z.string()).nullish(),

@@ -2,6 +2,7 @@
 import { afterEach, expect, test } from "bun:test";
 import { simHostInfo } from "../../sim/devices/host.ts";
 import { NodeInTest } from "../kubelet.test_support.ts";
+import type { NodeSettings } from "../node_settings.ts";
 
 let node: NodeInTest;
 afterEach(() => node.stop());
@@ -12,8 +13,12 @@ function freeMemory(mebibytes: number): void {
   node.kernelFiles.texts.set("/proc/meminfo", text);
 }
 
-async function started(...pods: readonly (readonly [name: string, request?: string])[]): Promise<void> {
+const started = (...pods: readonly PodRequest[]) => startedWith({}, ...pods);
+type PodRequest = readonly [name: string, request?: string];
+
+async function startedWith(settings: Partial<NodeSettings>, ...pods: readonly PodRequest[]): Promise<void> {
   node = new NodeInTest();
+  node.settings = { ...node.settings, ...settings };
   freeMemory(2000);
   node.start();
   await node.until(() => node.nodeReady(), "a ready node");
@@ -100,4 +105,15 @@ test("a pod that writes more than its volume may hold ends, whatever the disk ha
     message: 'Usage of EmptyDir volume "cache" exceeds the limit "5Mi". ',
   });
   expect(node.pod("writer")?.status.conditions?.some(({ type }) => type === "DisruptionTarget")).toBe(false);
+});
+
+test("with a reservation, a pod is evicted when the pods' cgroup is nearly full, although the host has memory", async () => {
+  const reserved = { cpuMillis: 0, storageBytes: 0, memoryBytes: simHostInfo.memoryBytes - 500 * 2 ** 20 };
+  await startedWith({ reserved, maxPods: 1 }, ["greedy"]);
+  expect(node.node()?.status.allocatable).toMatchObject({ memory: "400Mi", pods: "1" });
+  await node.createPod("surplus", { containers: [{ name: "main", image: "nginx" }] });
+  await node.until(() => node.pod("surplus")?.status.reason === "OutOfpods", "the rejection of the second pod");
+  node.kernelFiles.texts.set("/sys/fs/cgroup/wherry.slice/memory.current", String(450 * 2 ** 20));
+  await node.until(() => node.pod("greedy")?.status.reason === "Evicted", "the eviction");
+  expect(node.pod("greedy")?.status.message).toContain("available: 50Mi");
 });

@@ -28,6 +28,8 @@ import { amountOf, type Observations, type Threshold } from "./thresholds.ts";
 
 export interface EvictionOptions {
   readonly settings: EvictionSettings;
+  /** Memory that is withheld from pods. */
+  readonly reservedBytes: number;
   readonly clock: Clock;
   readonly log: Log;
   readonly events: EventRecorder;
@@ -102,8 +104,11 @@ export class Eviction {
   }
 
   async #observe(): Promise<Observations> {
-    const { files, hostInfo, disks, dataDir, dockerRootDir } = this.#options;
-    const used = hostWorkingSetBytes(files);
+    const { files, hostInfo, disks, dataDir, dockerRootDir, reservedBytes, cgroups } = this.#options;
+    // Memory is short if either the host or the pods' cgroup is nearly full.
+    const hostBytes = hostWorkingSetBytes(files);
+    const podsBytes = reservedBytes > 0 ? cgroups.podsWorkingSetBytes() : undefined;
+    const used = podsBytes === undefined ? hostBytes : Math.max(hostBytes ?? 0, podsBytes + reservedBytes);
     const processes = hostProcesses(files);
     const [node, images] = await Promise.all([
       disks.fileSystem(dataDir),

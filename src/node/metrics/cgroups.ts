@@ -17,6 +17,11 @@ interface CgroupLayout {
   readonly after: string;
 }
 
+const defaultLayouts: readonly CgroupLayout[] = [
+  { before: "/docker/", after: "" },
+  { before: "/system.slice/docker-", after: ".scope" },
+];
+
 export interface CpuAndMemory {
   /** Processor time since the cgroup was made. */
   readonly cpuMicros: number;
@@ -27,10 +32,7 @@ export interface CpuAndMemory {
 export class Cgroups {
   readonly #files: KernelFiles;
   readonly #monotonicMs: () => number;
-  readonly #layouts: CgroupLayout[] = [
-    { before: "/docker/", after: "" },
-    { before: "/system.slice/docker-", after: ".scope" },
-  ];
+  #layouts = [...defaultLayouts];
   /** Of the containers that were asked for, by id. */
   readonly #paths = new Map<string, string>();
   #walkedAt = Number.NEGATIVE_INFINITY;
@@ -57,11 +59,22 @@ export class Cgroups {
   /** undefined: it does not run. */
   cpuAndMemory(id: string): CpuAndMemory | undefined {
     const cpuMicros = this.cpuUsageMicros(id);
-    const usage = this.readOf(id, "memory", this.version === 2 ? "memory.current" : "memory.usage_in_bytes");
-    if (cpuMicros === undefined || usage === undefined) return undefined;
+    const path = this.pathOf(id);
+    const workingSetBytes = path === undefined ? undefined : this.#workingSetBytes(path);
+    return cpuMicros === undefined || workingSetBytes === undefined ? undefined : { cpuMicros, workingSetBytes };
+  }
+
+  /** Of the parent of the pods' cgroups, with either cgroup driver; undefined if there is none. */
+  podsWorkingSetBytes(): number | undefined {
+    return this.#workingSetBytes("/wherry.slice") ?? this.#workingSetBytes("/wherry");
+  }
+
+  #workingSetBytes(path: string): number | undefined {
+    const usage = this.read(path, "memory", this.version === 2 ? "memory.current" : "memory.usage_in_bytes");
+    if (usage === undefined) return undefined;
     const idle = this.version === 2 ? "inactive_file" : "total_inactive_file";
-    const { [idle]: inactive = 0 } = flatKeyed(this.readOf(id, "memory", "memory.stat"));
-    return { cpuMicros, workingSetBytes: Math.max(0, Number(usage) - inactive) };
+    const { [idle]: inactive = 0 } = flatKeyed(this.read(path, "memory", "memory.stat"));
+    return Math.max(0, Number(usage) - inactive);
   }
 
   /** A file of the container's, in version 1 below its controller; undefined when it does not run. */
@@ -85,6 +98,8 @@ export class Cgroups {
     let path = this.#paths.get(id) ?? this.#found(id);
     if (path === undefined && this.#monotonicMs() - this.#walkedAt >= walkAgainMs) {
       this.#walkedAt = this.#monotonicMs();
+      // Each pod cgroup is a layout, so those of deleted pods must not accumulate.
+      this.#layouts = [...defaultLayouts];
       this.#walk("", 0);
       path = this.#found(id);
     }

@@ -12,7 +12,7 @@ import { integerValue, milliValue } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
 import { isCritical } from "../eviction/ranking.ts";
-import { maxPods } from "../status/node_status.ts";
+import type { Allocatable } from "../status/node_status.ts";
 import type { PodAllocation } from "./resource_allocations.ts";
 import { forbiddenSysctl } from "./sysctls.ts";
 
@@ -34,7 +34,7 @@ export interface AdmissionInput {
   /** Undefined while there is none: then nothing that it would say counts. */
   readonly node: Observed<Node> | undefined;
   readonly neighbours: readonly AdmittedPod[];
-  readonly allocatable: PodAllocation & { readonly storageBytes: number };
+  readonly allocatable: Allocatable;
   /** Names and patterns that `--allowed-unsafe-sysctls` adds. */
   readonly allowedSysctls: readonly string[];
   readonly hasAppArmor: boolean;
@@ -83,7 +83,7 @@ function shortage({ pod, neighbours, allocatable }: AdmissionInput): AdmissionRe
   const sum = (amountOf: (one: AdmittedPod) => number) => neighbours.reduce((total, one) => total + amountOf(one), 0);
   const [cpu, memory] = [asked.get("cpu"), asked.get("memory")];
   const amounts: readonly (readonly [name: string, requested: number, used: number, capacity: number])[] = [
-    ["pods", 1, neighbours.length, maxPods],
+    ["pods", 1, neighbours.length, allocatable.pods],
     ["cpu", cpu ? milliValue(cpu) : 0, sum(({ share }) => share.cpuMillis), allocatable.cpuMillis],
     ["memory", memory ? integerValue(memory) : 0, sum(({ share }) => share.memoryBytes), allocatable.memoryBytes],
     ["ephemeral-storage", storageOf(pod.spec), sum(({ spec }) => storageOf(spec)), allocatable.storageBytes],

@@ -76,7 +76,7 @@ export class PodAdmitter {
       pressures: this.#options.pressures(),
       node,
       neighbours,
-      allocatable: allocatableOf(hostInfo, settings.eviction.thresholds),
+      allocatable: allocatableOf(hostInfo, settings),
       allowedSysctls: settings.allowedUnsafeSysctls,
       hasAppArmor: hostInfo.hasAppArmor,
     });

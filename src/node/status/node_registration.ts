@@ -12,12 +12,15 @@ import { editable, type Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { ContainerRuntime, RuntimeVersion } from "../container/runtime.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
-import type { Threshold } from "../eviction/thresholds.ts";
 import type { HostInfo } from "../host.ts";
+import type { NodeSettings } from "../node_settings.ts";
+import { declaredMetadata } from "./declared_metadata.ts";
 import { differs, networkProblem, nodeLabels, nodeStatus } from "./node_status.ts";
 
 export interface RegistrationOptions {
   readonly client: Client;
+  /** Only on a server: an administrator's client, which may set the Node's role and any label or taint. */
+  readonly serverClient: Client | undefined;
   readonly events: EventRecorder;
   readonly runtime: ContainerRuntime;
   readonly clock: Clock;
@@ -32,8 +35,7 @@ export interface RegistrationOptions {
   problems(): readonly string[];
   /** What is wrong with its network though it runs pods. */
   networkProblems(): readonly string[];
-  /** Where evictions begin: pods may have what is above. */
-  readonly thresholds: readonly Threshold[];
+  readonly settings: NodeSettings;
   /** What the node is short of. */
   pressures(): readonly PressureCondition[];
   /** The API says that the node is Ready, and nothing keeps pods away from it. */
@@ -64,6 +66,8 @@ export class NodeRegistration {
   #version: RuntimeVersion | undefined;
   #wake: () => void = () => undefined;
   #dirty = false;
+  /** The UID of the Node to which this process has applied its labels and taints. */
+  #declaredFor: string | undefined;
   /** Whether somebody had cordoned the node when it was last looked at. */
   #cordoned: boolean | undefined;
 
@@ -180,20 +184,23 @@ export class NodeRegistration {
         images: images ?? kept ?? [],
         problems,
         networkProblems: this.#options.networkProblems(),
-        thresholds: this.#options.thresholds,
+        settings: this.#options.settings,
         pressures: this.#options.pressures(),
         nowMs: clock.now(),
       },
       before,
     );
     if (node === undefined) {
-      const labels = nodeLabels(nodeName, hostInfo);
-      const spec = { podCIDR: podCidr, podCIDRs: [podCidr] };
-      return {
-        node: await client.create(nodeKind, { metadata: { name: nodeName, labels }, spec, status }),
-        before: undefined,
-        wrote: true,
-      };
+      const { settings, serverClient } = this.#options;
+      const declared = declaredMetadata({}, settings, serverClient !== undefined);
+      const labels = { ...declared.labels, ...nodeLabels(nodeName, hostInfo) };
+      const created = await (serverClient ?? client).create(nodeKind, {
+        metadata: { name: nodeName, labels, annotations: declared.annotations },
+        spec: { podCIDR: podCidr, podCIDRs: [podCidr], taints: declared.taints },
+        status,
+      });
+      this.#declaredFor = created.metadata.uid;
+      return { node: created, before: undefined, wrote: true };
     }
     if (!force && !differs(node.status, status)) return { node, before: node, wrote: false };
     const written = await client.patch(
@@ -217,10 +224,25 @@ export class NodeRegistration {
       if (isNotFound(error)) return undefined;
       throw error;
     }
+    if (this.#declaredFor !== node.metadata.uid) node = await this.#declare(node);
     const missing = Object.entries(labels).filter(([key, value]) => node.metadata.labels?.[key] !== value);
     if (missing.length === 0) return node;
     const body = { metadata: { labels: Object.fromEntries(missing) } };
     return client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);
+  }
+
+  /** Runs before the first status is written, so a new node is never Ready without its labels and taints. */
+  async #declare(node: Observed<Node>): Promise<Observed<Node>> {
+    const { client, serverClient, settings, nodeName, log } = this.#options;
+    const { patch, overruled } = declaredMetadata(node, settings, serverClient !== undefined);
+    const writer = serverClient ?? client;
+    const written = patch && (await writer.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", patch));
+    for (const taint of overruled)
+      log.warn("--node-taint is not applied, because the Node has this taint with another value; remove that first", {
+        taint,
+      });
+    this.#declaredFor = node.metadata.uid;
+    return written ?? node;
   }
 
   async #renew(signal: AbortSignal): Promise<void> {

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { canonicalQuantity } from "../../kinds/machinery/quantity.ts";
 import { simHostInfo } from "../../sim/devices/host.ts";
-import { defaultEvictionSettings } from "../eviction/settings.ts";
+import { defaultNodeSettings } from "../node_settings.ts";
 import { nodeStatus } from "./node_status.ts";
 
 test("quantities are in the form in which the API gives them back, so that a look at an unchanged Node writes nothing", () => {
@@ -26,7 +26,7 @@ test("quantities are in the form in which the API gives them back, so that a loo
         problems: [],
         networkProblems: [],
         pressures: [],
-        thresholds: defaultEvictionSettings.thresholds,
+        settings: defaultNodeSettings,
         nowMs: 0,
       },
       {},

@@ -5,8 +5,9 @@ import { canonicalQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { ObservedImage, RuntimeVersion } from "../container/runtime.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
-import { amountOf, type Signal, type Threshold } from "../eviction/thresholds.ts";
+import { amountOf, type Signal } from "../eviction/thresholds.ts";
 import type { HostInfo } from "../host.ts";
+import type { NodeSettings } from "../node_settings.ts";
 
 export interface NodeStatusInput {
   readonly hostInfo: HostInfo;
@@ -21,7 +22,7 @@ export interface NodeStatusInput {
   readonly problems: readonly string[];
   /** What is wrong with its network though it runs pods. */
   readonly networkProblems: readonly string[];
-  readonly thresholds: readonly Threshold[];
+  readonly settings: CapacitySettings;
   /** What the node is short of. */
   readonly pressures: readonly PressureCondition[];
   readonly nowMs: number;
@@ -29,25 +30,28 @@ export interface NodeStatusInput {
 
 /** A condition of our own, there only while it holds. */
 export const networkProblem = "NetworkProblem";
-export const maxPods = 110;
 const maxImages = 50;
 
+export type CapacitySettings = Pick<NodeSettings, "eviction" | "reserved" | "maxPods">;
+
 export interface Allocatable {
+  readonly pods: number;
   readonly cpuMillis: number;
   readonly memoryBytes: number;
   readonly storageBytes: number;
 }
 
-/** What pods may have before the node would begin to evict them. */
-export function allocatableOf(hostInfo: HostInfo, thresholds: readonly Threshold[]): Allocatable {
-  const above = (signal: Signal, capacity: number) => {
-    const hard = thresholds.find((threshold) => threshold.signal === signal && threshold.graceMs === 0);
-    return Math.max(0, capacity - (hard === undefined ? 0 : amountOf(hard.least, capacity)));
+/** The capacity, less the reservations and the hard eviction thresholds. */
+export function allocatableOf(hostInfo: HostInfo, { eviction, reserved, maxPods }: CapacitySettings): Allocatable {
+  const above = (signal: Signal, capacity: number, withheld: number) => {
+    const hard = eviction.thresholds.find((threshold) => threshold.signal === signal && threshold.graceMs === 0);
+    return Math.max(0, capacity - withheld - (hard === undefined ? 0 : amountOf(hard.least, capacity)));
   };
   return {
-    cpuMillis: hostInfo.cpus * 1000,
-    memoryBytes: above("memory.available", hostInfo.memoryBytes),
-    storageBytes: above("nodefs.available", hostInfo.storageBytes),
+    pods: maxPods,
+    cpuMillis: Math.max(0, hostInfo.cpus * 1000 - reserved.cpuMillis),
+    memoryBytes: above("memory.available", hostInfo.memoryBytes, reserved.memoryBytes),
+    storageBytes: above("nodefs.available", hostInfo.storageBytes, reserved.storageBytes),
   };
 }
 
@@ -117,7 +121,7 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
   if (input.networkProblems.length > 0)
     own.push(condition(networkProblem, true, networkProblem, input.networkProblems.join("; ")));
   else before.delete(networkProblem);
-  const allocatable = allocatableOf(hostInfo, input.thresholds);
+  const allocatable = allocatableOf(hostInfo, input.settings);
   const runtime = input.runtime;
   const handlers =
     runtime?.handlers.map(({ name, recursiveReadOnly }) => ({
@@ -130,13 +134,13 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
       cpu: String(hostInfo.cpus),
       "ephemeral-storage": kibibytes(hostInfo.storageBytes),
       memory: kibibytes(hostInfo.memoryBytes),
-      pods: String(maxPods),
+      pods: String(allocatable.pods),
     },
     allocatable: {
-      cpu: String(hostInfo.cpus),
+      cpu: canonicalQuantity(`${allocatable.cpuMillis}m`),
       "ephemeral-storage": canonicalQuantity(String(allocatable.storageBytes)),
       memory: kibibytes(allocatable.memoryBytes),
-      pods: String(maxPods),
+      pods: String(allocatable.pods),
     },
     conditions: [...own, ...[...before.values()].map((other) => ({ ...other }))],
     addresses: [

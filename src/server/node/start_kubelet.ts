@@ -25,6 +25,7 @@ import type { Fence } from "../../volumes/fencing/fence.ts";
 import type { NodeTrash } from "../../volumes/trash/node_trash.ts";
 import { NodeStatsRecorder } from "../console/node_stats.ts";
 import type { Lifecycle } from "../lifecycle.ts";
+import { checkReserved } from "../process/capacity_flags.ts";
 import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { NodeAccess } from "./node_access.ts";
@@ -61,6 +62,8 @@ export async function startKubelet(
   env: ServerEnv,
   lifecycle: Lifecycle,
 ) {
+  const hostInfo = await env.readHostInfo();
+  checkReserved(config.node, hostInfo);
   const podCidr = await access.podCidr();
   const figures = async () => (await httpMetrics?.()) ?? {};
   const { readFlows, clock } = env;
@@ -69,6 +72,7 @@ export async function startKubelet(
   const kubelet = createKubelet({
     traffic: traffic && (() => traffic.report()),
     client: access.kubeletClient,
+    serverClient: config.agent ? undefined : access.client,
     pods,
     networkClient: access.proxyClient,
     runtime: await withImageVolumes({ access, pods, runtime }, config, env, lifecycle),
@@ -87,7 +91,7 @@ export async function startKubelet(
     clock: env.clock,
     random: env.random,
     log: env.log,
-    hostInfo: await env.readHostInfo(),
+    hostInfo,
     resolvConf: async () => (await env.readHostInfo()).resolvConf,
     kernelFiles: env.kernelFiles,
     disks: env.diskStats,

@@ -9,6 +9,7 @@ import { type AcmeSettings, acmeFlagShapes, acmeFlags, acmeSettingsOf } from "./
 import { agentSetting, agentShape, checkAgentSettings } from "./agent_flags.ts";
 import { evictionFlags } from "./eviction_flags.ts";
 import { ingressFlags } from "./ingress_flags.ts";
+import { labelFlags } from "./label_flags.ts";
 import { type NetworkSettings, networkFlagShapes, networkFlags, networkSettingsOf } from "./network_flags.ts";
 import { nodeFlagShapes, nodeFlags, nodeSettingsOf } from "./node_flags.ts";
 import { isReachable } from "./reachable_address.ts";
@@ -49,6 +50,7 @@ export const upCommand: ServerCommand = {
           help: "IP address of this node",
           defaultDescription: "the address of the default route's interface",
         },
+        ...labelFlags,
         {
           name: "docker-host",
           value: "URL",

@@ -1,10 +1,13 @@
 /** The flags of `wherry up` for this node's pods. They have the same names as the kubelet's. */
 import { z } from "zod";
 import type { NodeSettings } from "../../node/node_settings.ts";
+import { capacityFlagShapes, capacityFlags, capacitySettingsOf } from "./capacity_flags.ts";
 import { evictionFlagShapes, evictionSettingsOf, period } from "./eviction_flags.ts";
+import { labelFlagShapes, labelSettingsOf } from "./label_flags.ts";
 import { absolutePath, listed, type Setting } from "./settings.ts";
 
 export const nodeFlags: readonly Setting[] = [
+  ...capacityFlags,
   {
     name: "allowed-unsafe-sysctls",
     value: "NAMES",
@@ -48,12 +51,16 @@ export const nodeFlagShapes = {
   "shutdown-grace-period": period.default(0),
   "shutdown-grace-period-critical-pods": period.default(0),
   ...evictionFlagShapes,
+  ...capacityFlagShapes,
+  ...labelFlagShapes,
 };
 
 const Values = z.object(nodeFlagShapes);
 
-export function nodeSettingsOf(values: z.infer<typeof Values>): NodeSettings {
+export function nodeSettingsOf(values: z.infer<typeof Values> & { readonly agent: boolean }): NodeSettings {
   return {
+    ...capacitySettingsOf(values),
+    ...labelSettingsOf(values),
     allowedUnsafeSysctls: values["allowed-unsafe-sysctls"],
     seccompDefault: values["seccomp-default"],
     podManifestPath: values["pod-manifest-path"]?.replace(/\/+$/, ""),

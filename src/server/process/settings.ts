@@ -127,6 +127,8 @@ function unknownSetting(of: ServerCommand, given: string, shown: string): Config
 const repeatable: ReadonlySet<string> = new Set([
   "disable",
   "dns-forward",
+  "node-label",
+  "node-taint",
   "restore-map-node",
   "load-balancer-pool",
   "ingress-trusted-proxies",

@@ -45,6 +45,7 @@ import { BtrfsPool } from "../../volumes/pool/real/btrfs_pool.ts";
 import { realRestoreFiles } from "../../volumes/restore/real/files.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import type { Server } from "../running_server.ts";
+import { podsLimitsOf } from "./capacity_flags.ts";
 import { type Config, readConfig, upCommand } from "./config.ts";
 import {
   DataDirectoryInUse,
@@ -165,6 +166,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         createDockerRuntime({
           dockerHost,
           clusterUid,
+          podsLimits: async () => podsLimitsOf(config.node, await readHostInfo(config.dataDir)),
           clock: env.clock,
           log: env.log.with({ area: "docker" }),
         }),

@@ -365,3 +365,30 @@ test("an agent renews its certificate, and needs a token again only if that has 
     expect(await outcome(agent.start())).toContain("has expired");
   });
 });
+
+test("a server has the control plane's label, and an agent's labels and taints follow its flags across restarts", async () => {
+  await simulate(11, async (sim) => {
+    const { server, now, admin, join, outcome } = await oneServer(sim, { flags: ["--node-taint", "busy:NoSchedule"] });
+    const get = (name: string) => now(admin().get(nodeKind, { name }));
+    const keysOf = async (name: string) => (await get(name)).spec.taints?.map(({ key }) => key) ?? [];
+    const role = "node-role.kubernetes.io/control-plane";
+    expect((await get(server.name)).metadata.labels?.[role]).toBe("");
+    expect(await keysOf(server.name)).toEqual(["busy"]);
+
+    const agent = await join(1, { flags: ["--node-label", "disk=ssd", "--node-taint", "gpu=yes:NoSchedule"] });
+    const { metadata, spec } = await get("a1");
+    expect([metadata.labels?.disk, metadata.labels?.[role]]).toEqual(["ssd", undefined]);
+    expect(await keysOf("a1")).toEqual(["gpu"]);
+    const taints = [...(spec.taints ?? []), { key: "quarantine", effect: "NoSchedule" }];
+    await now(admin().patch(nodeKind, { name: "a1" }, mergePatch, { spec: { taints } }));
+    const change = (body: object) => outcome(agent.server.client.patch(nodeKind, { name: "a1" }, mergePatch, body));
+    expect(await change({ metadata: { labels: { [role]: "" } } })).toStartWith("403");
+    expect(await change({ spec: { taints: [] } })).toStartWith("403");
+
+    await now(agent.stop());
+    Object.assign(agent.config.node, { labels: {}, taints: [{ key: "edge", effect: "NoSchedule" }] });
+    await now(agent.start().then(() => agent.server.ready));
+    expect(await keysOf("a1")).toEqual(["quarantine", "edge"]);
+    expect((await get("a1")).metadata.labels?.disk).toBeUndefined();
+  });
+});

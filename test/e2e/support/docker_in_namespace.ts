@@ -102,12 +102,12 @@ export class DockerInNamespace {
     return must("nsenter", this.#enter(...command));
   }
 
-  async startEngine(): Promise<void> {
+  async startEngine(dockerd: readonly string[] = ["dockerd"]): Promise<void> {
     const log = createWriteStream(join(this.directory, "dockerd.log"), { flags: "a" });
     await once(log, "open");
     const folders = ["--data-root", join(this.directory, "docker"), "--exec-root", join(this.directory, "exec")];
     const files = ["--pidfile", join(this.directory, "docker.pid"), "--host", `unix://${this.socket}`];
-    this.#engine = spawn("nsenter", this.#enter("dockerd", ...folders, ...files), {
+    this.#engine = spawn("nsenter", this.#enter(...dockerd, ...folders, ...files), {
       stdio: ["ignore", log, log],
     });
     await eventually(
@@ -211,12 +211,14 @@ export class DockerInNamespace {
     await gone;
   }
 
-  async destroy(): Promise<void> {
+  /** `stopOthers` stops what the test itself has started on this host, after Docker. */
+  async destroy(stopOthers?: () => Promise<void> | undefined): Promise<void> {
     await this.stopNode("SIGTERM");
     const data = join(this.directory, "data");
     const uninstall = [executable, "uninstall", "--yes", "--data-dir", data, "--docker-host", `unix://${this.socket}`];
-    await capture("nsenter", this.#enter(...uninstall), { timeoutMs: 120_000 });
+    await capture("nsenter", this.#enter(...uninstall), { timeoutMs: 600_000 });
     await this.stopEngine();
+    await stopOthers?.();
     await capture("ip", ["netns", "del", this.name]);
     // What the Engine mounted for its containers, deepest first; some of it outlives the Engine.
     const mounts = (await readFile("/proc/mounts", "utf8")).split("\n").map((line) => line.split(" ")[1] ?? "");

@@ -267,3 +267,14 @@ test("doctor -o json has severity and autoFixable under their current and earlie
     { id: "ClockFree", severity: "medium", gravity: "medium", autoFixable: true, mends: true },
   ]);
 });
+
+test("doctor says what a Docker that shares shims would save, without failing", async () => {
+  const check = (version: string) => {
+    const docker = { version, liveRestore: true, runningContainers: 200, rootDir: "/", storageDriver: "" };
+    return wherry(["doctor", "-o", "json"], situation({ machine: { docker } }));
+  };
+  const { out, code } = await check("20.10.24");
+  expect(JSON.parse(out)).toMatchObject([{ id: "DockerShimsNotShared", risk: expect.stringContaining("480 MB") }]);
+  expect(code).toBe(0);
+  expect(JSON.parse((await check("26.1.5")).out)).toEqual([]);
+});

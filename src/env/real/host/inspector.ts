@@ -73,6 +73,7 @@ function inspectDocker(host: string): Promise<HostDiagnostics["docker"]> {
           const facts: DockerDiagnostics = {
             version: String(info.ServerVersion ?? ""),
             liveRestore: info.LiveRestoreEnabled === true,
+            runningContainers: Number(info.ContainersRunning ?? 0),
             rootDir: String(info.DockerRootDir ?? "/var/lib/docker"),
             storageDriver: String(info.Driver ?? ""),
           };

@@ -1,10 +1,10 @@
 /**
- * The cgroup of a pod that has pod-level limits or is fenced. Docker creates it as the parent of the containers'
- * cgroups, but does not set limits on it.
+ * The cgroup of a pod that has pod-level limits, is fenced, or runs on a node with reservations. Docker creates it as
+ * the parent of the containers' cgroups, but does not set limits on it.
  */
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
-import { readFile, rmdir, writeFile } from "node:fs/promises";
+import { mkdir, readFile, rmdir, writeFile } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { promisify } from "node:util";
 import type { PodLimits, RuntimeVersion } from "../../container/runtime.ts";
@@ -66,6 +66,42 @@ async function setSliceLimits(slice: string, { cpuQuotaMicros, memoryBytes }: Po
     ...(cpuQuotaMicros === undefined ? [] : [`CPUQuota=${(cpuQuotaMicros * 100) / periodMicros}%`]),
   ];
   if (properties.length > 0) await systemctl("set-property", "--runtime", slice, ...properties);
+}
+
+/** The limits of all pods together. */
+export interface PodsLimits {
+  readonly memoryBytes: number;
+  readonly cpuShares: number;
+}
+
+/** Limits the parent of all pod cgroups. Without `limits`, it removes those that an earlier run has set. */
+export async function limitAllPods(
+  driver: RuntimeVersion["cgroupDriver"],
+  limits: PodsLimits | undefined,
+): Promise<void> {
+  const isUnified = existsSync(`${root}/cgroup.controllers`);
+  const directoryOf = (controller: string) =>
+    `${root}${isUnified ? "" : `/${controller}`}/${driver === "systemd" ? "wherry.slice" : "wherry"}`;
+  const memoryFile = `${directoryOf("memory")}/${isUnified ? "memory.max" : "memory.limit_in_bytes"}`;
+  // No limit is "max" in version 2, and nearly 2^63 in version 1.
+  if (limits === undefined && !(Number(await readFile(memoryFile, "utf8").catch(() => "max")) < 2 ** 62)) return;
+  const shares = limits?.cpuShares ?? 1024;
+  // The kubelet's conversion.
+  const weight = limits === undefined ? 100 : 1 + Math.floor(((shares - 2) * 9999) / 262_142);
+  if (driver === "systemd") {
+    const cpu = isUnified ? `CPUWeight=${weight}` : `CPUShares=${shares}`;
+    return systemctl(
+      "set-property",
+      "--runtime",
+      "wherry.slice",
+      `MemoryMax=${limits?.memoryBytes ?? "infinity"}`,
+      cpu,
+    );
+  }
+  if (isUnified) await writeFile(`${root}/cgroup.subtree_control`, "+cpu +memory");
+  for (const controller of ["memory", "cpu"]) await mkdir(directoryOf(controller), { recursive: true });
+  await writeFile(`${directoryOf("cpu")}/cpu.${isUnified ? "weight" : "shares"}`, String(isUnified ? weight : shares));
+  await writeFile(memoryFile, String(limits?.memoryBytes ?? (isUnified ? "max" : -1)));
 }
 
 /** Docker leaves it behind. Nothing of the pod may be running: stopping a slice kills what is in it. */

@@ -47,17 +47,20 @@ import {
 } from "../responses.ts";
 import { runtimeHandlers } from "../runtime_handlers.ts";
 import { confines, seLinuxUnsupportedMessage } from "../selinux.ts";
+import { sharedShimOf, shimGroup, withShimGroup } from "../shim_groups.ts";
 import { jsonLines } from "../streams.ts";
 import { DockerConnection } from "./connection.ts";
 import { hostDevices } from "./host_devices.ts";
 import { DockerAccounts } from "./image_accounts.ts";
-import { limitPod, podCgroup, removePodCgroup } from "./pod_cgroups.ts";
+import { limitAllPods, limitPod, type PodsLimits, podCgroup, removePodCgroup } from "./pod_cgroups.ts";
 import { DockerProcesses } from "./processes.ts";
 
 export interface DockerOptions {
   /** "unix:///var/run/docker.sock" or "tcp://127.0.0.1:2375". */
   readonly dockerHost: string;
   readonly clusterUid: string;
+  /** The limits of all pods together, or undefined if nothing is reserved. If absent, the limits are left as they are. */
+  readonly podsLimits?: () => Promise<PodsLimits | undefined>;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -77,6 +80,9 @@ class DockerRuntime implements ContainerRuntime {
   readonly #accounts: DockerAccounts;
   #limits: DockerLimits | undefined;
   #driver: RuntimeVersion["cgroupDriver"] | undefined;
+  /** Identifies the build of containerd, as Docker last reported it. */
+  #containerd: string | undefined;
+  #podsLimited: Promise<boolean> | undefined;
   /** A container's states follow each other once, so what was inspected in one state stays true. */
   readonly #inspected = new Map<string, Inspected>();
   /** Containers of which the Engine was asked, and did not tell in time. */
@@ -101,6 +107,9 @@ class DockerRuntime implements ContainerRuntime {
 
   async version(signal?: AbortSignal): Promise<RuntimeVersion> {
     const info = await this.#info(signal);
+    this.#driver = info.CgroupDriver === "systemd" ? "systemd" : "cgroupfs";
+    // Running pods get changed reservations too. A failure is reported again by each pod that cannot start.
+    await this.#limitPods().catch((error: unknown) => this.#options.log.warn(describeError(error)));
     return {
       name: "docker",
       version: info.ServerVersion.replace(/\+.*$/, ""),
@@ -108,7 +117,7 @@ class DockerRuntime implements ContainerRuntime {
       kernelVersion: info.KernelVersion,
       liveRestore: info.LiveRestoreEnabled,
       ...(info.DockerRootDir === "" ? {} : { dataDir: info.DockerRootDir }),
-      cgroupDriver: info.CgroupDriver === "systemd" ? "systemd" : "cgroupfs",
+      cgroupDriver: this.#driver,
       handlers: runtimeHandlers(info),
     };
   }
@@ -121,7 +130,9 @@ class DockerRuntime implements ContainerRuntime {
 
   async #info(signal?: AbortSignal): Promise<ReturnType<typeof Info.parse>> {
     try {
-      return Info.parse(await this.#connection.request("GET", "/info", signal ? { signal } : {}));
+      const info = Info.parse(await this.#connection.request("GET", "/info", signal ? { signal } : {}));
+      this.#containerd = info.ContainerdCommit?.ID ?? "";
+      return info;
     } catch (error) {
       throw dockerError(`reach the Docker Engine at ${this.#options.dockerHost}`, error);
     }
@@ -129,8 +140,15 @@ class DockerRuntime implements ContainerRuntime {
 
   async createPodSandbox(config: SandboxConfig): Promise<string> {
     const name = containerNameOf(sandboxName, config.pod, config.attempt);
-    const parent = config.limits && podCgroup(await this.#cgroupDriver(), config.pod.uid);
-    const body = sandboxBody(config, this.#options.clusterUid, await this.#dockerLimits(), parent);
+    const driver = await this.#cgroupDriver();
+    const parent = (await this.#limitPods()) || config.limits ? podCgroup(driver, config.pod.uid) : undefined;
+    const sharedShim = sharedShimOf(config);
+    const labelled = {
+      ...config,
+      labels: { ...config.labels, ...(sharedShim && { [labels.sharedShim]: sharedShim }) },
+    };
+    const plain = sandboxBody(labelled, this.#options.clusterUid, await this.#dockerLimits(), parent);
+    const body = withShimGroup(plain, await this.#shimGroup(sharedShim ?? config.pod.uid));
     const create = () => this.#create(name, body, { [labels.podAddress]: config.podAddress });
     let id: string;
     try {
@@ -144,9 +162,34 @@ class DockerRuntime implements ContainerRuntime {
       hostPid: config.hostPid,
       hostIpc: config.hostIpc,
       shareProcessNamespace: config.shareProcessNamespace,
+      sharedShim,
       ...(parent === undefined ? {} : { cgroupParent: parent }),
     });
     return id;
+  }
+
+  async #shimGroup(shim: string): Promise<string> {
+    if (this.#containerd === undefined) await this.#info();
+    return shimGroup(this.#options.clusterUid, this.#containerd ?? "", shim);
+  }
+
+  /** Applies the reservations once, and resolves with whether there are any. */
+  #limitPods(): Promise<boolean> {
+    const apply = async () => {
+      const { podsLimits } = this.#options;
+      if (podsLimits === undefined) return false;
+      const limits = await podsLimits();
+      await limitAllPods(await this.#cgroupDriver(), limits).catch((error: unknown) => {
+        if (limits !== undefined) throw error;
+        this.#options.log.warn("cannot remove the limits of an earlier reservation", { error: describeError(error) });
+      });
+      return limits !== undefined;
+    };
+    this.#podsLimited ??= apply().catch((cause: unknown) => {
+      this.#podsLimited = undefined;
+      throw new Error("Cannot apply --system-reserved and --kube-reserved to the pods' cgroup", { cause });
+    });
+    return this.#podsLimited;
   }
 
   async #cgroupDriver(): Promise<RuntimeVersion["cgroupDriver"]> {
@@ -238,7 +281,9 @@ class DockerRuntime implements ContainerRuntime {
         `Cannot start the sandbox ${sandboxId}: it exited immediately (${inspected?.State.Error || "no reason given"})`,
       );
     const limits = inspected?.Config.Labels[labels.podLimits];
-    if (limits !== undefined) await limitPod(pid, inspected?.HostConfig.CgroupParent ?? "", JSON.parse(limits));
+    const parent = inspected?.HostConfig.CgroupParent ?? "";
+    // Without limits this only checks that the host's cgroups are visible, which the reservations need too.
+    if (parent !== "") await limitPod(pid, parent, JSON.parse(limits ?? "{}"));
     return { pid };
   }
 
@@ -284,6 +329,7 @@ class DockerRuntime implements ContainerRuntime {
       hostPid: inspected.HostConfig.PidMode === "host",
       hostIpc: inspected.HostConfig.IpcMode === "host",
       shareProcessNamespace: inspected.Config.Labels[labels.shareProcesses] === "true",
+      sharedShim: inspected.Config.Labels[labels.sharedShim],
       ...(inspected.HostConfig.CgroupParent === "" ? {} : { cgroupParent: inspected.HostConfig.CgroupParent }),
     };
     this.#namespaces.set(sandboxId, found);
@@ -309,7 +355,8 @@ class DockerRuntime implements ContainerRuntime {
       seccomp,
     );
     const name = containerNameOf(config.name, config.pod, config.attempt);
-    return this.#create(name, body, { [labels.sandbox]: sandboxId });
+    const group = await this.#shimGroup(namespaces.sharedShim ?? config.pod.uid);
+    return this.#create(name, withShimGroup(body, group), { [labels.sandbox]: sandboxId });
   }
 
   async #refuseUnenforced(label: readonly string[]): Promise<void> {
@@ -334,6 +381,8 @@ class DockerRuntime implements ContainerRuntime {
     try {
       await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: longMs });
     } catch (error) {
+      // containerd may have been upgraded, and may be unable to use the shims of the version before.
+      this.#containerd = undefined;
       if (statusOf(error) === 404 && /no such container/i.test(describeError(error)))
         throw dockerError(`start the container ${containerId}`, error);
       throw dockerError(`start the container ${containerId}`, error, "start");

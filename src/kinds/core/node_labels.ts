@@ -1,0 +1,26 @@
+/** The labels that a node may set on its own Node. */
+
+export const controlPlaneLabel = "node-role.kubernetes.io/control-plane";
+
+const kubeletLabels: readonly string[] = [
+  "kubernetes.io/hostname",
+  "kubernetes.io/arch",
+  "kubernetes.io/os",
+  "beta.kubernetes.io/arch",
+  "beta.kubernetes.io/os",
+  "beta.kubernetes.io/instance-type",
+  "node.kubernetes.io/instance-type",
+  "failure-domain.beta.kubernetes.io/region",
+  "failure-domain.beta.kubernetes.io/zone",
+  "topology.kubernetes.io/region",
+  "topology.kubernetes.io/zone",
+];
+
+/** Only administrators and servers may set such a label. */
+export function isRestrictedLabel(label: string): boolean {
+  const domain = label.includes("/") ? label.slice(0, label.indexOf("/")) : "";
+  const isIn = (...domains: string[]) => domains.some((each) => domain === each || domain.endsWith(`.${each}`));
+  if (isIn("node-restriction.kubernetes.io")) return true;
+  if (!isIn("kubernetes.io", "k8s.io")) return false;
+  return !kubeletLabels.includes(label) && !isIn("kubelet.kubernetes.io", "node.kubernetes.io");
+}

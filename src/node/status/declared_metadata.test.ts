@@ -1,0 +1,50 @@
+import { expect, test } from "bun:test";
+import { changesOnlyDeclaredTaints, type DeclaredTaint } from "../../kinds/core/declared_taints.ts";
+import type { Node } from "../../kinds/core/node.ts";
+import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";
+import { declaredMetadata } from "./declared_metadata.ts";
+
+const own: DeclaredTaint = { key: "dedicated", value: "db", effect: "NoSchedule" };
+const foreign: DeclaredTaint = { key: "quarantine", effect: "NoSchedule" };
+const none = { labels: {}, taints: [] };
+const administered: Node = { metadata: { labels: { rack: "1" } }, spec: { taints: [foreign] } };
+
+function applied(...args: Parameters<typeof declaredMetadata>): Node {
+  const { labels, annotations, taints } = declaredMetadata(...args);
+  return { metadata: { labels, annotations }, spec: { taints } };
+}
+
+test("only a server gets the control plane's label, and a value that it already has stays", () => {
+  expect(declaredMetadata({}, none, true).labels).toEqual({ [controlPlaneLabel]: "" });
+  expect(declaredMetadata({}, none, false).patch).toBeUndefined();
+  expect(declaredMetadata({ metadata: { labels: { [controlPlaneLabel]: "true" } } }, none, true).patch).toBeUndefined();
+});
+
+test("labels and taints come and go with their flags, and an administrator's stay", () => {
+  const flags = { labels: { disk: "ssd" }, taints: [own] };
+  const node = applied(administered, flags, false);
+  expect([node.metadata?.labels, node.spec?.taints]).toEqual([{ rack: "1", disk: "ssd" }, [foreign, own]]);
+  expect(declaredMetadata(node, flags, false).patch).toBeUndefined();
+  expect(declaredMetadata(node, none, false).patch).toMatchObject({
+    metadata: { labels: { disk: null } },
+    spec: { taints: [foreign] },
+  });
+  const changed = applied(node, { labels: {}, taints: [{ ...own, value: "web" }] }, false);
+  expect(changed.spec?.taints).toEqual([foreign, { ...own, value: "web" }]);
+  expect(changesOnlyDeclaredTaints(node, administered)).toBe(true);
+  expect(changesOnlyDeclaredTaints(changed, node)).toBe(true);
+});
+
+test("a flag does not take over an administrator's taint", () => {
+  expect(declaredMetadata(administered, { labels: {}, taints: [foreign] }, false).patch).toBeUndefined();
+  const other = declaredMetadata(administered, { labels: {}, taints: [{ ...foreign, value: "no" }] }, false);
+  expect([other.patch, other.overruled]).toEqual([undefined, ["quarantine=no:NoSchedule"]]);
+});
+
+test("an agent can neither remove nor claim an administrator's taint", () => {
+  const annotations = { "wherry.io/node-taints": "quarantine:NoSchedule" };
+  expect(changesOnlyDeclaredTaints({}, administered)).toBe(false);
+  expect(changesOnlyDeclaredTaints({ ...administered, metadata: { annotations } }, administered)).toBe(false);
+  expect(changesOnlyDeclaredTaints({ metadata: { annotations } }, administered)).toBe(false);
+  expect(changesOnlyDeclaredTaints(administered, {})).toBe(false);
+});

@@ -1,0 +1,67 @@
+/**
+ * Plans the labels and taints that a node's flags declare. Pure. Annotations record what the flags have set, so that a
+ * label or taint goes away with its flag, and those of administrators stay.
+ */
+import { declaredTaintsAnnotation, declaredTaintsOf, taintText } from "../../kinds/core/declared_taints.ts";
+import type { Node } from "../../kinds/core/node.ts";
+import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import type { NodeSettings } from "../node_settings.ts";
+
+const declaredLabelsAnnotation = "wherry.io/node-labels";
+
+type Strings = Readonly<Record<string, string>>;
+
+export function declaredMetadata(
+  node: DeepReadonly<Node>,
+  settings: Pick<NodeSettings, "labels" | "taints">,
+  isServer: boolean,
+) {
+  const { labels: oldLabels = {}, annotations: oldAnnotations = {}, resourceVersion } = node.metadata ?? {};
+  const labels = {
+    ...(isServer ? { [controlPlaneLabel]: "" } : {}),
+    ...without(oldLabels, oldAnnotations[declaredLabelsAnnotation]?.split(",") ?? []),
+    ...settings.labels,
+  };
+
+  const oldTaints = node.spec?.taints ?? [];
+  const [wasDeclared, wanted] = [declaredTaintsOf(node), settings.taints.map(taintText)];
+  const kept = oldTaints.filter(
+    (taint) => !wasDeclared.includes(taintText(taint)) || wanted.includes(taintText(taint)),
+  );
+  const added = settings.taints.filter(({ key, effect }) => !kept.some((it) => it.key === key && it.effect === effect));
+  const taints = [...kept, ...added].map((taint) => ({ ...taint }));
+  const present = taints.map(taintText);
+  const declared = wanted.filter((text) => wasDeclared.includes(text) || added.map(taintText).includes(text));
+
+  const records = [
+    [declaredLabelsAnnotation, Object.keys(settings.labels).sort().join()],
+    [declaredTaintsAnnotation, declared.sort().join()],
+  ] as const;
+  const annotations = {
+    ...without(oldAnnotations, [declaredLabelsAnnotation, declaredTaintsAnnotation]),
+    ...Object.fromEntries(records.filter(([, text]) => text !== "")),
+  };
+
+  const changed = { labels: changes(oldLabels, labels), annotations: changes(oldAnnotations, annotations) };
+  const hasSameTaints = added.length === 0 && kept.length === oldTaints.length;
+  const isSame = hasSameTaints && Object.values(changed).every((part) => Object.keys(part).length === 0);
+  return {
+    labels,
+    annotations,
+    taints,
+    /** Declared taints whose key and effect an administrator's taint has, with another value. */
+    overruled: wanted.filter((text) => !present.includes(text)),
+    /** A merge patch, which fails if the Node has changed; undefined if the Node is as declared. */
+    patch: isSame ? undefined : { metadata: { resourceVersion, ...changed }, spec: { taints } },
+  };
+}
+
+function without(all: Strings, keys: readonly string[]): Strings {
+  return Object.fromEntries(Object.entries(all).filter(([key]) => !keys.includes(key)));
+}
+
+function changes(before: Strings, now: Strings): Record<string, string | null> {
+  const keys = Object.keys({ ...before, ...now }).filter((key) => before[key] !== now[key]);
+  return Object.fromEntries(keys.map((key) => [key, Object.hasOwn(now, key) ? (now[key] ?? null) : null]));
+}

@@ -1,0 +1,90 @@
+/** The flags that limit what a node offers to pods. They have the same names and syntax as the kubelet's. */
+import { z } from "zod";
+import { integerValue, milliValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
+import { formatCapacity } from "../../lib/byte_size.ts";
+import type { HostInfo } from "../../node/host.ts";
+import { defaultNodeSettings, type NodeSettings, type Reserved } from "../../node/node_settings.ts";
+import { allocatableOf } from "../../node/status/node_status.ts";
+import { ConfigError, listed, type Setting } from "./settings.ts";
+
+export const capacityFlags: readonly Setting[] = [
+  { name: "max-pods", value: "N", help: "Maximum number of pods on this node, up to 253", default: "110" },
+  {
+    name: "system-reserved",
+    value: "AMOUNTS",
+    help: "Resources withheld from pods for the operating system, such as cpu=100m,memory=100Mi,ephemeral-storage=1Gi",
+  },
+  {
+    name: "kube-reserved",
+    value: "AMOUNTS",
+    help: "Resources withheld from pods for Wherry and Docker, such as memory=300Mi",
+  },
+];
+
+/** A /24, less the network, the gateway and the broadcast address. */
+const podAddresses = 253;
+const podCount = `must be a whole number from 1 to ${podAddresses}, because a node's pod CIDR is a /24`;
+
+export const capacityFlagShapes = {
+  "max-pods": z.coerce
+    .number({ error: podCount })
+    .int(podCount)
+    .min(1, podCount)
+    .max(podAddresses, podCount)
+    .default(defaultNodeSettings.maxPods),
+  "system-reserved": listed.default([]),
+  "kube-reserved": listed.default([]),
+};
+
+const Values = z.object(capacityFlagShapes);
+const fields = new Map<string, keyof Reserved>([
+  ["cpu", "cpuMillis"],
+  ["memory", "memoryBytes"],
+  ["ephemeral-storage", "storageBytes"],
+]);
+
+/** Throws ConfigError. */
+export function capacitySettingsOf(values: z.infer<typeof Values>): Pick<NodeSettings, "reserved" | "maxPods"> {
+  const reserved = { ...defaultNodeSettings.reserved };
+  for (const flag of ["system-reserved", "kube-reserved"] as const) {
+    const seen = new Set<string>();
+    for (const text of values[flag]) {
+      const reject = (why: string) => new ConfigError(`${flag} "${text}": ${why}`);
+      const [, name = "", amount = ""] = /^\s*([^=]*)=(.*)$/.exec(text) ?? [];
+      const [field, quantity] = [fields.get(name), tryParseQuantity(amount.trim())];
+      if (field === undefined) throw reject("must be cpu=AMOUNT, memory=AMOUNT or ephemeral-storage=AMOUNT");
+      if (quantity === undefined || milliValue(quantity) < 0)
+        throw reject("the amount must be a quantity that is not negative, such as 100m or 200Mi");
+      if (seen.has(name)) throw reject(`${name} is given twice`);
+      seen.add(name);
+      reserved[field] += field === "cpuMillis" ? milliValue(quantity) : integerValue(quantity);
+    }
+  }
+  return { reserved, maxPods: values["max-pods"] };
+}
+
+/** Throws ConfigError if a reservation leaves nothing for pods. */
+export function checkReserved(settings: NodeSettings, host: HostInfo): void {
+  const allocatable = allocatableOf(host, settings);
+  const capacity = { cpuMillis: host.cpus * 1000, memoryBytes: host.memoryBytes, storageBytes: host.storageBytes };
+  for (const [name, field] of fields) {
+    if (settings.reserved[field] === 0 || allocatable[field] > 0) continue;
+    const shown = (amount: number) => (name === "cpu" ? `${amount}m` : formatCapacity(amount));
+    throw new ConfigError(
+      `system-reserved, kube-reserved and eviction-hard leave no ${name} for pods: ` +
+        `${shown(settings.reserved[field])} of this host's ${shown(capacity[field])} is reserved; reserve less`,
+    );
+  }
+}
+
+/** As with the kubelet, the limit includes the eviction threshold, so that eviction comes before the OOM killer. */
+export function podsLimitsOf(settings: NodeSettings, host: HostInfo) {
+  const { reserved } = settings;
+  if (reserved.memoryBytes === 0 && reserved.cpuMillis === 0) return undefined;
+  // A limit near zero would kill the running pods.
+  checkReserved(settings, host);
+  return {
+    memoryBytes: host.memoryBytes - reserved.memoryBytes,
+    cpuShares: Math.max(2, Math.floor((host.cpus * 1000 - reserved.cpuMillis) * 1.024)),
+  };
+}

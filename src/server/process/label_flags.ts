@@ -1,0 +1,64 @@
+/** The flags `--node-label` and `--node-taint`. */
+import { z } from "zod";
+import { type DeclaredTaint, isSystemTaint } from "../../kinds/core/declared_taints.ts";
+import { isRestrictedLabel } from "../../kinds/core/node_labels.ts";
+import { labelValueProblems, qualifiedNameProblems } from "../../kinds/machinery/names.ts";
+import type { NodeSettings } from "../../node/node_settings.ts";
+import { ConfigError, listed, type Setting } from "./settings.ts";
+
+export const labelFlags: readonly Setting[] = [
+  { name: "node-label", value: "LABELS", help: "Labels of this node, such as disk=ssd; applied at every start" },
+  {
+    name: "node-taint",
+    value: "TAINTS",
+    help: "Taints of this node, such as dedicated=db:NoSchedule; applied at every start",
+  },
+];
+
+export const labelFlagShapes = { "node-label": listed.default([]), "node-taint": listed.default([]) };
+
+const Effect = z.enum(["NoSchedule", "PreferNoSchedule", "NoExecute"]);
+const builtInLabel = /^(beta\.)?kubernetes\.io\/(arch|os|hostname)$/;
+
+interface Values {
+  readonly "node-label": readonly string[];
+  readonly "node-taint": readonly string[];
+  readonly agent: boolean;
+}
+
+/** Throws ConfigError. */
+export function labelSettingsOf(values: Values): Pick<NodeSettings, "labels" | "taints"> {
+  const taints = values["node-taint"].map(taintOf);
+  const twice = taints.find((one, at) => taints.findIndex((it) => it.key === one.key && it.effect === one.effect) < at);
+  if (twice !== undefined)
+    throw new ConfigError(`node-taint has the key "${twice.key}" twice with the effect ${twice.effect}: remove one`);
+  return { labels: Object.fromEntries(values["node-label"].map((text) => labelOf(text, values.agent))), taints };
+}
+
+function problemOf(key: string, value: string): string | undefined {
+  return [...qualifiedNameProblems(key), ...labelValueProblems(value)][0];
+}
+
+function labelOf(text: string, isAgent: boolean): [key: string, value: string] {
+  const reject = (why: string) => new ConfigError(`node-label "${text}": ${why}`);
+  const [, key, value = ""] = /^([^=]*)=(.*)$/s.exec(text) ?? [];
+  if (key === undefined) throw reject("must be KEY=VALUE, such as disk=ssd");
+  const problem = problemOf(key, value);
+  if (problem !== undefined) throw reject(problem);
+  if (builtInLabel.test(key)) throw reject("Wherry sets this label itself; choose another key");
+  if (isAgent && isRestrictedLabel(key))
+    throw reject(`an agent cannot set this label on itself; an administrator can: wherry label node NAME ${text}`);
+  return [key, value];
+}
+
+function taintOf(text: string): DeclaredTaint {
+  const reject = (why: string) => new ConfigError(`node-taint "${text}": ${why}`);
+  const [, key = "", value = "", effectText] = /^([^=:]*)(?:=([^:]*))?:(.*)$/s.exec(text) ?? [];
+  const effect = Effect.safeParse(effectText).data;
+  if (effect === undefined)
+    throw reject(`must be KEY=VALUE:EFFECT or KEY:EFFECT, where EFFECT is one of ${Effect.options.join(", ")}`);
+  const problem = problemOf(key, value);
+  if (problem !== undefined) throw reject(problem);
+  if (isSystemTaint(key)) throw reject("controllers manage the taints of node.kubernetes.io; choose another key");
+  return { key, ...(value === "" ? {} : { value }), effect };
+}
