@@ -3,6 +3,7 @@ import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { benchIdle, benchPods, benchStart } from "./node.ts";
+import { benchWholeNode } from "./whole_node/main.ts";
 
 /** Benchmarks that run in a separate process. */
 const scripts: Readonly<Record<string, string>> = {
@@ -22,9 +23,11 @@ NAME is ${known.join(", ")} or watch (default: all except watch).
 
 Options:
   --runs N        Runs of start, pods and failover (default: 20)
-  --minutes M     Duration of idle (default: 30)
-  --pods N        Running pods in idle (default: 10), or pods started at once in pods (default: 1)
-  --against NAME  Compare with other software, if the benchmark supports it
+  --minutes M     Duration of idle (default: 30, or 3 with --against)
+  --pods N        Running pods in idle (default: 10, or 100 with --against), or pods started at once in pods (default: 1)
+  --against NAME  Compare with other software, if the benchmark supports it. "idle --against kubernetes" measures
+                  the memory of whole nodes; it downloads Kubernetes with micromamba, and Docker 26 if yours is below 24
+  --installed-docker  With "idle --against kubernetes", use the installed Docker whatever its version
   --json          Print JSON
 
 The store and API benchmarks have more options: see "bun run bench store --help" and "bun run bench api --help".`;
@@ -48,9 +51,10 @@ function parse() {
     allowPositionals: true,
     options: {
       runs: { type: "string", default: "20" },
-      minutes: { type: "string", default: "30" },
+      minutes: { type: "string" },
       pods: { type: "string" },
       against: { type: "string" },
+      "installed-docker": { type: "boolean", default: false },
       json: { type: "boolean", default: false },
       help: { type: "boolean", short: "h", default: false },
     },
@@ -72,13 +76,21 @@ const numberOf = (name: "runs" | "minutes" | "pods"): number => {
   const value = Number(values[name]);
   return value > 0 ? value : wrong(`--${name} "${values[name]}" must be a number above 0`);
 };
-const [runs, minutes] = [numberOf("runs"), numberOf("minutes")];
+const runs = numberOf("runs");
+const minutes = values.minutes === undefined ? undefined : numberOf("minutes");
 const pods = values.pods === undefined ? undefined : numberOf("pods");
 for (const name of names) if (!known.includes(name)) wrong(`unknown benchmark "${name}"`);
 
 for (const name of names.length > 0 ? names : known) {
   if (name === "start") await benchStart(runs, json);
-  else if (name === "idle") await benchIdle(minutes, pods ?? 10, json);
+  else if (name === "idle" && against === "kubernetes")
+    await benchWholeNode({
+      pods: pods ?? 100,
+      minutes: minutes ?? 3,
+      installedDocker: values["installed-docker"],
+      json,
+    });
+  else if (name === "idle") await benchIdle(minutes ?? 30, pods ?? 10, json);
   else if (name === "pods") await benchPods(runs, pods ?? 1, json);
   else {
     const script = scripts[name] ?? "";

@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { must } from "../e2e/support/command.ts";
 
 const mirror = "http://deb.debian.org/debian";
@@ -67,7 +67,7 @@ export async function ensureDiskImage(options: DiskImageOptions): Promise<DiskIm
     .update([release, interfaces, ...included, ...disabled].join("\n"))
     .digest("hex")
     .slice(0, 12);
-  const parent = options.directory ?? join(tmpdir(), "wherry-machine");
+  const parent = resolve(options.directory ?? join(tmpdir(), "wherry-machine"));
   const folder = join(parent, `${release}-${contents}`);
   if (existsSync(folder)) return filesOf(folder);
   mkdirSync(parent, { recursive: true, mode: 0o700 });
