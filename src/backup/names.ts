@@ -44,11 +44,14 @@ export function isWrittenBy(name: string, owner: Owner): boolean {
   return found?.cluster === owner.cluster && found.writer === owner.writer;
 }
 
-/** The file beside an archive that holds the password of the restic repository with its volume data. */
-export const keyFileName = (backup: string): string => `${backup.replace(/\.tar\.gz\.age$/, "")}.restic-key.gz.age`;
+/**
+ * The file beside an archive that holds the password of the restic repository with its volume data. It is encrypted
+ * with age, but its name does not end in ".age", because scripts find the archives with that pattern.
+ */
+export const keyFileName = (backup: string): string => `${backup.replace(/\.tar\.gz\.age$/, "")}.restic-key`;
 
 /** The inverse of `keyFileName`. Returns undefined for any other name. */
 export function backupOfKeyFile(name: string): string | undefined {
-  const backup = name.replace(/\.restic-key\.gz\.age$/, ".tar.gz.age");
+  const backup = name.replace(/\.restic-key$/, ".tar.gz.age");
   return backup === name ? undefined : backup;
 }

@@ -2,7 +2,7 @@
  * Where volume data is stored, and how it is unlocked. A destination contains:
  *
  *     wherry-TIME.tar.gz.age           the cluster's objects (backup format 1)
- *     wherry-TIME.restic-key.gz.age    the repository's password, encrypted with the same key as that archive
+ *     wherry-TIME.restic-key           the repository's password, encrypted with the same key as that archive
  *     wherry-volumes-ID/               one restic repository, shared by all backups and nodes of a cluster
  */
 import { createHash } from "node:crypto";

@@ -1,0 +1,17 @@
+import { expect, test } from "bun:test";
+import { backupName, backupOfKeyFile, keyFileName, ownerOf, parseBackupName } from "./names.ts";
+
+const archives = [backupName(0), backupName(0, ownerOf("cluster", "incarnation", "schedule"))];
+
+test.each(archives)("the key file of %s leads back to it", (archive) => {
+  expect(backupOfKeyFile(keyFileName(archive))).toBe(archive);
+  expect(backupOfKeyFile(archive)).toBeUndefined();
+});
+
+test.each(archives)("the patterns that scripts use to find %s do not match its key file", (archive) => {
+  for (const pattern of ["*.age", "*.gz.age", "*.tar.gz.age", "wherry-*.age"]) {
+    const glob = new Bun.Glob(pattern);
+    expect([glob.match(archive), glob.match(keyFileName(archive))]).toEqual([true, false]);
+  }
+  expect(parseBackupName(keyFileName(archive))).toBeUndefined();
+});
