@@ -4,7 +4,6 @@ import { chmodSync, cpSync, mkdirSync, mkdtempSync, rmSync, statSync, writeFileS
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
-import { version } from "../src/server/version.ts";
 import { systemdUnit } from "./systemd_unit.ts";
 
 const shells = {
@@ -13,8 +12,9 @@ const shells = {
   fish: "fish/vendor_completions.d/wherry.fish",
 };
 
-const control = (kilobytes: number) => `Package: wherry
-Version: ${version}
+/** For dpkg, a tilde marks a version that comes before its release. */
+const control = (version: string, kilobytes: number) => `Package: wherry
+Version: ${version.replace("-", "~")}
 Architecture: amd64
 Maintainer: The Wherry project
 Installed-Size: ${kilobytes}
@@ -38,6 +38,9 @@ export function writePackages(executable: string, directory = dirname(executable
   const output = (...args: string[]) => execFileSync(executable, args, { encoding: "utf8", maxBuffer: 1 << 24 });
   const scratch = mkdtempSync(join(tmpdir(), "wherry-packages-"));
   try {
+    const fullVersion: string = JSON.parse(output("version", "--client", "-o", "json")).clientVersion.version;
+    // File names leave out the commit.
+    const version = fullVersion.replace(/\+.*/, "");
     const notices = output("licenses");
     const deb = join(scratch, "deb");
     mkdirSync(join(deb, "usr/bin"), { recursive: true });
@@ -46,7 +49,7 @@ export function writePackages(executable: string, directory = dirname(executable
     put(join(deb, "usr/share/doc/wherry/copyright"), notices);
     put(join(deb, "usr/share/man/man1/wherry.1.gz"), gzipSync(output("manual")));
     for (const [shell, path] of Object.entries(shells)) put(join(deb, "usr/share", path), output("completion", shell));
-    put(join(deb, "DEBIAN/control"), control(Math.ceil(statSync(executable).size / 1024)));
+    put(join(deb, "DEBIAN/control"), control(fullVersion, Math.ceil(statSync(executable).size / 1024)));
     const debian = join(directory, `wherry_${version}_amd64.deb`);
     execFileSync("dpkg-deb", ["--build", "--root-owner-group", "-Zxz", "-z1", deb, debian], { stdio: "pipe" });
 

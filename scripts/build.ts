@@ -1,7 +1,7 @@
 /**
  * Builds the executable dist/wherry: `bun scripts/build.ts [--baseline] [--packages] [--outfile FILE]`. `--baseline`
  * uses a runtime for CPUs without AVX2, which Bun downloads from the npm registry. `--packages` also writes a .deb, a
- * .tar.xz and SHA256SUMS.
+ * .tar.xz and SHA256SUMS. `--version VERSION` overrides the version that is derived from git.
  */
 import {
   cpSync,
@@ -18,9 +18,11 @@ import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import type { BunPlugin } from "bun";
+import { buildVersion } from "../packaging/build_version.ts";
 import { collectNotices } from "../packaging/notices.ts";
 import { writePackages } from "../packaging/packages.ts";
 import { bundleConsole } from "../src/server/process/bundled_console.ts";
+import { version as release } from "../src/server/version.ts";
 
 const root = join(import.meta.dirname, "..");
 const { values } = parseArgs({
@@ -28,6 +30,7 @@ const { values } = parseArgs({
     baseline: { type: "boolean", default: false },
     packages: { type: "boolean", default: false },
     outfile: { type: "string" },
+    version: { type: "string" },
   },
 });
 const outfile = resolve(values.outfile ?? join(root, "dist", "wherry"));
@@ -70,6 +73,8 @@ try {
   const startedAt = performance.now();
   cpSync(join(root, "src"), join(directory, "src"), { recursive: true });
   for (const file of ["package.json", "tsconfig.json"]) cpSync(join(root, file), join(directory, file));
+  const version = JSON.stringify(values.version ?? buildVersion(root, release));
+  writeFileSync(join(directory, "src/server/version.ts"), `export const version = ${version};\n`);
   const packages = neededPackages();
   for (const path of packages) cpSync(join(root, path), join(directory, path), { recursive: true });
   const notices = JSON.stringify(collectNotices(root, packages));

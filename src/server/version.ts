@@ -1,2 +1,5 @@
-/** The version of this executable. packaging/version.test.ts checks that package.json has the same one. */
-export const version = "0.1.0";
+/**
+ * The version when Wherry runs from source; packaging/version.test.ts checks that package.json has the same one. In the
+ * executable, scripts/build.ts replaces this file with one that has the full version of the build.
+ */
+export const version = "0.2.0";

@@ -11,6 +11,7 @@ import type { DockerVolumes } from "../node/image_volumes/docker_volumes.ts";
 import { startAgent } from "../server/agent/agent.ts";
 import { type Config, readConfig } from "../server/process/config.ts";
 import { type Server, startServer } from "../server/server.ts";
+import { version } from "../server/version.ts";
 import type { Restic } from "../volumes/backup/restic.ts";
 import type { RestoreFiles } from "../volumes/restore/files.ts";
 import { SimulatedDisk } from "./devices/disk.ts";
@@ -201,7 +202,7 @@ export class SimulatedNode {
     let server: Server;
     try {
       const starting = (this.config.agent ? startAgent : startServer)(this.config, {
-        version: "0.0.0",
+        version,
         clock: lifetime.clock(clock),
         random: this.#random.fork(),
         disk: lifetime.bind(this.disk),

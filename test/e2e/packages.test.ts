@@ -43,15 +43,19 @@ test("npm gives a command that runs, from the repository and from the package", 
 });
 
 test("a Debian package and an archive hold the executable with its unit, completion and notices", async () => {
+  const built = (await told(executable, "version", "--client")).trim().replace("Client Version: wherry ", "");
+  expect(built).toMatch(/\+(g|src\.)[0-9a-f]{8}/);
+  const named = built.replace(/\+.*/, "");
   const [debian = "", archive = ""] = writePackages(executable, folder);
   expect(await must("sha256sum", ["--check", "SHA256SUMS"], { cwd: folder, timeoutMs })).toBe(
-    `wherry_${version}_amd64.deb: OK\nwherry-${version}-linux-amd64.tar.xz: OK\n`,
+    `wherry_${named}_amd64.deb: OK\nwherry-${named}-linux-amd64.tar.xz: OK\n`,
   );
   await must("dpkg-deb", ["-x", debian, join(folder, "debian")], { timeoutMs });
   await must("tar", ["-C", folder, "-xJf", archive], { timeoutMs });
-  const unpacked = join(folder, `wherry-${version}-linux-amd64`);
+  const unpacked = join(folder, `wherry-${named}-linux-amd64`);
   for (const path of [join(folder, "debian/usr/bin/wherry"), join(unpacked, "wherry")])
-    expect(await told(path, "version", "--client")).toBe(`Client Version: wherry ${version}\n`);
+    expect(await told(path, "version", "--client")).toBe(`Client Version: wherry ${built}\n`);
+  expect((await must("dpkg-deb", ["--field", debian, "Version"])).trim()).toBe(built.replace("-", "~"));
   expect(await Bun.file(join(folder, "debian/lib/systemd/system/wherry.service")).text()).toContain(
     "/usr/bin/wherry up",
   );

@@ -1,3 +1,4 @@
+import { versionMetadata } from "../../lib/version.ts";
 import { buildResponse } from "./respond.ts";
 
 export interface BuildInfo {
@@ -15,9 +16,9 @@ export interface BuildInfo {
 /** The Kubernetes whose API this is. */
 export const kubernetesMinor = 35;
 
-/** v1.35.0+wherry.0.1.0 */
+/** v1.35.0+wherry.0.2.0.g1a2b3c4d */
 export function gitVersion(build: BuildInfo): string {
-  return `v1.${kubernetesMinor}.0+wherry.${build.version}`;
+  return `v1.${kubernetesMinor}.0+${versionMetadata(build.version)}`;
 }
 
 /** GET /version, over several lines whoever asks: scripts look for `"gitVersion": "v1`. */
@@ -36,8 +37,8 @@ export function versionInfo(build: BuildInfo) {
     minCompatibilityMajor: "1",
     minCompatibilityMinor: String(kubernetesMinor - 1),
     gitVersion: gitVersion(build),
-    gitCommit: build.gitCommit ?? "",
-    gitTreeState: "clean",
+    gitCommit: build.gitCommit ?? /\+g([0-9a-f]+)/.exec(build.version)?.[1] ?? "",
+    gitTreeState: build.version.includes(".src.") ? "dirty" : "clean",
     buildDate: build.buildDate ?? "1970-01-01T00:00:00Z",
     goVersion: build.runtime ?? "",
     compiler: "bun",

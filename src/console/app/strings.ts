@@ -175,6 +175,7 @@ export const strings = {
   },
   servers: {
     member: "Store",
+    version: (version: string) => `Wherry ${version}`,
     leader: "leader",
     follower: "follower",
     away: "unreachable",

@@ -10,6 +10,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { ageOf } from "../../../lib/duration.ts";
 import { isRecord } from "../../../lib/record.ts";
+import { versionInKubelet } from "../../../lib/version.ts";
 import { findBackupState } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
 import { readList } from "../../client/object.ts";
@@ -129,9 +130,10 @@ export function define(cli: Cli) {
         healthy = healthy && isReady;
         const address = node.status.addresses?.find(({ type }) => type === "InternalIP")?.address ?? "no address";
         const runtime = node.status.nodeInfo?.containerRuntimeVersion ?? "no container runtime";
+        const wherry = versionInKubelet(node.status.nodeInfo?.kubeletVersion);
         const state = isReady ? "Ready" : `NotReady (${ready?.message || "no status reported"})`;
         lines.push(
-          `Node ${node.metadata.name}:\t${state}, ${address}, ${runtime}, age ${ageOf(node.metadata.creationTimestamp, now)}`,
+          `Node ${node.metadata.name}:\t${state}, ${address}, ${runtime}, age ${ageOf(node.metadata.creationTimestamp, now)}${wherry === undefined ? "" : `, wherry ${wherry}`}`,
         );
         const condition = (type: string) => node.status.conditions?.find((one) => one.type === type);
         const ports = condition("IngressReady");

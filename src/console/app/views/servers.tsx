@@ -5,6 +5,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { integerValue, milliValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
 import { type Forecast, legacyForecastPath } from "../../../kinds/metrics/forecast.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
+import { versionInKubelet } from "../../../lib/version.ts";
 import type { Cluster } from "../cluster.ts";
 import { Failure } from "../components.tsx";
 import { type Polled, useLive, usePolled } from "../hooks.ts";
@@ -41,11 +42,13 @@ export function Servers({ cluster, members }: ServersProps) {
           const pods = cluster.objects.pods.filter(({ spec }) => spec.nodeName === name);
           const ready = node.status.conditions?.find(({ type }) => type === "Ready")?.status === "True";
           const { cpu = "0", memory = "0" } = node.status.allocatable ?? {};
+          const version = versionInKubelet(node.status.nodeInfo?.kubeletVersion);
           const used = usage === undefined ? undefined : usageOf([usage]);
           return (
             <section class={`card server ${ready ? "" : "bad"}`} key={name}>
               <h2>{name}</h2>
               <Role members={members.value} name={name} lag={forecast && lagOf(forecast, name)} />
+              {version !== undefined && <p class="quiet">{strings.servers.version(version)}</p>}
               {used !== undefined && (
                 <>
                   <Meter
