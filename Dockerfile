@@ -23,6 +23,8 @@ FROM scratch
 COPY dist/root/ /
 COPY dist/wherry /usr/local/bin/wherry
 ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/tmp
+# A new executable would be lost with the container, so upgrade by replacing the image.
+ENV WHERRY_DISABLE_UPGRADE=true
 VOLUME /var/lib/wherry
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/usr/local/bin/wherry"]

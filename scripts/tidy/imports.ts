@@ -12,7 +12,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   kinds: [],
   cel: ["kinds"],
   store: ["raft", "env"],
-  api: ["store", "cel", "kinds", "env"],
+  api: ["upgrade", "store", "cel", "kinds", "env"],
   backup: ["api", "store", "kinds", "env"],
   client: ["kinds", "env"],
   control: ["client", "ingress", "kinds", "env"],
@@ -25,8 +25,9 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   history: ["kinds", "env"],
   alerts: ["diagnosis", "kinds", "env"],
   compose: ["kinds"],
+  upgrade: ["client", "kinds", "env"],
   volumes: ["backup", "client", "node", "kinds", "env"],
-  cli: ["client", "kinds", "env", "backup", "diagnosis", "compose", "alerts", "ingress", "volumes"],
+  cli: ["client", "kinds", "env", "backup", "diagnosis", "compose", "alerts", "ingress", "volumes", "upgrade"],
   console: ["client", "kinds", "env", "diagnosis", "backup"],
 };
 const pureModules = ["lib", "raft", "kinds", "cel"];

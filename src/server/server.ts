@@ -27,6 +27,7 @@ import type { Config } from "./process/config.ts";
 import { startRejoining } from "./rejoining.ts";
 import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
+import { startUpgrades } from "./upgrade/start_upgrades.ts";
 import { startReplicaController } from "./volumes/start_replication.ts";
 import { resumeClusterRestore } from "./volumes/start_restore.ts";
 import { openVolumeOperations } from "./volumes/start_volumes.ts";
@@ -90,6 +91,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
       history,
       images: () => node?.images,
       volumes: operations.route,
+      upgrades: startUpgrades(api, datastore, operations.caller, config, env, lifecycle),
     },
     config,
     env,

@@ -10,6 +10,7 @@ import type { PodNetwork } from "../node/network/pod_network_link.ts";
 import type { PolicyLink } from "../policy/policy_view.ts";
 import type { HostListeningPort, ProxyLink } from "../proxy/state.ts";
 import type { ReadFlows } from "../proxy/traffic/kernel_flow.ts";
+import type { Installation } from "../upgrade/node_protocol.ts";
 import type { Freezer } from "../volumes/backup/freezer.ts";
 import type { Restic } from "../volumes/backup/restic.ts";
 import type { Guard } from "../volumes/fencing/guard.ts";
@@ -33,6 +34,8 @@ export interface ServerEnv extends ApiPortEnv, KubeletsEnv, EmbeddedDatastoreEnv
   readonly freezer?: Freezer;
   /** Absent where `restic` is. */
   readonly restoreFiles?: RestoreFiles;
+  /** This node's executable. Absent in the simulator. */
+  readonly installation?: Installation;
   readonly podNetwork: PodNetwork;
   /** Freezes the pods of volumes whose lease has expired. */
   readonly guard: Guard;

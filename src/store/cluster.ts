@@ -75,6 +75,8 @@ export interface ClusterStore extends Store {
   memberRemove(id: bigint): Promise<void>;
   /** Replaces what a member says of itself. */
   memberUpdate(id: bigint, change: Partial<MemberDetails>): Promise<void>;
+  /** Sends a request to a witness's `onCall`, and resolves to its response. */
+  callWitness(id: bigint, request: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
   /** Resolves when `to` leads. */
   moveLeader(to: bigint): Promise<void>;
   /**

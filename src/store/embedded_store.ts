@@ -441,6 +441,12 @@ class EmbeddedStore implements ClusterStore {
     return this.#changes.update(id, change);
   }
 
+  async callWitness(id: bigint, bytes: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
+    const response = await this.#replica.peers?.call(id, { type: "opaque", bytes }, timeoutMs);
+    if (response?.type !== "opaque") throw new StoreError("Unavailable", `Member ${id} did not accept the request`);
+    return response.bytes;
+  }
+
   async moveLeader(to: bigint): Promise<void> {
     await this.#replica.callLeader({ type: "moveLeader", to });
   }

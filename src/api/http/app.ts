@@ -8,6 +8,7 @@ import {
   legacyTimeSeriesPath,
   timeSeriesPath,
 } from "../../kinds/metrics/forecast.ts";
+import { archivePath, upgradePath } from "../../upgrade/status.ts";
 import { authorize } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import { imagePath } from "../image_service.ts";
@@ -42,6 +43,7 @@ import {
 import { serveHistory } from "./wherry/history_route.ts";
 import { serveImage } from "./wherry/image_route.ts";
 import { serveForecast, serveTimeSeries } from "./wherry/stats_routes.ts";
+import { serveUpgrade } from "./wherry/upgrade_route.ts";
 import { serveVolumeOperation } from "./wherry/volume_route.ts";
 
 interface Bindings {
@@ -165,6 +167,10 @@ export function createHttpHandler(given: HttpOptions): HttpHandler {
       return serveVolumeOperation(options, identity, req.raw, target);
     }),
   );
+  const upgradeRoute = signedIn(({ req }, identity) => serveUpgrade(options, identity, req.raw));
+  app.get(upgradePath, upgradeRoute);
+  app.post(upgradePath, upgradeRoute);
+  app.put(archivePath, upgradeRoute);
   app.get(
     "/wherry/v1/history",
     signedIn(({ env }, identity) => serveHistory(options, identity, env.url)),

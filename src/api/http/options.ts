@@ -4,6 +4,7 @@ import type { Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import type { ClusterTraffic } from "../../kinds/metrics/traffic_report.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
+import type { UpgradeService } from "../../upgrade/status.ts";
 import type { Aggregator } from "../aggregation/aggregator.ts";
 import type { Audit } from "../audit/audit.ts";
 import type { Authentication } from "../authentication/authentication.ts";
@@ -53,6 +54,7 @@ export interface HttpOptions {
   readonly history?: HistoryService;
   /** Of this server's node, once it runs. */
   readonly images?: () => ImageService | undefined;
+  readonly upgrades?: UpgradeService | undefined;
   /** Runs an operation on the volumes of any node. */
   readonly volumes?: VolumeService;
   /** Who calls whom, of the pods in namespaces that are seen. Absent: nobody counts. */

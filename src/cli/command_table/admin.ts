@@ -133,6 +133,12 @@ export const nodeCommands: readonly CommandEntry[] = [
     load: () => import("../commands/backup/restore.ts"),
   },
   {
+    name: "upgrade",
+    group: "node",
+    summary: "Upgrade every node, or roll back",
+    load: () => import("../commands/admin/upgrade.ts"),
+  },
+  {
     name: "version",
     group: "node",
     summary: "Print the client and server versions",

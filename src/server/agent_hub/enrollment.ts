@@ -1,6 +1,7 @@
 /** Admits agents to the cluster, issues their certificates, and removes them. */
 import { agentsGroup } from "../../api/rbac/node_authorizer.ts";
 import type { Client } from "../../client/client.ts";
+import { useFormat } from "../../client/stored_formats.ts";
 import { freePodCidr } from "../../control/nodes/node_ipam.ts";
 import { rfc3339, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
@@ -47,6 +48,7 @@ export class Enrollment {
   /** The caller has checked the token. An agent may join again with its key, which renews its certificate and rights. */
   async join(request: AgentJoinRequest): Promise<AgentGrant> {
     const { client, ca, clock, random, log } = this.#options;
+    await useFormat(client, "agents");
     for (let attempt = 0; attempt < attempts; attempt++) {
       const joined = await this.#register(request);
       if (joined === undefined) {

@@ -24,6 +24,7 @@ import type { Env } from "../../env/env.ts";
 import type { Listening } from "../../env/http.ts";
 import { formatIpv4, ipv4ToNumber } from "../../lib/ipv4.ts";
 import { exposition } from "../../lib/prometheus_text.ts";
+import type { UpgradeService } from "../../upgrade/status.ts";
 import type { AgentFront } from "../agent_hub/agent_hub.ts";
 import { clusterStats } from "../console/cluster_stats.ts";
 import { externalEtcdClusterService } from "../datastore/external_etcd.ts";
@@ -52,6 +53,7 @@ export interface ApiPortOptions {
   readonly credentials: CredentialOptions;
   readonly kubelets: KubeletDirectory;
   readonly meters: ControllerMetrics;
+  readonly upgrades?: UpgradeService | undefined;
   readonly history: HistoryService | undefined;
   readonly images: () => ImageService | undefined;
   readonly volumes: VolumeService;
@@ -110,6 +112,7 @@ export async function serveApi(
           }),
     ),
     ...(options.history === undefined ? {} : { history: options.history }),
+    upgrades: options.upgrades,
     images: options.images,
     volumes: options.volumes,
     checks: healthChecks({

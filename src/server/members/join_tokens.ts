@@ -1,6 +1,7 @@
 /** Creates and checks the tokens with which servers, witnesses and agents join. */
 import type { GrantedToken, JoinTokenRequest } from "../../api/cluster_service.ts";
 import type { Client } from "../../client/client.ts";
+import { useFormat } from "../../client/stored_formats.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { KeyPair } from "../../env/pki.ts";
@@ -28,6 +29,7 @@ export async function createJoinToken(
   { client, clock, random, authority }: TokenOptions & Pick<Env, "random"> & { readonly authority: KeyPair },
   { ttlSeconds, description, role }: JoinTokenRequest,
 ): Promise<GrantedToken> {
+  if (role !== undefined) await useFormat(client, "role-bound-tokens");
   const characters = (length: number) => tokenCharacters(length, (count) => random.bytes(count));
   const [id, secret] = [characters(6), characters(16)];
   const expiresAt = rfc3339(clock.now() + ttlSeconds * 1000);

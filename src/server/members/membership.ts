@@ -5,6 +5,7 @@
 
 import type { ClusterService, MemberGrant } from "../../api/cluster_service.ts";
 import type { Client } from "../../client/client.ts";
+import { checkVersion } from "../../client/stored_formats.ts";
 import { nextAlignedTick, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
@@ -37,6 +38,7 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
       const token = await checkJoinToken(options, text);
       const applicant = await readApplicant();
       token.requireRole(applicant.role);
+      if (applicant.role !== "witness") await checkVersion(options.client, applicant.version);
       const { nodeName: name, publicKey, peerAddresses, clientUrls } = applicant;
       const role = applicant.role === "witness" ? "witness" : "learner";
       const namesake = store.members().find((member) => member.name === name && member.publicKey !== publicKey);

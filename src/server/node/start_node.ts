@@ -9,6 +9,7 @@ import type { ProxyController } from "../../proxy/controller.ts";
 import { portsOfOthers } from "../../proxy/http_ports.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
 import { withHttpObserver } from "../../proxy/traffic/http_requests.ts";
+import { upgradeOperation } from "../../upgrade/node_protocol.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
@@ -36,6 +37,8 @@ export async function startNode(
   env: ServerEnv,
   lifecycle: Lifecycle,
 ): Promise<RunningNode | undefined> {
+  const { installation } = env;
+  if (installation !== undefined) handlers.handle(upgradeOperation, (request) => installation.handle(request));
   const pods = config.disable.includes("kubelet") ? undefined : watchNodePods(access, config, env, lifecycle);
   let proxy: ProxyController | undefined;
   let httpMetrics: ProxyLink["figures"];

@@ -31,6 +31,7 @@ import {
   serverSetting,
   validName,
 } from "./settings.ts";
+import { disableUpgradeSetting, upgradeFlagShapes } from "./upgrade_flags.ts";
 
 export const upCommand: ServerCommand = {
   name: "up",
@@ -215,6 +216,7 @@ export const upCommand: ServerCommand = {
         },
       ],
     },
+    { title: "Upgrades", settings: [disableUpgradeSetting] },
     { title: "Eviction and image garbage collection", settings: evictionFlags },
     {
       title: "Audit log",
@@ -356,6 +358,7 @@ const Settings = z.strictObject({
     .regex(/^(none|\/dev\/\S+)$/, "must be a device such as /dev/watchdog1, or none")
     .default("/dev/watchdog"),
   ...nodeFlagShapes,
+  ...upgradeFlagShapes,
 });
 
 export interface DatastoreConfig {
@@ -423,6 +426,7 @@ export interface Config extends NetworkSettings {
   readonly tolerationSeconds: TolerationSeconds;
   /** A path, or "none" if the owner accepts fencing by the guard alone. */
   readonly watchdogDevice: string;
+  readonly disableUpgrade?: boolean | undefined;
   readonly node: NodeSettings;
   readonly logLevel: "debug" | "info" | "warn" | "error";
   readonly logFormat: "text" | "json";
@@ -539,6 +543,7 @@ export function readConfig(sources: ConfigSources): Config {
       unreachable: values["default-unreachable-toleration-seconds"],
     },
     watchdogDevice: values["watchdog-device"],
+    disableUpgrade: values["disable-upgrade"] || undefined,
     node,
     logLevel: values["log-level"],
     logFormat: values["log-format"],

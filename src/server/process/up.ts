@@ -37,6 +37,7 @@ import { connectProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { bootedPath } from "../../proxy/dataplane/systemd_scope.ts";
 import { containsStore } from "../../store/recovery/recovery.ts";
+import { installationOfProcess } from "../../upgrade/real/this_process.ts";
 import { dockerFreezer } from "../../volumes/backup/real/freezer.ts";
 import { lazyRestic } from "../../volumes/backup/real/lazy_restic.ts";
 import { GuardProcess, guardDirectory } from "../../volumes/fencing/real/guard_process.ts";
@@ -59,6 +60,7 @@ import {
 } from "./host.ts";
 import { readRestoredSettings } from "./restore_flags.ts";
 import { ConfigError, serverHelp } from "./settings.ts";
+import { whyNoUpgrade } from "./upgrade_flags.ts";
 
 /**
  * Runs a node until SIGTERM or SIGINT. Resolves with the exit code: 0, 1 (could not start or go on), 2 (wrong usage, also of a data directory:
@@ -86,6 +88,16 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     say(`error: ${error.message}`);
     return 2;
   }
+
+  const installation = installationOfProcess({
+    dataDir: config.dataDir,
+    version,
+    say,
+    lock: lockDataDirectory,
+    forbidden: (isCompiled) => whyNoUpgrade(config, isCompiled),
+  });
+  const exitCode = await installation.beforeStart();
+  if (exitCode !== undefined) return exitCode;
 
   const env = realEnv({ logLevel: config.logLevel, logFormat: config.logFormat });
   const locks: (() => Promise<void>)[] = [];
@@ -125,7 +137,12 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   const doors = new NetnsDialer(selfCommand("inner-door"));
   releaseMemoryWhenIdle(env.clock);
   const ended = Promise.withResolvers<number>();
-  for (const signal of ["SIGTERM", "SIGINT"] as const) process.on(signal, () => ended.resolve(0));
+  for (const signal of ["SIGTERM", "SIGINT"] as const)
+    process.on(signal, () => {
+      installation.cancelRestart();
+      ended.resolve(0);
+    });
+  void installation.stopping.then(ended.resolve);
   // A terminal that closes does not end a node, nor does the end of whoever reads its log.
   process.on("SIGHUP", () => {});
   for (const output of [process.stdout, process.stderr]) output.on("error", () => {});
@@ -171,6 +188,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
           log: env.log.with({ area: "docker" }),
         }),
       dockerVolumes: (clusterUid) => dockerVolumes(new DockerConnection(dockerHost, env.clock), clusterUid),
+      installation,
       podNetwork,
       restic: lazyRestic({ cacheDirectory: join(config.dataDir, "restic-cache") }),
       freezer: dockerFreezer({
@@ -229,7 +247,10 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       if (typeof first === "number") return first;
       server = first;
       first.ready.then(
-        () => process.stdout.write(`ready ${first.url} node=${present.nodeName}\n`),
+        () => {
+          installation.markReady();
+          process.stdout.write(`ready ${first.url} node=${present.nodeName}\n`);
+        },
         (error) => env.log.debug("the node did not become ready", { error: describeError(error) }),
       );
       const moved = config.isNodeIpGiven
@@ -251,6 +272,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
   } finally {
     await server?.stop();
     await unlock();
+    installation.afterShutdown();
   }
 }
 

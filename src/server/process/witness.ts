@@ -11,12 +11,15 @@ import { realDisk } from "../../env/real/fs/disk.ts";
 import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
 import type { MemberSlot } from "../../store/cluster.ts";
 import { containsWitness, startWitness, type Witness, WitnessRemoved } from "../../store/witness/witness.ts";
+import { installationOfProcess } from "../../upgrade/real/this_process.ts";
 import { rejectAgentDirectory } from "../agent/agent_files.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import { JoinError, membershipOf, requestJoin } from "../members/join.ts";
 import { untilRemoved, witnessRemoved } from "../members/removal.ts";
+import { serveWitnessCall } from "../upgrade/witness_calls.ts";
 import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, waitForAddress } from "./host.ts";
 import { ConfigError, serverHelp } from "./settings.ts";
+import { whyNoUpgrade } from "./upgrade_flags.ts";
 import { readWitnessConfig, type WitnessConfig, witnessCommand } from "./witness_config.ts";
 
 /** Runs a witness until SIGTERM or SIGINT. Resolves with the exit code, as `up` does. */
@@ -27,7 +30,6 @@ export async function witness(argv: readonly string[], version: string): Promise
     return 0;
   }
   let config: WitnessConfig;
-  let unlock: () => Promise<void>;
   try {
     const sources = {
       argv,
@@ -38,11 +40,27 @@ export async function witness(argv: readonly string[], version: string): Promise
     };
     config = await waitForAddress(() => readWitnessConfig(sources), realClock, say);
     await rejectAgentDirectory(realDisk, config.dataDir, "witness");
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    say(`error: ${error.message}`);
+    return 2;
+  }
+  const installation = installationOfProcess({
+    dataDir: config.dataDir,
+    version,
+    say,
+    lock: lockDataDirectory,
+    forbidden: (isCompiled) => whyNoUpgrade(config, isCompiled),
+  });
+  const exitCode = await installation.beforeStart();
+  if (exitCode !== undefined) return exitCode;
+  let unlock: () => Promise<void>;
+  try {
     unlock = await lockDataDirectory(config.dataDir);
   } catch (error) {
-    if (!(error instanceof ConfigError || error instanceof DataDirectoryInUse)) throw error;
+    if (!(error instanceof DataDirectoryInUse)) throw error;
     say(`error: ${error.message}`);
-    return error instanceof ConfigError ? 2 : 1;
+    return 1;
   }
 
   const env = realEnv({ logLevel: config.logLevel, logFormat: config.logFormat });
@@ -51,9 +69,11 @@ export async function witness(argv: readonly string[], version: string): Promise
   const ended = Promise.withResolvers<number>();
   for (const signal of ["SIGTERM", "SIGINT"] as const)
     process.on(signal, () => {
+      installation.cancelRestart();
       ending.abort();
       ended.resolve(0);
     });
+  void installation.stopping.then(ended.resolve);
   process.on("SIGHUP", () => {});
   for (const output of [process.stdout, process.stderr]) output.on("error", () => {});
 
@@ -93,6 +113,7 @@ export async function witness(argv: readonly string[], version: string): Promise
         self,
       },
       ...(place === undefined ? {} : { slot: place }),
+      onCall: (request) => serveWitnessCall(installation, request),
       onFailure: (error) => (error instanceof WitnessRemoved ? leave() : ended.resolve(1)),
     });
   };
@@ -103,6 +124,7 @@ export async function witness(argv: readonly string[], version: string): Promise
     const first = await Promise.race([starting, ended.promise]);
     if (typeof first === "number") return first;
     running = first;
+    installation.markReady();
     void untilRemoved(running, env, ending.signal).then((isOver) => isOver && leave());
     process.stdout.write(`ready witness=${config.name} port=${running.port}\n`);
     return await ended.promise;
@@ -112,6 +134,7 @@ export async function witness(argv: readonly string[], version: string): Promise
   } finally {
     await running?.close();
     await unlock();
+    installation.afterShutdown();
   }
 }
 

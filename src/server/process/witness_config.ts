@@ -15,6 +15,7 @@ import {
   serverSetting,
   validName,
 } from "./settings.ts";
+import { disableUpgradeSetting, upgradeFlagShapes } from "./upgrade_flags.ts";
 
 export const witnessCommand: ServerCommand = {
   name: "witness",
@@ -43,6 +44,7 @@ export const witnessCommand: ServerCommand = {
           help: "IP address at which the servers reach the witness",
           defaultDescription: "the address of the default route's interface",
         },
+        disableUpgradeSetting,
         ...logSettings,
       ],
     },
@@ -53,6 +55,7 @@ export const witnessCommand: ServerCommand = {
 
 const Settings = z.strictObject({
   ...memberShapes,
+  ...upgradeFlagShapes,
   "data-dir": absolutePath.default("/var/lib/wherry-witness"),
   name: dnsLabel.optional(),
   address: ipv4.optional(),
@@ -67,6 +70,7 @@ export interface WitnessConfig {
   readonly bindAddress: string;
   readonly peerPort: number;
   readonly address: string;
+  readonly disableUpgrade?: boolean | undefined;
   readonly logLevel: "debug" | "info" | "warn" | "error";
   readonly logFormat: "text" | "json";
 }
@@ -90,6 +94,7 @@ export function readWitnessConfig(
     bindAddress: values["bind-address"],
     peerPort: values["peer-port"],
     address,
+    disableUpgrade: values["disable-upgrade"] || undefined,
     logLevel: values["log-level"],
     logFormat: values["log-format"],
   };

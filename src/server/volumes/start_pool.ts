@@ -1,5 +1,6 @@
 import { EventRecorder } from "../../client/events.ts";
 import { Informers } from "../../client/informers.ts";
+import { useFormat } from "../../client/stored_formats.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { replicatedDriver } from "../../kinds/storage/replicated.ts";
@@ -30,6 +31,8 @@ export function startPool({ client, handlers, config, env, lifecycle }: VolumeCo
     claims: informers.of(persistentVolumeClaimKind),
     volumes: informers.of(persistentVolumeKind),
     events: new EventRecorder({ client, clock, log, component: `${replicatedDriver}_${nodeName}` }),
+    // An agent may not read the record of formats, and can only have joined a cluster that is new enough.
+    checkCluster: config.agent ? undefined : () => useFormat(client, "replicated-volumes"),
     isInUse: (volumeName: string) => isLocalVolumeInUse(files, podsDir, volumeName),
   };
   trash.registerStorage(poolStorage, {

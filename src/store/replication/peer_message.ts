@@ -67,6 +67,8 @@ export interface ForwardedProposal {
 }
 
 export type PeerRequest =
+  /** From a server to a witness's process. The store does not interpret the bytes. */
+  | { readonly type: "opaque"; readonly bytes: Uint8Array }
   | { readonly type: "leaseKeepAlive" | "leaseTimeToLive"; readonly id: bigint }
   | { readonly type: "moveLeader"; readonly to: bigint }
   /** By the member of that id: the others let it go, and it would not hear that from the log. */
@@ -79,6 +81,7 @@ export type PeerRequest =
   | { readonly type: "update"; readonly member: Member };
 
 export type PeerResponse =
+  | { readonly type: "opaque"; readonly bytes: Uint8Array }
   | { readonly type: "done" }
   /** Nothing was done: there is another leader, or none, or it is handing over. */
   | { readonly type: "notLeader" }
@@ -138,8 +141,9 @@ const callTypes = [
   "hashState",
   "update",
   "leave",
+  "opaque",
 ] as const;
-const answerTypes = ["done", "notLeader", "error", "lease", "place", "stateHash"] as const;
+const answerTypes = ["done", "notLeader", "error", "lease", "place", "stateHash", "opaque"] as const;
 const diskStates = ["room", "full", "behind"] as const;
 const progressStates = ["more", "done", "refused"] as const;
 
@@ -484,6 +488,9 @@ function readMessage(reader: ByteReader): Message {
 function writeCall(writer: ByteWriter, call: PeerRequest): void {
   writer.u8(callTypes.indexOf(call.type));
   switch (call.type) {
+    case "opaque":
+      writer.bytes(call.bytes);
+      break;
     case "leaseKeepAlive":
     case "leaseTimeToLive":
     case "leave":
@@ -506,6 +513,8 @@ function writeCall(writer: ByteWriter, call: PeerRequest): void {
 function readCall(reader: ByteReader): PeerRequest {
   const type = pick(callTypes, reader.u8());
   switch (type) {
+    case "opaque":
+      return { type, bytes: Uint8Array.from(reader.bytes()) };
     case "leaseKeepAlive":
     case "leaseTimeToLive":
       return { type, id: reader.i64() };
@@ -537,6 +546,9 @@ function readError(reader: ByteReader): StoreError {
 function writeAnswer(writer: ByteWriter, answer: PeerResponse): void {
   writer.u8(answerTypes.indexOf(answer.type));
   switch (answer.type) {
+    case "opaque":
+      writer.bytes(answer.bytes);
+      break;
     case "done":
     case "notLeader":
       break;
@@ -565,6 +577,8 @@ function writeAnswer(writer: ByteWriter, answer: PeerResponse): void {
 function readAnswer(reader: ByteReader): PeerResponse {
   const type = pick(answerTypes, reader.u8());
   switch (type) {
+    case "opaque":
+      return { type, bytes: Uint8Array.from(reader.bytes()) };
     case "done":
     case "notLeader":
       return { type };

@@ -26,7 +26,7 @@ interface Waiting {
   readonly timer: Timer;
 }
 
-/** A witness answers, says where it is, and asks for a new number; nobody calls it. */
+/** A witness answers, says where it is, and asks for a new number. It may also respond to a server's call. */
 const witnessReplies: readonly Message["type"][] = [
   "requestVoteResponse",
   "requestPreVoteResponse",
@@ -38,6 +38,7 @@ const witnessCalls: readonly PeerRequest["type"][] = ["update", "rejoin"];
 
 function isWitnessWord(frame: PeerFrame): boolean {
   if (frame.kind === "raft") return witnessReplies.includes(frame.message.type);
+  if (frame.kind === "answer") return frame.answer.type === "opaque";
   return frame.kind === "call" && witnessCalls.includes(frame.call.type);
 }
 
@@ -214,6 +215,8 @@ export class Peers {
     if (frame.kind === "raft" && !this.#isItself(from, frame.message.from)) return;
     const id = this.#ids.get(from);
     if (id === undefined) return;
+    // A witness must not be able to end a call to another member.
+    if (frame.kind === "answer" && this.#witnesses.has(from) && this.#waiting.get(frame.number)?.to !== id) return;
     if (frame.kind === "answer") this.#end(frame.number)?.resolve(frame.answer);
     else if (frame.kind !== "raft") this.#inbox.frame(id, frame);
     else this.#inbox.raft(frame.message);

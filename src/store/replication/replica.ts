@@ -52,7 +52,7 @@ export interface ReplicaOptions {
 type ForwardedProposals = Extract<PeerFrame, { readonly kind: "proposals" }>;
 
 /** What only the leader can answer. */
-export type LeaderRequest = Exclude<PeerRequest, { readonly type: "hashState" }>;
+export type LeaderRequest = Exclude<PeerRequest, { readonly type: "hashState" | "opaque" }>;
 
 /** One tick of raft's clock. The leader speaks every 200 ms; who has heard nothing for 1.5 to 3 s stands for election. */
 const tickMs = 100;
@@ -731,6 +731,7 @@ export class Replica {
   async #answer(publicKey: string, call: PeerRequest): Promise<PeerResponse> {
     this.checkAlive();
     if (call.type === "hashState") return { type: "stateHash", ...(await this.hashState(call)) };
+    if (call.type === "opaque") throw new StoreError("InvalidArgument", "This member is not a witness");
     if (this.raft.role !== "leader") return { type: "notLeader" };
     return this.#options.onCall(publicKey, call);
   }

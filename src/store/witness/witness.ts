@@ -28,6 +28,8 @@ export interface WitnessOptions {
   readonly cluster: ClusterOptions;
   /** For an empty directory: the place that the others have made. */
   readonly slot?: MemberSlot;
+  /** Serves `ClusterStore.callWitness`. Only voting servers can call it. */
+  readonly onCall?: (request: Uint8Array) => Promise<Uint8Array>;
   /** The witness has stopped for good: the process should end and be started anew. */
   readonly onFailure?: (error: Error) => void;
 }
@@ -157,7 +159,10 @@ class WitnessProcess implements Witness {
       inbox: {
         raft: (message) => this.#receive(message),
         frame: (_from, frame) => this.#receiveFrame(frame),
-        call: async () => {
+        call: async (from, call) => {
+          const { onCall } = this.#options;
+          const isServer = this.#members.some(({ publicKey, role }) => publicKey === from && role === "voter");
+          if (call.type === "opaque" && isServer && onCall) return { type: "opaque", bytes: await onCall(call.bytes) };
           throw new StoreError("Unavailable", "A witness holds no data: use another member");
         },
         lost: () => undefined,

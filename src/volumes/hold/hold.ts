@@ -1,5 +1,6 @@
 /** Takes and releases the hold on a volume, and stops its pods. Every function can be repeated after a crash. */
 import type { Client, ObjectName } from "../../client/client.ts";
+import { useFormat } from "../../client/stored_formats.ts";
 import { rfc3339, sleep } from "../../env/clock.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -65,7 +66,8 @@ export async function checkStoppable(client: Client, volumeName: string, force =
 }
 
 /** Resumes a hold with the same operation and data. Rejects with 409 if the volume has any other hold. */
-export function takeHold({ client, clock }: Api, volumeName: string, request: HoldRequest): Promise<Volume> {
+export async function takeHold({ client, clock }: Api, volumeName: string, request: HoldRequest): Promise<Volume> {
+  await useFormat(client, "volume-holds");
   return updateHold(client, volumeName, (hold) => {
     if (hold === undefined) return { version: 1, ...request, since: rfc3339(clock.now()) };
     if (hold.operation === request.operation && entriesOf(hold.data) === entriesOf(request.data)) return hold;

@@ -16,6 +16,7 @@ export class NodeOperations implements OperationHandlers {
   readonly #clock: Clock;
   readonly #ending: AbortSignal;
   readonly #responders = new Map<string, Responder>();
+  readonly #alwaysAvailable = new Set<string>();
   #unavailable: string | undefined = "it is still starting; try again in a moment";
 
   /** Running handlers are aborted when `ending` is. */
@@ -39,6 +40,7 @@ export class NodeOperations implements OperationHandlers {
     operation: Operation<Request, Result, Progress>,
     handler: (request: Request, context: OperationContext<Progress>) => Promise<Result>,
   ): void {
+    if (operation.isAlwaysAvailable === true) this.#alwaysAvailable.add(operation.name);
     this.#register(operation, (request, signal) =>
       messages(this.#clock, (report) => handler(request, { signal, report })),
     );
@@ -54,7 +56,8 @@ export class NodeOperations implements OperationHandlers {
   /** Returns the response body; the handler starts when it is read. Throws StatusError if the request is rejected. */
   open(request: NodeOperationRequest): AsyncIterable<Uint8Array> {
     const node = `node "${this.#nodeName}"`;
-    const unavailable = this.#ending.aborted ? "it is shutting down" : this.#unavailable;
+    const notStarted = this.#alwaysAvailable.has(request.operation) ? undefined : this.#unavailable;
+    const unavailable = this.#ending.aborted ? "it is shutting down" : notStarted;
     if (unavailable !== undefined)
       throw new StatusError(503, "ServiceUnavailable", `${node} cannot run volume operations: ${unavailable}`);
     const respond = this.#responders.get(request.operation);

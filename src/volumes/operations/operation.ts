@@ -12,6 +12,8 @@ export interface Operation<Request, Result, Progress = never> {
   readonly allowed: "admins" | "servers";
   readonly request: z.ZodType<Request>;
   readonly result: z.ZodType<Result>;
+  /** True if the operation does not need the node's volumes, so it is also served without a kubelet. */
+  readonly isAlwaysAvailable?: boolean;
   readonly progress?: z.ZodType<Progress>;
 }
 

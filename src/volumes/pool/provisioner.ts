@@ -43,6 +43,8 @@ export interface ProvisionerOptions {
   readonly pool: Pool;
   readonly trash: Pick<Trash, "put">;
   readonly nodeName: string;
+  /** Rejects if a node of the cluster is too old for replicated volumes. */
+  readonly checkCluster?: (() => Promise<void>) | undefined;
   /** Whether a container on this node may still use the volume, even if its pod is gone from the API. */
   readonly isInUse: (volumeName: string) => Promise<boolean>;
 }
@@ -94,7 +96,10 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
   return runController({ ...options, name: "replicated-provisioner", queue, synced, reconcile }, signal);
 }
 
-async function provision({ client, clock, events, pool, nodeName }: ProvisionerOptions, cached: Claim): Promise<void> {
+async function provision(
+  { client, clock, events, pool, nodeName, checkCluster }: ProvisionerOptions,
+  cached: Claim,
+): Promise<void> {
   const claim = await client.get(persistentVolumeClaimKind, cached.metadata);
   if (claim.metadata.uid !== cached.metadata.uid || !isPendingHere(claim, nodeName)) return;
   const className = claim.metadata.annotations?.[storageClassAnnotation] ?? claim.spec.storageClassName ?? "";
@@ -111,6 +116,10 @@ async function provision({ client, clock, events, pool, nodeName }: ProvisionerO
     );
   const unsupported = whyUnsupported(claim, storageClass.parameters ?? {});
   if (unsupported !== undefined) return fail(unsupported);
+  await checkCluster?.().catch((error: unknown) => {
+    fail(describeError(error));
+    throw error;
+  });
 
   let isNew: boolean;
   try {

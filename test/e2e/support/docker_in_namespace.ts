@@ -140,10 +140,18 @@ export class DockerInNamespace {
       readonly withoutReady?: boolean;
       readonly flags?: readonly string[];
       readonly program?: readonly string[];
+      /** For a release that has no eviction flags. */
+      readonly withoutEvictionFlags?: boolean;
     } = {},
   ): Promise<void> {
     const data = ["--data-dir", join(this.directory, "data"), "--docker-host", `unix://${this.socket}`];
-    const flags = ["--node-name", this.name, ...data, ...noDiskEviction, ...(options.flags ?? [])];
+    const flags = [
+      "--node-name",
+      this.name,
+      ...data,
+      ...(options.withoutEvictionFlags ? [] : noDiskEviction),
+      ...(options.flags ?? []),
+    ];
     const node = spawn("nsenter", this.#enter(...(options.program ?? [executable]), "up", ...flags), {
       stdio: ["ignore", "pipe", "pipe"],
     });

@@ -1,0 +1,67 @@
+/** Verifies a release archive on this host, and uploads it. */
+import { createHash } from "node:crypto";
+import { z } from "zod";
+import { concatBytes } from "../../lib/bytes.ts";
+import { type ArchiveInfo, archivePath, chunkBytes, Sha256 } from "../../upgrade/status.ts";
+import type { Cli } from "../cli.ts";
+import { UsageError } from "../errors.ts";
+import { absolutePath } from "../path.ts";
+
+export interface LocalArchive extends ArchiveInfo {
+  readonly path: string;
+}
+
+/** Unlike `Disk`, this does not need write permission, and does not hold the file in memory. */
+async function* read(cli: Cli, path: string): AsyncGenerator<Uint8Array> {
+  const directory = path.slice(0, path.lastIndexOf("/")) || "/";
+  for await (const entry of cli.env.files.walk(path))
+    yield* entry.type === "symlink" ? read(cli, absolutePath(directory, entry.target ?? "")) : entry.read();
+}
+
+/** Compares the file with `expected`, or else with its line in the SHA256SUMS file beside it. */
+export async function verifyArchive(cli: Cli, file: string, expected: string | undefined): Promise<LocalArchive> {
+  const path = absolutePath(cli.env.workingDirectory, file);
+  if ((await cli.env.files.kindOf(path)) !== "file") throw new Error(`cannot read the archive ${file}: no such file`);
+  const wanted = (expected ?? (await listedChecksum(cli, path))).toLowerCase();
+  if (!Sha256.safeParse(wanted).success)
+    throw new UsageError(`--sha256 must be 64 hexadecimal digits, not "${wanted}"`);
+  const hash = createHash("sha256");
+  let size = 0;
+  for await (const chunk of read(cli, path)) {
+    hash.update(chunk);
+    size += chunk.length;
+  }
+  const sha256 = hash.digest("hex");
+  if (sha256 !== wanted || size === 0)
+    throw new Error(`${file} is damaged: its SHA-256 checksum is ${sha256}, not ${wanted}. Download it again`);
+  return { path, sha256, size };
+}
+
+async function listedChecksum({ env }: Cli, path: string): Promise<string> {
+  const nameAt = path.lastIndexOf("/") + 1;
+  const [list, name] = [`${path.slice(0, nameAt)}SHA256SUMS`, path.slice(nameAt)];
+  const text = (await env.disk.exists(list)) ? new TextDecoder().decode(await env.disk.readFile(list)) : "";
+  const checksum = [...text.matchAll(/^([0-9a-f]{64}) [ *](.+?)\r?$/gim)].find((line) => line[2] === name)?.[1];
+  if (checksum !== undefined) return checksum;
+  throw new UsageError(
+    `cannot verify ${name}, because ${list} does not list it: download the release's SHA256SUMS, or pass --sha256`,
+  );
+}
+
+/** Resolves to the node that stores the archive. */
+export async function uploadArchive(cli: Cli, { path, sha256, size }: LocalArchive): Promise<string> {
+  const { api } = await cli.session();
+  let node: string | undefined;
+  let offset = 0;
+  const send = async (bytes: Uint8Array) => {
+    const body = { sha256, size, offset, node, data: Buffer.from(bytes).toString("base64") };
+    ({ node } = z.object({ node: z.string() }).parse(await api.json({ method: "PUT", path: archivePath, body })));
+    offset += bytes.length;
+  };
+  let rest: Uint8Array = new Uint8Array();
+  for await (const chunk of read(cli, path))
+    for (rest = concatBytes([rest, chunk]); rest.length >= chunkBytes; rest = rest.subarray(chunkBytes))
+      await send(rest.subarray(0, chunkBytes));
+  if (rest.length > 0) await send(rest);
+  return node ?? "";
+}

@@ -1,0 +1,78 @@
+/** Reads and prints the state of an upgrade. */
+import { abortAfter, sleep } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { isRunning, type NodeProgress, type Upgrade, UpgradeOverview, upgradePath } from "../../upgrade/status.ts";
+import type { Cli } from "../cli.ts";
+
+const pollMs = 500;
+
+export async function readUpgrade(cli: Cli): Promise<Upgrade | undefined> {
+  const { api } = await cli.session();
+  const { signal, cancel } = abortAfter(cli.env.clock, 30_000);
+  try {
+    return UpgradeOverview.parse(await api.json({ method: "GET", path: upgradePath }, signal)).upgrade;
+  } catch (error) {
+    if (!(error instanceof StatusError) || error.code !== 404) throw error;
+    throw new Error(
+      `${api.server} runs a release without wherry upgrade: upgrade each node manually once, as the upgrade guide describes`,
+    );
+  } finally {
+    cancel();
+  }
+}
+
+function nodeLine({ name, role, from, to, state }: NodeProgress): string {
+  const text = {
+    pending: `waiting for ${to}`,
+    staged: `has received ${to}`,
+    restarting: "restarting",
+    done: `runs ${to}`,
+    unchanged: `stays on ${from}`,
+    failed: "failed",
+  }[state];
+  return `${name} (${role}): ${text}`;
+}
+
+export function upgradeLines({ archive, version, backup, nodes, startedAt, startedBy }: Upgrade): string[] {
+  return [
+    `${archive === undefined ? "Rollback from" : "Upgrade to"} ${version}, started by ${startedBy} at ${startedAt}`,
+    ...(backup === undefined
+      ? []
+      : [`Backup: ${backup.path} on ${backup.node}, passphrase in ${backup.passphraseFile}`]),
+    ...nodes.toSorted((a, b) => Number(a.state === "restarting") - Number(b.state === "restarting")).map(nodeLine),
+  ];
+}
+
+/** Prints each change until the upgrade ends. The server restarts meanwhile, so failed requests are repeated. */
+export async function followUpgrade(cli: Cli, started: Upgrade): Promise<void> {
+  const { clock } = cli.env;
+  const printed = new Set<string>();
+  const limitMs = (2 * started.timeoutSeconds + 60) * 1000;
+  let [upgrade, heardMs] = [started, clock.monotonicMs()];
+  for (;;) {
+    for (const line of upgradeLines(upgrade)) {
+      if (!printed.has(line)) await cli.print(line);
+      printed.add(line);
+    }
+    if (!isRunning(upgrade)) break;
+    await sleep(clock, pollMs);
+    try {
+      const latest = await readUpgrade(cli);
+      if (latest === undefined) throw new Error("the server has no record of the upgrade");
+      [upgrade, heardMs] = [latest, clock.monotonicMs()];
+    } catch (error) {
+      if (clock.monotonicMs() - heardMs < limitMs) continue;
+      throw new Error(
+        `cannot follow the upgrade: ${describeError(error)}. It does not depend on this command: run "wherry upgrade --wait" on another server`,
+      );
+    }
+  }
+  const what = upgrade.archive === undefined ? "rollback" : "upgrade";
+  if (upgrade.phase === "succeeded") return cli.print(`The ${what} is complete.`);
+  const canGoBack = what === "upgrade" && upgrade.nodes.some(({ state }) => state === "done");
+  throw new Error(
+    `the ${what} has stopped: ${upgrade.error}\nFix the cause, and run the same command to continue` +
+      (canGoBack ? ', or run "wherry upgrade --rollback"' : ""),
+  );
+}

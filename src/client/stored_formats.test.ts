@@ -1,0 +1,46 @@
+import { expect, test } from "bun:test";
+import { nodeKind } from "../kinds/core/node.ts";
+import { VirtualClock } from "../sim/clock.ts";
+import { FakeApi } from "../sim/fake_api.ts";
+import { SeededRandom } from "../sim/random.ts";
+import { Client } from "./client.ts";
+import { checkVersion, pinFormats, requiredRelease, unpinFormats, useFormat } from "./stored_formats.ts";
+
+async function clusterOf(...versions: string[]) {
+  const api = new FakeApi(new VirtualClock(), new SeededRandom(1));
+  const client = new Client(api);
+  const empty = { machineID: "", systemUUID: "", bootID: "", kernelVersion: "", osImage: "", kubeProxyVersion: "" };
+  for (const [at, kubeletVersion] of versions.entries()) {
+    const nodeInfo = { ...empty, containerRuntimeVersion: "", operatingSystem: "", architecture: "", kubeletVersion };
+    const { metadata } = await client.create(nodeKind, { metadata: { name: `n${at}` } });
+    const { name, resourceVersion } = metadata;
+    await client.updateStatus(nodeKind, { metadata: { name, resourceVersion }, status: { nodeInfo } });
+  }
+  return { api, client };
+}
+
+test("a format is not used while a node is too old for it", async () => {
+  const { client } = await clusterOf("v1.35.0+wherry.0.2.0.g1a2b3c4d", "v1.35.0+wherry.0.1.0");
+  await expect(useFormat(client, "volume-holds")).rejects.toThrow('node "n1" runs 0.1.0');
+  expect(await requiredRelease(client)).toBeUndefined();
+  await checkVersion(client, "0.1.0");
+});
+
+test("a format is recorded once, and then older versions are rejected", async () => {
+  const { api, client } = await clusterOf("v1.35.0+wherry.0.2.0.g1a2b3c4d", "v1.34.0");
+  await useFormat(client, "volume-holds");
+  await useFormat(client, "volume-holds");
+  expect(api.calls.filter((call) => /^(create|update) configmaps/.test(call))).toHaveLength(1);
+  await expect(checkVersion(client, "0.1.0")).rejects.toThrow("has used volume-holds, which requires 0.2.0");
+  await expect(pinFormats(client, "0.1.0")).rejects.toThrow("too old");
+  await checkVersion(client, "0.2.0-dev+src.00ff00ff");
+});
+
+test("a format is not used while an upgrade may still return a node to an older version", async () => {
+  const { client } = await clusterOf("v1.35.0+wherry.0.2.0.g1a2b3c4d");
+  await pinFormats(client, "0.1.0");
+  await expect(useFormat(client, "agents")).rejects.toThrow("is in progress");
+  await unpinFormats(client);
+  await useFormat(client, "agents");
+  expect(await requiredRelease(client)).toEqual({ format: "agents", release: "0.2.0" });
+});

@@ -1,0 +1,120 @@
+/**
+ * The gate for data that older releases would mishandle. Call `useFormat` before you store such data. It checks that
+ * every node understands the format, and records its use, so that no node goes back to an older release afterwards.
+ */
+import { type ConfigMap, configMapKind } from "../kinds/core/config_map.ts";
+import { nodeKind } from "../kinds/core/node.ts";
+import { isAlreadyExists, isConflict, isNotFound, StatusError } from "../kinds/meta/status_error.ts";
+import { isOlderRelease, versionInKubelet } from "../lib/version.ts";
+import type { Client } from "./client.ts";
+
+/** The first release that understands each format. The names are stored, and appear in messages. */
+export const storedFormats = {
+  /** An older kubelet ignores a hold, and would start a pod on data that is being replaced. */
+  "volume-holds": "0.2.0",
+  /** An older leader does not replicate or fail over, and an older kubelet cannot mount the volume. */
+  "replicated-volumes": "0.2.0",
+  /** An older server ignores the role, and would give the CA key to the holder of the token. */
+  "role-bound-tokens": "0.2.0",
+  /** An older server rejects agents, and an older leader cannot reach them. */
+  agents: "0.2.0",
+} as const;
+
+export const formatsConfigMap = { namespace: "kube-system", name: "wherry-stored-formats" } as const;
+/** While an upgrade runs: the oldest version that a node may be running when it ends. */
+const pinAnnotation = "wherry.io/upgrade-oldest-version";
+
+export interface Requirement {
+  readonly release: string;
+  readonly format: string;
+}
+
+const tooOld = (message: string) => new StatusError(409, "VersionTooOld", message);
+
+/** Rejects with 409 if a node is too old for the format, or if an upgrade may still leave it too old. */
+export async function useFormat(client: Client, format: keyof typeof storedFormats): Promise<void> {
+  const release = storedFormats[format];
+  const problem = `cannot use ${format} until every node runs Wherry ${release} or later`;
+  await change(client, async (stored) => {
+    for (const { metadata, status } of (await client.listAll(nodeKind)).items) {
+      const version = versionInKubelet(status.nodeInfo?.kubeletVersion);
+      if (version !== undefined && isOlderRelease(version, release))
+        throw tooOld(`${problem}: node "${metadata.name}" runs ${version}. Upgrade that node, or remove it`);
+    }
+    if (stored.data?.[format] !== undefined) return undefined;
+    const pinned = stored.metadata?.annotations?.[pinAnnotation];
+    if (pinned !== undefined && isOlderRelease(pinned, release))
+      throw tooOld(`${problem}: an upgrade from or to ${pinned} is in progress. Try again when it has finished`);
+    return { ...stored, data: { ...stored.data, [format]: release } };
+  });
+}
+
+/** The newest release that the formats in use require. The record may list formats that this release does not know. */
+export async function requiredRelease(client: Client): Promise<Requirement | undefined> {
+  return requirementOf(await read(client));
+}
+
+/** Rejects with 409 if a node that runs `version` would not understand the cluster's data. */
+export async function checkVersion(client: Client, version: string): Promise<void> {
+  rejectIfTooOld(await read(client), version);
+}
+
+/**
+ * Like `checkVersion`, but also blocks newer formats until `unpinFormats`. This function and `useFormat` write the same
+ * object, so only one of them can win a race.
+ */
+export function pinFormats(client: Client, version: string): Promise<void> {
+  return change(client, async (stored) => {
+    rejectIfTooOld(stored, version);
+    const annotations = stored.metadata?.annotations;
+    if (annotations?.[pinAnnotation] === version) return undefined;
+    return { ...stored, metadata: { ...stored.metadata, annotations: { ...annotations, [pinAnnotation]: version } } };
+  });
+}
+
+export function unpinFormats(client: Client): Promise<void> {
+  return change(client, async (stored) => {
+    const { [pinAnnotation]: pinned, ...annotations } = stored.metadata?.annotations ?? {};
+    return pinned === undefined ? undefined : { ...stored, metadata: { ...stored.metadata, annotations } };
+  });
+}
+
+function requirementOf({ data }: ConfigMap): Requirement | undefined {
+  let newest: Requirement | undefined;
+  for (const [format, release] of Object.entries(data ?? {}))
+    if (newest === undefined || isOlderRelease(newest.release, release)) newest = { format, release };
+  return newest;
+}
+
+function rejectIfTooOld(stored: ConfigMap, version: string): void {
+  const required = requirementOf(stored);
+  if (required === undefined || !isOlderRelease(version, required.release)) return;
+  throw tooOld(
+    `Wherry ${version} is too old for this cluster: the cluster has used ${required.format}, which requires ` +
+      `${required.release} or later. To run the older version, restore a backup that it wrote`,
+  );
+}
+
+async function read(client: Client): Promise<ConfigMap> {
+  try {
+    // Sound: callers copy what they change.
+    return (await client.get(configMapKind, formatsConfigMap)) as ConfigMap;
+  } catch (error) {
+    if (isNotFound(error)) return { metadata: { ...formatsConfigMap } };
+    throw error;
+  }
+}
+
+async function change(client: Client, edit: (stored: ConfigMap) => Promise<ConfigMap | undefined>): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    const edited = await edit(await read(client));
+    if (edited === undefined) return;
+    try {
+      const copy = structuredClone(edited);
+      await (copy.metadata?.resourceVersion ? client.update(configMapKind, copy) : client.create(configMapKind, copy));
+      return;
+    } catch (error) {
+      if (attempt === 5 || !(isConflict(error) || isAlreadyExists(error))) throw error;
+    }
+  }
+}

@@ -1,0 +1,145 @@
+/** Connects `upgrade/` to a server. An idle server only watches two keys. */
+import { formatsConfigMap, requiredRelease } from "../../client/stored_formats.ts";
+import { abortAfter, type Clock, sleep } from "../../env/clock.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { versionInKubelet } from "../../lib/version.ts";
+import { keyBytes } from "../../store/bytes.ts";
+import { idText } from "../../store/membership/members_file.ts";
+import type { Store } from "../../store/store.ts";
+import type { UpgradeCluster, UpgradeNode } from "../../upgrade/cluster.ts";
+import { runUpgrade } from "../../upgrade/coordinator.ts";
+import { requireVersion } from "../../upgrade/data_version.ts";
+import { upgradeOperation } from "../../upgrade/node_protocol.ts";
+import { upgradeService } from "../../upgrade/service.ts";
+import { Upgrade, type UpgradeService } from "../../upgrade/status.ts";
+import type { NodeCaller } from "../../volumes/operations/operation.ts";
+import type { ApiServer } from "../api/api_server.ts";
+import { backupArchive } from "../datastore/backup_archive.ts";
+import { runWhileLeader } from "../leadership.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { Datastore } from "../members/membership.ts";
+import type { Config } from "../process/config.ts";
+import type { ServerEnv } from "../server_env.ts";
+import { callWitness } from "./witness_calls.ts";
+
+const upgradeKey = keyBytes("/wherry/upgrade");
+const formatsKey = keyBytes(`/registry/core/configmaps/${formatsConfigMap.namespace}/${formatsConfigMap.name}`);
+const retryMs = 2000;
+
+/** Returns undefined in the simulator, which has no executable to replace. */
+export function startUpgrades(
+  api: ApiServer,
+  datastore: Datastore,
+  caller: NodeCaller,
+  config: Config,
+  env: ServerEnv,
+  lifecycle: Lifecycle,
+): UpgradeService | undefined {
+  if (env.installation === undefined) return undefined;
+  const { store } = datastore;
+  const log = env.log.with({ area: "upgrade" });
+  const context = { store, clock: env.clock, log };
+  const cluster = upgradeCluster(api, datastore, caller, config, env);
+  const lead = (signal: AbortSignal) => onChange(context, upgradeKey, signal, () => runUpgrade(cluster, log, signal));
+  lifecycle.run(
+    "upgrades",
+    runWhileLeader(store, lifecycle.ending, (_term, signal) => lead(signal)),
+  );
+  const recordVersion = async () => {
+    const required = await requiredRelease(api.admin);
+    if (required !== undefined) await requireVersion(env.disk, config.dataDir, required);
+  };
+  lifecycle.run("stored formats", onChange(context, formatsKey, lifecycle.ending, recordVersion));
+  return upgradeService(cluster, env.random);
+}
+
+function upgradeCluster(
+  api: ApiServer,
+  { store, cluster, servers }: Datastore,
+  caller: NodeCaller,
+  config: Config,
+  env: ServerEnv,
+): UpgradeCluster {
+  const { nodeName } = config;
+  const { admin: client } = api;
+  const clusterId = () => idText(store.status().clusterId);
+  const memberId = (name: string) => cluster?.members().find((member) => member.name === name)?.id;
+  return {
+    nodeName,
+    client,
+    clock: env.clock,
+    clusterId,
+    async nodes() {
+      const nodes = new Map<string, UpgradeNode>([[nodeName, { name: nodeName, role: "server" }]]);
+      for (const { metadata, status } of (await client.listAll(nodeKind)).items) {
+        const { name } = metadata;
+        if (nodes.has(name) || versionInKubelet(status.nodeInfo?.kubeletVersion) === undefined) continue;
+        nodes.set(name, { name, role: servers.urlOf(name) === undefined ? "agent" : "server" });
+      }
+      for (const { name, role } of cluster?.members() ?? [])
+        if (name !== "") nodes.set(name, { name, role: role === "witness" ? role : "server" });
+      return [...nodes.values()].sort((a, b) => a.name.localeCompare(b.name));
+    },
+    async call({ name, role }, request) {
+      const timeoutMs = request.type === "stage" ? 240_000 : request.type === "status" ? 10_000 : 60_000;
+      if (role === "witness" && cluster !== undefined) return callWitness(cluster, name, request, timeoutMs);
+      const { signal, cancel } = abortAfter(env.clock, timeoutMs);
+      return caller.call(name, upgradeOperation, request, { signal }).finally(cancel);
+    },
+    isConnected({ name }) {
+      const id = memberId(name);
+      if (id === undefined || name === nodeName) return true;
+      return cluster?.connections().some((member) => member.id === id && member.connected) === true;
+    },
+    async load() {
+      const [stored] = (await store.range({ key: upgradeKey })).kvs;
+      const upgrade = stored && Upgrade.parse(JSON.parse(new TextDecoder().decode(stored.value)));
+      return { upgrade: upgrade?.clusterId === clusterId() ? upgrade : undefined, revision: stored?.modRevision ?? 0 };
+    },
+    async save(upgrade, revision) {
+      const { succeeded } = await store.txn({
+        compare: [{ key: upgradeKey, target: "mod", result: "=", operand: revision }],
+        success: [{ type: "put", key: upgradeKey, value: new TextEncoder().encode(JSON.stringify(upgrade)) }],
+        failure: [],
+      });
+      return succeeded;
+    },
+    backUp:
+      cluster &&
+      (async () => {
+        const { takeUpgradeBackup } = await import("./upgrade_backup.ts");
+        const archive = backupArchive({ ...api, authority: api.ca, ...env, config, client, store: cluster });
+        return { node: nodeName, ...(await takeUpgradeBackup(archive, config.dataDir, env)) };
+      }),
+    moveLeader: cluster && ((name) => cluster.moveLeader(memberId(name) ?? 0n)),
+  };
+}
+
+/** Runs `work` now, after each change of the key, and again after a failure. */
+async function onChange(
+  { store, clock, log }: { readonly store: Store; readonly clock: Clock; readonly log: Log },
+  key: Uint8Array,
+  signal: AbortSignal,
+  work: () => Promise<void>,
+): Promise<void> {
+  while (!signal.aborted) {
+    const changed = Promise.withResolvers<void>();
+    const wake = () => changed.resolve();
+    signal.addEventListener("abort", wake);
+    let watch: ReturnType<Store["watch"]> | undefined;
+    try {
+      const { revision } = await store.range({ key, countOnly: true });
+      const ended = () => void sleep(clock, retryMs, signal).then(wake);
+      watch = store.watch({ key, startRevision: revision + 1 }, { events: wake, ended });
+      await work();
+      await changed.promise;
+    } catch (error) {
+      log.debug("cannot read or write the upgrade state; retrying", { error: describeError(error) });
+      await sleep(clock, retryMs, signal);
+    } finally {
+      watch?.cancel();
+      signal.removeEventListener("abort", wake);
+    }
+  }
+}

@@ -1,0 +1,53 @@
+/** The requests that a server sends to one node. Releases call each other, so fields may only be added. */
+import { z } from "zod";
+import { ArchiveChunk, ArchiveInfo, Sha256 } from "./status.ts";
+
+/** Every request can be repeated. */
+export const NodeRequest = z.discriminatedUnion("type", [
+  z.object({ type: z.literal("status") }),
+  ArchiveChunk.extend({ type: z.literal("write") }),
+  z.object({ type: z.literal("read"), sha256: Sha256, offset: z.int().min(0) }),
+  /** Verifies and unpacks the archive. Without an archive, stages the previous executable. */
+  z.object({ type: z.literal("stage"), archive: ArchiveInfo.optional() }),
+  z.object({ type: z.literal("try"), id: z.string(), version: z.string(), timeoutMs: z.number() }),
+  z.object({ type: z.literal("confirm"), id: z.string() }),
+  /** Deletes the archive and the staged executable. */
+  z.object({ type: z.literal("discard") }),
+]);
+export type NodeRequest = z.infer<typeof NodeRequest>;
+
+export const NodeStatus = z.object({
+  version: z.string(),
+  isReady: z.boolean(),
+  /** Why this node's executable cannot be replaced, and what to do. */
+  blocker: z.string().optional(),
+  staged: z.string().optional(),
+  previous: z.string().optional(),
+  attempt: z
+    .object({
+      id: z.string(),
+      phase: z.enum(["requested", "trying", "confirmed", "installed", "failed"]),
+      error: z.string().optional(),
+    })
+    .optional(),
+  /** The chunk that `read` requested, in base64. */
+  data: z.string().optional(),
+});
+export type NodeStatus = z.infer<typeof NodeStatus>;
+
+/** A node's executable. Rejects with StatusError 422 if the request cannot succeed without a user's help. */
+export interface Installation {
+  handle(request: NodeRequest): Promise<NodeStatus>;
+}
+
+/** The definition for `volumes/operations`. Administrators cannot call it, so they cannot skip the service's checks. */
+export const upgradeOperation = {
+  name: "upgrade",
+  allowed: "servers",
+  isAlwaysAvailable: true,
+  request: NodeRequest,
+  result: NodeStatus,
+} as const;
+
+/** The first release that serves these requests. */
+export const firstUpgradableRelease = "0.2.0";

@@ -1,0 +1,81 @@
+/** The API of upgrades. The state is also the stored format, which older and newer releases read: only add fields. */
+import { z } from "zod";
+
+/** GET returns an `UpgradeOverview`. POST takes an `UpgradeRequest` and returns an `Upgrade`. */
+export const upgradePath = "/wherry/v1/upgrade";
+/** PUT takes an `ArchiveChunk`, and returns the `node` that stores the archive. Send chunks in order. */
+export const archivePath = `${upgradePath}/archive`;
+
+export const chunkBytes = 1024 * 1024;
+export const Sha256 = z.string().regex(/^[0-9a-f]{64}$/, "must be a SHA-256 checksum in hexadecimal");
+export const ArchiveInfo = z.object({
+  sha256: Sha256,
+  size: z
+    .int()
+    .min(1)
+    .max(2 ** 30),
+});
+export type ArchiveInfo = z.infer<typeof ArchiveInfo>;
+
+export const ArchiveChunk = ArchiveInfo.extend({
+  offset: z.int().min(0),
+  /** Base64. */
+  data: z.string(),
+  /** From the response to the first chunk, so that the other chunks may be sent to any server. */
+  node: z.string().optional(),
+});
+export type ArchiveChunk = z.infer<typeof ArchiveChunk>;
+
+const UploadedArchive = ArchiveInfo.extend({ node: z.string() });
+
+export const UpgradeRequest = z
+  .strictObject({
+    archive: UploadedArchive.optional(),
+    rollback: z.boolean().default(false),
+    skipBackup: z.boolean().default(false),
+    /** The time that each node has to become ready. */
+    timeoutSeconds: z.int().min(10).max(3600).default(180),
+  })
+  .refine(({ archive, rollback }) => rollback === (archive === undefined), "specify either archive or rollback");
+export type UpgradeRequest = z.infer<typeof UpgradeRequest>;
+
+const NodeProgress = z.looseObject({
+  name: z.string(),
+  role: z.enum(["server", "witness", "agent"]),
+  from: z.string(),
+  to: z.string(),
+  state: z.enum(["pending", "staged", "restarting", "done", "unchanged", "failed"]),
+});
+export type NodeProgress = z.infer<typeof NodeProgress>;
+
+export const Upgrade = z.looseObject({
+  id: z.string(),
+  /** The store's cluster ID, which changes when a backup is restored. */
+  clusterId: z.string(),
+  /** The archive's version. In a rollback, this is the version that the nodes leave. */
+  version: z.string(),
+  /** Absent in a rollback. */
+  archive: UploadedArchive.optional(),
+  phase: z.enum(["backup", "staging", "restarting", "succeeded", "failed"]),
+  error: z.string().optional(),
+  backup: z.object({ node: z.string(), path: z.string(), passphraseFile: z.string() }).optional(),
+  nodes: z.array(NodeProgress),
+  timeoutSeconds: z.number(),
+  startedBy: z.string(),
+  startedAt: z.string(),
+  finishedAt: z.string().optional(),
+});
+export type Upgrade = z.infer<typeof Upgrade>;
+
+/** `upgrade` is the running upgrade, or else the last one. */
+export const UpgradeOverview = z.object({ upgrade: Upgrade.optional() });
+export type UpgradeOverview = z.infer<typeof UpgradeOverview>;
+
+export const isRunning = ({ phase }: Upgrade): boolean => phase !== "succeeded" && phase !== "failed";
+
+/** The methods reject with StatusError. */
+export interface UpgradeService {
+  overview(): Promise<UpgradeOverview>;
+  upload(chunk: ArchiveChunk): Promise<{ readonly node: string }>;
+  start(request: UpgradeRequest, user: string): Promise<Upgrade>;
+}
