@@ -268,7 +268,7 @@ describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git h
     expect(await wherry("restore", path, ...restored)).toContain("Restored the backup");
   });
 
-  test("a rollback is rejected if the cluster uses a newer format, and otherwise restores every node", async () => {
+  test("a rollback and an older executable are rejected if the cluster uses a newer format", async () => {
     const formats = ["configmap", "wherry-stored-formats", "--namespace=kube-system"];
     await wherry("patch", ...formats, "--type=merge", "--patch", '{"data":{"future":"9.9.9"}}');
     expect((await run("upgrade", "--rollback")).stderr).toContain("has used future, which requires 9.9.9 or later");
@@ -280,13 +280,16 @@ describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git h
 
     await wherry("patch", ...formats, "--type=merge", "--patch", '{"data":{"future":null}}');
     for (const host of servers) await rm(record(host));
-    expect(await wherry("upgrade", "--rollback")).toEndWith("The rollback is complete.\n");
-    await expectVersion(current);
-    await expectUndisturbed();
-    expect((await run("upgrade", "--rollback")).stderr).toContain("there is nothing to roll back");
   });
 
   describe.skipIf(!isFull)("the slower cases (needs UPGRADE_TEST=full)", () => {
+    test("a rollback restores every node without a failed request", async () => {
+      expect(await wherry("upgrade", "--rollback")).toEndWith("The rollback is complete.\n");
+      await expectVersion(current);
+      await expectUndisturbed();
+      expect((await run("upgrade", "--rollback")).stderr).toContain("there is nothing to roll back");
+    });
+
     test("a node that is killed during its trial starts the old version", async () => {
       const marker = join(directory, "trial.pid");
       const archive = await packBroken("wherry-hang", `echo $PPID $$ >${marker}; exec sleep 600`);
