@@ -2,12 +2,12 @@ import type { Env } from "../env.ts";
 import type { LogLevel } from "../log.ts";
 import { realClock } from "./clock.ts";
 import { realDisk } from "./fs/disk.ts";
+import { realKernelFiles } from "./host/kernel_files.ts";
 import { clusterHttpClient } from "./http/client.ts";
 import { realHttpRelay } from "./http/relay.ts";
-import { realHttpServer } from "./http/server.ts";
 import { createLog } from "./log.ts";
 import { realMailer } from "./mailer.ts";
-import { realPeerLink } from "./peer/link.ts";
+import { stableIpv6Addresses } from "./net/ipv6_addresses.ts";
 import { realPki } from "./pki/pki.ts";
 import { realRandom } from "./random.ts";
 
@@ -29,11 +29,23 @@ export function realEnv(options: RealEnvOptions): Env {
     random: realRandom,
     disk: realDisk,
     log,
-    http: realHttpServer(log.with({ area: "http" })),
+    // The two listeners are loaded on first use, because an agent has neither.
+    http: {
+      listen: async (listen, handler) =>
+        (await import("./http/server.ts")).realHttpServer(log.with({ area: "http" })).listen(listen, handler),
+      ipv6Addresses: () => stableIpv6Addresses(realKernelFiles.read("/proc/net/if_inet6") ?? ""),
+    },
     httpClient: clusterHttpClient(log.with({ area: "outbound" })),
     httpRelay: realHttpRelay,
     mailer: realMailer,
     pki: realPki(realClock, realRandom),
-    peers: realPeerLink({ clock: realClock, random: realRandom, log: log.with({ area: "peers" }) }),
+    peers: {
+      async open(...network) {
+        const { realPeerLink } = await import("./peer/link.ts");
+        return realPeerLink({ clock: realClock, random: realRandom, log: log.with({ area: "peers" }) }).open(
+          ...network,
+        );
+      },
+    },
   };
 }

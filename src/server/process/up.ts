@@ -19,7 +19,6 @@ import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
 import { delayJitDuringStartup } from "../../env/real/host/jit_delay.ts";
 import { realKernelFiles } from "../../env/real/host/kernel_files.ts";
 import { createShutdownInhibitor } from "../../env/real/host/shutdown_inhibitor.ts";
-import { callGrpc } from "../../env/real/net/grpc_call.ts";
 import { cachedInterfaces } from "../../env/real/net/interfaces.ts";
 import { readListeningPorts } from "../../env/real/net/listening_ports.ts";
 import { hostNetworks, LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
@@ -36,7 +35,6 @@ import { countFlows, readKernelFlows } from "../../proxy/dataplane/conntrack/flo
 import { connectProxy } from "../../proxy/dataplane/control/spawn.ts";
 import { defaultPrivateAddress } from "../../proxy/dataplane/nftables/host_network.ts";
 import { bootedPath } from "../../proxy/dataplane/systemd_scope.ts";
-import { containsStore } from "../../store/recovery/recovery.ts";
 import { installationOfProcess } from "../../upgrade/real/this_process.ts";
 import { dockerFreezer } from "../../volumes/backup/real/freezer.ts";
 import { lazyRestic } from "../../volumes/backup/real/lazy_restic.ts";
@@ -168,7 +166,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     log: env.log.with({ area: "fencing" }),
   });
   const dockerHost = config.dockerHost ?? "unix:///var/run/docker.sock";
-  // An agent must not load the API server and the store, which would take a third of its memory.
+  // An agent must not load the API server and the store.
   const startNode = config.agent
     ? (await import("../agent/agent.ts")).startAgent
     : (await import("../server.ts")).startServer;
@@ -205,7 +203,11 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       podFiles: realPodFiles,
       plugins: createPluginSockets(env),
       pool: new BtrfsPool({ dataDir: config.dataDir, poolPath: config.volumePoolPath }),
-      dialer: { ...realDialer, callGrpc, connectInside: (...where) => doors.connect(...where) },
+      dialer: {
+        ...realDialer,
+        callGrpc: async (...call) => (await import("../../env/real/net/grpc_call.ts")).callGrpc(...call),
+        connectInside: (...where) => doors.connect(...where),
+      },
       storageDirectories: realVolumeDirectories,
       directoryCopies: async () => (await import("../../volumes/move/real/directory_copies.ts")).realDirectoryCopies,
       webSocketClient: {
@@ -285,6 +287,7 @@ async function restoreIfEmpty(
   { disk, log }: Env,
 ): Promise<number> {
   if (restore === undefined) return 0;
+  const { containsStore } = await import("../../store/recovery/recovery.ts");
   if (await containsStore(disk, join(dataDir, "store"))) {
     // Starting would look like a successful restore, although the cluster is another one, and probably empty.
     if (!(await disk.exists(join(dataDir, restoredSettingsFile))))

@@ -16,8 +16,6 @@ import {
   setResponseAborter,
 } from "../../http.ts";
 import { describeError, type Log } from "../../log.ts";
-import { realKernelFiles } from "../host/kernel_files.ts";
-import { stableIpv6Addresses } from "../net/ipv6_addresses.ts";
 import { Http2Session } from "./http2_server.ts";
 import { fitsInOneWrite, handleRequest, loggedPath, urlOf, writeChunkBytes, yieldBetweenChunks } from "./messages.ts";
 import { rawConnection } from "./raw_connection.ts";
@@ -33,7 +31,6 @@ const keepAliveMs = 30_000;
 export function realHttpServer(log: Log, silence = defaultTimeouts): HttpServer {
   return {
     listen: (options, handler) => listen(options, handler, log, silence),
-    ipv6Addresses: () => stableIpv6Addresses(realKernelFiles.read("/proc/net/if_inet6") ?? ""),
   };
 }
 
