@@ -17,9 +17,11 @@ import { saveClusterUid } from "./datastore/cluster_uid.ts";
 import { openEmbeddedDatastore } from "./datastore/embedded_datastore.ts";
 import { serveEtcd } from "./datastore/etcd_port.ts";
 import { openExternalEtcd } from "./datastore/external_etcd.ts";
+import { recordAgentCrashLogs } from "./history/agent_crash_logs.ts";
 import { recordCrashLogs } from "./history/crash_logs.ts";
 import { runHistory } from "./history/run_history.ts";
 import { startAlerts, startControlLoops, startReencryption, startScheduledBackups } from "./leader_tasks.ts";
+import { runWhileLeader } from "./leadership.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import { serverAccess } from "./node/server_access.ts";
 import { type RunningNode, startNode } from "./node/start_node.ts";
@@ -107,6 +109,11 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   await resumeClusterRestore(api.admin, operations.caller, config, env, lifecycle);
   startReencryption(api, datastore, env, lifecycle);
   startScheduledBackups(api, datastore, operations.caller, config, env, lifecycle);
+  if (history !== undefined) {
+    const options = { ...env, registry: agents.registry, client: api.admin, kubelets, store: datastore.store };
+    const record = (_term: number, signal: AbortSignal) => recordAgentCrashLogs(options, signal);
+    lifecycle.run("last container log lines of agents", runWhileLeader(datastore.store, lifecycle.ending, record));
+  }
   startAlerts(api, datastore, { kubelets, caller: operations.caller }, config, env, lifecycle);
   // Of a new cluster: what comes now has its rights by them.
   await api.defaultRoles;

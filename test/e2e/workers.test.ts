@@ -3,7 +3,8 @@
  * that masquerades it, so no other node can connect to it.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { readdir } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { mkdir, readdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { eventually, must } from "./support/command.ts";
 import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
@@ -174,6 +175,35 @@ describe("one server and four agents", () => {
     expect(await Promise.all(statuses)).toEqual(["200", "403", "403"]);
   });
 
+  test("a volume on an agent behind NAT is backed up, restored and moved (needs restic)", async () => {
+    const [backups, passphrase] = [join(server.directory, "backups"), join(server.directory, "passphrase")];
+    await mkdir(backups);
+    await writeFile(passphrase, "correct horse battery staple\n");
+    await kubectl("exec -i far -- tee /data/orders", "42 orders\n");
+    await wherry("backup", "now", "--to", backups, "--passphrase-file", passphrase);
+    await kubectl("exec far -- rm /data/orders");
+    await wherry("restore", backups, "-n", "default", "--volume", "far", "--in-place", "--passphrase-file", passphrase);
+    await kubectl("wait --for=condition=Ready pod/far --timeout=60s");
+    expect(await kubectl("exec far -- cat /data/orders")).toBe("42 orders\n");
+
+    await kubectl("exec -i near -- tee /data/orders", "7 orders\n");
+    await kubectl("delete pod near");
+    await wherry("volume", "move", "near", "--to", hidden.name);
+    const path = await kubectl(
+      `get pv ${await kubectl("get pvc near -o jsonpath={.spec.volumeName}")} -o jsonpath={.spec.local.path}`,
+    );
+    expect([path.startsWith(dataDir(hidden)), await readFile(join(path, "orders"), "utf8")]).toEqual([
+      true,
+      "7 orders\n",
+    ]);
+    await kubectl("delete pvc near");
+    // The move has left a copy in the first agent's trash too.
+    await eventually("the trash", () => !existsSync(path));
+    const ambiguous = await server.wherry("undelete", "pvc", "near");
+    await wherry("undelete", "pvc", "near", "--id", /--id (\w+) +deleted/.exec(ambiguous.stderr)?.[1] ?? "");
+    expect(await readFile(join(path, "orders"), "utf8")).toBe("7 orders\n");
+  });
+
   test("an agent that restarts while it is cut off keeps its pod, and restarts the container after a crash", async () => {
     const docker = (...args: string[]) => must("docker", ["-H", `unix://${hidden.socket}`, ...args]);
     const running = async () => (await docker("ps", "-q", "--filter", "label=io.kubernetes.container.name=web")).trim();
@@ -182,7 +212,9 @@ describe("one server and four agents", () => {
     await hidden.stopNode("SIGKILL");
     await hidden.startNode({ flags: ["--agent", "--disable", "ingress"], withoutReady: true });
     await docker("kill", before);
-    await eventually("the restart", async () => ![before, ""].includes(await running()), 60_000);
+    await eventually("the restart", async () => ![before, ""].includes(await running()), 60_000).catch((cause) => {
+      throw new Error(`no restart; the agent logged:\n${hidden.nodeLog().slice(-4000)}`, { cause });
+    });
     await office.cable("router", "up");
     await kubectl("wait --for=jsonpath={.status.containerStatuses[0].restartCount}=1 pod/far --timeout=60s");
   });

@@ -73,6 +73,8 @@ async function startParts(given: Config, env: ServerEnv, lifecycle: Lifecycle): 
     },
     ending,
   );
+  // Last, because components still write while they stop, for example to turn off the failover of a volume.
+  lifecycle.atEnd("tunnels", async () => pool.close());
   pool.setServers(serverUrls(config, identity.settings));
   const cache = new OfflineCache(poolTransport(pool, "kubelet"), {
     disk: env.disk,

@@ -8,7 +8,7 @@ export const agentStatePath = (dataDir: string) => `${dataDir}/${agentStateFile}
 
 /** Under /run, because it holds Secrets and must not outlive a restart of the host. */
 export const offlineCacheDirectory = (dataDir: string) =>
-  `/run/wherry-agent/${createHash("sha256").update(dataDir).digest("hex").slice(0, 16)}`;
+  `/run/wherry-agent-${createHash("sha256").update(dataDir).digest("hex").slice(0, 16)}`;
 
 /** Rejects with ConfigError if a server or a witness is about to use an agent's data directory. */
 export async function rejectAgentDirectory(disk: Disk, dataDir: string, role: "server" | "witness"): Promise<void> {

@@ -5,7 +5,6 @@ import { type ClientTls, type RawConnection, readBodyText } from "../../env/http
 import { describeError } from "../../env/log.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { abortedWith } from "../../lib/abort.ts";
 import { backoffDelayMs } from "../../lib/backoff.ts";
 import { Tunnel, type TunnelOptions } from "../../protocols/tunnel/tunnel.ts";
 import { agentPaths, removedReason, tunnelProtocol } from "../tunnel/agent_protocol.ts";
@@ -47,7 +46,7 @@ export class ServerPool {
   #chosenMs: number;
   readonly #waiting = new Set<() => void>();
 
-  /** All tunnels close when `signal` is aborted. */
+  /** No call waits for a connection once `signal` is aborted. The tunnels stay open until `close`. */
   constructor(options: ServerPoolOptions, signal: AbortSignal) {
     this.#options = options;
     this.#signal = signal;
@@ -63,10 +62,14 @@ export class ServerPool {
       }
     for (const url of urls)
       if (!this.#dialers.has(url)) {
-        const dialer = abortedWith(this.#signal);
+        const dialer = new AbortController();
         this.#dialers.set(url, dialer);
         void this.#stayConnected(url, dialer.signal);
       }
+  }
+
+  close(): void {
+    this.setServers([]);
   }
 
   urls(): string[] {

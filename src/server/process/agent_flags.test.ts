@@ -20,6 +20,7 @@ test("an agent rejects the settings that it would ignore", () => {
   expect(() => read(["--agent"], { WHERRY_CLUSTER_CIDR: "10.50.0.0/16" })).toThrow(
     "gets this setting from the servers",
   );
+  expect(() => read(["--agent", "--restore", "/mnt/backups"])).toThrow("it applies only to servers");
   expect(() => read(["--agent", "--disable", "kubelet"])).toThrow("an agent exists to run pods");
   expect(read(["--agent", "--disable", "ingress", "--pod-network", "wireguard"]).disable).toEqual(["ingress"]);
 });

@@ -30,7 +30,11 @@ export function checkAgentSettings(
   const inGroups = groups.filter(({ title }) => serverGroups.includes(title)).flatMap(({ settings }) => settings);
   for (const name of given) {
     if (clusterSettings.includes(name)) throw reject(sourceOf(name), "an agent gets this setting from the servers");
-    if (serverSettings.includes(name) || inGroups.some((setting) => setting.name === name))
+    if (
+      serverSettings.includes(name) ||
+      name.startsWith("restore") ||
+      inGroups.some((setting) => setting.name === name)
+    )
       throw reject(sourceOf(name), "it applies only to servers");
   }
   for (const part of disabled) {

@@ -1,4 +1,4 @@
-import { expect, test } from "bun:test";
+import { expect, setDefaultTimeout, test } from "bun:test";
 import type { Client } from "../../client/client.ts";
 import { describeError } from "../../env/log.ts";
 import { bootstrapTokenSecret, type JoinRole } from "../../kinds/core/bootstrap_token.ts";
@@ -11,10 +11,14 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
+import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { ConfigError } from "../../server/process/settings.ts";
 import { agentOf, firstServer, fleet, joinToken } from "../fleet.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SharedNetwork, SimulatedNode, type SimulatedNodeOptions } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
 
 const namespace = "default";
 const mergePatch = "application/merge-patch+json";
@@ -71,11 +75,11 @@ function tools(sim: Simulation, server: SimulatedNode) {
       return now(via.http.fetch(6443, request, peer));
     },
     /** With an agent's certificate, outside its tunnel. */
-    async asAgent(agent: SimulatedNode, path: string) {
+    async asAgent(agent: SimulatedNode, path: string, init: RequestInit = {}) {
       const certificate = JSON.parse(
         new TextDecoder().decode(await agent.disk.readFile("/var/lib/wherry/pki/node.crt")),
       );
-      return now(server.http.fetch(6443, new Request(`https://n1:6443${path}`), { ...peer, certificate }));
+      return now(server.http.fetch(6443, new Request(`https://n1:6443${path}`, init), { ...peer, certificate }));
     },
   };
 }
@@ -100,6 +104,16 @@ test("agents join at once, get separate pod CIDRs and no secrets, run pods with 
     await run("db", "a1", { volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }] });
     expect(await now((await http("/api/v1/namespaces/default/pods/db/log")).text())).toBe("I am db\n");
     expect(await now((await http("/api/v1/nodes/a1/proxy/healthz")).text())).toBe("ok");
+    const containers = [{ name: "main", image: "nginx:1", command: ["sim", "print", "no database", "exit", "3"] }];
+    await now(
+      admin().create(podKind, {
+        metadata: { namespace, name: "crash" },
+        spec: { nodeName: "a3", restartPolicy: "Never", containers },
+      }),
+    );
+    await until("the crash is in the history", async () =>
+      (await now((await http("/wherry/v1/history?namespace=default")).text())).includes("no database"),
+    );
     await run("built", "a2", { containers: [{ name: "main", image: "built:1" }] });
 
     await now(admin().delete(podKind, { namespace, name: "db" }));
@@ -359,8 +373,8 @@ test("an agent renews its certificate, and needs a token again only if that has 
     Object.assign(agent.config, { token: undefined, server: undefined });
     sim.clock.jumpWallClock(200 * 86_400_000);
     await now(agent.start().then(() => agent.server.ready));
-    await sim.clock.advance(1000);
-    agent.kill();
+    await sim.clock.advance(3000);
+    await sim.clock.complete(agent.stop(), 1000);
     sim.clock.jumpWallClock(400 * 86_400_000);
     expect(await outcome(agent.start())).toContain("has expired");
   });
@@ -391,4 +405,57 @@ test("a server has the control plane's label, and an agent's labels and taints f
     expect(await keysOf("a1")).toEqual(["quarantine", "edge"]);
     expect((await get("a1")).metadata.labels?.disk).toBeUndefined();
   });
+});
+
+test("an agent holds a replicated volume and hands it over, but cannot fetch or take another node's", async () => {
+  await simulate(8, async (sim) => {
+    const { now, admin, run, join, until, asAgent, outcome } = await oneServer(sim);
+    const [holder, stranger] = [await join(1), await join(2)];
+    const resources = { requests: { storage: "1Gi" } };
+    const spec = { storageClassName: "replicated", accessModes: ["ReadWriteOnce"], resources };
+    const claim = await now(admin().create(persistentVolumeClaimKind, { metadata: { namespace, name: "data" }, spec }));
+    await run("db", "a1", { volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }] });
+    const name = `pvc-${claim.metadata.uid}`;
+    const record = async () => replicaRecordOf(await now(admin().get(persistentVolumeKind, { name })));
+    await until("the server has a copy", async () => (await record())?.state === "Protected", 90_000);
+    expect(await record()).toMatchObject({ holder: "a1", standby: "n1" });
+
+    for (const [operation, body] of [
+      ["replica-stream", { volume: name, snapshot: "any" }],
+      ["move-read", { volumeName: name, id: "x", part: "all" }],
+    ] as const) {
+      const init = { method: "POST", body: JSON.stringify({ nodeName: "a1", operation, body }) };
+      expect((await asAgent(stranger, "/wherry/v1/agent/volumes", init)).status).toBe(403);
+    }
+    const change = async (agent: SimulatedNode, fields: object) => {
+      const annotations = { "wherry.io/replica": JSON.stringify({ ...(await record()), ...fields }) };
+      return outcome(
+        agent.server.client.patch(persistentVolumeKind, { name }, mergePatch, { metadata: { annotations } }),
+      );
+    };
+    expect(await change(stranger, { holder: "a2" })).toContain("on its own disk");
+    expect(await change(holder, { standby: "a2" })).toContain("cannot choose the nodes");
+
+    await now(admin().patch(nodeKind, { name: "a1" }, mergePatch, { spec: { unschedulable: true } }));
+    await now(admin().delete(podKind, { namespace, name: "db" }));
+    await until("the server holds the volume", async () => (await record())?.holder === "n1", 120_000);
+  });
+});
+
+test("the fourth server is told that it adds no fault tolerance, and the others are not", async () => {
+  const { lines } = await simulate(9, async (sim) => {
+    const [first, second] = await fleet(sim);
+    if (first === undefined || second === undefined) throw new Error("there are three");
+    const flags = ["--server", "https://192.0.2.1:6443", "--token", second.config.token ?? ""];
+    const fourth = new SimulatedNode(sim, {
+      name: "n4",
+      address: "192.0.2.4",
+      sharedNetwork: first.sharedNetwork,
+      flags,
+    });
+    await sim.clock.complete(fourth.start(), 60_000);
+  });
+  expect(lines.filter((line) => line.includes("adds no fault tolerance"))).toEqual([
+    expect.stringContaining("4 voting members tolerate the loss of 1, as 3 do"),
+  ]);
 });

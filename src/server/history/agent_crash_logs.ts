@@ -1,0 +1,47 @@
+/** Records the last log lines of the containers that crash on agents, which cannot write to the store themselves. */
+import type { KubeletDirectory } from "../../api/kubelet_link.ts";
+import type { Client } from "../../client/client.ts";
+import { Informer } from "../../client/informer.ts";
+import type { Env } from "../../env/env.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { abortedWith } from "../../lib/abort.ts";
+import type { Store } from "../../store/store.ts";
+import type { AgentRegistry } from "../agent_hub/registry.ts";
+import { type CrashLogOptions, recordCrashLogs } from "./crash_logs.ts";
+
+export interface AgentCrashLogOptions extends Pick<Env, "clock" | "random" | "log"> {
+  readonly registry: AgentRegistry;
+  readonly client: Client;
+  readonly kubelets: KubeletDirectory;
+  readonly store: Store;
+}
+
+/** Runs on the leader until `signal` is aborted. It watches nothing while there are no agents. */
+export async function recordAgentCrashLogs(options: AgentCrashLogOptions, signal: AbortSignal): Promise<void> {
+  if (signal.aborted) return;
+  const { registry, kubelets } = options;
+  const followed = new Map<string, AbortController>();
+  const follow = (nodeName: string) => {
+    const own = abortedWith(signal);
+    followed.set(nodeName, own);
+    const pods = new Informer(podKind, { ...options, select: { fieldSelector: `spec.nodeName=${nodeName}` } });
+    const kubelet: CrashLogOptions["kubelet"] = {
+      logs: (...request) => kubelets(nodeName)?.logs(...request) ?? Promise.reject(new Error("it is not connected")),
+    };
+    // Neither rejects.
+    void pods.run(own.signal);
+    void recordCrashLogs({ ...options, pods, kubelet, nodeName }, own.signal);
+  };
+  const update = () => {
+    for (const { name } of registry.list()) if (!followed.has(name)) follow(name);
+    for (const [name, own] of followed)
+      if (registry.get(name) === undefined) {
+        own.abort();
+        followed.delete(name);
+      }
+  };
+  const forget = registry.onChange(update);
+  update();
+  await new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
+  forget();
+}
