@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { benchIdle, benchPods, benchStart } from "./node.ts";
 import { benchWholeNode } from "./whole_node/main.ts";
+import { benchPodStarts } from "./whole_node/starts.ts";
 
 /** Benchmarks that run in a separate process. */
 const scripts: Readonly<Record<string, string>> = {
@@ -15,6 +16,7 @@ const scripts: Readonly<Record<string, string>> = {
   dns: join(import.meta.dirname, "dns.ts"),
   scheduler: join(import.meta.dirname, "scheduler.ts"),
   failover: join(import.meta.dirname, "failover.ts"),
+  scale: join(import.meta.dirname, "scale", "main.ts"),
 };
 const known = ["start", "idle", "pods", ...Object.keys(scripts)];
 const usage = `Usage: bun run bench [NAME...] [OPTIONS]
@@ -22,15 +24,16 @@ const usage = `Usage: bun run bench [NAME...] [OPTIONS]
 NAME is ${known.join(", ")} or watch (default: all except watch).
 
 Options:
-  --runs N        Runs of start, pods and failover (default: 20)
+  --runs N        Runs of start, pods and failover (default: 20, or 3 for pods with --against)
   --minutes M     Duration of idle (default: 30, or 3 with --against)
-  --pods N        Running pods in idle (default: 10, or 100 with --against), or pods started at once in pods (default: 1)
-  --against NAME  Compare with other software, if the benchmark supports it. "idle --against kubernetes" measures
-                  the memory of whole nodes; it downloads Kubernetes with micromamba, and Docker 26 if yours is below 24
-  --installed-docker  With "idle --against kubernetes", use the installed Docker whatever its version
+  --pods N        Running pods in idle (default: 10, or 100 with --against), or pods started at once in pods
+                  (default: 1, or 20 with --against)
+  --against NAME  Compare with other software, if the benchmark supports it. With "kubernetes", idle and pods run
+                  whole nodes; they download Kubernetes with micromamba, and Docker 26 if yours is below 24
+  --installed-docker  With "--against kubernetes", use the installed Docker whatever its version
   --json          Print JSON
 
-The store and API benchmarks have more options: see "bun run bench store --help" and "bun run bench api --help".`;
+The store, api and scale benchmarks have other options: see "bun run bench NAME --help".`;
 
 function wrong(text: string): never {
   console.error(`error: ${text}\n\n${usage}`);
@@ -40,7 +43,7 @@ function wrong(text: string): never {
 const args = process.argv.slice(2);
 // Watchers are one of the loads of the API's bench.
 if (args[0] === "watch") args.splice(0, 1, "api", "--no-in-process", "--operations", "event to 1000 watchers");
-if (args[0] === "store" || args[0] === "api") {
+if (args[0] === "store" || args[0] === "api" || args[0] === "scale") {
   const script = scripts[args[0]] ?? "";
   process.exit(spawnSync(process.execPath, [script, ...args.slice(1)], { stdio: "inherit" }).status ?? 1);
 }
@@ -50,7 +53,7 @@ function parse() {
     args,
     allowPositionals: true,
     options: {
-      runs: { type: "string", default: "20" },
+      runs: { type: "string" },
       minutes: { type: "string" },
       pods: { type: "string" },
       against: { type: "string" },
@@ -76,13 +79,13 @@ const numberOf = (name: "runs" | "minutes" | "pods"): number => {
   const value = Number(values[name]);
   return value > 0 ? value : wrong(`--${name} "${values[name]}" must be a number above 0`);
 };
-const runs = numberOf("runs");
+const runs = values.runs === undefined ? undefined : numberOf("runs");
 const minutes = values.minutes === undefined ? undefined : numberOf("minutes");
 const pods = values.pods === undefined ? undefined : numberOf("pods");
 for (const name of names) if (!known.includes(name)) wrong(`unknown benchmark "${name}"`);
 
 for (const name of names.length > 0 ? names : known) {
-  if (name === "start") await benchStart(runs, json);
+  if (name === "start") await benchStart(runs ?? 20, json);
   else if (name === "idle" && against === "kubernetes")
     await benchWholeNode({
       pods: pods ?? 100,
@@ -91,11 +94,13 @@ for (const name of names.length > 0 ? names : known) {
       json,
     });
   else if (name === "idle") await benchIdle(minutes ?? 30, pods ?? 10, json);
-  else if (name === "pods") await benchPods(runs, pods ?? 1, json);
+  else if (name === "pods" && against === "kubernetes")
+    await benchPodStarts({ pods: pods ?? 20, runs: runs ?? 3, installedDocker: values["installed-docker"], json });
+  else if (name === "pods") await benchPods(runs ?? 20, pods ?? 1, json);
   else {
     const script = scripts[name] ?? "";
     const more = [
-      ...(name === "failover" ? [String(runs)] : []),
+      ...(name === "failover" ? [String(runs ?? 20)] : []),
       ...(against === undefined ? [] : ["--against", against]),
       ...(json ? ["--json"] : []),
     ];

@@ -1,23 +1,12 @@
-/**
- * The memory of a whole node with idle pods, beside Kubernetes in the same run. Each node has a network namespace and
- * its own copies of the runtime's binaries, so that it shares no pages with the other node or with the host.
- */
-import { copyFileSync, readdirSync, readlinkSync, statSync } from "node:fs";
-import { basename, join } from "node:path";
+/** The memory of a whole node with idle pods, beside Kubernetes in the same run. */
+import { readdirSync, readlinkSync, statSync } from "node:fs";
+import { basename } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { eventually, must } from "../../test/e2e/support/command.ts";
-import { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
-import {
-  containerdPrograms,
-  installPrograms,
-  newerDocker,
-  startContainerd,
-} from "../../test/e2e/support/newer_docker.ts";
-import { executable } from "../../test/e2e/support/node_under_test.ts";
+import { eventually } from "../../test/e2e/support/command.ts";
+import type { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
 import { type Measurement, print, proportionalSetSize } from "../stats.ts";
-import { KubernetesNode, kubernetesBin, kubernetesVersion } from "./kubernetes.ts";
+import { image, withBothNodes } from "./nodes.ts";
 
-const image = "busybox:1.36";
 const shim = "containerd-shim-runc-v2";
 
 export interface WholeNodeOptions {
@@ -71,31 +60,12 @@ async function runPods(host: DockerInNamespace, count: number): Promise<void> {
 }
 
 export async function benchWholeNode({ pods, minutes, installedDocker, json }: WholeNodeOptions): Promise<void> {
-  const versionOf = async (dockerd: string) => /\d+\.\d+/.exec(await must(dockerd, ["--version"]))?.[0] ?? "";
-  const isNewEnough = Number.parseInt(await versionOf("dockerd"), 10) >= 24;
-  const dockerFrom = installedDocker || isNewEnough ? undefined : await newerDocker();
-  const bin = await kubernetesBin();
-  const ours = await DockerInNamespace.create(`wbenchw${process.pid.toString(36)}`);
-  const theirs = await DockerInNamespace.create(`wbenchk${process.pid.toString(36)}`);
-  const kubernetes = new KubernetesNode(theirs, bin);
-  let containerd: Awaited<ReturnType<typeof startContainerd>> | undefined;
-  try {
-    for (const host of [ours, theirs]) await installPrograms(host, containerdPrograms);
-    await installPrograms(ours, ["dockerd"], dockerFrom);
-    const [dockerd, wherry] = [join(ours.directory, "bin", "dockerd"), join(ours.directory, "bin", "wherry")];
-    copyFileSync(executable, wherry);
-    containerd = await startContainerd(ours);
-    await ours.startEngine([dockerd, "--containerd", containerd.socket]);
-    await ours.importImage(image);
-    await ours.startNode({ program: [wherry] });
-    await kubernetes.start(image);
-    await Promise.all([runPods(ours, pods), runPods(theirs, pods)]);
+  await withBothNodes(installedDocker, async (ours, theirs) => {
+    await Promise.all([runPods(ours.host, pods), runPods(theirs.host, pods)]);
     await delay(minutes * 60_000);
-    const own = measure(`Wherry on Docker ${await versionOf(dockerd)}`, ours);
-    const other = measure(`Kubernetes ${kubernetesVersion} on containerd`, theirs);
+    const own = measure(ours.title, ours.host);
+    const other = measure(theirs.title, theirs.host);
     const ratio = { name: "ratio", value: own.total / other.total, unit: "", against: "aim 0.33" };
     print(`PSS with ${pods} pods after ${minutes} min of rest`, [...own.rows, ...other.rows, ratio], json);
-  } finally {
-    await Promise.all([ours.destroy(() => containerd?.stop()), theirs.destroy(() => kubernetes.stop())]);
-  }
+  });
 }
