@@ -55,9 +55,15 @@ export function abortAfter(clock: Clock, delayMs: number): Timer & { readonly si
   return { signal: abort.signal, cancel: () => timer.cancel() };
 }
 
+/** Most calls are for the current second. */
+let lastFormatted = { seconds: Number.NaN, text: "" };
+
 /** RFC 3339 in whole seconds, UTC: the form of Kubernetes' metav1.Time. */
 export function rfc3339(epochMs: number): string {
-  return `${new Date(epochMs).toISOString().slice(0, 19)}Z`;
+  const seconds = Math.floor(Math.trunc(epochMs) / 1000);
+  if (seconds !== lastFormatted.seconds)
+    lastFormatted = { seconds, text: `${new Date(epochMs).toISOString().slice(0, 19)}Z` };
+  return lastFormatted.text;
 }
 
 /** RFC 3339 with microseconds, UTC: the form of Kubernetes' metav1.MicroTime. */

@@ -86,6 +86,17 @@ export interface HttpHandler {
 
 const written = new WeakMap<Response, () => void>();
 const cuts = new WeakMap<Response, () => void>();
+const receivedBodies = new WeakMap<Request, Uint8Array>();
+
+/** For servers: the request's complete body has arrived, and has the length that the client declared. */
+export function setReceivedBody(request: Request, body: Uint8Array): void {
+  receivedBodies.set(request, body);
+}
+
+/** The complete body, if the server has it. This is much cheaper than reading `request.body`. */
+export function receivedBody(request: Request): Uint8Array | undefined {
+  return receivedBodies.get(request);
+}
 
 /** Calls `callback` once the server has written the whole response, or its client is gone. One callback a response. */
 export function whenWritten(response: Response, callback: () => void): void {

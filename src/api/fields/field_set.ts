@@ -18,6 +18,7 @@ export const member: FieldSet = emptySet;
 const itself: FieldSet = Object.freeze({ ".": member });
 
 export function isEmptySet(set: FieldSet): boolean {
+  if (set === emptySet) return true;
   for (const _ in set) return false;
   return true;
 }

@@ -1,3 +1,4 @@
+import { receivedBody } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../../kinds/registry.ts";
@@ -22,6 +23,8 @@ export interface DecodedBody {
 export async function readBody(request: Request, maxBytes = maxBodyBytes): Promise<Uint8Array> {
   const tooLarge = () =>
     new StatusError(413, "RequestEntityTooLarge", `Request entity too large: limit is ${maxBytes}`, {});
+  const received = receivedBody(request);
+  if (received !== undefined && received.length <= maxBytes) return received;
   if (Number(request.headers.get("content-length") ?? 0) > maxBytes) {
     await request.body?.cancel();
     throw tooLarge();
@@ -123,9 +126,11 @@ export function unsupportedMediaType(types: readonly string[]): StatusError {
   );
 }
 
+const decoder = new TextDecoder();
+
 function decodeText(body: Uint8Array): string {
   // Go replaces broken UTF-8 by U+FFFD as well.
-  return new TextDecoder().decode(body);
+  return decoder.decode(body);
 }
 
 function decodeJson(body: Uint8Array, context: BodyContext): DecodedBody {

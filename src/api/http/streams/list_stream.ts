@@ -1,4 +1,3 @@
-import { concatBytes } from "../../../lib/bytes.ts";
 import { stringifyJson } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { JsonBytes } from "../../core.ts";
@@ -6,8 +5,8 @@ import { isList } from "../codec/json_value.ts";
 import { pullStream } from "./pull_stream.ts";
 
 const encoder = new TextEncoder();
-const comma = encoder.encode(",");
-const open = encoder.encode("{");
+const comma = 0x2c;
+const noBytes = new Uint8Array();
 const end = encoder.encode("]}\n");
 /** Lists with fewer items are sent whole. */
 const streamedItems = 500;
@@ -37,21 +36,71 @@ export function encodeList(
   jsonBytes: JsonBytes,
   form: ListForm,
 ): Uint8Array<ArrayBuffer> {
-  const parts: Uint8Array[] = [headOf(rest)];
-  for (const [index, one] of items.entries()) {
-    if (index > 0) parts.push(comma);
-    parts.push(...itemParts(jsonBytes(one), form));
-  }
-  return concatBytes([...parts, end]);
+  const writer = new ListWriter(rest, form);
+  for (const one of items) writer.add(jsonBytes(one));
+  return writer.take(end);
 }
 
-const headOf = (rest: object) => encoder.encode(`${stringifyJson(rest).slice(0, -1)},"items":[`);
+/** Copies the items' shared bytes into chunks. It allocates nothing for an item, because that would be most of the cost. */
+class ListWriter {
+  readonly #form: ListForm;
+  /** The start of the list, until the first chunk is taken. */
+  #head: Uint8Array;
+  #items: Uint8Array[] = [];
+  #itemBytes = 0;
+  #isFirst = true;
+  /** How the last item began: `{"kind":"...","apiVersion":"...",`. */
+  #kindPrefix: Uint8Array | undefined;
 
-/** The bytes that the item shares with everyone, without `"kind":"...","apiVersion":"...",` where it is not wanted. */
-function itemParts(bytes: Uint8Array, { namesKinds }: ListForm): Uint8Array[] {
-  if (namesKinds) return [bytes];
-  const head = kindAtStart.exec(decoder.decode(bytes.subarray(0, longestHead)))?.[0];
-  return head === undefined ? [bytes] : [open, bytes.subarray(head.length)];
+  constructor(withoutItems: object, form: ListForm) {
+    this.#form = form;
+    this.#head = encoder.encode(`${stringifyJson(withoutItems).slice(0, -1)},"items":[`);
+  }
+
+  /** A chunk always has room for its first item. */
+  hasRoom(item: Uint8Array): boolean {
+    return this.#items.length === 0 || this.#head.length + this.#itemBytes + item.length + 1 <= chunkBytes;
+  }
+
+  add(item: Uint8Array): void {
+    this.#items.push(item);
+    this.#itemBytes += item.length + 1;
+  }
+
+  /** Returns what was added since the last call, followed by `tail`. */
+  take(tail = noBytes): Uint8Array<ArrayBuffer> {
+    const chunk = new Uint8Array(this.#head.length + this.#itemBytes + tail.length);
+    chunk.set(this.#head);
+    let at = this.#head.length;
+    for (const item of this.#items) {
+      if (!this.#isFirst) chunk[at++] = comma;
+      this.#isFirst = false;
+      chunk.set(item, at);
+      const omitted = this.#form.namesKinds ? 0 : this.#kindBytes(item);
+      if (omitted > 0) chunk.copyWithin(at + 1, at + 1 + omitted, at + item.length);
+      at += item.length - omitted;
+    }
+    chunk.set(tail, at);
+    this.#head = noBytes;
+    this.#items = [];
+    this.#itemBytes = 0;
+    return chunk.subarray(0, at + tail.length);
+  }
+
+  /** The length of `"kind":"...","apiVersion":"...",` after the item's opening brace, or 0. */
+  #kindBytes(item: Uint8Array): number {
+    if (this.#kindPrefix === undefined || !startsWith(item, this.#kindPrefix)) {
+      const prefix = kindAtStart.exec(decoder.decode(item.subarray(0, longestHead)))?.[0];
+      if (prefix === undefined) return 0;
+      this.#kindPrefix = item.subarray(0, prefix.length);
+    }
+    return this.#kindPrefix.length - 1;
+  }
+}
+
+function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
+  for (let at = 0; at < prefix.length; at++) if (bytes[at] !== prefix[at]) return false;
+  return true;
 }
 
 const decoder = new TextDecoder();
@@ -83,23 +132,14 @@ async function* chunksOf(
   form: ListForm,
   more: AsyncIterable<readonly unknown[]>,
 ): AsyncGenerator<Uint8Array, undefined> {
-  let parts: Uint8Array[] = [headOf(rest)];
-  let size = parts[0]?.length ?? 0;
-  let isFirst = true;
+  const writer = new ListWriter(rest, form);
   for await (const page of pagesOf(items, more))
     for (const one of page) {
       const item = jsonBytes(one);
-      size += item.length + comma.length;
-      if (size > chunkBytes && parts.length > 1) {
-        yield concatBytes(parts);
-        parts = [];
-        size = item.length + comma.length;
-      }
-      if (!isFirst) parts.push(comma);
-      isFirst = false;
-      parts.push(...itemParts(item, form));
+      if (!writer.hasRoom(item)) yield writer.take();
+      writer.add(item);
     }
-  yield concatBytes([...parts, end]);
+  yield writer.take(end);
 }
 
 async function* pagesOf(

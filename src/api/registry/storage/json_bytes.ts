@@ -26,8 +26,7 @@ export function createJsonBytes(): JsonBytes {
 /** As Kubernetes writes it; a list of one kind leaves that beginning out (http/list_stream.ts). */
 function withKindFirst(object: object): object {
   if (!isRecord(object) || typeof object.kind !== "string" || typeof object.apiVersion !== "string") return object;
-  const { kind, apiVersion, ...rest } = object;
-  return { kind, apiVersion, ...rest };
+  return { kind: object.kind, apiVersion: object.apiVersion, ...object };
 }
 
 interface List {

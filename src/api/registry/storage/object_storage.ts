@@ -68,6 +68,8 @@ export type Outcome =
 
 /** Objects kept decoded: enough for every object of a small cluster, and a bound for a large one. */
 const cachedObjects = 20_000;
+/** To find its first key, a Map steps over all the keys that were deleted before it. So evictions share that walk. */
+const evictedAtOnce = 200;
 /** One that was never read takes 20 to 30 µs to decode. */
 const pageObjects = 250;
 /** Who decodes for longer than this lets others go first, and waits for its turn among those that do the same. */
@@ -162,7 +164,7 @@ export class ObjectStorage {
     unreadable?: (key: string, error: StoredValueError) => void,
   ): AsyncGenerator<readonly Entry[]> {
     // More than the cache holds would only push out what others need.
-    const shouldCache = kvs.length <= cachedObjects;
+    const shouldCache = kvs.length <= cachedObjects - evictedAtOnce;
     const readable = (kv: KeyValue): Entry[] => {
       try {
         return [this.entryOf(kv, shouldCache)];
@@ -302,7 +304,7 @@ export class ObjectStorage {
     if (this.#cache.size <= cachedObjects) return;
     for (const oldest of this.#cache.keys()) {
       this.#cache.delete(oldest);
-      break;
+      if (this.#cache.size <= cachedObjects - evictedAtOnce) break;
     }
   }
 

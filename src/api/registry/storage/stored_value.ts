@@ -1,6 +1,6 @@
 import { parseJson, stringifyJson } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
-import { type ApiObject, deepFreeze, type Fields, type StoredObject } from "../object.ts";
+import { type ApiObject, deepFreeze, type StoredObject } from "../object.ts";
 
 /**
  * A stored value: one byte, the format's version, then JSON in UTF-8. resourceVersion is not in it: it is the store's
@@ -16,13 +16,9 @@ export class StoredValueError extends Error {
 }
 
 export function encodeStored(object: ApiObject): Uint8Array {
-  const metadata: Fields = { ...object.metadata };
-  delete metadata.resourceVersion;
-  const json = encoder.encode(stringifyJson({ ...object, metadata }));
-  const value = new Uint8Array(json.length + 1);
-  value[0] = formatVersion;
-  value.set(json, 1);
-  return value;
+  const isNew = object.metadata.resourceVersion === undefined;
+  const stored = isNew ? object : { ...object, metadata: { ...object.metadata, resourceVersion: undefined } };
+  return encoder.encode(String.fromCharCode(formatVersion) + stringifyJson(stored));
 }
 
 /** Throws StoredValueError: a newer version wrote it, or it is damaged. */

@@ -13,7 +13,7 @@ import { errorCode } from "../../../protocols/http2/frames.ts";
 import { encodeHeaders } from "../../../protocols/http2/hpack.ts";
 import { connectionHeaders, type RequestHead, readRequestHead } from "../../../protocols/http2/request_head.ts";
 import { afterTick, SocketDuplex } from "../../../protocols/http2/socket_duplex.ts";
-import { addHeader, type HttpHandler, notifyWritten, type Peer, setResponseAborter } from "../../http.ts";
+import { addHeader, type HttpHandler, notifyWritten, type Peer, setReceivedBody, setResponseAborter } from "../../http.ts";
 import { describeError, type Log } from "../../log.ts";
 import { realClock } from "../clock.ts";
 import { fitsInOneWrite, handleRequest, loggedPath, urlOf, writeChunkBytes, yieldBetweenChunks } from "./messages.ts";
@@ -139,7 +139,11 @@ class Exchange implements StreamOwner {
     const init = { method, headers: this.#headers, signal: this.#gone.signal };
     if (method === "GET" || method === "HEAD") return new Request(url, init);
     const whole = this.#body.takeWhole();
-    if (whole) return new Request(url, whole.length === 0 ? init : { ...init, body: whole });
+    if (whole) {
+      const request = new Request(url, whole.length === 0 ? init : { ...init, body: whole });
+      setReceivedBody(request, whole);
+      return request;
+    }
     const streamed: RequestInit & { duplex: "half" } = { ...init, body: this.#body.stream(), duplex: "half" };
     return new Request(url, streamed);
   }
