@@ -8,6 +8,7 @@ import { realEnv } from "../../src/env/real/env.ts";
 import { startAgent } from "../../src/server/agent/agent.ts";
 import { readConfig } from "../../src/server/process/config.ts";
 import type { ServerEnv } from "../../src/server/server_env.ts";
+import { version } from "../../src/server/version.ts";
 import { SimulatedDisk } from "../../src/sim/devices/disk.ts";
 import { SimGuard } from "../../src/sim/devices/guard.ts";
 import { SimDialer, SimPodFiles, SimPower, simHostInfo } from "../../src/sim/devices/host.ts";
@@ -37,7 +38,7 @@ function hollowHost(nodeName: string, dataDir: string, random: SeededRandom): Se
   const files = new SimPodFiles();
   return {
     ...real,
-    version: "0.0.0",
+    version,
     log: real.log.with({ node: nodeName }),
     disk: new SimulatedDisk({ random }),
     containerRuntime: (clusterUid) => docker.forCluster(clusterUid),

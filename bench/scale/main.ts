@@ -32,7 +32,9 @@ const { values } = parseArgs({
   },
 });
 const count = z.coerce.number().int().positive();
-const parsed = z.object({ agents: count, pods: count, rate: count, store: z.enum(["embedded", "etcd"]) }).safeParse(values);
+const parsed = z
+  .object({ agents: count, pods: count, rate: count, store: z.enum(["embedded", "etcd"]) })
+  .safeParse(values);
 if (values.help || !parsed.success) {
   if (!parsed.success) console.error(z.prettifyError(parsed.error));
   console.log(usage);

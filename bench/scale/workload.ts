@@ -32,7 +32,8 @@ async function createApplication(client: Client, index: number, pods: number): P
     metadata,
     spec: { replicas: pods, selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
   });
-  if (index % 2 === 0) await client.create(serviceKind, { metadata, spec: { selector: labels, ports: [{ port: 80 }] } });
+  if (index % 2 === 0)
+    await client.create(serviceKind, { metadata, spec: { selector: labels, ports: [{ port: 80 }] } });
 }
 
 /** Resolves with each pod's time from the first request for its application until a watch shows it Ready. */
@@ -94,7 +95,9 @@ export async function timeRequests(clients: readonly Client[], signal: AbortSign
     await Promise.all(sent);
   };
   await Promise.all([
-    every(100, writes, (client, count) => client.create(configMapKind, { metadata: { namespace, name: `w-${count}` } })),
+    every(100, writes, (client, count) =>
+      client.create(configMapKind, { metadata: { namespace, name: `w-${count}` } }),
+    ),
     every(100, reads, (client) => client.get(nodeKind, { name: "agent-0" })),
     every(3000, lists, (client) => client.list(podKind)),
   ]);

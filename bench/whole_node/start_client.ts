@@ -18,7 +18,9 @@ const [path = "", image = "", count = ""] = process.argv.slice(2);
 const { clusters, users } = Kubeconfig.parse(parse(readFileSync(path, "utf8")));
 const connection = { server: clusters[0].cluster.server, token: users[0].user.token };
 // The namespace contains nothing but the benchmark's own server.
-const client = new Client(httpTransport({ http: clusterHttpClient(), ...connection, tls: { insecureSkipVerify: true } }));
+const client = new Client(
+  httpTransport({ http: clusterHttpClient(), ...connection, tls: { insecureSkipVerify: true } }),
+);
 const namespace = "default";
 const pods = Number(count);
 

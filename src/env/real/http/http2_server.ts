@@ -13,7 +13,14 @@ import { errorCode } from "../../../protocols/http2/frames.ts";
 import { encodeHeaders } from "../../../protocols/http2/hpack.ts";
 import { connectionHeaders, type RequestHead, readRequestHead } from "../../../protocols/http2/request_head.ts";
 import { afterTick, SocketDuplex } from "../../../protocols/http2/socket_duplex.ts";
-import { addHeader, type HttpHandler, notifyWritten, type Peer, setReceivedBody, setResponseAborter } from "../../http.ts";
+import {
+  addHeader,
+  type HttpHandler,
+  notifyWritten,
+  type Peer,
+  setReceivedBody,
+  setResponseAborter,
+} from "../../http.ts";
 import { describeError, type Log } from "../../log.ts";
 import { realClock } from "../clock.ts";
 import { fitsInOneWrite, handleRequest, loggedPath, urlOf, writeChunkBytes, yieldBetweenChunks } from "./messages.ts";
