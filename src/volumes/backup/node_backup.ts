@@ -51,11 +51,13 @@ export class NodeBackup {
 
   backUp(request: BackupRequest, { signal, report }: OperationContext<BackupProgress>): Promise<ItemResult[]> {
     return this.#withRepository(request.repository, signal, async (repository) => {
-      await repository.unlock().catch((error: unknown) => {
+      // Each restic command takes half a second to derive its key, so this one also finds a missing repository.
+      const found = await repository.snapshots([formatTag, "kind=volume"]).catch(async (error: unknown) => {
         if (!(error instanceof ResticError && error.code === "NoRepository")) throw error;
-        return repository.init();
+        await repository.init();
+        return [];
       });
-      const earlier = labelSnapshots(await repository.snapshots([formatTag, "kind=volume"]));
+      const earlier = labelSnapshots(found);
       const parents = new Map(
         earlier.flatMap(({ id, label }) => (label.kind === "volume" ? [[label.volume, id]] : [])),
       );

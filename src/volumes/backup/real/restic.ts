@@ -93,6 +93,8 @@ type Invocation = Partial<Pick<ResticCommand, "cwd" | "input" | "signal" | "onIn
 class OpenRepository implements ResticRepository {
   readonly #connection: Connection;
   #version: Promise<string> | undefined;
+  /** True once a backup has succeeded, which shows that no stale lock is in the way. */
+  #hasBackedUp = false;
 
   constructor(connection: Connection) {
     this.#connection = connection;
@@ -162,7 +164,9 @@ class OpenRepository implements ResticRepository {
     return this.#backUp([...excludes, "--", `./${basename(directory)}`], { cwd: dirname(directory) }, options);
   }
 
-  backUpStream(fileName: string, input: AsyncIterable<Uint8Array>, options: BackupOptions): Promise<BackupSummary> {
+  async backUpStream(fileName: string, input: AsyncIterable<Uint8Array>, options: BackupOptions) {
+    // The input cannot be read twice, so stale locks are cleared first rather than after a failed attempt.
+    if (!this.#hasBackedUp) await this.unlock();
     return this.#backUp(["--stdin", `--stdin-filename=${fileName}`], { input }, options);
   }
 
@@ -194,6 +198,7 @@ class OpenRepository implements ResticRepository {
       summary = Summary.safeParse(message).data ?? summary;
     });
     if (summary === undefined) throw new ResticError("Failed", "restic backup did not report a snapshot");
+    this.#hasBackedUp = true;
     const { snapshot_id: snapshotId, total_bytes_processed: totalBytes, data_added: addedBytes } = summary;
     return { snapshotId, totalBytes, addedBytes, unreadable };
   }
