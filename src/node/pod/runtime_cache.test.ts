@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { sleep } from "../../env/clock.ts";
 import { simulate } from "../../sim/simulation.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import { RuntimeCache } from "./runtime_cache.ts";
@@ -79,5 +80,32 @@ test("an engine at rest is seldom asked for its list, and one that hangs or keep
     await clock.advance(35_000);
     isThere = false;
     await clock.runUntil(() => !isReachable, 30_000);
+  });
+});
+
+test("the events of a start share the worker's list, and cause one if no worker lists", async () => {
+  await simulate(1, async ({ clock, log, signal }) => {
+    let lists = 0;
+    const list = async () => {
+      lists++;
+      return { sandboxes: [], containers: [container("running")] };
+    };
+    async function* events() {
+      for (const pauseMs of [1000, 100, 2000]) {
+        await sleep(clock, pauseMs);
+        yield { type: "started", podUid: pod.uid, containerId: "c1" } as const;
+      }
+      await sleep(clock, 60_000, signal);
+    }
+    const runtime = { list, events, ping: async () => undefined };
+    const observed = new RuntimeCache({ runtime, clock, log, changed() {}, availability() {} });
+    observed.run(signal);
+    await clock.advance(1200);
+    const before = lists;
+    await observed.refresh();
+    await clock.advance(1500);
+    expect([before, lists]).toEqual([1, 2]);
+    await clock.advance(1500);
+    expect(lists).toBe(3);
   });
 });

@@ -2,7 +2,7 @@
  * One cached list of the runtime's containers, shared by all pod workers. It is refreshed after runtime events, which
  * are coalesced, and periodically.
  */
-import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
+import { type Clock, nextAlignedTick, sleep, type Timer } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { PodIdentity } from "../container/names.ts";
 import type { ContainerRuntime, ObservedContainer, ObservedSandbox } from "../container/runtime.ts";
@@ -30,12 +30,16 @@ const pollMs = 30_000;
 /** A list of a full node is half a megabyte. While lists tell nothing new, the polls between them only ask whether the engine is there. */
 const listAtRestMs = 120_000;
 const retryMs = 1000;
+/** A worker lists after it has started or removed containers. The events of those steps wait this long for that list. */
+const ownEventMs = 500;
 
 export class RuntimeCache {
   readonly #options: RuntimeCacheOptions;
   #entries = new Map<string, Entry>();
   #listing: Promise<void> | undefined;
   #next: Promise<void> | undefined;
+  /** Pending while an event has arrived and no list has begun since. */
+  #deferred: Timer | undefined;
   #reachable: boolean | undefined;
   /** When the last list came, if it had nothing new. */
   #unchangedMs: number | undefined;
@@ -96,6 +100,7 @@ export class RuntimeCache {
   async #list(): Promise<void> {
     const { runtime, changed, clock } = this.#options;
     this.#unchangedMs = undefined;
+    this.#cancelDeferred();
     let listed: Listed;
     try {
       listed = await runtime.list();
@@ -124,14 +129,22 @@ export class RuntimeCache {
   /** Follows the engine until `signal` is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     await Promise.all([this.#followEvents(signal), this.#poll(signal)]);
+    this.#cancelDeferred();
+  }
+
+  #cancelDeferred(): void {
+    this.#deferred?.cancel();
+    this.#deferred = undefined;
   }
 
   async #followEvents(signal: AbortSignal): Promise<void> {
-    const { runtime, log } = this.#options;
+    const { runtime, clock, log } = this.#options;
+    const refresh = () => void this.refresh().catch(() => undefined);
     try {
       for await (const { type, containerId } of runtime.events(signal)) {
         if (type === "died" && containerId !== undefined) this.#afterDeath(containerId, signal);
-        else this.refresh().catch(() => undefined);
+        else if (type === "started" || type === "removed") this.#deferred ??= clock.schedule(ownEventMs, refresh);
+        else refresh();
       }
     } catch (error) {
       if (!signal.aborted)

@@ -194,6 +194,8 @@ export class PodWorker {
         failures = 0;
       } catch (error) {
         if (signal.aborted) break;
+        // The pass did not list what it had started or removed before it failed.
+        this.#context.observed.refresh().catch(() => undefined);
         againMs = backoffDelayMs(failures++, firstPauseMs, longestPauseMs);
         this.#podContext.log.warn("cannot sync a pod; retrying", {
           error: describeError(error),
@@ -300,10 +302,8 @@ export class PodWorker {
       this.#podContext.forget(id);
     }
     againMs = soonest(againMs, await this.#resizes.apply(pod, plan.resize));
-    await this.#look(
-      signal,
-      plan.kill.length + plan.start.length + plan.removeContainers.length + plan.removeSandboxes.length > 0,
-    );
+    const steps = [plan.kill, plan.start, plan.discard, plan.removeContainers, plan.removeSandboxes];
+    await this.#look(signal, plan.createSandbox !== undefined || steps.some(({ length }) => length > 0));
     return againMs;
   }
 

@@ -31,6 +31,14 @@ test("items of a built-in kind leave out what their list says", async () => {
   expect(Buffer.concat(chunks)).toEqual(Buffer.from(short));
 });
 
+test("items whose kinds have different lengths lose exactly their kind, in every chunk", async () => {
+  const { items, ...rest } = listOf(1000);
+  const kinds = ["ConfigMap", "ConfigMap", "Pod", undefined];
+  const named = items.map((item, at) => (kinds[at % 4] ? { ...item, kind: kinds[at % 4], apiVersion: "v1" } : item));
+  const stream = listStream({ ...rest, items: named }, createJsonBytes(), { namesKinds: false });
+  expect(await new Response(stream).json()).toEqual({ ...rest, items });
+});
+
 test("pages that follow continue the list, also an empty one", async () => {
   const { items, ...rest } = listOf(700);
   const more = async function* () {

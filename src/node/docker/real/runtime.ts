@@ -90,6 +90,8 @@ class DockerRuntime implements ContainerRuntime {
   readonly #namespaces = new Map<string, SandboxNamespaces>();
   /** Containers that were made here and never told to start: the list alone says all that there is to know. */
   readonly #unstarted = new Set<string>();
+  /** Containers whose start is in flight. Docker would make an inspection, and so every pod's list, wait for it. */
+  readonly #starting = new Set<string>();
 
   constructor(options: DockerOptions) {
     const { dockerHost, clock } = options;
@@ -280,6 +282,7 @@ class DockerRuntime implements ContainerRuntime {
         "StartFailed",
         `Cannot start the sandbox ${sandboxId}: it exited immediately (${inspected?.State.Error || "no reason given"})`,
       );
+    if (inspected?.State.Status === "running") this.#inspected.set(`${sandboxId} running`, inspected);
     const limits = inspected?.Config.Labels[labels.podLimits];
     const parent = inspected?.HostConfig.CgroupParent ?? "";
     // Without limits this only checks that the host's cgroups are visible, which the reservations need too.
@@ -378,6 +381,7 @@ class DockerRuntime implements ContainerRuntime {
 
   async startContainer(containerId: string): Promise<void> {
     this.#unstarted.delete(containerId);
+    this.#starting.add(containerId);
     try {
       await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: longMs });
     } catch (error) {
@@ -386,6 +390,8 @@ class DockerRuntime implements ContainerRuntime {
       if (statusOf(error) === 404 && /no such container/i.test(describeError(error)))
         throw dockerError(`start the container ${containerId}`, error);
       throw dockerError(`start the container ${containerId}`, error, "start");
+    } finally {
+      this.#starting.delete(containerId);
     }
   }
 
@@ -496,7 +502,7 @@ class DockerRuntime implements ContainerRuntime {
   #inspectCreated(summary: Summary): Promise<Inspected | undefined> {
     const { Id: id } = summary;
     const told = inspectedFrom(summary);
-    if (this.#unanswered.has(id)) return Promise.resolve(told);
+    if (this.#starting.has(id) || this.#unanswered.has(id)) return Promise.resolve(told);
     const answered = new AbortController();
     const asked = this.#inspect(id).finally(() => {
       answered.abort();
