@@ -51,7 +51,7 @@ import { ObjectCache } from "./pod/object_cache.ts";
 import { reportedAllocation } from "./pod/resize.ts";
 import { ResourceAllocations } from "./pod/resource_allocations.ts";
 import { RuntimeCache } from "./pod/runtime_cache.ts";
-import { StartQueue } from "./pod/start_queue.ts";
+import { concurrentStarts, StartQueue } from "./pod/start_queue.ts";
 import type { PodStatusReporter } from "./pod/status_writer.ts";
 import { PodWorker } from "./pod/worker.ts";
 import type { WorkerContext } from "./pod/worker_context.ts";
@@ -268,7 +268,7 @@ class NodeKubelet implements Kubelet {
       allocations,
       recent: new ObjectCache(options.client, clock),
       settings,
-      startQueue: new StartQueue(clock, hostInfo.cpus),
+      startQueue: new StartQueue(clock, concurrentStarts(hostInfo.cpus)),
       nodeIp,
       allocatable: allocatableOf(hostInfo, settings),
       dns: {

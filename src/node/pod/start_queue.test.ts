@@ -4,7 +4,7 @@ import { StartQueue } from "./start_queue.ts";
 
 test("so many steps run at once, and a pod that has begun goes on before the next one begins", async () => {
   const clock = new VirtualClock();
-  const startQueue = new StartQueue(clock, 1);
+  const startQueue = new StartQueue(clock, 2);
   const order: string[] = [];
   const step = (pod: string, name: string) => async () => {
     order.push(`${pod} ${name}`);
@@ -30,7 +30,7 @@ test("so many steps run at once, and a pod that has begun goes on before the nex
 
 test("a step that hangs keeps its turn for a while only, and one that fails gives it back", async () => {
   const clock = new VirtualClock();
-  const startQueue = new StartQueue(clock, 0);
+  const startQueue = new StartQueue(clock, 1);
   void startQueue.take(startQueue.newTicket(), () => new Promise(() => undefined));
   const failing = startQueue.take(startQueue.newTicket(), () => Promise.reject(new Error("no")));
   const last = startQueue.take(startQueue.newTicket(), async () => "done");

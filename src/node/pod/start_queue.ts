@@ -8,6 +8,9 @@ import type { Clock } from "../../env/clock.ts";
 /** A start that hangs (a mount of a server that is away) must not stand in the way of others. */
 const slotTimeoutMs = 10_000;
 
+/** Docker also waits for the disk and the kernel during a start, so one step for each CPU would leave CPUs idle. */
+export const concurrentStarts = (cpus: number) => 2 * cpus + 2;
+
 export class StartQueue {
   readonly #clock: Clock;
   readonly #most: number;
@@ -16,10 +19,9 @@ export class StartQueue {
   /** Who came first is the first again with its next step. */
   readonly #waiting: { readonly ticket: number; readonly begin: () => void }[] = [];
 
-  constructor(clock: Clock, cpus: number) {
+  constructor(clock: Clock, concurrency: number) {
     this.#clock = clock;
-    // One more, for the engine also waits for its disk.
-    this.#most = cpus + 1;
+    this.#most = concurrency;
   }
 
   /** A pod's place in the queue, for all its steps. */
