@@ -42,8 +42,14 @@ export class ObservedDns {
   #last: ClusterRecords | undefined;
   /** Of the last ones, all but the Services. */
   #rest = "";
+  /** A namespace, a node or a ConfigMap has changed since the last records were made. */
+  #isStale = true;
 
-  constructor(options: DnsOptions, changed: () => void) {
+  constructor(options: DnsOptions, notify: () => void) {
+    const changed = () => {
+      this.#isStale = true;
+      notify();
+    };
     const { namespaces, nodes, configMaps } = options;
     this.#options = options;
     this.synced = Promise.all([namespaces.synced, nodes.synced, ...configMaps.map(({ synced }) => synced)]);
@@ -65,10 +71,17 @@ export class ObservedDns {
   /** `ofNode` are addresses of this node where it answers too. The same object as before when nothing has changed. */
   current(services: readonly NamedService[], ofNode: readonly string[]): ClusterRecords {
     const { domain, address, namespaces, nodes, forwards } = this.#options;
+    const addresses = [address, ...ofNode];
+    // Nearly every change is one of endpoints, and must not cost more in a cluster with many nodes.
+    if (!this.#isStale && this.#last?.addresses.join() === addresses.join()) {
+      if (this.#last.services !== services) this.#last = { ...this.#last, services };
+      return this.#last;
+    }
+    this.#isStale = false;
     const { hosts, aliases, rules } = this.#given;
     const names: ClusterRecords = {
       domain,
-      addresses: [address, ...ofNode],
+      addresses,
       namespaces: namespaces.list().map(({ metadata }) => metadata.name),
       services,
       hosts: [...hosts, ...nodes.list().flatMap((node) => nodeHost(node) ?? [])],

@@ -19,16 +19,29 @@ export function isHeadless(service: ObservedService): boolean {
   return service.spec.clusterIP === "None";
 }
 
+/** Indexes pods by each label, and Services by one label of their selector, which all of their pods have. */
+const byLabel = "label";
+
+function labelKeys(namespace: string | undefined, labels: Readonly<Record<string, string>> | undefined): string[] {
+  return Object.entries(labels ?? {}).map(([name, value]) => `${namespace}/${name}=${value}`);
+}
+
+const podKeys = ({ metadata }: ObservedPod) => labelKeys(metadata.namespace, metadata.labels);
+const serviceKeys = ({ metadata, spec }: ObservedService) => labelKeys(metadata.namespace, spec.selector).slice(0, 1);
+
+/** In the order of their names, and none if the Service has no selector. Call `queueServicesOfPods` first. */
 export function podsOf(service: ObservedService, pods: Informer<Pod>): ObservedPod[] {
-  return pods
-    .list(service.metadata.namespace ?? "")
+  return serviceKeys(service)
+    .flatMap((key) => pods.byIndex(byLabel, key))
     .filter((pod) => matchesMap(service.spec.selector, pod.metadata.labels));
 }
 
 /** Queues every Service whose endpoints a change of a pod may touch. */
 export function queueServicesOfPods(pods: Informer<Pod>, services: Informer<Service>, queue: WorkQueue): void {
+  pods.addIndex(byLabel, podKeys);
+  services.addIndex(byLabel, serviceKeys);
   const enqueue = (pod: ObservedPod) => {
-    for (const service of services.list(pod.metadata.namespace ?? ""))
+    for (const service of podKeys(pod).flatMap((key) => services.byIndex(byLabel, key)))
       if (hasManagedEndpoints(service) && matchesMap(service.spec.selector, pod.metadata.labels))
         queue.add(keyOf(service));
   };
