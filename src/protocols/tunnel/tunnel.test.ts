@@ -1,4 +1,4 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { VirtualClock } from "../../sim/clock.ts";
 import { connectionPair } from "../../sim/devices/raw_connection.ts";
 import { Tunnel, type TunnelOptions } from "./tunnel.ts";
@@ -32,6 +32,19 @@ test("either side opens streams, which deliver far more than one window in order
     void stream.write(sent).then(() => stream.end());
     expect(await now(stream.replied)).toEqual({ hello: 1 });
     expect((await now(readAll(stream))).equals(sent)).toBe(true);
+  }
+});
+
+test("a short request is one write with its end, and a long one still arrives complete", async () => {
+  const { dialer, raw, now } = connect(echo);
+  const writes = spyOn(raw, "write");
+  for (const length of [0, 100, 3_000_000]) {
+    writes.mockClear();
+    const sent = Buffer.alloc(length, 7);
+    const stream = dialer.open("request");
+    const [, received] = await now(Promise.all([stream.writeLast(sent), readAll(stream)]));
+    expect(received.equals(sent)).toBe(true);
+    expect(writes.mock.calls.length === 1).toBe(length <= 100);
   }
 });
 

@@ -80,6 +80,15 @@ export class TunnelStream {
     }
   }
 
+  /** Writes the bytes and half-closes. A short message and its end share one write to the connection. */
+  async writeLast(bytes: Uint8Array): Promise<void> {
+    const isSentAtOnce = bytes.length <= Math.min(chunkBytes, this.#sendable);
+    const written = this.write(bytes);
+    if (!isSentAtOnce) await written;
+    this.end();
+    await written;
+  }
+
   /** Half-close. */
   end(): void {
     if (this.#hasEnded || this.signal.aborted) return;

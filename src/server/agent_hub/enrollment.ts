@@ -40,6 +40,8 @@ export function isAgent({ certificate }: Peer): boolean {
 /** Methods reject with StatusError or StoreError. */
 export class Enrollment {
   readonly #options: EnrollmentOptions;
+  /** The pod CIDRs of joins in flight. Without it, agents that join at once would all compete for the lowest one. */
+  readonly #claiming = new Set<string>();
 
   constructor(options: EnrollmentOptions) {
     this.#options = options;
@@ -97,16 +99,21 @@ export class Enrollment {
           `delete it first: wherry delete node ${name}`,
       );
     const taken = [...nodes.flatMap(({ spec }) => spec.podCIDR ?? []), ...registry.list().map((one) => one.podCidr)];
-    const podCidr = freePodCidr(config.clusterCidr, new Set(taken));
+    const podCidr = freePodCidr(config.clusterCidr, new Set([...taken, ...this.#claiming]));
     if (podCidr === undefined)
       throw conflict(`no free pod subnet is left in ${config.clusterCidr}: remove a node, and delete its Node`);
     const [id, joinedAt] = [nameSuffix(random, 20), rfc3339(clock.now())];
     const record: AgentRecord = { version: 1, name, id, publicKeyPem, podCidr, ingress, joinedAt };
+    this.#claiming.add(podCidr);
+    return this.#add(record).finally(() => this.#claiming.delete(podCidr));
+  }
+
+  async #add(record: AgentRecord) {
     // Before the write, so that an unusable key does not take the name.
     const certificatePem = await this.certificateOf(record).catch((cause: unknown) => {
       throw badRequest("publicKeyPem is not a usable public key", cause);
     });
-    return (await registry.add(record)) ? { record, certificatePem } : undefined;
+    return (await this.#options.registry.add(record)) ? { record, certificatePem } : undefined;
   }
 
   certificateOf({ name, id, publicKeyPem }: AgentRecord): Promise<string> {

@@ -21,6 +21,8 @@ const Reply = z.object({ status: z.int().min(200).max(599), headers: HeaderList 
 
 /** Above the API's own limit, so that the API reports a body that is too large. */
 const maxRequestBytes = 4 * 1024 * 1024;
+/** A response up to this length is sent in one write, with its status and its end. */
+const shortResponseBytes = 64 * 1024;
 const emptyStatuses: ReadonlySet<number> = new Set([204, 205, 304]);
 
 export type TunnelRequestInit = Pick<RequestInit, "method" | "headers" | "body" | "signal">;
@@ -43,7 +45,7 @@ export async function fetchThrough(
   };
   signal?.addEventListener("abort", cancel);
   // A failure to write also rejects the reply.
-  stream.write(bytes).then(() => stream.end(), cancel);
+  stream.writeLast(bytes).catch(cancel);
   try {
     const reply = Reply.parse(await stream.replied);
     if (emptyStatuses.has(reply.status)) {
@@ -76,12 +78,29 @@ export async function serveHttpStream(
   }
   const body = length === 0 ? null : Buffer.concat(chunks);
   const response = await handle(new Request(origin + path, { method, headers, body, signal: stream.signal }));
+  try {
+    const isShort = Number(response.headers.get("content-length") ?? Number.POSITIVE_INFINITY) <= shortResponseBytes;
+    await (isShort ? sendWhole(response, stream) : sendStreamed(response, stream));
+  } finally {
+    notifyWritten(response);
+  }
+}
+
+const replyOf = ({ status, headers }: Response) => ({ status, headers: [...headers] });
+
+async function sendWhole(response: Response, stream: TunnelStream): Promise<void> {
+  const bytes = new Uint8Array(await response.arrayBuffer());
+  stream.reply(replyOf(response));
+  await stream.writeLast(bytes);
+}
+
+async function sendStreamed(response: Response, stream: TunnelStream): Promise<void> {
   const reader = response.body?.getReader();
   const cancel = () => void reader?.cancel().catch(() => undefined);
   stream.signal.addEventListener("abort", cancel, { once: true });
   setResponseAborter(response, () => stream.reset("the client does not read the response"));
   try {
-    stream.reply({ status: response.status, headers: [...response.headers] });
+    stream.reply(replyOf(response));
     while (reader !== undefined && !stream.signal.aborted) {
       const { done, value } = await reader.read();
       if (done) return;
@@ -89,6 +108,5 @@ export async function serveHttpStream(
     }
   } finally {
     cancel();
-    notifyWritten(response);
   }
 }
