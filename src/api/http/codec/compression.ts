@@ -6,7 +6,8 @@ const leastBytes = 128 * 1024;
 /** The answer in gzip, where the client takes that and it is long, or so long that nobody knows its length yet. */
 export function compressed(request: Request, answer: Response): Response {
   const length = answer.headers.get("content-length");
-  if (answer.body === null || (length !== null && Number(length) < leastBytes)) return answer;
+  // The length first, because reading `body` turns the bytes of a response into a stream.
+  if ((length !== null && Number(length) < leastBytes) || answer.body === null) return answer;
   if (!takesGzip(request.headers.get("accept-encoding"))) return answer;
   const headers = new Headers(answer.headers);
   headers.delete("content-length");

@@ -11,8 +11,9 @@ export function wantsPretty(url: URL): boolean {
 /** The answer in the form that its reader likes; anything but JSON as it is. */
 export async function prettyPrinted(url: URL, given: Response | Promise<Response>): Promise<Response> {
   const answer = await given;
-  const isJson = answer.headers.get("content-type") === "application/json";
-  if (!isJson || answer.body === null || !wantsPretty(url)) return answer;
+  // First, because reading `body` turns the bytes of a response into a stream.
+  if (!wantsPretty(url)) return answer;
+  if (answer.headers.get("content-type") !== "application/json" || answer.body === null) return answer;
   const headers = new Headers(answer.headers);
   const { status } = answer;
   const indenter = new JsonIndenter();

@@ -10,7 +10,7 @@ import {
   type StreamOwner,
 } from "../../../protocols/http2/connection.ts";
 import { errorCode } from "../../../protocols/http2/frames.ts";
-import { encodeHeaders } from "../../../protocols/http2/hpack.ts";
+import { encodeHeaderList, encodeHeaders } from "../../../protocols/http2/hpack.ts";
 import { connectionHeaders, type RequestHead, readRequestHead } from "../../../protocols/http2/request_head.ts";
 import { afterTick, SocketDuplex } from "../../../protocols/http2/socket_duplex.ts";
 import {
@@ -157,7 +157,7 @@ class Exchange implements StreamOwner {
 
   async #respond(response: Response): Promise<void> {
     const [http2, stream] = [this.#http2, this.#stream];
-    const headers = encodeHeaders(headersOf(response));
+    const headers = encodeHeaderList(headersOf(response));
     if (this.#head.method === "HEAD" || stream.isOver) {
       await response.body?.cancel();
       http2.answerWhole(stream, headers, noBytes);
@@ -310,10 +310,14 @@ function regularHeaders(list: HeaderList, from: number): Headers | undefined {
 
 let date = { seconds: 0, text: "" };
 
-function* headersOf(response: Response): Generator<readonly [string, string]> {
+/** Name, value, name, value. */
+function headersOf({ status, headers }: Response): string[] {
   const seconds = Math.floor(Date.now() / 1000);
   if (seconds !== date.seconds) date = { seconds, text: new Date(seconds * 1000).toUTCString() };
-  yield [":status", String(response.status)];
-  for (const header of response.headers) if (!connectionHeaders.has(header[0])) yield header;
-  if (!response.headers.has("date")) yield ["date", date.text];
+  const list = [":status", String(status)];
+  headers.forEach((value, name) => {
+    if (!connectionHeaders.has(name)) list.push(name, value);
+  });
+  if (!headers.has("date")) list.push("date", date.text);
+  return list;
 }
