@@ -145,7 +145,7 @@ export class KubernetesNode {
     if (this.#containerd !== undefined) {
       const tasks = (await this.#ctr("tasks", "ls", "-q")).split("\n").filter((id) => id !== "");
       const remove = ["-a", this.#containerd.socket, "-n", "k8s.io", "tasks", "rm", "-f", ...tasks];
-      if (tasks.length > 0) await capture("ctr", remove, { timeoutMs: startMs });
+      if (tasks.length > 0) await capture("ctr", remove, { timeoutMs: 3_600_000 });
       await this.#containerd.stop();
     }
     for (const directory of this.#cgroupRoots().filter((path) => existsSync(path))) removeCgroup(directory);

@@ -56,12 +56,14 @@ async function runPods(host: DockerInNamespace, count: number): Promise<void> {
   if (created.code !== 0) throw new Error(`Cannot create the pods on ${host.name}: ${created.stderr}`);
   const areReady = async () =>
     (await host.kubectl(["rollout", "status", "deployment/sleepers", "--timeout=45s"])).code === 0;
-  await eventually(`${count} pods on ${host.name}`, areReady, 900_000);
+  await eventually(`${count} pods on ${host.name}`, areReady, 3_600_000);
 }
 
 export async function benchWholeNode({ pods, minutes, installedDocker, json }: WholeNodeOptions): Promise<void> {
   await withBothNodes(installedDocker, async (ours, theirs) => {
-    await Promise.all([runPods(ours.host, pods), runPods(theirs.host, pods)]);
+    // One after the other, because a kubelet starts all its pods at once and would starve the other node.
+    await runPods(ours.host, pods);
+    await runPods(theirs.host, pods);
     await delay(minutes * 60_000);
     const own = measure(ours.title, ours.host);
     const other = measure(theirs.title, theirs.host);

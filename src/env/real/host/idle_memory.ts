@@ -11,8 +11,8 @@ export interface ProcessMemory {
 }
 
 const checkEveryMs = 5000;
-/** Who uses less between two checks is at rest: a node that only looks after its pods uses 20. */
-const restMs = 100;
+/** A process that uses less CPU time between two checks is at rest. An idle node uses 20, or 130 on an overloaded host. */
+const restMs = 250;
 /** How many checks a process must be at rest. A load that comes and goes keeps its compiled code; hardly any of a start's runs again. */
 const restAfterStart = 1;
 const restAfterWork = 12;
