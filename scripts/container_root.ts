@@ -23,6 +23,8 @@ const programs = [
   "du",
   "nice",
   "rm",
+  "sync",
+  "tar",
 ];
 
 function pathOf(program: string): string {

@@ -27,6 +27,7 @@ import { runPodGarbageCollector } from "./nodes/pod_gc.ts";
 import { runTaintEvictionController } from "./nodes/taint_eviction.ts";
 import { runGarbageCollector } from "./objects/garbage_collector.ts";
 import { runNamespaceController } from "./objects/namespace.ts";
+import { runResourceClaims } from "./objects/resource_claims.ts";
 import { runResourceQuotaController } from "./objects/resource_quota.ts";
 import { runAddressLeases } from "./services/address_leases.ts";
 import { runClusterDnsController } from "./services/cluster_dns.ts";
@@ -150,6 +151,7 @@ function startAllOthers(
     runAttachments(context, signal),
     runVolumeBinder(context, signal),
     runEphemeralVolumes(context, signal),
+    runResourceClaims(context, signal),
     runExpansionController(context, signal),
     runPodGarbageCollector(context, signal),
     runGarbageCollector(context, signal),

@@ -15,6 +15,8 @@ export interface PodFile {
 export interface PodFiles {
   /** Replaces the file atomically; folders above are made (mode 0755). `group` owns it when given. */
   writeFile(path: string, content: Uint8Array, mode: number, group?: number): Promise<void>;
+  /** Replaces a file that only root may read. When it resolves, the file survives a power failure. */
+  writeDurably(path: string, content: Uint8Array): Promise<void>;
   /** A symbolic link at `path`, in the place of what was there; folders above are made. */
   link(path: string, target: string): Promise<void>;
   /** Makes the folder and those above; the last one gets `mode` whatever the umask is, and `group` when given. */
@@ -26,11 +28,18 @@ export interface PodFiles {
   writeDirectory(path: string, files: readonly PodFile[], mode: number, group?: number): Promise<void>;
   /** The first `limit` bytes; undefined when there is no such file. */
   readFile(path: string, limit: number): Promise<Uint8Array | undefined>;
+  /**
+   * Reads a file below `base`, which containers may change meanwhile. Undefined if it does not exist. Rejects if a link
+   * leads out of `base`, or if it is not a regular file of at most `limit` bytes.
+   */
+  readInside(base: string, path: string, limit: number): Promise<Uint8Array | undefined>;
   /** Names in a folder; none when it does not exist. */
   list(path: string): Promise<readonly string[]>;
   kindOf(path: string): Promise<"file" | "directory" | "socket" | "characterDevice" | "blockDevice" | undefined>;
   /** A file system in memory over the folder `path`, with its mode and group, at most `sizeBytes` large; no error when it is mounted already. */
   mountMemory(path: string, sizeBytes: number | undefined): Promise<void>;
+  /** The same with huge pages. */
+  mountHugePages(path: string, pageBytes: number, sizeBytes: number): Promise<void>;
   /**
    * Mounts a file system of the network at `target`, which is made; no error when something is mounted there already. Rejects with
    * what `mount` says, or that the machine lacks the program for this type.
@@ -108,6 +117,8 @@ export interface HostInfo {
   readonly memoryBytes: number;
   /** Of the file system that holds the data directory. */
   readonly storageBytes: number;
+  /** The pool of each page size. It is part of `memoryBytes`. */
+  readonly hugePages?: readonly { readonly pageBytes: number; readonly count: number }[];
   /** The kernel confines programs by AppArmor profiles. */
   readonly hasAppArmor: boolean;
   /** Go's name: "amd64". */

@@ -21,6 +21,7 @@ import type { PodIdentity } from "./container/names.ts";
 import type { ContainerRuntime } from "./container/runtime.ts";
 import { type Csi, createCsi } from "./csi/csi.ts";
 import type { PluginLink } from "./csi/plugin_link.ts";
+import { NodeDevices } from "./devices/node_devices.ts";
 import { Eviction, type EvictionOptions } from "./eviction/eviction.ts";
 import { ImageGc } from "./eviction/image_gc.ts";
 import { PulledImages } from "./eviction/pulled_images.ts";
@@ -63,6 +64,7 @@ import { hostPathStorage } from "./volumes/host_path.ts";
 import { localStorage } from "./volumes/local_storage.ts";
 import { nfsStorage } from "./volumes/nfs_storage.ts";
 import type { StoragePlugin } from "./volumes/storage_plugin.ts";
+import { UnpackedImages } from "./volumes/unpacked_images.ts";
 
 export interface KubeletOptions {
   readonly emptyTrash?: EvictionOptions["emptyTrash"];
@@ -153,6 +155,7 @@ class NodeKubelet implements Kubelet {
   readonly #log: Log;
   readonly #directory: KubeletRoot;
   readonly #csi: Csi;
+  readonly #devices: NodeDevices;
   readonly #pods: Informer<Pod>;
   readonly #observed: RuntimeCache;
   readonly #registration: NodeRegistration;
@@ -196,7 +199,15 @@ class NodeKubelet implements Kubelet {
       markReady = resolve;
     });
     const events = new EventRecorder({ client, clock, log, component: "kubelet", host: nodeName });
-    this.#csi = createCsi({ ...options, events, directory: this.#directory });
+    const devices = new NodeDevices({
+      ...options,
+      events,
+      directory: this.#directory,
+      pods: () => this.#ownPods(),
+      changed: () => this.#registration.trigger(),
+    });
+    this.#devices = devices;
+    this.#csi = createCsi({ ...options, events, devices, directory: this.#directory });
     const { policies = noPolicyGate } = options;
     this.#repair = new NetworkRepair({ ...options, policies, log, changed: () => this.#registration.trigger() });
     this.#registration = new NodeRegistration({
@@ -217,6 +228,7 @@ class NodeKubelet implements Kubelet {
         [this.#runtimeProblem, this.#networkProblem, this.#shutdown.problem].filter((problem) => problem !== undefined),
       networkProblems: () => this.#repair.problems,
       pressures: () => this.#eviction.conditions,
+      devices: (capacity) => devices.counts(capacity),
       ready: () => markReady(),
     });
     const allocations = new ResourceAllocations();
@@ -228,6 +240,7 @@ class NodeKubelet implements Kubelet {
       settings,
       allocations,
       pressures: () => this.#eviction.conditions,
+      pluginResources: () => devices.resources,
       isEnding: () => this.#shutdown.problem !== undefined,
       pods: () => this.#ownPods(),
     };
@@ -256,6 +269,8 @@ class NodeKubelet implements Kubelet {
       puller: new ImagePuller(ownImages.follow(runtime), clock, this.images),
       files: options.files,
       storage,
+      unpackedImages: new UnpackedImages(options.files, runtime, this.#directory.images),
+      devices,
       meters,
       probeEffects: { runtime, http: options.http, dialer: options.dialer, clock, paused: options.paused },
       lastFrozenMs: options.lastFrozenMs,
@@ -333,6 +348,7 @@ class NodeKubelet implements Kubelet {
       },
     });
     this.link = new PodLink({
+      config: options,
       localUid: (uid) => this.#static.localUid(uid),
       stats: this.#stats,
       runtime,
@@ -370,6 +386,7 @@ class NodeKubelet implements Kubelet {
     await Promise.all([
       this.#observed.run(signal),
       directory.then(() => this.#csi.run(signal)),
+      directory.then(() => this.#devices.run(aborted(signal))),
       this.#stats.usage.run(signal),
       this.#eviction.run(signal),
       this.#shutdown.run(signal),
@@ -392,6 +409,7 @@ class NodeKubelet implements Kubelet {
       }
     }
     await directory;
+    await this.#devices.loaded;
     const synced = Promise.race([this.#pods.synced.then(() => true), aborted(signal).then(() => false)]);
     // Their mirrors tell how they were; but they wait for no API.
     await Promise.race([synced, sleep(this.#options.clock, mirrorsMs, signal)]);
@@ -424,12 +442,15 @@ class NodeKubelet implements Kubelet {
   async #sweep(): Promise<void> {
     for (const { uid } of this.#observed.pods()) this.#changed(uid);
     const { files } = this.#options;
+    const isGone = (uid: string) => !this.#workers.has(uid);
+    await this.#devices.release(isGone);
     try {
       for (const uid of await this.#directory.podsWithFiles(files))
         if (!this.#workers.has(uid)) {
           await this.#context.storage.tearDown({ uid, root: `${this.#directory.pods}/${uid}` });
           await this.#directory.removePod(files, uid);
         }
+      await this.#context.unpackedImages.sweep(isGone);
     } catch (error) {
       this.#log.warn("cannot remove the directories of terminated pods", { error: describeError(error) });
     }

@@ -1,24 +1,29 @@
-/** The kubelet's HTTP API, reached through nodes/proxy: health, pods, resource usage and images. */
+/** The kubelet's HTTP API, reached through nodes/proxy: health, configuration, pods, resource usage and images. */
+
 import { type Pod, podKind } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { type ConfigzSources, configz } from "./configz.ts";
 import type { ContainerRuntime } from "./container/runtime.ts";
 import type { KubeletStats } from "./metrics/kubelet_stats.ts";
 
 export interface KubeletApiSources {
   pods(): readonly Observed<Pod>[];
   readonly stats: KubeletStats;
-  readonly runtime: Pick<ContainerRuntime, "listImages">;
+  readonly runtime: Pick<ContainerRuntime, "listImages" | "version">;
+  readonly config: ConfigzSources;
 }
 
 export async function handleKubeletRequest(
   method: string,
   pathAndQuery: string,
-  { pods, stats, runtime }: KubeletApiSources,
+  { pods, stats, runtime, config }: KubeletApiSources,
 ): Promise<Response> {
   const url = new URL(pathAndQuery, "http://kubelet");
   const { pathname } = url;
   const read = method === "GET" || method === "HEAD";
   if (pathname === "/healthz" && read) return new Response("ok", { headers: { "content-type": "text/plain" } });
+  if (pathname === "/configz" && read)
+    return Response.json(configz(config, await runtime.version().catch(() => undefined)));
   if (pathname === "/pods" || pathname === "/pods/") {
     if (!read) return new Response("405: Method Not Allowed\n", { status: 405 });
     const { apiVersion } = podKind;

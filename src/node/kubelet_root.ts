@@ -15,6 +15,10 @@ export class KubeletRoot {
   readonly plugins: string;
   /** Where drivers say that they are there. */
   readonly registry: string;
+  readonly devicePlugins: string;
+  readonly podResources: string;
+  /** The contents of image volumes. */
+  readonly images: string;
   /** What the API says in volumes, Secrets among it: in memory, one file system for all pods. */
   readonly #memory: string;
   readonly #dataDir: string;
@@ -25,6 +29,9 @@ export class KubeletRoot {
     this.pods = `${this.path}/pods`;
     this.plugins = `${this.path}/plugins`;
     this.registry = `${this.path}/plugins_registry`;
+    this.devicePlugins = `${this.path}/device-plugins`;
+    this.podResources = `${this.path}/pod-resources`;
+    this.images = `${this.path}/images`;
     this.#memory = `${this.path}/memory`;
   }
 
@@ -35,7 +42,8 @@ export class KubeletRoot {
     await files.moveDirectory(`${this.#dataDir}/pods`, this.pods);
     // Secrets lie below with the modes that pods want; whoever else is on the machine must not reach them.
     await files.makeDirectory(this.pods, 0o700);
-    for (const directory of [this.plugins, this.registry]) await files.makeDirectory(directory, 0o750);
+    for (const directory of [this.plugins, this.registry, this.devicePlugins, this.podResources])
+      await files.makeDirectory(directory, 0o750);
     const shared = files.shareMounts(this.path);
     // Without that drivers cannot mount, but Secrets are still kept from the disk.
     await shared.catch(() => undefined);

@@ -22,6 +22,8 @@ export interface NodeSettings {
   /** When the node is short of something, and what goes then. */
   readonly eviction: EvictionSettings;
   readonly reserved: Reserved;
+  /** The two parts of `reserved`, for `/configz`. */
+  readonly reservedBy?: { readonly system: Reserved; readonly kube: Reserved };
   readonly maxPods: number;
   /** From `--node-label` and `--node-taint`. */
   readonly labels: Readonly<Record<string, string>>;

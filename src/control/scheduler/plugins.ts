@@ -2,6 +2,7 @@ import { imageVolumes } from "./image_volumes.ts";
 import { nodeFilters } from "./node_filters.ts";
 import type { PluginFactory, SchedulerPlugin } from "./plugin.ts";
 import { podAffinity } from "./pod_affinity.ts";
+import { resourceClaims } from "./resource_claims.ts";
 import { topologySpread } from "./topology_spread.ts";
 import { volumeBinding } from "./volume_binding.ts";
 import { volumeLimits } from "./volume_limits.ts";
@@ -21,4 +22,5 @@ export const plugins: readonly PluginFactory[] = [
   imageVolumes,
   ready(topologySpread),
   podAffinity,
+  ready(resourceClaims),
 ];

@@ -1,6 +1,6 @@
+import { isExtendedResource } from "../core/pod/resource_validation.ts";
 import { defineKind } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
-import { qualifiedNameProblems } from "../machinery/names.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { invalidValue } from "../meta/status_error.ts";
 import { type Infer, list, message, optional, required, string } from "../schema.ts";
@@ -26,16 +26,6 @@ export const DeviceClass = message("io.k8s.api.resource.v1.DeviceClass", {
   spec: required(2, DeviceClassSpec),
 });
 export type DeviceClass = Infer<typeof DeviceClass>;
-
-/** Whether pods may use this name in requests and limits as an extended resource, such as "example.com/gpu". */
-function isExtendedResource(name: string): boolean {
-  return (
-    name.includes("/") &&
-    !name.includes("kubernetes.io/") &&
-    !name.startsWith("requests.") &&
-    qualifiedNameProblems(`requests.${name}`).length === 0
-  );
-}
 
 export const deviceClassKind = defineKind<typeof DeviceClass>({
   group: "resource.k8s.io",

@@ -1,4 +1,5 @@
 /** Builds the runtime configuration of a pod's sandbox and containers. Pure. */
+
 import type { AppArmorProfile, SeccompProfile } from "../../kinds/core/pod/container.ts";
 import { dottedSysctl } from "../../kinds/core/pod/sysctl_names.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -7,6 +8,7 @@ import { integerValue, milliValue, parseQuantity } from "../../kinds/machinery/q
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { resourcesLabel } from "../pod/resize.ts";
 import { unsupportedField } from "../pod_spec/unsupported_fields.ts";
+import { hugePageLimits } from "../volumes/huge_pages.ts";
 import { appliedLabel } from "./applied_settings.ts";
 import { type AnyContainer, ConfigError, expand } from "./environment.ts";
 import type {
@@ -81,11 +83,14 @@ export function sandboxConfig(
 const quotaOf = (cpuLimit: string) => Math.max(1000, milliValue(parseQuantity(cpuLimit)) * 100);
 
 /** Of the pod as a whole (KEP-2837). */
-function podLimits({ resources }: Observed<Pod>["spec"]): Pick<SandboxConfig, "limits"> {
-  const { cpu, memory } = resources?.limits ?? {};
-  if (cpu === undefined && memory === undefined) return {};
+function podLimits(spec: Observed<Pod>["spec"]): Pick<SandboxConfig, "limits"> {
+  const { cpu, memory } = spec.resources?.limits ?? {};
+  // Docker cannot limit a container's huge pages, so the pod's cgroup has the sum.
+  const hugePages = hugePageLimits(spec);
+  if (cpu === undefined && memory === undefined && hugePages.length === 0) return {};
   return {
     limits: {
+      ...(hugePages.length === 0 ? {} : { hugePages }),
       ...(cpu === undefined ? {} : { cpuQuotaMicros: quotaOf(cpu) }),
       ...(memory === undefined ? {} : { memoryBytes: integerValue(parseQuantity(memory)) }),
     },

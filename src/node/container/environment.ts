@@ -69,6 +69,7 @@ export function expandStrict(text: string, variables: ReadonlyMap<string, string
 export function environmentOf(
   container: AnyContainer,
   sources: EnvironmentSources,
+  fileKeys: ReadonlyMap<FileKey, string> = new Map(),
 ): { readonly name: string; readonly value: string }[] {
   const result = new Map<string, string>();
   for (const service of sources.services) addService(service, result);
@@ -89,7 +90,8 @@ export function environmentOf(
   }
   for (const variable of container.env ?? []) {
     if (variable.valueFrom) {
-      const value = valueFrom(container, variable.valueFrom, sources);
+      const { fileKeyRef } = variable.valueFrom;
+      const value = fileKeyRef ? fileKeys.get(fileKeyRef) : valueFrom(container, variable.valueFrom, sources);
       if (value !== undefined) result.set(variable.name, value);
     } else result.set(variable.name, expand(variable.value ?? "", result));
   }
@@ -97,6 +99,7 @@ export function environmentOf(
 }
 
 type ValueFrom = NonNullable<NonNullable<AnyContainer["env"]>[number]["valueFrom"]>;
+export type FileKey = NonNullable<ValueFrom["fileKeyRef"]>;
 
 function valueFrom(container: AnyContainer, from: ValueFrom, sources: EnvironmentSources): string | undefined {
   const { pod } = sources;
@@ -130,8 +133,6 @@ function valueFrom(container: AnyContainer, from: ValueFrom, sources: Environmen
       throw new ConfigError(`couldn't find key ${key} in Secret ${pod.metadata.namespace}/${name}`);
     return value === undefined ? undefined : decodeBase64(value);
   }
-  if (from.fileKeyRef)
-    throw new ConfigError(`fileKeyRef (key ${from.fileKeyRef.key}) is not supported: use a ConfigMap or a Secret`);
   throw new ConfigError("an environment variable has an unsupported valueFrom source");
 }
 
@@ -192,7 +193,8 @@ export function resourceOf(
     memory: quantityOf(allocatable.memoryBytes),
     "ephemeral-storage": quantityOf(allocatable.storageBytes),
   };
-  const quantity = set !== undefined ? parseQuantity(set) : kind === "limits" ? whole[name] : quantityOf(0);
+  const unset = kind === "limits" && !name.startsWith("hugepages-") ? whole[name] : quantityOf(0);
+  const quantity = set === undefined ? unset : parseQuantity(set);
   if (quantity === undefined || (kind !== "limits" && kind !== "requests"))
     throw new ConfigError(`unsupported container resource: ${resource}`);
   const unit = divisor === undefined || divisor === "0" ? quantityOf(1) : parseQuantity(divisor);

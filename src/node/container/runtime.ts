@@ -45,6 +45,8 @@ export interface ContainerRuntime {
   imageStatus(image: string): Promise<ObservedImage | undefined>;
   /** Of an image that is present, by its ID. */
   imageAccounts(imageId: string): Promise<ImageAccounts>;
+  /** Writes the files of an image that is present into an empty directory, and syncs them to disk. */
+  unpackImage(imageId: string, directory: string, signal: AbortSignal): Promise<void>;
   pullImage(image: string, signal?: AbortSignal, login?: RegistryCredentials): Promise<void>;
   /** An archive of the image under that one of its tags, which `loadImage` of any engine of this kind reads. */
   saveImage(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
@@ -108,6 +110,7 @@ export interface SandboxConfig {
 }
 
 export interface PodLimits {
+  readonly hugePages?: readonly { readonly pageBytes: number; readonly limitBytes: number }[];
   /** Microseconds of processor time in each 100 ms. */
   readonly cpuQuotaMicros?: number;
   readonly memoryBytes?: number;
@@ -131,8 +134,10 @@ export interface ContainerConfig {
   readonly mounts: readonly Mount[];
   /** Docker volumes by name. Unlike an image's anonymous volumes, they are not removed with the container. */
   readonly namedVolumes?: readonly { readonly name: string; readonly containerPath: string }[];
-  /** Of the machine, for reading and writing. */
-  readonly devices?: readonly Pick<Mount, "hostPath" | "containerPath">[];
+  /** Device nodes of the host. `permissions` is a part of "rwm", and all of it by default. */
+  readonly devices?: readonly (Pick<Mount, "hostPath" | "containerPath"> & { readonly permissions?: string })[];
+  /** Names in the Container Device Interface, such as "nvidia.com/gpu=0". */
+  readonly cdiDevices?: readonly string[];
   readonly stdin: boolean;
   readonly stdinOnce: boolean;
   readonly tty: boolean;

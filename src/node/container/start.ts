@@ -3,16 +3,19 @@
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { withDevices } from "../devices/choice.ts";
+import type { ImageEvent } from "../images/puller.ts";
 import { type ContainerStart, instancesOf } from "../pod/actions.ts";
 import type { PodDirectory } from "../pod/directory.ts";
 import { ensurePodAddress, runtimeHandlerOf } from "../pod/runtime_class.ts";
 import { readPullCredentials } from "../pod/sources.ts";
 import type { Waiting } from "../pod/status.ts";
 import type { PodContext } from "../pod/worker_context.ts";
-import { volumeDevices, wantsRecursiveReadOnly } from "../volumes/pod_volumes.ts";
+import { type AnyVolume, imageVolumesOf, volumeDevices, wantsRecursiveReadOnly } from "../volumes/pod_volumes.ts";
 import { VolumeError } from "../volumes/volume_error.ts";
 import type { BackOff } from "./back_off.ts";
 import { containerConfig } from "./config.ts";
+import { readFileKeys } from "./env_file.ts";
 import { ConfigError, environmentOf } from "./environment.ts";
 import { hookTimeoutMs, runHook } from "./lifecycle_hook.ts";
 import { type ImageAccounts, RuntimeError } from "./runtime.ts";
@@ -101,11 +104,18 @@ export class ContainerStarts {
     const beganMs = clock.monotonicMs();
     // A server of storage that does not answer holds up the start, not the end.
     const volumes = Promise.race([this.#directory.prepare(pod, podIp), this.#podContext.givenUp]);
-    const [outcome, { volumeStorage, sources: prepared, readAtMs }] = await Promise.all([
+    const [outcome, { volumeStorage: storage, sources: prepared, readAtMs }] = await Promise.all([
       puller.ensure(identity.uid, container, event, starting, (image) => readPullCredentials(client, pod, image)),
       volumes,
     ]);
     if (!("image" in outcome)) return this.#waitFor(name, outcome.waiting, outcome.againMs);
+    const volumeStorage = new Map(storage);
+    for (const volume of imageVolumesOf(pod, container)) {
+      const path = await this.#imageVolume(pod, volume, event);
+      if (typeof path !== "string") return this.#waitFor(name, path.waiting, path.againMs);
+      volumeStorage.set(volume.name, { path, readOnly: true });
+    }
+    const devices = await context.devices.prepare(pod, container);
     const accounts = await this.#accounts(outcome.image.id, name);
     const runtimeHandler = await runtimeHandlerOf(this.#podContext, pod);
     if (runtimeHandler !== undefined) {
@@ -118,7 +128,7 @@ export class ContainerStarts {
     const isCurrent = readAtMs >= beganMs && clock.monotonicMs() - readAtMs < sourcesMaxAgeMs;
     if (!isCurrent) await this.#directory.checkHolds(pod);
     const sources = isCurrent ? prepared : await this.#directory.reload(pod, podIp);
-    const env = environmentOf(container, sources);
+    const env = environmentOf(container, sources, await readFileKeys(context.files, container, volumeStorage));
     const mounts = await this.#directory.mounts(pod, container, attempt, volumeStorage, env, canRecurse);
     const config = containerConfig({
       pod,
@@ -137,10 +147,23 @@ export class ContainerStarts {
       processesOf: this.#target(start),
     });
     if (start.afterEndMs !== undefined) this.#backOff.repeated(name, start.afterEndMs, clock.now());
-    const id = await this.#podContext.queueStart(() => runtime.createContainer(sandboxId, config));
+    const id = await this.#podContext.queueStart(() =>
+      runtime.createContainer(sandboxId, withDevices(config, devices)),
+    );
     this.#waiting.delete(name);
     event("Normal", "Created", "Container created");
     return { start, id };
+  }
+
+  /** The volume's path, or why the container waits for the image. */
+  async #imageVolume(pod: Observed<Pod>, { name, image: source }: AnyVolume, event: ImageEvent) {
+    const { context, identity, starting } = this.#podContext;
+    const known = await context.unpackedImages.find(identity.uid, name);
+    if (known !== undefined) return known;
+    const wanted = { name, image: source?.reference, imagePullPolicy: source?.pullPolicy };
+    const logins = (image: string) => readPullCredentials(context.client, pod, image);
+    const outcome = await context.puller.ensure(identity.uid, wanted, event, starting, logins);
+    return "image" in outcome ? context.unpackedImages.setUp(identity.uid, name, outcome.image.id, starting) : outcome;
   }
 
   /** Undefined if they cannot be read: most containers can start without them. */

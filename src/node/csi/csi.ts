@@ -8,7 +8,7 @@ import type { PodFiles } from "../host.ts";
 import type { KubeletRoot } from "../kubelet_root.ts";
 import type { StoragePlugin } from "../volumes/storage_plugin.ts";
 import { Attachments } from "./attachments.ts";
-import { CsiDrivers } from "./csi_drivers.ts";
+import { CsiDrivers, type CsiDriversOptions } from "./csi_drivers.ts";
 import { CsiStorage } from "./csi_storage.ts";
 import type { PluginLink } from "./plugin_link.ts";
 import { VolumeDataFiles } from "./volume_data.ts";
@@ -22,6 +22,7 @@ export interface CsiOptions {
   readonly directory: KubeletRoot;
   readonly files: PodFiles;
   readonly plugins: PluginLink;
+  readonly devices?: CsiDriversOptions["devices"];
 }
 
 export interface Csi {

@@ -24,6 +24,10 @@ export interface CsiDriversOptions {
   readonly nodeName: string;
   readonly directory: KubeletRoot;
   readonly plugins: PluginLink;
+  /** Takes the device plugins that appear in the registry. It notices by itself when one exits. */
+  readonly devices?:
+    | { register(resource: string, socket: string, versions: readonly string[]): Promise<void> }
+    | undefined;
   /** Called in each round, when the Node is there: what else the API is to know. */
   looked(): Promise<void>;
 }
@@ -41,6 +45,7 @@ interface Registration {
   driver: CsiDriver | undefined;
   /** What the driver said of this node. */
   info: NodeInfo | undefined;
+  isDevicePlugin?: true;
   isInProgress: boolean;
   failures: number;
   /** Monotonic. */
@@ -117,7 +122,7 @@ export class CsiDrivers {
         notBeforeMs: 0,
       };
       this.#registrations.set(socket.path, registration);
-      if (registration.driver !== undefined || registration.isInProgress) continue;
+      if (registration.driver !== undefined || registration.isDevicePlugin || registration.isInProgress) continue;
       const waitMs = registration.notBeforeMs - clock.monotonicMs();
       if (waitMs > 0) pauseMs = Math.min(pauseMs, waitMs);
       else void this.#register(registration);
@@ -159,14 +164,14 @@ export class CsiDrivers {
       });
       registration.driver = driver;
       await callPlugin(registrar, pluginRegistration.notify, { pluginRegistered: true }, registrarMs);
-      this.#log.info("CSI driver registered", { driver: driver.name });
+      if (driver !== undefined) this.#log.info("CSI driver registered", { driver: driver.name });
       registration.failures = 0;
     } catch (error) {
       registration.notBeforeMs =
         clock.monotonicMs() + backoffDelayMs(registration.failures, firstRetryMs, longestRetryMs);
       // A socket that a dead side-car left behind is no news.
       const level = registration.failures++ === 0 ? "warn" : "debug";
-      this.#log[level]("cannot register a CSI driver; retrying", {
+      this.#log[level]("cannot register a plugin; retrying", {
         socket: path,
         error: describeError(error),
       });
@@ -177,24 +182,27 @@ export class CsiDrivers {
     }
   }
 
-  /** The driver that the registrar speaks for, once the API knows of it. */
-  async #meet(registration: Registration, registrar: GrpcChannel): Promise<CsiDriver> {
-    const { plugins, directory } = this.#options;
+  /** The driver that the registrar speaks for, once the API knows of it. Undefined for a device plugin. */
+  async #meet(registration: Registration, registrar: GrpcChannel): Promise<CsiDriver | undefined> {
+    const { plugins, directory, devices } = this.#options;
     const { type, name, endpoint, supportedVersions } = await callPlugin(
       registrar,
       pluginRegistration.getInfo,
       {},
       registrarMs,
     );
+    const socket = endpoint === "" ? registration.socket.path : directory.onHost(endpoint);
+    if (type === "DevicePlugin" && devices !== undefined) {
+      await devices.register(name, socket, supportedVersions);
+      registration.isDevicePlugin = true;
+      return undefined;
+    }
     if (type !== "CSIPlugin") throw new Error(`plugins of type "${type}" are not supported`);
     if (!supportedVersions.some((version) => /^v?1(\.|$)/.test(version)))
       throw new Error(
         `none of the versions specified ${JSON.stringify(supportedVersions)} are supported. err=want 1.x of the Container Storage Interface`,
       );
-    const driver = new CsiDriver(
-      name,
-      plugins.connect(endpoint === "" ? registration.socket.path : directory.onHost(endpoint)),
-    );
+    const driver = new CsiDriver(name, plugins.connect(socket));
     try {
       const info = await driver.info();
       await this.#write(() => this.#record.add(name, info));

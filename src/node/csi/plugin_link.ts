@@ -1,8 +1,8 @@
 /**
- * How the kubelet discovers and connects to the Unix sockets of CSI drivers. The real implementation is in env/real/,
- * and the simulated one is in sim/.
+ * How the kubelet discovers and connects to the Unix sockets of CSI drivers and device plugins.
+ * The real implementation is in env/real/, and the simulated one is in sim/.
  */
-import type { GrpcChannel } from "../../protocols/grpc/grpc.ts";
+import type { GrpcChannel, GrpcMethods } from "../../protocols/grpc/grpc.ts";
 
 export interface PluginSocket {
   readonly path: string;
@@ -17,4 +17,8 @@ export interface PluginLink {
   watch(directory: string, changed: () => void): () => void;
   /** Connects with the first call. Whoever opens the channel closes it. */
   connect(socket: string): GrpcChannel;
+  /** Serves gRPC on a socket, which must not exist yet. `close` never rejects. */
+  listen(socket: string, methods: GrpcMethods): Promise<{ close(): Promise<void> }>;
+  /** A missing socket is not an error. */
+  unlink(socket: string): Promise<void>;
 }

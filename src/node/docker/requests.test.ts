@@ -80,3 +80,15 @@ test("a runtime can make mounts recursively read-only if it reports so and the k
 test("a registry's rate limit is a temporary failure", () => {
   expect(pullError("a", "toomanyrequests: You have reached your limit").code).toBe("RegistryUnavailable");
 });
+
+test("a request to Docker 23 or later does not name the capabilities that the host lacks", () => {
+  const limits = { lowestOomScore: 0, missingCapabilities: ["SYS_RESOURCE"], hasIpv6: true };
+  const body = containerBody("s", namespaces, config, "c", { ...limits, knowsMissingCapabilities: true }, undefined);
+  expect(body.HostConfig).toMatchObject({ CapAdd: ["ALL"], CapDrop: [] });
+});
+
+test("CDI devices become a device request", () => {
+  const limits = { lowestOomScore: 0, missingCapabilities: [], hasIpv6: true };
+  const body = containerBody("s", namespaces, { ...config, cdiDevices: ["a.com/b=0"] }, "c", limits, undefined);
+  expect(body.HostConfig).toMatchObject({ DeviceRequests: [{ Driver: "cdi", DeviceIDs: ["a.com/b=0"] }] });
+});

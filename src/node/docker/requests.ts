@@ -29,6 +29,8 @@ export interface DockerLimits {
   readonly lowestOomScore: number;
   /** Rights of root that the machine itself does not have: "SYS_RESOURCE". */
   readonly missingCapabilities: readonly string[];
+  /** Docker 23 and later leave the missing capabilities out of "ALL", and reject a request that names them. */
+  readonly knowsMissingCapabilities?: boolean;
   /** What a privileged container gets where such a right is missing. */
   readonly devices?: readonly string[];
   /** The kernel has IPv6, so that a setting of it can be made. */
@@ -93,8 +95,8 @@ export interface SandboxNamespaces {
   readonly sharedShim?: string | undefined;
 }
 
-function deviceBody({ hostPath, containerPath }: NonNullable<ContainerConfig["devices"]>[number]) {
-  return { PathOnHost: hostPath, PathInContainer: containerPath, CgroupPermissions: "rwm" };
+function deviceBody({ hostPath, containerPath, permissions }: NonNullable<ContainerConfig["devices"]>[number]) {
+  return { PathOnHost: hostPath, PathInContainer: containerPath, CgroupPermissions: permissions || "rwm" };
 }
 
 function mountBody({ hostPath, containerPath, readOnly, recursiveReadOnly, propagation }: Mount) {
@@ -135,7 +137,7 @@ function privileges(limits: DockerLimits, devices: ContainerConfig["devices"] = 
   if (limits.missingCapabilities.length === 0) return { Privileged: true };
   return {
     CapAdd: ["ALL"],
-    CapDrop: limits.missingCapabilities,
+    CapDrop: limits.knowsMissingCapabilities ? [] : limits.missingCapabilities,
     Devices: [...(limits.devices ?? []).map((path) => ({ hostPath: path, containerPath: path })), ...devices].map(
       deviceBody,
     ),
@@ -199,6 +201,7 @@ export function containerBody(
         })),
       ],
       ...(config.devices ? { Devices: config.devices.map(deviceBody) } : {}),
+      ...(config.cdiDevices?.length ? { DeviceRequests: [{ Driver: "cdi", DeviceIDs: config.cdiDevices }] } : {}),
       ...limitsBody(resources),
       ...(namespaces.cgroupParent === undefined ? {} : { CgroupParent: namespaces.cgroupParent }),
       OomScoreAdj: Math.max(resources.oomScoreAdjust, limits.lowestOomScore),

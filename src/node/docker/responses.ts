@@ -20,6 +20,8 @@ export const Info = z.object({
   LiveRestoreEnabled: z.boolean().default(false),
   CgroupDriver: z.string().default("cgroupfs"),
   ContainerdCommit: z.object({ ID: z.string().default("") }).nullish(),
+  /** Empty unless the Container Device Interface is enabled. */
+  CDISpecDirs: z.array(z.string()).nullish(),
   DockerRootDir: z.string().default(""),
   /** "name=apparmor", "name=seccomp,profile=default", "name=selinux". */
   SecurityOptions: z.array(z.string()).nullish(),

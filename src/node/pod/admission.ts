@@ -8,7 +8,7 @@ import { podResourcesWithOverhead } from "../../kinds/core/pod/resources.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { integerValue, milliValue } from "../../kinds/machinery/quantity.ts";
+import { integerValue, milliValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { PressureCondition } from "../eviction/pressure.ts";
 import { isCritical } from "../eviction/ranking.ts";
@@ -35,6 +35,9 @@ export interface AdmissionInput {
   readonly node: Observed<Node> | undefined;
   readonly neighbours: readonly AdmittedPod[];
   readonly allocatable: Allocatable;
+  /** Bytes by resource name. */
+  readonly hugePages?: ReadonlyMap<string, number>;
+  readonly pluginResources?: readonly string[];
   /** Names and patterns that `--allowed-unsafe-sysctls` adds. */
   readonly allowedSysctls: readonly string[];
   readonly hasAppArmor: boolean;
@@ -74,12 +77,22 @@ function isRejected(pod: Observed<Pod>, pressures: readonly PressureCondition[])
   return pod.status.qosClass === "BestEffort" && !tolerates(pod.spec.tolerations ?? [], taint);
 }
 
-function shortage({ pod, neighbours, allocatable }: AdmissionInput): AdmissionRejection | undefined {
+/** Of huge pages and extended resources. As in Kubernetes, a resource that the Node does not list is not checked. */
+function capacityOf(name: string, { node, hugePages, pluginResources }: AdmissionInput): number | undefined {
+  if (name.startsWith("hugepages-")) return hugePages?.get(name) ?? 0;
+  if (!name.includes("/") || pluginResources?.includes(name)) return undefined;
+  const amount = node?.status.allocatable?.[name];
+  return amount === undefined ? undefined : integerValue(parseQuantity(amount));
+}
+
+function shortage(input: AdmissionInput): AdmissionRejection | undefined {
+  const { pod, neighbours, allocatable } = input;
   const asked = podResourcesWithOverhead(pod.spec, "requests");
-  const storageOf = (spec: DeepReadonly<PodSpec>) => {
-    const quantity = podResourcesWithOverhead(spec, "requests").get("ephemeral-storage");
+  const requestOf = (spec: DeepReadonly<PodSpec>, name: string) => {
+    const quantity = podResourcesWithOverhead(spec, "requests").get(name);
     return quantity === undefined ? 0 : integerValue(quantity);
   };
+  const storageOf = (spec: DeepReadonly<PodSpec>) => requestOf(spec, "ephemeral-storage");
   const sum = (amountOf: (one: AdmittedPod) => number) => neighbours.reduce((total, one) => total + amountOf(one), 0);
   const [cpu, memory] = [asked.get("cpu"), asked.get("memory")];
   const amounts: readonly (readonly [name: string, requested: number, used: number, capacity: number])[] = [
@@ -87,10 +100,11 @@ function shortage({ pod, neighbours, allocatable }: AdmissionInput): AdmissionRe
     ["cpu", cpu ? milliValue(cpu) : 0, sum(({ share }) => share.cpuMillis), allocatable.cpuMillis],
     ["memory", memory ? integerValue(memory) : 0, sum(({ share }) => share.memoryBytes), allocatable.memoryBytes],
     ["ephemeral-storage", storageOf(pod.spec), sum(({ spec }) => storageOf(spec)), allocatable.storageBytes],
-    // Nodes offer no huge pages, and Docker cannot limit them.
-    ...[...asked]
-      .filter(([name]) => name.startsWith("hugepages-"))
-      .map(([name, quantity]) => [name, integerValue(quantity), 0, 0] as const),
+    ...[...asked].flatMap(([name, quantity]) => {
+      const capacity = capacityOf(name, input);
+      if (capacity === undefined) return [];
+      return [[name, integerValue(quantity), sum(({ spec }) => requestOf(spec, name)), capacity] as const];
+    }),
   ];
   const short = amounts.find(([, requested, used, capacity]) => requested > 0 && requested > capacity - used);
   if (short === undefined) return undefined;

@@ -2,6 +2,7 @@
  * Admits or rejects pods on this node (admission.ts), one at a time, so that two pods are never given the same
  * resources. A pod is checked once, before anything is created for it, and then stays admitted.
  */
+
 import type { Client } from "../../client/client.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -11,6 +12,7 @@ import type { PressureCondition } from "../eviction/pressure.ts";
 import type { HostInfo } from "../host.ts";
 import type { NodeSettings } from "../node_settings.ts";
 import { isStaticPod } from "../static_pods/manifest.ts";
+import { hugePagesOf } from "../status/node_resources.ts";
 import { allocatableOf } from "../status/node_status.ts";
 import { type AdmissionRejection, admissionRejection } from "./admission.ts";
 import { podAllocation } from "./resize.ts";
@@ -24,6 +26,8 @@ export interface AdmissionOptions {
   readonly allocations: ResourceAllocations;
   /** What the node is short of. */
   pressures(): readonly PressureCondition[];
+  /** The resources of device plugins, which are checked when their devices are assigned. */
+  pluginResources(): readonly string[];
   /** The machine shuts down. */
   isEnding(): boolean;
   /** This node's pods as the API has them: what it counts as ended leaves its room, whatever is still to be cleared away here. */
@@ -77,6 +81,8 @@ export class PodAdmitter {
       node,
       neighbours,
       allocatable: allocatableOf(hostInfo, settings),
+      hugePages: hugePagesOf(hostInfo),
+      pluginResources: this.#options.pluginResources(),
       allowedSysctls: settings.allowedUnsafeSysctls,
       hasAppArmor: hostInfo.hasAppArmor,
     });

@@ -106,6 +106,8 @@ export class PodDirectory {
       files.writeFile(`${root}/etc-hosts`, encoder.encode(hosts), 0o644),
       files.writeFile(`${root}/resolv.conf`, encoder.encode(resolver.text), 0o644),
       ...mountedVolumes(pod).map(async (volume) => {
+        // Each container sets up its image volumes, because a failed pull is reported in its status.
+        if (volume.image !== undefined) return;
         const mounted = storage.holds(volume)
           ? await storage.setUp(pod, volume, root, this.#podContext.starting)
           : { path: await setUpVolume(context, root, volume, sources), readOnly: false };
@@ -185,6 +187,10 @@ export class PodDirectory {
           if (subPath === undefined) return mount;
           const name = container.volumeMounts?.[index]?.name;
           const target = `${root}/volume-subpaths/${name}/${container.name}/${index}`;
+          // Other pods share the image's files, so nothing may be created in them.
+          const isImage = pod.spec.volumes?.some((volume) => volume.name === name && volume.image !== undefined);
+          if (isImage && (await files.kindOf(`${mount.hostPath}/${subPath}`)) === undefined)
+            throw new ConfigError(`subPath "${subPath}" does not exist in the image of the volume "${name}"`);
           await files.mountInside(mount.hostPath, subPath, target).catch((cause: unknown) => {
             const where = `volumeMount "${name}" of container "${container.name}"`;
             throw new ConfigError(`failed to prepare subPath for ${where}: ${describeError(cause)}`, { cause });
@@ -244,6 +250,7 @@ export class PodDirectory {
   async release(): Promise<void> {
     const { context, root, identity } = this.#podContext;
     await context.storage.tearDown({ uid: identity.uid, root });
+    await context.unpackedImages.release(identity.uid);
     this.#prepared = undefined;
   }
 

@@ -308,7 +308,13 @@ export class PodWorker {
   }
 
   async #admit(pod: Observed<Pod>): Promise<void> {
-    const refusal = await this.#context.admission.ask(pod);
+    const { admission, devices } = this.#context;
+    const waits = (error: unknown) => {
+      this.#podContext.event("Warning", "WaitingForDevices", describeError(error));
+      throw error;
+    };
+    // Outside the admission queue, so that a slow plugin delays only its own pods.
+    const refusal = (await admission.ask(pod)) ?? (await devices.admit(pod).catch(waits));
     this.#isAdmitted = true;
     if (refusal === undefined) return;
     const { reason, message } = refusal;
@@ -481,6 +487,7 @@ export class PodWorker {
     const sandboxes = this.#podContext.observation().sandboxes.filter(({ state }) => state !== "exited");
     await stopContainers(this.#podContext, pod, graceSeconds);
     this.#prober.stop();
+    await this.#context.devices.release((uid) => uid === this.#podContext.identity.uid);
     if (sandboxes.length === 0) return;
     await this.#context.observed.refresh();
     if (pod) {

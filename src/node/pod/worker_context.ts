@@ -2,6 +2,7 @@
  * State shared by the parts of one pod's worker: the node's services, the pod's identity, its last known state, and its
  * status reporter.
  */
+
 import type { Client } from "../../client/client.ts";
 import type { EventRecorder } from "../../client/events.ts";
 import type { Clock } from "../../env/clock.ts";
@@ -12,6 +13,7 @@ import type { AnyContainer } from "../container/environment.ts";
 import type { PodIdentity } from "../container/names.ts";
 import { withRemovedContainers } from "../container/removed_containers.ts";
 import type { ContainerRuntime, ObservedContainer } from "../container/runtime.ts";
+import type { NodeDevices } from "../devices/node_devices.ts";
 import type { HostInfo, PodFiles } from "../host.ts";
 import type { ImagePuller } from "../images/puller.ts";
 import type { KubeletRoot } from "../kubelet_root.ts";
@@ -23,6 +25,7 @@ import type { PolicyGate } from "../network/policy_gate.ts";
 import type { NodeSettings } from "../node_settings.ts";
 import type { ProbeEffects } from "../probes/handlers.ts";
 import type { PodStorage } from "../volumes/pod_storage.ts";
+import type { UnpackedImages } from "../volumes/unpacked_images.ts";
 import { ephemeralContainers, type PodObservation, runningSandbox } from "./actions.ts";
 import type { PodAdmitter } from "./admitter.ts";
 import type { DnsSettings } from "./dns_files.ts";
@@ -43,6 +46,8 @@ export interface WorkerContext extends SourcesOptions {
   readonly puller: ImagePuller;
   readonly files: PodFiles;
   readonly storage: PodStorage;
+  readonly unpackedImages: UnpackedImages;
+  readonly devices: NodeDevices;
   readonly meters: KubeletMeters;
   readonly probeEffects: ProbeEffects;
   readonly lastFrozenMs?: ((podUid: string) => number | undefined) | undefined;

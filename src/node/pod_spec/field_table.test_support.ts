@@ -136,6 +136,8 @@ function container(path: string): Handling[] {
   const from = `${path}.env.valueFrom`;
   const volumes = ["v", "w"].map((name) => ({ name, emptyDir: {} }));
   const mount = { name: "v", mountPath: "/v" };
+  const fileKey = { volumeName: "v", path: "a.env", key: "ONE" };
+  const envFiles = { ...variable, volumes, [`${path}.volumeMounts`]: [mount, { name: "w", mountPath: "/w" }] };
   return [
     ...Object.entries({
       args: ["a"],
@@ -158,7 +160,8 @@ function container(path: string): Handling[] {
       ...reference(`${from}.${source}`, { key: "one" }, variable),
       ...each(`${from}.${source}`, { name: "a", key: "one" }, { key: "two" }, variable),
     ]),
-    stops(`${from}.fileKeyRef`, { key: "k", path: "p", volumeName: "v" }, /fileKeyRef .* is not supported/, variable),
+    ...each(`${from}.fileKeyRef`, fileKey, { key: "TWO", path: "b.env", volumeName: "w" }, envFiles),
+    ...each(`${from}.fileKeyRef`, { ...fileKey, key: "MISSING" }, { optional: true }, envFiles),
     ...["configMapRef", "secretRef"].flatMap((source) => reference(`${path}.envFrom.${source}`, {}, {})),
     ...each(`${path}.envFrom`, [{ configMapRef: { name: "a" } }], { prefix: "P_" }),
     ...security(`${path}.securityContext`),
@@ -241,7 +244,7 @@ function downwardFiles(path: string): Handling[] {
 }
 
 const unsupportedVolumes = `awsElasticBlockStore azureDisk azureFile cephfs cinder fc flexVolume flocker
-  gcePersistentDisk gitRepo glusterfs image iscsi photonPersistentDisk portworxVolume quobyte rbd scaleIO storageos
+  gcePersistentDisk gitRepo glusterfs iscsi photonPersistentDisk portworxVolume quobyte rbd scaleIO storageos
   vsphereVolume`.split(/\s+/);
 
 const projected = "volumes.projected.sources";
@@ -270,6 +273,7 @@ const volumes: Handling[] = [
   ),
   ...each("volumes.emptyDir", {}, { medium: "Memory" }, mounted),
   ...each("volumes.emptyDir", { medium: "Memory" }, { sizeLimit: "1Mi" }, mounted),
+  ...each("volumes.image", { reference: "pulled" }, { reference: "nginx", pullPolicy: "Always" }, mounted),
   ...each("volumes.hostPath", { path: "/srv/new" }, { path: "/srv/a", type: "FileOrCreate" }, mounted),
   ...each("volumes.nfs", { server: "s", path: "/" }, { server: "t", path: "/p", readOnly: true }, mounted),
   elsewhere("volumes.csi", "node/csi"),

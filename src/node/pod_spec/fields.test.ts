@@ -115,14 +115,18 @@ test("each field that is left to another component is used in that component", (
 });
 
 test.each([
-  ["huge pages", { "containers.resources.requests": { "hugepages-2Mi": "2Mi" } }, /OutOfhugepages-2Mi/],
   [
-    "an emptyDir in huge pages",
+    "more huge pages than the node has",
+    { "containers.resources.requests": { "hugepages-2Mi": "2Mi" } },
+    /OutOfhugepages-2Mi/,
+  ],
+  [
+    "an emptyDir in huge pages without requesting any",
     {
       volumes: [{ name: "v", emptyDir: { medium: "HugePages" } }],
       "containers.volumeMounts": [{ name: "v", mountPath: "/v" }],
     },
-    /medium "HugePages" is not supported/,
+    /no resource request for huge pages/,
   ],
   ["a RuntimeClass that does not exist", { runtimeClassName: "gone" }, /RuntimeClass "gone" not found/],
 ] satisfies [string, Settings, RegExp][])("a pod that asks for %s does not start", async (_, settings, reason) => {

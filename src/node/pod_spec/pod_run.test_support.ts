@@ -72,6 +72,8 @@ export async function runPod(spec: PodSpec): Promise<PodRun> {
   record(node, "fetch");
   await createFixtures(node);
   node.start();
+  // As if an init container had written a.env and b.env to each volume.
+  node.files.readInside = async (base, path) => Buffer.from(`ONE='1 ${base}/${path}'\nTWO='2'\n`);
   await node.createPod("p", spec);
   const containers = new Map<string, ContainerConfig>();
   let started = false;

@@ -10,7 +10,7 @@ export function unsupportedField(spec: DeepReadonly<PodSpec>): string | undefine
   if (spec.resourceClaims?.length)
     return (
       `spec.resourceClaims (${spec.resourceClaims.map(({ name }) => name).join(", ")}) is not supported: Wherry has ` +
-      "no dynamic resource allocation. Remove the claims, and mount the device with a hostPath volume"
+      "no dynamic resource allocation. Remove the claims, and use a device plugin or a hostPath volume"
     );
   if (spec.workloadRef !== undefined)
     return `spec.workloadRef (${spec.workloadRef.name}) is not supported: Wherry has no gang scheduling. Remove it`;

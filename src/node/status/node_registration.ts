@@ -2,6 +2,7 @@
  * Registers the Node, and keeps its status and its Lease up to date. Writes are infrequent, but important changes are
  * written immediately.
  */
+
 import type { Client } from "../../client/client.ts";
 import type { EventRecorder } from "../../client/events.ts";
 import { type Clock, nextAlignedTick, rfc3339Micro, sleep } from "../../env/clock.ts";
@@ -15,6 +16,7 @@ import type { PressureCondition } from "../eviction/pressure.ts";
 import type { HostInfo } from "../host.ts";
 import type { NodeSettings } from "../node_settings.ts";
 import { declaredMetadata } from "./declared_metadata.ts";
+import { type DeviceCounts, statusPatch } from "./node_resources.ts";
 import { differs, networkProblem, nodeLabels, nodeStatus } from "./node_status.ts";
 
 export interface RegistrationOptions {
@@ -36,6 +38,8 @@ export interface RegistrationOptions {
   /** What is wrong with its network though it runs pods. */
   networkProblems(): readonly string[];
   readonly settings: NodeSettings;
+  /** Given the capacity that the Node has now. */
+  devices?(capacity: Readonly<Record<string, string>>): Promise<DeviceCounts>;
   /** What the node is short of. */
   pressures(): readonly PressureCondition[];
   /** The API says that the node is Ready, and nothing keeps pods away from it. */
@@ -186,6 +190,7 @@ export class NodeRegistration {
         networkProblems: this.#options.networkProblems(),
         settings: this.#options.settings,
         pressures: this.#options.pressures(),
+        devices: await this.#options.devices?.(before.capacity ?? {}),
         nowMs: clock.now(),
       },
       before,
@@ -207,7 +212,7 @@ export class NodeRegistration {
       nodeKind,
       { name: nodeName },
       "application/merge-patch+json",
-      { status },
+      { status: statusPatch(before, status) },
       { subresource: "status" },
     );
     return { node: written, before: node, wrote: true };

@@ -1,4 +1,5 @@
 /** Computes the Node's status. Pure. The messages match Kubernetes'. */
+
 import { rfc3339 } from "../../env/clock.ts";
 import type { NodeCondition, NodeStatus } from "../../kinds/core/node.ts";
 import { canonicalQuantity } from "../../kinds/machinery/quantity.ts";
@@ -8,6 +9,7 @@ import type { PressureCondition } from "../eviction/pressure.ts";
 import { amountOf, type Signal } from "../eviction/thresholds.ts";
 import type { HostInfo } from "../host.ts";
 import type { NodeSettings } from "../node_settings.ts";
+import { type DeviceCounts, hugePagesOf, withExtendedResources } from "./node_resources.ts";
 
 export interface NodeStatusInput {
   readonly hostInfo: HostInfo;
@@ -25,6 +27,7 @@ export interface NodeStatusInput {
   readonly settings: CapacitySettings;
   /** What the node is short of. */
   readonly pressures: readonly PressureCondition[];
+  readonly devices?: DeviceCounts | undefined;
   readonly nowMs: number;
 }
 
@@ -41,16 +44,17 @@ export interface Allocatable {
   readonly storageBytes: number;
 }
 
-/** The capacity, less the reservations and the hard eviction thresholds. */
+/** The capacity, less the reservations, huge pages and the hard eviction thresholds. */
 export function allocatableOf(hostInfo: HostInfo, { eviction, reserved, maxPods }: CapacitySettings): Allocatable {
   const above = (signal: Signal, capacity: number, withheld: number) => {
     const hard = eviction.thresholds.find((threshold) => threshold.signal === signal && threshold.graceMs === 0);
     return Math.max(0, capacity - withheld - (hard === undefined ? 0 : amountOf(hard.least, capacity)));
   };
+  const hugeBytes = [...hugePagesOf(hostInfo).values()].reduce((sum, bytes) => sum + bytes, 0);
   return {
     pods: maxPods,
     cpuMillis: Math.max(0, hostInfo.cpus * 1000 - reserved.cpuMillis),
-    memoryBytes: above("memory.available", hostInfo.memoryBytes, reserved.memoryBytes),
+    memoryBytes: above("memory.available", hostInfo.memoryBytes, reserved.memoryBytes + hugeBytes),
     storageBytes: above("nodefs.available", hostInfo.storageBytes, reserved.storageBytes),
   };
 }
@@ -129,7 +133,7 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
       features: { recursiveReadOnlyMounts: recursiveReadOnly, userNamespaces: false },
     })) ?? old.runtimeHandlers?.map((handler) => ({ ...handler }));
   const known = old.nodeInfo?.containerRuntimeVersion;
-  return {
+  const resources = {
     capacity: {
       cpu: String(hostInfo.cpus),
       "ephemeral-storage": kibibytes(hostInfo.storageBytes),
@@ -142,6 +146,9 @@ export function nodeStatus(input: NodeStatusInput, old: DeepReadonly<NodeStatus>
       memory: kibibytes(allocatable.memoryBytes),
       pods: String(allocatable.pods),
     },
+  };
+  return {
+    ...withExtendedResources(resources, hostInfo, input.devices ?? new Map(), old),
     conditions: [...own, ...[...before.values()].map((other) => ({ ...other }))],
     addresses: [
       { type: "InternalIP", address: input.nodeIp },

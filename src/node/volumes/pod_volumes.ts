@@ -1,4 +1,5 @@
 /** A pod's volumes: computes their content (pure), and creates them in the pod's directory. */
+
 import type { ConfigMap } from "../../kinds/core/config_map.ts";
 import type { Volume } from "../../kinds/core/pod/volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -18,6 +19,7 @@ import type { Mount } from "../container/runtime.ts";
 import type { PodFile } from "../host.ts";
 import { ephemeralContainers } from "../pod/actions.ts";
 import { checkHostPath, type HostPaths } from "./host_path.ts";
+import { hugePagesOfMedium } from "./huge_pages.ts";
 import type { MountedStorage } from "./pod_storage.ts";
 import { VolumeError } from "./volume_error.ts";
 
@@ -32,6 +34,10 @@ export function mountedVolumes(pod: Observed<Pod>): AnyVolume[] {
     ),
   );
   return (pod.spec.volumes ?? []).filter(({ name }) => used.has(name));
+}
+
+export function imageVolumesOf(pod: Observed<Pod>, { volumeMounts = [] }: AnyContainer): AnyVolume[] {
+  return (pod.spec.volumes ?? []).filter(({ name, image }) => image && volumeMounts.some((it) => it.name === name));
 }
 
 /** Whether the API says what is in the volume; then that may change while containers read it. */
@@ -242,10 +248,18 @@ export async function setUpVolume(
     if (volume.emptyDir) {
       const path = `${root}/volumes/kubernetes.io~empty-dir/${volume.name}`;
       const { medium, sizeLimit } = volume.emptyDir;
-      if (medium && medium !== "Memory")
-        throw new VolumeError(volume.name, `emptyDir medium "${medium}" is not supported: use "Memory", or omit it`);
+      const huge = medium?.startsWith("HugePages") ? hugePagesOfMedium(sources.pod.spec, medium) : undefined;
+      if (medium && medium !== "Memory" && huge === undefined)
+        throw new VolumeError(
+          volume.name,
+          `unknown storage medium "${medium}": use "Memory" or "HugePages", or omit it`,
+        );
       await files.makeDirectory(path, group === undefined ? 0o777 : 0o2777, group);
       if (medium === "Memory") await files.mountMemory(path, memorySize(sources, sizeLimit));
+      if (huge !== undefined) {
+        const sizeBytes = Math.min(huge.limitBytes, integerValue(parseQuantity(sizeLimit ?? "0")) || huge.limitBytes);
+        await files.mountHugePages(path, huge.pageBytes, sizeBytes);
+      }
       return path;
     }
     const content = volumeFiles(volume, sources);

@@ -1,4 +1,5 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Socket } from "node:net";
 import type { Clock } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
 
@@ -98,8 +99,14 @@ export type GrpcMethods = ReadonlyMap<string, UnaryMethod | StreamMethod>;
 
 /** What `serveGrpc` of server.ts is given. */
 export interface ServeGrpcOptions {
-  /** Port 0: any free one. `path`: a Unix socket, which must not be there yet. */
-  readonly listen: { readonly address: string; readonly port: number } | { readonly path: string };
+  /**
+   * Port 0: any free one. `path`: a Unix socket, which must not be there yet.
+   * `connections`: the caller listens, and passes each connection to `accept`.
+   */
+  readonly listen:
+    | { readonly address: string; readonly port: number }
+    | { readonly path: string }
+    | { connections(accept: (socket: Socket) => void): void };
   /** PEM. Clients must show a certificate of `clientCa`'s; TLS 1.2 or later. Undefined: plain text, for tests. */
   readonly tls: GrpcServerTls | undefined;
   readonly methods: GrpcMethods;

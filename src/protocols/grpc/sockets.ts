@@ -82,6 +82,10 @@ export class Listener {
 
   async listen(): Promise<number> {
     const { listen } = this.#options;
+    if ("connections" in listen) {
+      listen.connections((socket) => this.#server.emit("connection", socket));
+      return 0;
+    }
     const where = "path" in listen ? listen.path : `${listen.address}:${listen.port}`;
     await new Promise<void>((resolve, reject) => {
       this.#server.once("error", (cause) =>

@@ -44,8 +44,11 @@ const fields = new Map<string, keyof Reserved>([
 ]);
 
 /** Throws ConfigError. */
-export function capacitySettingsOf(values: z.infer<typeof Values>): Pick<NodeSettings, "reserved" | "maxPods"> {
+export function capacitySettingsOf(
+  values: z.infer<typeof Values>,
+): Pick<NodeSettings, "reserved" | "reservedBy" | "maxPods"> {
   const reserved = { ...defaultNodeSettings.reserved };
+  const reservedBy = { system: { ...reserved }, kube: { ...reserved } };
   for (const flag of ["system-reserved", "kube-reserved"] as const) {
     const seen = new Set<string>();
     for (const text of values[flag]) {
@@ -57,10 +60,12 @@ export function capacitySettingsOf(values: z.infer<typeof Values>): Pick<NodeSet
         throw reject("the amount must be a quantity that is not negative, such as 100m or 200Mi");
       if (seen.has(name)) throw reject(`${name} is given twice`);
       seen.add(name);
-      reserved[field] += field === "cpuMillis" ? milliValue(quantity) : integerValue(quantity);
+      const value = field === "cpuMillis" ? milliValue(quantity) : integerValue(quantity);
+      reserved[field] += value;
+      reservedBy[flag === "kube-reserved" ? "kube" : "system"][field] = value;
     }
   }
-  return { reserved, maxPods: values["max-pods"] };
+  return { reserved, ...(Object.values(reserved).some(Boolean) ? { reservedBy } : {}), maxPods: values["max-pods"] };
 }
 
 /** Throws ConfigError if a reservation leaves nothing for pods. */

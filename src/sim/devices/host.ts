@@ -38,6 +38,18 @@ export class SimPodFiles implements PodFiles {
     this.files.set(path, { content: content.slice(), mode });
   }
 
+  writeDurably(path: string, content: Uint8Array): Promise<void> {
+    return this.writeFile(path, content, 0o600);
+  }
+
+  readInside(base: string, path: string, limit: number): Promise<Uint8Array | undefined> {
+    return this.readFile(`${base}/${path}`, limit);
+  }
+
+  async mountHugePages(path: string, _pageBytes: number, _sizeBytes: number): Promise<void> {
+    this.inMemory.add(path);
+  }
+
   /** As a file that says where it leads. */
   async link(path: string, target: string): Promise<void> {
     await this.writeFile(path, new TextEncoder().encode(target), 0o777);

@@ -2,6 +2,8 @@
 import type { Clock } from "../../env/clock.ts";
 import type { PluginLink, PluginSocket } from "../../node/csi/plugin_link.ts";
 import {
+  type ClientReceiver,
+  type ClientStream,
   GrpcCallError,
   type GrpcChannel,
   GrpcError,
@@ -18,6 +20,8 @@ export class SimPlugins implements PluginLink {
   /** By path; null: the socket is there, and nobody listens. */
   readonly #served = new Map<string, { readonly id: string; methods: GrpcMethods | null }>();
   readonly #watchers = new Set<{ readonly folder: string; changed(): void }>();
+  /** Functions that break the open streams, with their sockets. */
+  readonly #streams = new Map<(error: GrpcError) => void, string>();
   #count = 0;
 
   constructor(clock: Clock) {
@@ -33,11 +37,27 @@ export class SimPlugins implements PluginLink {
   kill(path: string): void {
     const served = this.#served.get(path);
     if (served !== undefined) served.methods = null;
+    for (const [end, socket] of this.#streams)
+      if (socket === path) end(new GrpcError(grpcCodes.unavailable, "the connection was closed"));
   }
 
   remove(path: string): void {
     this.#served.delete(path);
     this.#tell(path);
+  }
+
+  async listen(path: string, methods: GrpcMethods): Promise<{ close(): Promise<void> }> {
+    this.serve(path, methods);
+    const { id } = this.#served.get(path) ?? {};
+    return {
+      close: async () => {
+        if (this.#served.get(path)?.id === id) this.remove(path);
+      },
+    };
+  }
+
+  async unlink(path: string): Promise<void> {
+    this.remove(path);
   }
 
   #tell(path: string): void {
@@ -55,13 +75,42 @@ export class SimPlugins implements PluginLink {
   }
 
   connect(socket: string): GrpcChannel {
+    const streams: ClientStream[] = [];
     return {
       unary: (path, request, options) => this.#call(socket, path, request, options?.timeoutMs),
-      stream: () => {
-        throw new Error("streams are not simulated");
+      stream: (path, receiver) => {
+        const stream = this.#stream(socket, path, receiver);
+        streams.push(stream);
+        return stream;
       },
       leave: () => undefined,
-      close: () => undefined,
+      close: () => {
+        for (const stream of streams) stream.cancel();
+      },
+    };
+  }
+
+  #stream(socket: string, path: string, receiver: ClientReceiver): ClientStream {
+    const later = (step: () => void) => void this.#clock.schedule(latencyMs, step);
+    const end = (error?: GrpcError) => {
+      if (this.#streams.delete(end)) later(() => receiver.ended(error));
+    };
+    this.#streams.set(end, socket);
+    const send = (message: Uint8Array) => {
+      if (this.#streams.has(end)) later(() => receiver.message(message));
+      return true;
+    };
+    const method = this.#served.get(socket)?.methods?.get(path);
+    const call = { header: () => undefined, queuedBytes: 0, drained: async () => undefined, send, end };
+    const server = method?.kind === "stream" ? method.open(call) : undefined;
+    if (server === undefined) end(new GrpcError(grpcCodes.unavailable, `connect unix ${socket}: refused`));
+    return {
+      send: (message) => server?.message(message),
+      halfClose: () => server?.halfClosed(),
+      cancel: () => {
+        if (this.#streams.has(end)) server?.cancelled();
+        end(new GrpcError(grpcCodes.cancelled, "cancelled"));
+      },
     };
   }
 

@@ -536,6 +536,10 @@ class SimRuntime implements ContainerRuntime {
     return this.#engine.image(image);
   }
 
+  async unpackImage(): Promise<void> {
+    await this.#engine.begin("image", 100, 500);
+  }
+
   async imageAccounts(): Promise<ImageAccounts> {
     return this.#engine.accounts;
   }

@@ -18,10 +18,11 @@ export interface NewDirectoryOptions {
 }
 
 /**
- * Opens `path` below `base`; directories that are missing are made. Each step starts at the directory that the last one has opened, so that
+ * Opens `path` below `base`; missing directories are created if `directories` is given.
+ * Each step starts at the directory that the last one has opened, so that
  * nobody can put a link in its place after it was looked at. Links that stay below `base` are followed; rejects for one that leads out.
  */
-export async function openBeneath(base: string, path: string, directories: NewDirectoryOptions): Promise<FileHandle> {
+export async function openBeneath(base: string, path: string, directories?: NewDirectoryOptions): Promise<FileHandle> {
   const opened: FileHandle[] = [await open(base, pathOnlyFlags)];
   const leaves = () => new Error(`the path ${JSON.stringify(path)} leaves the volume`);
   const parts = path.split("/");
@@ -37,7 +38,7 @@ export async function openBeneath(base: string, path: string, directories: NewDi
       const [parent] = opened.slice(-1);
       if (parent === undefined) throw leaves();
       const place = `${pathOfDescriptor(parent)}/${part}`;
-      const found = await openOrMake(place, directories);
+      const found = await (directories ? openOrMake(place, directories) : open(place, pathOnlyFlags));
       if (!(await found.stat()).isSymbolicLink()) {
         opened.push(found);
         continue;

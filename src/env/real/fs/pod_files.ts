@@ -58,6 +58,17 @@ export const realPodFiles = {
     }
   },
 
+  async writeDurably(path: string, content: Uint8Array): Promise<void> {
+    const sync = async (synced: string) => {
+      const handle = await open(synced, "r");
+      await handle.sync().finally(() => handle.close());
+    };
+    await writeFile(`${path}.new`, content, { mode: 0o600 });
+    await sync(`${path}.new`);
+    await rename(`${path}.new`, path);
+    await sync(dirname(path));
+  },
+
   async link(path: string, target: string): Promise<void> {
     const temporary = join(dirname(path), `.new.${process.pid}.${path.slice(path.lastIndexOf("/") + 1)}`);
     await makeDirectory(dirname(path));
@@ -92,6 +103,23 @@ export const realPodFiles = {
     }
   },
 
+  async readInside(base: string, path: string, limit: number): Promise<Uint8Array | undefined> {
+    const handle = await openBeneath(base, path).catch((error: unknown) => {
+      if (isMissing(error)) return undefined;
+      throw error;
+    });
+    if (handle === undefined) return undefined;
+    try {
+      const found = await handle.stat();
+      // Opening a FIFO would block, and opening a device can have effects.
+      if (!found.isFile()) throw new Error("it is not a regular file");
+      if (found.size > limit) throw new Error(`it is larger than ${limit} bytes`);
+      return await this.readFile(`/proc/self/fd/${handle.fd}`, found.size);
+    } finally {
+      await handle.close();
+    }
+  },
+
   async list(path: string): Promise<readonly string[]> {
     try {
       return (await readdir(path)).sort();
@@ -123,6 +151,13 @@ export const realPodFiles = {
     const attempt = (of: readonly string[]) => mount(["-t", "tmpfs", "-o", of.join(","), "tmpfs"], path);
     // What is kept in memory should not come to lie on the disk by way of swap; kernels before 6.4 do not know that.
     await attempt([...options, "noswap"]).catch(() => attempt(options));
+  },
+
+  async mountHugePages(path: string, pageBytes: number, sizeBytes: number): Promise<void> {
+    if (await isMountPoint(path)) return;
+    const { mode, gid } = await stat(path);
+    const options = `mode=${(mode & 0o777).toString(8)},gid=${gid},pagesize=${pageBytes},size=${sizeBytes}`;
+    await mount(["-t", "hugetlbfs", "-o", options, "nodev"], path);
   },
 
   async mountNetwork(type: "nfs", source: string, target: string, options: readonly string[]): Promise<void> {

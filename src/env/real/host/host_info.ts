@@ -1,5 +1,5 @@
 /** Reads information about the host. Implements the interface in node/host.ts. */
-import { mkdir, readFile, statfs } from "node:fs/promises";
+import { mkdir, readdir, readFile, statfs } from "node:fs/promises";
 import { arch, cpus, hostname, release, totalmem } from "node:os";
 
 async function textOf(...paths: string[]): Promise<string> {
@@ -23,6 +23,16 @@ async function resolvConf(): Promise<string> {
   return (await textOf("/run/systemd/resolve/resolv.conf")) || text;
 }
 
+async function hugePages() {
+  const directory = "/sys/kernel/mm/hugepages";
+  const names = await readdir(directory).catch(() => []);
+  const pools = names.map(async (name) => ({
+    pageBytes: Number(/^hugepages-(\d+)kB$/.exec(name)?.[1]) * 1024,
+    count: Number(await textOf(`${directory}/${name}/nr_hugepages`)),
+  }));
+  return (await Promise.all(pools)).filter(({ pageBytes }) => pageBytes > 0);
+}
+
 const goArchitecture: Readonly<Record<string, string>> = { x64: "amd64", arm64: "arm64", ia32: "386" };
 
 export async function readHostInfo(dataDir: string) {
@@ -41,6 +51,7 @@ export async function readHostInfo(dataDir: string) {
     cpus: cpus().length,
     memoryBytes: totalmem(),
     storageBytes: storage.blocks * storage.bsize,
+    hugePages: await hugePages(),
     hasAppArmor: appArmor === "Y",
     architecture: goArchitecture[arch()] ?? arch(),
     osImage: /^PRETTY_NAME="?([^"\n]*)"?$/m.exec(release_)?.[1] ?? "Linux",

@@ -1,14 +1,18 @@
-/** The Unix sockets of CSI drivers. Implements the interface in node/csi/plugin_link.ts. */
+/** The Unix sockets of CSI drivers and device plugins. Implements the interface in node/csi/plugin_link.ts. */
+
 import { watch } from "node:fs";
-import { lstat, readdir } from "node:fs/promises";
+import { lstat, readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { openChannel } from "../../../protocols/grpc/channel.ts";
-import type { GrpcChannel } from "../../../protocols/grpc/grpc.ts";
+import type { GrpcChannel, GrpcMethods } from "../../../protocols/grpc/grpc.ts";
 import type { Clock } from "../../clock.ts";
 import type { Log } from "../../log.ts";
+import { listenLazily } from "./lazy_grpc_socket.ts";
 
 /** A driver's answers are short. */
 const maxAnswerBytes = 16 << 20;
+/** Go's gRPC servers close a connection that pings more often than every five minutes. */
+const keepAliveMs = 600_000;
 
 async function socketsBelow(directory: string): Promise<{ path: string; id: string }[]> {
   const entries = await readdir(directory, { withFileTypes: true }).catch(() => []);
@@ -38,6 +42,16 @@ export function createPluginSockets({ clock, log }: { readonly clock: Clock; rea
         return () => undefined;
       }
     },
-    connect: (path: string): GrpcChannel => openChannel({ endpoints: [`unix://${path}`], maxAnswerBytes, clock, log }),
+    connect: (path: string): GrpcChannel =>
+      openChannel({
+        endpoints: [`unix://${path}`],
+        maxAnswerBytes,
+        keepAliveMs,
+        keepAliveTimeoutMs: keepAliveMs,
+        clock,
+        log,
+      }),
+    listen: (path: string, methods: GrpcMethods) => listenLazily(path, methods, clock, log),
+    unlink: (path: string) => rm(path, { force: true }),
   };
 }

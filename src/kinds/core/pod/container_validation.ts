@@ -26,7 +26,14 @@ import {
 } from "../../meta/status_error.ts";
 import type { DeepReadonly } from "../../schema.ts";
 import type { ObjectFieldSelector, ResourceFieldSelector } from "../reference.ts";
-import type { Container, ContainerPort, EnvFromSource, EnvVar, EphemeralContainer } from "./container.ts";
+import type {
+  Container,
+  ContainerPort,
+  EnvFromSource,
+  EnvVar,
+  EphemeralContainer,
+  FileKeySelector,
+} from "./container.ts";
 import { validateProbes } from "./probe_validation.ts";
 import { validateResources } from "./resource_validation.ts";
 import { validateContainerSecurity } from "./security_validation.ts";
@@ -146,7 +153,7 @@ function validateContainer(container: Any, around: ContainerValidationContext, p
       "required",
     ),
     ...validatePorts(container.ports ?? [], `${path}.ports`),
-    ...validateEnv(container.env ?? [], `${path}.env`),
+    ...validateEnv(container.env ?? [], around, `${path}.env`),
     ...validateEnvFrom(container.envFrom ?? [], `${path}.envFrom`),
     ...validateMounts(container, around, path),
     ...checkOneOf(
@@ -207,7 +214,28 @@ const envFields = [
   "status.podIPs",
 ];
 
-function validateEnv(variables: readonly DeepReadonly<EnvVar>[], path: string): Errors {
+function validateFileKeyRef(
+  { key, volumeName, path: file }: DeepReadonly<FileKeySelector>,
+  { volumes }: ContainerValidationContext,
+  path: string,
+): Errors {
+  const errors = [
+    ...requireName(envNameProblems, key, `${path}.key`),
+    ...requireName(dnsLabelProblems, volumeName, `${path}.volumeName`),
+    ...(file === "" ? [requiredValue(`${path}.path`)] : checkNoBacksteps(file, `${path}.path`)),
+  ];
+  const volume = volumes.get(volumeName);
+  if (volume === undefined) errors.push(notFoundValue(`${path}.volumeName`, volumeName));
+  else if (volume.emptyDir === undefined)
+    errors.push(invalidValue(`${path}.volumeName`, volumeName, "referenced volume must be of type emptyDir"));
+  return errors;
+}
+
+function validateEnv(
+  variables: readonly DeepReadonly<EnvVar>[],
+  around: ContainerValidationContext,
+  path: string,
+): Errors {
   const errors: Errors = [];
   for (const [index, { name, value = "", valueFrom }] of variables.entries()) {
     const at = `${path}[${index}]`;
@@ -223,6 +251,7 @@ function validateEnv(variables: readonly DeepReadonly<EnvVar>[], path: string): 
       errors.push(...checkName(dnsSubdomainProblems, reference.name ?? "", `${from}.${kind}.name`));
       errors.push(...requireName(configKeyProblems, reference.key, `${from}.${kind}.key`));
     }
+    if (fileKeyRef !== undefined) errors.push(...validateFileKeyRef(fileKeyRef, around, `${from}.fileKeyRef`));
     const sources = [fieldRef, resourceFieldRef, configMapKeyRef, secretKeyRef, fileKeyRef];
     const count = sources.filter((source) => source !== undefined).length;
     if (count === 0)

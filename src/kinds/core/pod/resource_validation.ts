@@ -1,5 +1,5 @@
 import { qualifiedNameProblems } from "../../machinery/names.ts";
-import { compareQuantities, parseQuantity, type Quantity } from "../../machinery/quantity.ts";
+import { compareQuantities, parseQuantity, type Quantity, tryParseQuantity } from "../../machinery/quantity.ts";
 import { checkQualifiedName, type Errors } from "../../machinery/validation.ts";
 import { forbiddenValue, invalidValue, requiredValue } from "../../meta/status_error.ts";
 import type { DeepReadonly } from "../../schema.ts";
@@ -13,6 +13,16 @@ function isHugePages(name: string): boolean {
   return name.startsWith("hugepages-");
 }
 
+/** Such as "example.com/gpu". */
+export function isExtendedResource(name: string): boolean {
+  return (
+    name.includes("/") &&
+    !name.includes("kubernetes.io/") &&
+    !name.startsWith("requests.") &&
+    qualifiedNameProblems(`requests.${name}`).length === 0
+  );
+}
+
 export function isOvercommitted(name: string): boolean {
   return overcommitted.has(name);
 }
@@ -24,11 +34,7 @@ export function validateContainerResourceName(name: string, path: string): Error
     return standard.has(name) || isHugePages(name)
       ? []
       : [invalidValue(path, name, "must be a standard resource for containers")];
-  const extended =
-    !name.includes("kubernetes.io/") &&
-    !name.startsWith("requests.") &&
-    qualifiedNameProblems(`requests.${name}`).length === 0;
-  return extended || name.includes("kubernetes.io/")
+  return isExtendedResource(name) || name.includes("kubernetes.io/")
     ? []
     : [invalidValue(path, name, "doesn't follow extended resource name standard")];
 }
@@ -38,6 +44,11 @@ function validateAmount(name: string, quantity: Quantity, text: string, path: st
   if (quantity.nanos < 0n) errors.push(invalidValue(path, text, "must be greater than or equal to 0"));
   if (!overcommitted.has(name) && quantity.nanos % 1_000_000_000n !== 0n)
     errors.push(invalidValue(path, text, "must be an integer"));
+  if (isHugePages(name)) {
+    const page = tryParseQuantity(name.slice("hugepages-".length))?.nanos ?? 0n;
+    if (page <= 0n || quantity.nanos % page !== 0n)
+      errors.push(invalidValue(path, text, `${text} is not positive integer multiple of ${name}`));
+  }
   return errors;
 }
 
@@ -71,6 +82,9 @@ export function validateResources(
     else if (order > 0)
       errors.push(invalidValue(`${path}.requests`, text, `must be less than or equal to ${name} limit of ${limit}`));
   }
+  const names = Object.keys({ ...limits, ...requests });
+  if (names.some(isHugePages) && !names.includes("cpu") && !names.includes("memory"))
+    errors.push(forbiddenValue(path, "HugePages require cpu or memory"));
   if (claims.length > 0 && claimNames === undefined)
     errors.push(forbiddenValue(`${path}.claims`, "claims cannot be set for Resources at pod-level"));
   for (const [index, { name }] of claims.entries())

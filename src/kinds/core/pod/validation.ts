@@ -38,7 +38,7 @@ export function validatePodSpec(spec: DeepReadonly<PodSpec>, path: string, isPod
     isPod,
   };
   return [
-    ...validateVolumes(spec.volumes ?? [], `${path}.volumes`),
+    ...validateVolumes(spec.volumes ?? [], `${path}.volumes`, isPod),
     ...validateContainers(spec.containers, around, `${path}.containers`),
     ...validateInitContainers(initContainers, spec.containers, around, `${path}.initContainers`),
     ...validateEphemeralContainers(

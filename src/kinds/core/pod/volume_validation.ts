@@ -6,19 +6,19 @@ import type { DeepReadonly } from "../../schema.ts";
 import { validateFieldRef, validateResourceFieldRef } from "./container_validation.ts";
 import type { DownwardAPIVolumeFile, KeyToPath, ProjectedVolumeSource, Volume } from "./volume.ts";
 
-export function validateVolumes(volumes: readonly DeepReadonly<Volume>[], path: string): Errors {
+export function validateVolumes(volumes: readonly DeepReadonly<Volume>[], path: string, isPod: boolean): Errors {
   const errors: Errors = [];
   const names = new Set<string>();
   for (const [index, volume] of volumes.entries()) {
     const at = `${path}[${index}]`;
-    errors.push(...validateSource(volume, at), ...requireName(dnsLabelProblems, volume.name, `${at}.name`));
+    errors.push(...validateSource(volume, at, isPod), ...requireName(dnsLabelProblems, volume.name, `${at}.name`));
     if (names.has(volume.name)) errors.push(duplicateValue(`${at}.name`, volume.name));
     names.add(volume.name);
   }
   return errors;
 }
 
-function validateSource(volume: DeepReadonly<Volume>, path: string): Errors {
+function validateSource(volume: DeepReadonly<Volume>, path: string, isPod: boolean): Errors {
   const sources = Object.entries(volume).filter(([field, value]) => field !== "name" && value !== undefined);
   if (sources.length === 0) return [requiredValue(path, "must specify a volume type")];
   const errors: Errors = sources
@@ -54,6 +54,11 @@ function validateSource(volume: DeepReadonly<Volume>, path: string): Errors {
     need(nfs.path, "nfs.path");
     if (nfs.path !== "" && !nfs.path.startsWith("/"))
       errors.push(invalidValue(`${path}.nfs.path`, nfs.path, "must be an absolute path"));
+  }
+  if (volume.image !== undefined) {
+    if (isPod) need(volume.image.reference, "image.reference");
+    const policies = ["Always", "IfNotPresent", "Never"];
+    errors.push(...checkOneOf(volume.image.pullPolicy, policies, `${path}.image.pullPolicy`, "required"));
   }
   if (volume.csi !== undefined) need(volume.csi.driver, "csi.driver");
   return errors;

@@ -55,6 +55,11 @@ export class DockerConnection {
     return this.#minor >= 53;
   }
 
+  /** Docker 23 or later, which knows the capabilities that this host lacks. */
+  get knowsMissingCapabilities(): boolean {
+    return this.#minor >= 42;
+  }
+
   #docker(version?: string): Docker {
     const at = new URL(this.#host);
     const where =

@@ -1,16 +1,20 @@
 /**
- * Reads /etc/passwd and /etc/group from images. Docker can do that only through a container, which is never started.
+ * Reads files from images: /etc/passwd and /etc/group, or all of them for an image volume. Docker can do that only
+ * through a container, which is never started.
  */
+
 import { posix } from "node:path";
 import type { Readable } from "node:stream";
 import { abortAfter, type Clock } from "../../../env/clock.ts";
 import { readTar } from "../../../lib/tar.ts";
 import { labels } from "../../container/names.ts";
-import type { ImageAccounts } from "../../container/runtime.ts";
+import { type ImageAccounts, RuntimeError } from "../../container/runtime.ts";
 import { dockerError, statusOf } from "../errors.ts";
 import { Created, type Summary } from "../responses.ts";
+import { unpackExport } from "./unpack.ts";
 
 const timeoutMs = 60_000;
+const unpackTimeoutMs = 3_600_000;
 const maxFileBytes = 4 * 2 ** 20;
 const maxLinks = 8;
 const maxCachedImages = 128;
@@ -18,7 +22,7 @@ const maxCachedImages = 128;
 export interface DockerAccountsOptions {
   readonly connection: {
     request(method: string, path: string, call: { body: unknown; timeoutMs: number }): Promise<unknown>;
-    stream(method: string, path: string, call: { query: { path: string }; signal: AbortSignal }): Promise<Readable>;
+    stream(method: string, path: string, call: { query?: { path: string }; signal: AbortSignal }): Promise<Readable>;
   };
   readonly clock: Clock;
   readonly clusterUid: string;
@@ -31,6 +35,7 @@ export class DockerAccounts {
   readonly #cache = new Map<string, Promise<ImageAccounts>>();
   /** Label values of the containers that are being read. */
   readonly #inFlight = new Set<string>();
+  #readers = 0;
 
   constructor(options: DockerAccountsOptions) {
     this.#options = options;
@@ -58,9 +63,27 @@ export class DockerAccounts {
     return summaries.filter(({ Labels: own }) => own[labels.imageReader] === undefined);
   }
 
-  async #read(imageId: string): Promise<ImageAccounts> {
+  async unpack(imageId: string, directory: string, cancelled: AbortSignal): Promise<void> {
+    const unpack = async (id: string, limit: AbortSignal) => {
+      const signal = AbortSignal.any([limit, cancelled]);
+      const archive = await this.#options.connection.stream("GET", `/containers/${id}/export`, { signal });
+      await unpackExport(archive, directory, signal);
+    };
+    await this.#withReader(imageId, unpackTimeoutMs, unpack).catch((cause: unknown) => {
+      throw new RuntimeError("Unknown", `Cannot unpack the image ${imageId}`, cause);
+    });
+  }
+
+  #read(imageId: string): Promise<ImageAccounts> {
+    return this.#withReader(imageId, timeoutMs, async (id, signal) => ({
+      passwd: await this.#file(id, "/etc/passwd", signal),
+      group: await this.#file(id, "/etc/group", signal),
+    }));
+  }
+
+  async #withReader<T>(imageId: string, limitMs: number, read: (id: string, signal: AbortSignal) => Promise<T>) {
     const { connection, clock, clusterUid, remove } = this.#options;
-    const reader = `${clock.now()} ${imageId}`;
+    const reader = `${clock.now()} ${this.#readers++} ${imageId}`;
     const body = {
       Image: imageId,
       Entrypoint: ["/never-started"],
@@ -68,13 +91,12 @@ export class DockerAccounts {
       Labels: { [labels.cluster]: clusterUid, [labels.imageReader]: reader },
       HostConfig: { NetworkMode: "none" },
     };
-    const limit = abortAfter(clock, timeoutMs);
+    const limit = abortAfter(clock, limitMs);
     this.#inFlight.add(reader);
     try {
       const { Id: id } = Created.parse(await connection.request("POST", "/containers/create", { body, timeoutMs }));
       try {
-        const passwd = await this.#file(id, "/etc/passwd", limit.signal);
-        return { passwd, group: await this.#file(id, "/etc/group", limit.signal) };
+        return await read(id, limit.signal);
       } finally {
         await remove(id).catch(() => undefined);
       }

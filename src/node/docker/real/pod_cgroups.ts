@@ -56,7 +56,29 @@ export async function limitPod(pid: number, parent: string, limits: PodLimits): 
     if (old) await writeFile(`${old}/cpu.cfs_quota_us`, String(cpuQuotaMicros));
     else await writeFile(`${unified}/cpu.max`, `${cpuQuotaMicros} ${periodMicros}`);
   }
+  if (limits.hugePages) await limitHugePages(parentOf("hugetlb"), unified.slice(root.length), limits.hugePages);
   if (parent.endsWith(".slice")) await setSliceLimits(parent, limits);
+}
+
+/** As with the kubelet, nothing is enforced if the kernel has no hugetlb controller. `path` is in cgroups v2. */
+async function limitHugePages(v1: string | undefined, path: string, pools: NonNullable<PodLimits["hugePages"]>) {
+  let directory = v1 ?? (existsSync(`${root}/cgroup.controllers`) ? root : `${root}/unified`);
+  if (v1 === undefined) {
+    const controllers = await readFile(`${directory}/cgroup.controllers`, "utf8").catch(() => "");
+    if (!controllers.includes("hugetlb") || !basename(path).includes("pod")) return;
+    for (const part of path.split("/").filter(Boolean)) {
+      await writeFile(`${directory}/cgroup.subtree_control`, "+hugetlb");
+      directory += `/${part}`;
+    }
+  }
+  for (const { pageBytes, limitBytes } of pools) {
+    const [bits, unit] = pageBytes >= 2 ** 30 ? [30, "GB"] : pageBytes >= 2 ** 20 ? [20, "MB"] : [10, "KB"];
+    // With the limit on reservations, mmap fails instead of a later SIGBUS.
+    for (const kind of ["", "rsvd."]) {
+      const file = `${directory}/hugetlb.${pageBytes / 2 ** bits}${unit}.${kind}${v1 ? "limit_in_bytes" : "max"}`;
+      if (existsSync(file)) await writeFile(file, String(limitBytes));
+    }
+  }
 }
 
 /** Or it would set its own values again when it is reloaded. */

@@ -202,7 +202,8 @@ class DockerRuntime implements ContainerRuntime {
   async #limitsOf({ security }: ContainerConfig): Promise<DockerLimits> {
     const limits = await this.#dockerLimits();
     const isPlain = !security.privileged || limits.missingCapabilities.length === 0;
-    return isPlain ? limits : { ...limits, devices: await hostDevices() };
+    const { knowsMissingCapabilities } = this.#connection;
+    return isPlain ? limits : { ...limits, knowsMissingCapabilities, devices: await hostDevices() };
   }
 
   /** Ours stand for the Engine's: it runs on this machine, as root, where such limits matter (in a container, a small VM). */
@@ -341,6 +342,7 @@ class DockerRuntime implements ContainerRuntime {
 
   async createContainer(sandboxId: string, config: ContainerConfig): Promise<string> {
     await this.#refuseUnenforced(config.security.seLinuxLabel);
+    await this.#requireCdi(config.cdiDevices ?? []);
     const namespaces = await this.#namespacesOf(sandboxId);
     const profile = config.security.seccompProfile;
     const seccomp =
@@ -365,6 +367,18 @@ class DockerRuntime implements ContainerRuntime {
   async #refuseUnenforced(label: readonly string[]): Promise<void> {
     if (!confines(label) || (await this.#info()).SecurityOptions?.includes("name=selinux")) return;
     throw new RuntimeError("InvalidArgument", `Cannot create the container: ${seLinuxUnsupportedMessage(label)}`);
+  }
+
+  async #requireCdi(devices: readonly string[]): Promise<void> {
+    if (devices.length === 0) return;
+    const { CDISpecDirs: directories, ServerVersion: version } = await this.#info();
+    if (directories?.length) return;
+    throw new RuntimeError(
+      "InvalidArgument",
+      `Cannot create the container: its device plugin requires the CDI devices ${devices.join(", ")}, but CDI is not ` +
+        `enabled in this node's Docker ${version}. Use Docker 28.2 or later, or Docker 26.1 with ` +
+        '"features": {"cdi": true} in /etc/docker/daemon.json',
+    );
   }
 
   async #seccompFile(path: string): Promise<string> {
@@ -557,6 +571,10 @@ class DockerRuntime implements ContainerRuntime {
 
   imageAccounts(imageId: string): Promise<ImageAccounts> {
     return this.#accounts.of(imageId);
+  }
+
+  unpackImage(imageId: string, directory: string, signal: AbortSignal): Promise<void> {
+    return this.#accounts.unpack(imageId, directory, signal);
   }
 
   async pullImage(image: string, signal?: AbortSignal, login?: RegistryCredentials): Promise<void> {

@@ -1,0 +1,47 @@
+/** A gRPC server on a Unix socket. Most nodes never get a connection, so the server is loaded with the first one. */
+import { once } from "node:events";
+import { chmod, open } from "node:fs/promises";
+import { createServer, type Socket } from "node:net";
+import { basename, dirname } from "node:path";
+import type { GrpcMethods } from "../../../protocols/grpc/grpc.ts";
+import type { Clock } from "../../clock.ts";
+import { describeError, type Log } from "../../log.ts";
+
+/** The kernel's limit for a socket's path. */
+const longestPathBytes = 107;
+
+export async function listenLazily(path: string, methods: GrpcMethods, clock: Clock, log: Log) {
+  let accept: (socket: Socket) => void = (socket) => socket.destroy();
+  const connections = (given: typeof accept) => {
+    accept = given;
+  };
+  const load = async () => {
+    const { serveGrpc } = await import("../../../protocols/grpc/server.ts");
+    return serveGrpc({ listen: { connections }, tls: undefined, methods, clock, log });
+  };
+  const warn = (error: unknown) => log.warn("cannot accept a connection", { path, error: describeError(error) });
+  let grpc: ReturnType<typeof load> | undefined;
+  const server = createServer((socket) => {
+    socket.on("error", () => socket.destroy());
+    grpc ??= load();
+    grpc.catch(warn).then(() => socket.destroyed || accept(socket));
+  });
+  // A longer path is named through its open directory. Closing the server unlinks that name, so it stays open.
+  const directory = Buffer.byteLength(path) > longestPathBytes ? await open(dirname(path), "r") : undefined;
+  const close = async () => {
+    server.close();
+    await grpc?.then((loaded) => loaded.close()).catch(() => undefined);
+    await directory?.close().catch(() => undefined);
+  };
+  try {
+    const listening = once(server, "listening");
+    server.listen(directory === undefined ? path : `/proc/self/fd/${directory.fd}/${basename(path)}`);
+    await listening;
+    await chmod(path, 0o755);
+  } catch (error) {
+    await close();
+    throw error;
+  }
+  server.on("error", warn);
+  return { close };
+}

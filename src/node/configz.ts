@@ -1,0 +1,90 @@
+/** The kubelet's `/configz`: the node's settings as a KubeletConfiguration. Fields without an equivalent are omitted. */
+import { formatQuantity, quantityOf } from "../kinds/machinery/quantity.ts";
+import type { RuntimeVersion } from "./container/runtime.ts";
+import type { Amount, Threshold } from "./eviction/thresholds.ts";
+import type { NodeSettings, Reserved } from "./node_settings.ts";
+
+export interface ConfigzSources {
+  readonly settings: NodeSettings;
+  readonly kubeletPort: number;
+  readonly podCidr: string;
+  readonly clusterDns?: string;
+  readonly clusterDomain: string;
+}
+
+const bytesText = (bytes: number) => formatQuantity(quantityOf(bytes, "BinarySI"));
+const amountText = (amount: Amount) => ("percent" in amount ? `${amount.percent}%` : bytesText(amount.quantity));
+
+/** As Go prints a duration of whole seconds. */
+function durationText(ms: number): string {
+  const [hours, minutes] = [Math.floor(ms / 3_600_000), Math.floor(ms / 60_000) % 60];
+  return `${hours > 0 ? `${hours}h` : ""}${ms >= 60_000 ? `${minutes}m` : ""}${(ms % 60_000) / 1000}s`;
+}
+
+/** Undefined if no entry has a value. */
+function mapOf(entries: readonly (readonly [string, string | false | undefined])[]) {
+  const present = entries.filter(([, value]) => value);
+  return present.length === 0 ? undefined : Object.fromEntries(present);
+}
+
+function reservedText({ cpuMillis, memoryBytes, storageBytes }: Reserved) {
+  return mapOf([
+    ["cpu", cpuMillis > 0 && `${cpuMillis}m`],
+    ["memory", memoryBytes > 0 && bytesText(memoryBytes)],
+    ["ephemeral-storage", storageBytes > 0 && bytesText(storageBytes)],
+  ]);
+}
+
+/** `runtime` is undefined while Docker is unreachable. */
+export function configz(sources: ConfigzSources, runtime: RuntimeVersion | undefined) {
+  const { settings, clusterDns } = sources;
+  const { thresholds, images, transitionMs, longestGraceSeconds } = settings.eviction;
+  const bySignal = (textOf: (threshold: Threshold) => string | false | undefined) =>
+    mapOf(thresholds.map((threshold) => [threshold.signal, textOf(threshold)]));
+  const kubeletconfig = {
+    enableServer: true,
+    port: sources.kubeletPort,
+    authentication: { webhook: { enabled: true }, anonymous: { enabled: false } },
+    authorization: { mode: "Webhook" },
+    staticPodPath: settings.podManifestPath,
+    clusterDomain: sources.clusterDomain,
+    clusterDNS: clusterDns === undefined ? undefined : [clusterDns],
+    podCIDR: sources.podCidr,
+    maxPods: settings.maxPods,
+    systemReserved: settings.reservedBy && reservedText(settings.reservedBy.system),
+    kubeReserved: settings.reservedBy && reservedText(settings.reservedBy.kube),
+    registerNode: true,
+    registerWithTaints: settings.taints.length === 0 ? undefined : settings.taints,
+    nodeStatusUpdateFrequency: "10s",
+    nodeStatusReportFrequency: "5m0s",
+    nodeLeaseDurationSeconds: 40,
+    nodeStatusMaxImages: 50,
+    cgroupDriver: runtime?.cgroupDriver,
+    cpuManagerPolicy: "none",
+    memoryManagerPolicy: "None",
+    topologyManagerPolicy: "none",
+    topologyManagerScope: "container",
+    cpuCFSQuota: true,
+    cpuCFSQuotaPeriod: "100ms",
+    podPidsLimit: -1,
+    failSwapOn: false,
+    serializeImagePulls: false,
+    containerLogMaxSize: "10Mi",
+    containerLogMaxFiles: 5,
+    imageMinimumGCAge: durationText(images.minAgeMs),
+    imageMaximumGCAge: durationText(images.maxAgeMs),
+    imageGCHighThresholdPercent: images.highPercent,
+    imageGCLowThresholdPercent: images.lowPercent,
+    evictionHard: bySignal(({ graceMs, least }) => graceMs === 0 && amountText(least)),
+    evictionSoft: bySignal(({ graceMs, least }) => graceMs > 0 && amountText(least)),
+    evictionSoftGracePeriod: bySignal(({ graceMs }) => graceMs > 0 && durationText(graceMs)),
+    evictionMinimumReclaim: bySignal(({ reclaim }) => reclaim && amountText(reclaim)),
+    evictionPressureTransitionPeriod: durationText(transitionMs),
+    evictionMaxPodGracePeriod: longestGraceSeconds || undefined,
+    allowedUnsafeSysctls: settings.allowedUnsafeSysctls.length === 0 ? undefined : settings.allowedUnsafeSysctls,
+    seccompDefault: settings.seccompDefault,
+    shutdownGracePeriod: durationText(settings.shutdown.graceSeconds * 1000),
+    shutdownGracePeriodCriticalPods: durationText(settings.shutdown.criticalSeconds * 1000),
+  };
+  return { kubeletconfig };
+}

@@ -1,0 +1,52 @@
+/** Environment variables from files in emptyDir volumes (`fileKeyRef`). */
+import { describeError } from "../../env/log.ts";
+import type { PodFiles } from "../host.ts";
+import { type AnyContainer, ConfigError, type FileKey } from "./environment.ts";
+
+const maxFileBytes = 1 << 20;
+
+/**
+ * The first value of `key`, or "" if there is none. The format is the subset of the shell's syntax that Kubernetes
+ * accepts: NAME='value', comments and blank lines. Errors never contain the file's text, which may be secret.
+ */
+export function envFileValue(text: string, key: string): string {
+  const source = text.replaceAll("\r\n", "\n");
+  // A comment or a blank line; a space after "=", which assigns nothing; or a quoted value, which may span lines.
+  const entry = /(?:#[^\n]*|([^=\n]*[^=\s])=(?:[ \t][^\n]*|'([^']*)'[ \t]*(?:#[^\n]*)?))?(?:\n|$)/y;
+  const indent = /[ \t]*/y;
+  for (let at = 0; at < source.length; at = entry.lastIndex) {
+    indent.lastIndex = at;
+    indent.test(source);
+    entry.lastIndex = indent.lastIndex;
+    const match = entry.exec(source);
+    if (match === null) throw new Error(`line ${source.slice(0, at).split("\n").length} is not NAME='value'`);
+    if (match[1] === key) return match[2] ?? "";
+  }
+  return "";
+}
+
+/** The values of the container's `fileKeyRef` selectors, without the optional ones that are missing. */
+export async function readFileKeys(
+  files: PodFiles,
+  container: AnyContainer,
+  volumes: ReadonlyMap<string, { readonly path: string }>,
+): Promise<ReadonlyMap<FileKey, string>> {
+  const values = new Map<FileKey, string>();
+  for (const selector of (container.env ?? []).flatMap(({ valueFrom }) => valueFrom?.fileKeyRef ?? [])) {
+    const { volumeName, path, key, optional } = selector;
+    const volume = volumes.get(volumeName);
+    if (volume === undefined) throw new ConfigError(`cannot find the volume "${volumeName}" referenced by FileKeyRef`);
+    const file = `"${path}" of volume "${volumeName}"`;
+    let value: string;
+    try {
+      const bytes = await files.readInside(volume.path, path, maxFileBytes);
+      if (bytes === undefined && !optional) throw new Error("it does not exist");
+      value = envFileValue(new TextDecoder().decode(bytes), key);
+    } catch (error) {
+      throw new ConfigError(`couldn't parse env file ${file}: ${describeError(error)}`);
+    }
+    if (value !== "") values.set(selector, value);
+    else if (!optional) throw new ConfigError(`environment variable key "${key}" not found in file ${file}`);
+  }
+  return values;
+}

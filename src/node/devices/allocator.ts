@@ -1,0 +1,132 @@
+/** Assigns devices to containers. Messages about failed allocations match Kubernetes'. */
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { KeyedMutex } from "../csi/keyed_mutex.ts";
+import { callPlugin } from "../csi/plugin_call.ts";
+import type { KubeletRoot } from "../kubelet_root.ts";
+import type { Assignment, Checkpoint } from "./checkpoint.ts";
+import { type Candidates, candidatesFor, chooseDevices } from "./choice.ts";
+import { devicePlugin } from "./messages.ts";
+import { type DevicePlugin, type DevicePlugins, healthyDevices } from "./plugins.ts";
+
+/** The devices are likely to be available soon, so a new pod waits instead of being rejected. */
+export class DevicesPending extends Error {
+  override readonly name = "DevicesPending";
+}
+
+export interface AllocatorOptions {
+  readonly plugins: DevicePlugins;
+  readonly checkpoint: Checkpoint;
+  readonly directory: KubeletRoot;
+  readonly bootId: string;
+  /** False if the pod has terminated or was deleted, so that it is about to release its devices. */
+  isActive(podUid: string): boolean;
+  /** The kubelet has just started, and plugins may not have registered again yet. */
+  isStarting(): boolean;
+}
+
+const callMs = 30_000;
+
+export class Allocator {
+  readonly #options: AllocatorOptions;
+  readonly #mutex = new KeyedMutex();
+
+  constructor(options: AllocatorOptions) {
+    this.#options = options;
+  }
+
+  /** The container's existing assignment if that is still valid, or else a new one. */
+  async assign(pod: Observed<Pod>, container: string, resource: string, count: number): Promise<Assignment> {
+    const podUid = pod.metadata.uid;
+    const isSame = (one: Assignment) =>
+      one.podUid === podUid && one.container === container && one.resource === resource;
+    const existing = this.#options.checkpoint.state.assignments.find(isSame);
+    if (existing !== undefined && this.#isValid(existing)) return existing;
+    return this.#mutex.take(resource, async () => {
+      const assignment = await this.#allocate(pod, container, resource, count);
+      await this.#options.checkpoint
+        .add((state) => ({ ...state, assignments: [...state.assignments.filter((one) => !isSame(one)), assignment] }))
+        .catch((cause: unknown) => {
+          throw new DevicesPending(`cannot assign ${resource}`, { cause });
+        });
+      return assignment;
+    });
+  }
+
+  /** Call it before each start of the container. */
+  async preStart({ resource, deviceIds, preStartRequired }: Assignment): Promise<void> {
+    const plugin = this.#options.plugins.find(resource);
+    if (!(plugin?.preStartRequired ?? preStartRequired)) return;
+    if (plugin?.state !== "connected") throw new Error(`the device plugin for ${resource} is not running`);
+    await callPlugin(plugin.channel, devicePlugin.preStart, { deviceIds }, callMs).catch((cause: unknown) => {
+      throw new Error("device plugin PreStartContainer rpc failed with err", { cause });
+    });
+  }
+
+  #isValid({ resource, deviceIds, bootId }: Assignment): boolean {
+    if (bootId !== this.#options.bootId) return false;
+    const plugin = this.#options.plugins.find(resource);
+    return plugin?.state !== "connected" || deviceIds.every((id) => plugin.devices.some((one) => one.id === id));
+  }
+
+  async #allocate(pod: Observed<Pod>, container: string, resource: string, count: number): Promise<Assignment> {
+    const { plugins, directory, bootId, isStarting } = this.#options;
+    const plugin = plugins.find(resource);
+    if (plugin?.state !== "connected" && isStarting())
+      throw new DevicesPending(`the device plugin for ${resource} has not registered yet`);
+    if (plugin === undefined || healthyDevices(plugin).length === 0)
+      throw new Error(`no healthy devices present; cannot allocate unhealthy devices ${resource}`);
+    const candidates = this.#candidates(pod, container, resource, plugin, count);
+    const deviceIds = chooseDevices(candidates, await preferredBy(plugin, candidates, count), count);
+    const { containers } = await callPlugin(
+      plugin.channel,
+      devicePlugin.allocate,
+      { containers: [{ deviceIds }] },
+      callMs,
+    );
+    const [response] = containers;
+    if (response === undefined) throw new Error("no containers return in allocation response");
+    // Before CDI had a field, plugins named its devices in annotations. containerd ignores all other annotations too.
+    const annotated = response.annotations.filter(({ key }) => key.startsWith("cdi.k8s.io/"));
+    return {
+      podUid: pod.metadata.uid,
+      container,
+      resource,
+      deviceIds,
+      bootId,
+      preStartRequired: plugin.preStartRequired,
+      env: response.envs.map(({ key, value }) => ({ name: key, value })),
+      mounts: response.mounts.map((mount) => ({ ...mount, hostPath: directory.onHost(mount.hostPath) })),
+      devices: response.devices.map((device) => ({ ...device, hostPath: directory.onHost(device.hostPath) })),
+      cdiDevices: [...response.cdiDevices.map(({ name }) => name), ...annotated.flatMap((one) => one.value.split(","))],
+    };
+  }
+
+  /** Throws if there are fewer than `count`. */
+  #candidates(pod: Observed<Pod>, container: string, resource: string, plugin: DevicePlugin, count: number) {
+    const { checkpoint, isActive } = this.#options;
+    const healthy = healthyDevices(plugin).map(({ id }) => id);
+    const among = (assignments: readonly Assignment[]) =>
+      candidatesFor({ uid: pod.metadata.uid, spec: pod.spec }, container, healthy, assignments);
+    const assignments = checkpoint.state.assignments.filter((one) => one.resource === resource);
+    const now = among(assignments);
+    const needed = count - now.own.length;
+    if (now.free.length >= needed) return now;
+    if (among(assignments.filter(({ podUid }) => isActive(podUid))).free.length >= needed)
+      throw new DevicesPending(`a terminating pod still holds ${resource}`);
+    throw new Error(
+      `requested number of devices unavailable for ${resource}. Requested: ${needed}, Available: ${now.free.length}`,
+    );
+  }
+}
+
+async function preferredBy(plugin: DevicePlugin, { own, free }: Candidates, size: number): Promise<readonly string[]> {
+  if (!plugin.hasPreferences || own.length >= size) return [];
+  const request = { containers: [{ available: [...own, ...free], mustInclude: own, size }] };
+  const { containers } = await callPlugin(plugin.channel, devicePlugin.getPreferredAllocation, request, callMs).catch(
+    (cause: unknown) => {
+      throw new Error("device plugin GetPreferredAllocation rpc failed with err", { cause });
+    },
+  );
+  return containers[0]?.deviceIds ?? [];
+}

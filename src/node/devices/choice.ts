@@ -1,0 +1,71 @@
+/** Decides which devices a container may get, and what it is created with. Pure. */
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
+import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import type { AnyContainer } from "../container/environment.ts";
+import type { ContainerConfig } from "../container/runtime.ts";
+import type { Assignment } from "./checkpoint.ts";
+
+/** How many devices of each of the plugins' `resources` the container requests. */
+export function requestedDevices(container: AnyContainer, resources: readonly string[]): [string, number][] {
+  return Object.entries(container.resources?.limits ?? {})
+    .filter(([name]) => resources.includes(name))
+    .map(([name, amount]): [string, number] => [name, integerValue(parseQuantity(amount))])
+    .filter(([, count]) => count > 0);
+}
+
+/** Whether one of two containers is an init container that exits before the other starts. */
+function neverOverlap({ initContainers = [] }: DeepReadonly<PodSpec>, a: string, b: string): boolean {
+  const first = initContainers.find(({ name }) => name === a || name === b);
+  return first !== undefined && first.restartPolicy !== "Always";
+}
+
+export interface Candidates {
+  /** Devices that the container already has, and then those of the pod's init containers. They are taken first. */
+  readonly own: readonly string[];
+  readonly free: readonly string[];
+}
+
+/** `assignments` are all those of the resource. */
+export function candidatesFor(
+  pod: { readonly uid: string; readonly spec: DeepReadonly<PodSpec> },
+  container: string,
+  healthy: readonly string[],
+  assignments: readonly Assignment[],
+): Candidates {
+  const idsOf = (matches: (one: Assignment) => boolean) =>
+    new Set(assignments.filter(matches).flatMap(({ deviceIds }) => deviceIds));
+  const isOwn = (one: Assignment) => one.podUid === pod.uid && one.container === container;
+  const isShared = (one: Assignment) => one.podUid === pod.uid && neverOverlap(pod.spec, container, one.container);
+  const [had, shared, taken] = [idsOf(isOwn), idsOf(isShared), idsOf((one) => !isOwn(one) && !isShared(one))];
+  const usable = healthy.filter((id) => !taken.has(id));
+  return {
+    own: [...usable.filter((id) => had.has(id)), ...usable.filter((id) => !had.has(id) && shared.has(id))],
+    free: usable.filter((id) => !had.has(id) && !shared.has(id)),
+  };
+}
+
+/** A plugin's preference for a device that is not free is ignored. */
+export function chooseDevices({ own, free }: Candidates, preferred: readonly string[], count: number): string[] {
+  const isFree = new Set(free);
+  return [...new Set([...own, ...preferred.filter((id) => isFree.has(id)), ...free])].slice(0, count);
+}
+
+/** The container's own variables and mounts take precedence. Among plugins, the first one does. */
+export function withDevices(config: ContainerConfig, assignments: readonly Assignment[]): ContainerConfig {
+  if (assignments.length === 0) return config;
+  const merged = <T>(own: readonly T[], added: readonly T[], keyOf: (item: T) => string): T[] => {
+    const keys = new Set(own.map(keyOf));
+    return [...added.filter((item) => !keys.has(keyOf(item)) && keys.add(keyOf(item))), ...own];
+  };
+  const all = <T>(itemsOf: (one: Assignment) => readonly T[]) => assignments.flatMap(itemsOf);
+  const pathOf = (item: { readonly containerPath: string }) => item.containerPath;
+  const [env, mounts, devices] = [all((one) => one.env), all((one) => one.mounts), all((one) => one.devices)];
+  return {
+    ...config,
+    env: merged(config.env, env, ({ name }) => name),
+    mounts: merged(config.mounts, mounts, pathOf),
+    devices: merged(config.devices ?? [], devices, pathOf),
+    cdiDevices: [...new Set(all((one) => one.cdiDevices))],
+  };
+}

@@ -1,0 +1,69 @@
+/** A small device plugin for the resource example.com/widget. Each of its devices is /dev/zero. */
+import type { GrpcChannel, GrpcMethods, ServerStream, StreamMethod, UnaryMethod } from "../../protocols/grpc/grpc.ts";
+import { pluginRegistration } from "../csi/csi_messages.ts";
+import { callPlugin } from "../csi/plugin_call.ts";
+import { devicePlugin, register } from "./messages.ts";
+
+export const widget = "example.com/widget";
+
+export class TestPlugin {
+  /** Such as "Allocate a,b". */
+  readonly calls: string[] = [];
+  options = { preStartRequired: false, hasPreferences: false };
+  cdiDevices: string[] = [];
+  /** Runs before each response to Allocate. It may fail or hang. */
+  beforeAllocate: () => Promise<void> = async () => undefined;
+  #health: Readonly<Record<string, string>> = { a: "Healthy", b: "Healthy" };
+  readonly #streams = new Set<ServerStream>();
+
+  list(health: Readonly<Record<string, string>>): void {
+    this.#health = health;
+    const devices = Object.entries(health).map(([id, state]) => ({ id, health: state }));
+    for (const stream of this.#streams) stream.send(devicePlugin.listAndWatch.answer.encode({ devices }));
+  }
+
+  async register(kubelet: GrpcChannel, changes: { version?: string; endpoint?: string; resourceName?: string } = {}) {
+    const request = { version: "v1beta1", endpoint: "widget.sock", resourceName: widget, ...changes };
+    await callPlugin(kubelet, register, request, 30_000).finally(() => kubelet.close());
+  }
+
+  get methods(): GrpcMethods {
+    const { getOptions, listAndWatch, getPreferredAllocation, allocate, preStart } = devicePlugin;
+    const { getInfo, notify } = pluginRegistration;
+    const unary = (handle: UnaryMethod["handle"]): UnaryMethod => ({ kind: "unary", handle });
+    const watch: StreamMethod["open"] = (stream) => {
+      this.#streams.add(stream);
+      return { message: () => this.list(this.#health), halfClosed() {}, cancelled: () => this.#streams.delete(stream) };
+    };
+    const prefer = (bytes: Uint8Array) => {
+      const { available = [], size = 0 } = getPreferredAllocation.request.decode(bytes).containers[0] ?? {};
+      return getPreferredAllocation.answer.encode({ containers: [{ deviceIds: available.slice(-size) }] });
+    };
+    const allocated = async (bytes: Uint8Array) => {
+      const ids = allocate.request.decode(bytes).containers[0]?.deviceIds ?? [];
+      this.calls.push(`Allocate ${ids}`);
+      await this.beforeAllocate();
+      const response = {
+        envs: [{ key: "WIDGETS", value: ids.join() }],
+        mounts: [{ hostPath: "/etc/passwd", containerPath: "/widget.conf", readOnly: true }],
+        devices: ids.map((id) => ({ hostPath: "/dev/zero", containerPath: `/dev/widget-${id}`, permissions: "r" })),
+        cdiDevices: this.cdiDevices.map((name) => ({ name })),
+      };
+      return allocate.answer.encode({ containers: [response] });
+    };
+    const prepare = (bytes: Uint8Array) => {
+      this.calls.push(`PreStartContainer ${preStart.request.decode(bytes).deviceIds}`);
+      return new Uint8Array();
+    };
+    const info = { type: "DevicePlugin", name: widget, supportedVersions: ["v1beta1"] };
+    return new Map<string, UnaryMethod | StreamMethod>([
+      [getOptions.path, unary(() => getOptions.answer.encode(this.options))],
+      [listAndWatch.path, { kind: "stream", open: watch }],
+      [getPreferredAllocation.path, unary(prefer)],
+      [allocate.path, unary(allocated)],
+      [preStart.path, unary(prepare)],
+      [getInfo.path, unary(() => getInfo.answer.encode(info))],
+      [notify.path, unary(() => new Uint8Array())],
+    ]);
+  }
+}

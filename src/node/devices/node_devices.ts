@@ -1,0 +1,196 @@
+/** The devices of one node: what the kubelet calls, and the sockets for plugins and monitoring agents. */
+import type { Client } from "../../client/client.ts";
+import type { EventRecorder } from "../../client/events.ts";
+import type { Clock } from "../../env/clock.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { GrpcError, type GrpcMethods, grpcCodes } from "../../protocols/grpc/grpc.ts";
+import { type AnyContainer, ConfigError } from "../container/environment.ts";
+import type { PluginLink } from "../csi/plugin_link.ts";
+import type { HostInfo, PodFiles } from "../host.ts";
+import type { KubeletRoot } from "../kubelet_root.ts";
+import type { AdmissionRejection } from "../pod/admission.ts";
+import type { DeviceCounts } from "../status/node_resources.ts";
+import { Allocator, DevicesPending } from "./allocator.ts";
+import { type Assignment, Checkpoint } from "./checkpoint.ts";
+import { requestedDevices } from "./choice.ts";
+import { register } from "./messages.ts";
+import { DevicePlugins, disconnectedGraceMs, healthyDevices } from "./plugins.ts";
+import { podResourcesMethods } from "./pod_resources.ts";
+
+export interface NodeDevicesOptions {
+  readonly client: Client;
+  readonly events: Pick<EventRecorder, "report">;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly nodeName: string;
+  readonly hostInfo: HostInfo;
+  readonly directory: KubeletRoot;
+  readonly files: PodFiles;
+  readonly plugins: PluginLink;
+  /** This node's pods that are not deleted. */
+  pods(): readonly Observed<Pod>[];
+  /** The node's capacity may have changed. */
+  changed(): void;
+}
+
+export class NodeDevices {
+  /** Resolves when the checkpoint has been read. Nothing else may be called before that. */
+  readonly loaded: Promise<void>;
+  readonly #options: NodeDevicesOptions;
+  readonly #log: Log;
+  readonly #checkpoint: Checkpoint;
+  readonly #plugins: DevicePlugins;
+  readonly #allocator: Allocator;
+  readonly #startedAtMs: number;
+
+  constructor(options: NodeDevicesOptions) {
+    const { clock, directory, files, hostInfo } = options;
+    this.#options = options;
+    this.#log = options.log.with({ area: "devices" });
+    this.#startedAtMs = clock.monotonicMs();
+    const checkpoint = new Checkpoint(files, `${directory.path}/devices.json`, this.#log);
+    this.#checkpoint = checkpoint;
+    this.loaded = checkpoint.load();
+    this.#plugins = new DevicePlugins({ ...options, checkpoint, report: (...event) => this.#report(...event) });
+    this.#allocator = new Allocator({
+      plugins: this.#plugins,
+      checkpoint,
+      directory,
+      bootId: hostInfo.bootId,
+      isActive: (uid) => this.#activePods().some(({ metadata }) => metadata.uid === uid),
+      isStarting: () => this.#isStarting(),
+    });
+  }
+
+  /** Call it once the kubelet's directory exists. Never rejects; returns after `stopped`. */
+  async run(stopped: Promise<void>): Promise<void> {
+    const { directory } = this.#options;
+    await this.loaded;
+    const sources = { checkpoint: this.#checkpoint, plugins: this.#plugins, activePods: () => this.#activePods() };
+    const servers = await Promise.all([
+      this.#listen(directory.devicePlugins, this.#registrationMethods()),
+      this.#listen(directory.podResources, podResourcesMethods(sources)),
+    ]);
+    await stopped;
+    this.#plugins.close();
+    await Promise.all(servers.map((server) => server?.close()));
+  }
+
+  /** For a plugin that the plugin watcher has found. Rejects with the message for the plugin. */
+  async register(resource: string, socket: string, versions: readonly string[]): Promise<void> {
+    await this.loaded;
+    await this.#plugins.register(resource, socket, versions);
+  }
+
+  /** The names of the resources that plugins provide, including those of plugins that are not running. */
+  get resources(): readonly string[] {
+    return this.#checkpoint.state.resources;
+  }
+
+  /** For the Node's status, whose `capacity` is given. */
+  async counts(capacity: Readonly<Record<string, string>>): Promise<DeviceCounts> {
+    await this.loaded;
+    const isGone = (name: string) =>
+      !this.#isStarting() &&
+      this.#plugins.find(name) === undefined &&
+      (capacity[name] ?? "0") === "0" &&
+      !this.#checkpoint.state.assignments.some(({ resource }) => resource === name);
+    if (this.resources.some(isGone))
+      await this.#checkpoint.remove((state) => ({ ...state, resources: state.resources.filter((it) => !isGone(it)) }));
+    return new Map(
+      this.resources.map((name) => {
+        const plugin = this.#plugins.find(name);
+        return [name, { all: plugin?.devices.length ?? 0, healthy: healthyDevices(plugin).length }];
+      }),
+    );
+  }
+
+  /** Assigns the devices of all containers. Rejects with DevicesPending if the pod should wait. */
+  async admit(pod: Observed<Pod>): Promise<AdmissionRejection | undefined> {
+    try {
+      for (const container of [...(pod.spec.initContainers ?? []), ...pod.spec.containers])
+        for (const [resource, count] of requestedDevices(container, this.resources))
+          await this.#allocator.assign(pod, container.name, resource, count);
+      return undefined;
+    } catch (error) {
+      await this.release((uid) => uid === pod.metadata.uid);
+      if (error instanceof DevicesPending) throw error;
+      const message = `Allocate failed due to ${describeError(error)}, which is unexpected`;
+      return { reason: "UnexpectedAdmissionError", message };
+    }
+  }
+
+  /** The devices of a container that is about to be created. Rejects with ConfigError. */
+  async prepare(pod: Observed<Pod>, container: AnyContainer): Promise<Assignment[]> {
+    const assignments: Assignment[] = [];
+    try {
+      for (const [resource, count] of requestedDevices(container, this.resources))
+        assignments.push(await this.#allocator.assign(pod, container.name, resource, count));
+      for (const assignment of assignments) await this.#allocator.preStart(assignment);
+    } catch (error) {
+      throw new ConfigError(describeError(error));
+    }
+    return assignments;
+  }
+
+  /** Frees the devices of the matching pods, whose containers must have stopped. Never rejects. */
+  async release(matches: (podUid: string) => boolean): Promise<void> {
+    if (!this.#checkpoint.state.assignments.some(({ podUid }) => matches(podUid))) return;
+    await this.#checkpoint.remove((state) => ({
+      ...state,
+      assignments: state.assignments.filter(({ podUid }) => !matches(podUid)),
+    }));
+  }
+
+  #isStarting(): boolean {
+    return this.#options.clock.monotonicMs() - this.#startedAtMs < disconnectedGraceMs;
+  }
+
+  #activePods(): readonly Observed<Pod>[] {
+    return this.#options.pods().filter(({ status }) => status.phase !== "Succeeded" && status.phase !== "Failed");
+  }
+
+  #registrationMethods(): GrpcMethods {
+    const handle = async (bytes: Uint8Array) => {
+      try {
+        const { version, endpoint, resourceName } = register.request.decode(bytes);
+        if (endpoint === "" || endpoint.split("/").includes(".."))
+          throw new Error(`the endpoint "${endpoint}" is invalid: it must name a socket beside kubelet.sock`);
+        await this.register(resourceName, `${this.#options.directory.devicePlugins}/${endpoint}`, [version]);
+      } catch (error) {
+        throw new GrpcError(grpcCodes.unknown, describeError(error));
+      }
+      return register.answer.encode({});
+    };
+    return new Map([[register.path, { kind: "unary", handle }]]);
+  }
+
+  /** Removes all sockets in the directory first, which tells the plugins to register again. */
+  async #listen(directory: string, methods: GrpcMethods) {
+    const { plugins } = this.#options;
+    const socket = `${directory}/kubelet.sock`;
+    try {
+      for (const { path } of await plugins.sockets(directory)) await plugins.unlink(path);
+      return await plugins.listen(socket, methods);
+    } catch (error) {
+      this.#log.warn("cannot listen on a socket; device plugins and their monitoring may not work until a restart", {
+        socket,
+        error: describeError(error),
+      });
+      return undefined;
+    }
+  }
+
+  #report(type: "Normal" | "Warning", reason: string, message: string): void {
+    const { client, events, nodeName } = this.#options;
+    this.#log[type === "Warning" ? "warn" : "info"](message.charAt(0).toLowerCase() + message.slice(1));
+    client.get(nodeKind, { name: nodeName }).then(
+      (node) => events.report(node, type, reason, message),
+      // Without the API, the log has to do.
+      () => undefined,
+    );
+  }
+}

@@ -1,0 +1,184 @@
+/** Registers device plugins, and follows the devices that they list. See DESIGN.md for the states of a resource. */
+import { type Clock, sleep } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import { isExtendedResource } from "../../kinds/core/pod/resource_validation.ts";
+import { type GrpcChannel, grpcCodes } from "../../protocols/grpc/grpc.ts";
+import { callPlugin, DriverError } from "../csi/plugin_call.ts";
+import type { PluginLink } from "../csi/plugin_link.ts";
+import type { Checkpoint } from "./checkpoint.ts";
+import { apiVersion, devicePlugin } from "./messages.ts";
+
+export interface Device {
+  readonly id: string;
+  readonly isHealthy: boolean;
+  readonly numaNodes: readonly number[];
+}
+
+export interface DevicePlugin {
+  readonly channel: GrpcChannel;
+  readonly preStartRequired: boolean;
+  readonly hasPreferences: boolean;
+  /** The last list that it sent. */
+  devices: readonly Device[];
+  state: "registered" | "connected" | "disconnected";
+  readonly stop: AbortController;
+}
+
+export interface DevicePluginsOptions {
+  readonly plugins: PluginLink;
+  readonly clock: Clock;
+  readonly checkpoint: Checkpoint;
+  /** The node's capacity may have changed. */
+  changed(): void;
+  report(type: "Normal" | "Warning", reason: string, message: string): void;
+}
+
+/** A plugin may register shortly before it listens. */
+const connectMs = 10_000;
+const connectRetryMs = 200;
+const reconnectMs = 5000;
+/** For this long, the devices of a disconnected plugin count towards the node's capacity. */
+export const disconnectedGraceMs = 300_000;
+
+export class DevicePlugins {
+  readonly #options: DevicePluginsOptions;
+  readonly #byResource = new Map<string, DevicePlugin>();
+  #isClosed = false;
+
+  constructor(options: DevicePluginsOptions) {
+    this.#options = options;
+  }
+
+  /** Undefined if the resource is absent. */
+  find(resource: string): DevicePlugin | undefined {
+    return this.#byResource.get(resource);
+  }
+
+  /** Replaces an earlier plugin for the same resource. Rejects with the message for the plugin. */
+  async register(resource: string, socket: string, versions: readonly string[]): Promise<void> {
+    try {
+      if (!versions.includes(apiVersion))
+        throw new Error(
+          `requested API version "${versions.join()}" is not supported by kubelet. Supported version is ["${apiVersion}"]`,
+        );
+      if (!isExtendedResource(resource)) throw new Error(`the ResourceName "${resource}" is invalid`);
+      await this.#connect(resource, socket);
+    } catch (error) {
+      const message = `Cannot register the device plugin for ${resource}: ${describeError(error)}`;
+      this.#options.report("Warning", "DevicePluginRejected", message);
+      throw error;
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const { stop } of this.#byResource.values()) stop.abort();
+  }
+
+  async #connect(resource: string, socket: string): Promise<void> {
+    const { plugins, checkpoint } = this.#options;
+    const channel = plugins.connect(socket);
+    try {
+      const options = await this.#optionsOf(channel);
+      // Before the Node advertises the resource, so that no restart can mistake it for one that needs no plugin.
+      if (!checkpoint.state.resources.includes(resource))
+        await checkpoint.add((state) => ({ ...state, resources: [...new Set([...state.resources, resource])] }));
+      if (this.#isClosed) throw new Error("the kubelet is shutting down");
+      const stop = new AbortController();
+      stop.signal.addEventListener("abort", () => channel.close());
+      const previous = this.#byResource.get(resource);
+      previous?.stop.abort();
+      const plugin: DevicePlugin = { ...options, channel, stop, state: "registered", devices: previous?.devices ?? [] };
+      this.#byResource.set(resource, plugin);
+      void this.#follow(resource, plugin);
+    } catch (error) {
+      channel.close();
+      throw error;
+    }
+  }
+
+  async #optionsOf(channel: GrpcChannel) {
+    const { clock } = this.#options;
+    const deadlineMs = clock.monotonicMs() + connectMs;
+    for (;;) {
+      try {
+        return await callPlugin(channel, devicePlugin.getOptions, {}, connectMs);
+      } catch (error) {
+        const isStarting = error instanceof DriverError && error.code === grpcCodes.unavailable;
+        if (!isStarting || this.#isClosed || clock.monotonicMs() >= deadlineMs) throw error;
+        await sleep(clock, connectRetryMs);
+      }
+    }
+  }
+
+  /** Never rejects. */
+  async #follow(resource: string, plugin: DevicePlugin): Promise<void> {
+    const { clock, changed, report } = this.#options;
+    const { signal } = plugin.stop;
+    let disconnectedAtMs = 0;
+    do {
+      const cause = await this.#watch(resource, plugin);
+      if (signal.aborted) return;
+      if (plugin.state !== "disconnected") {
+        plugin.state = "disconnected";
+        disconnectedAtMs = clock.monotonicMs();
+        const message =
+          `The device plugin for ${resource} disconnected (${cause}). Running containers keep their devices, but no ` +
+          "new pod can get one. Check the plugin's pod and its logs";
+        report("Warning", "DevicePluginDisconnected", message);
+        changed();
+      }
+      await sleep(clock, reconnectMs, signal);
+      if (signal.aborted) return;
+    } while (clock.monotonicMs() - disconnectedAtMs < disconnectedGraceMs);
+    plugin.stop.abort();
+    this.#byResource.delete(resource);
+    changed();
+  }
+
+  /** Resolves with the cause when the stream has ended. */
+  #watch(resource: string, plugin: DevicePlugin): Promise<string> {
+    const { path, request, answer } = devicePlugin.listAndWatch;
+    return new Promise((resolve) => {
+      const stream = plugin.channel.stream(path, {
+        message: (bytes) => {
+          try {
+            const listed = answer.decode(bytes).devices.map(({ id, health, topology }): [string, Device] => {
+              const numaNodes = topology?.nodes.map((node) => node.id) ?? [];
+              return [id, { id, isHealthy: health === "Healthy", numaNodes }];
+            });
+            this.#update(resource, plugin, [...new Map(listed).values()]);
+          } catch (error) {
+            resolve(`it sent an invalid list of devices: ${describeError(error)}`);
+            stream.cancel();
+          }
+        },
+        ended: (error) => resolve(error?.message ?? "it closed the stream"),
+      });
+      stream.send(request.encode({}));
+      stream.halfClose();
+    });
+  }
+
+  #update(resource: string, plugin: DevicePlugin, devices: readonly Device[]): void {
+    const { changed, report } = this.#options;
+    const unhealthy = (list: readonly Device[]) => list.filter((one) => !one.isHealthy).map(({ id }) => id);
+    const [before, now] = [new Set(unhealthy(plugin.devices)), unhealthy(devices)];
+    const failed = now.filter((id) => !before.has(id));
+    const isNew = plugin.state !== "connected";
+    const hasSameCounts = devices.length === plugin.devices.length && now.length === before.size;
+    plugin.devices = devices;
+    plugin.state = "connected";
+    if (isNew) report("Normal", "DevicePluginRegistered", `The device plugin for ${resource} is registered`);
+    if (failed.length > 0) {
+      const names = `${failed.slice(0, 10).join(", ")}${failed.length > 10 ? ", ..." : ""}`;
+      report("Warning", "DeviceUnhealthy", `The device plugin for ${resource} reports unhealthy devices: ${names}`);
+    }
+    if (isNew || !hasSameCounts) changed();
+  }
+}
+
+/** The devices that a new container can get. */
+export function healthyDevices(plugin: DevicePlugin | undefined): readonly Device[] {
+  return plugin?.state === "connected" ? plugin.devices.filter(({ isHealthy }) => isHealthy) : [];
+}

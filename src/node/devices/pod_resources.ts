@@ -1,0 +1,53 @@
+/** The pod-resources service, from which monitoring agents learn which container has which device. */
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { GrpcError, type GrpcMethods, grpcCodes, type UnaryMethod } from "../../protocols/grpc/grpc.ts";
+import { isSidecar } from "../pod/actions.ts";
+import type { Checkpoint } from "./checkpoint.ts";
+import { podResources } from "./messages.ts";
+import { type DevicePlugins, healthyDevices } from "./plugins.ts";
+
+export interface PodResourcesSources {
+  readonly checkpoint: Checkpoint;
+  readonly plugins: DevicePlugins;
+  activePods(): readonly Observed<Pod>[];
+}
+
+export function podResourcesMethods({ checkpoint, plugins, activePods }: PodResourcesSources): GrpcMethods {
+  /** As in Kubernetes, a device has one entry for each of its NUMA nodes. */
+  const entries = (resourceName: string, ids: readonly string[]) => {
+    const known = new Map(plugins.find(resourceName)?.devices.map(({ id, numaNodes }) => [id, numaNodes]));
+    return ids.flatMap((id) => {
+      const entry = { resourceName, deviceIds: [id] };
+      const nodes = known.get(id) ?? [];
+      return nodes.length === 0 ? [entry] : nodes.map((node) => ({ ...entry, topology: { nodes: [{ id: node }] } }));
+    });
+  };
+  const describe = ({ metadata, spec }: Observed<Pod>) => ({
+    name: metadata.name,
+    namespace: metadata.namespace ?? "",
+    containers: [...(spec.initContainers ?? []).filter(isSidecar), ...spec.containers].map(({ name }) => ({
+      name,
+      devices: checkpoint.state.assignments
+        .filter(({ podUid, container }) => podUid === metadata.uid && container === name)
+        .flatMap(({ resource, deviceIds }) => entries(resource, deviceIds)),
+    })),
+  });
+  const { list, get, getAllocatable } = podResources;
+  const allocatable = () => {
+    const idsOf = (resource: string) => healthyDevices(plugins.find(resource)).map(({ id }) => id);
+    const devices = checkpoint.state.resources.flatMap((resource) => entries(resource, idsOf(resource)));
+    return getAllocatable.answer.encode({ devices });
+  };
+  const one = (bytes: Uint8Array) => {
+    const { name, namespace } = get.request.decode(bytes);
+    const pod = activePods().find(({ metadata }) => metadata.name === name && metadata.namespace === namespace);
+    if (pod === undefined) throw new GrpcError(grpcCodes.unknown, `pod ${name} in namespace ${namespace} not found`);
+    return get.answer.encode({ pod: describe(pod) });
+  };
+  return new Map<string, UnaryMethod>([
+    [list.path, { kind: "unary", handle: () => list.answer.encode({ pods: activePods().map(describe) }) }],
+    [getAllocatable.path, { kind: "unary", handle: allocatable }],
+    [get.path, { kind: "unary", handle: one }],
+  ]);
+}

@@ -1,0 +1,15 @@
+import { expect, test } from "bun:test";
+import { simHostInfo } from "../../sim/devices/host.ts";
+import { defaultNodeSettings } from "../node_settings.ts";
+import { withExtendedResources } from "./node_resources.ts";
+import { allocatableOf } from "./node_status.ts";
+
+const none = { capacity: {}, allocatable: {} };
+
+test("huge pages are offered by size, and are not offered as memory too", () => {
+  const host = { ...simHostInfo, hugePages: [{ pageBytes: 2 << 20, count: 4 }] };
+  const { allocatable } = withExtendedResources(none, host, new Map(), { capacity: { "hugepages-1Gi": "1Gi" } });
+  expect(allocatable).toEqual({ "hugepages-2Mi": "8Mi", "hugepages-1Gi": "0" });
+  const [before, after] = [simHostInfo, host].map((one) => allocatableOf(one, defaultNodeSettings).memoryBytes);
+  expect(after).toBe((before ?? 0) - (8 << 20));
+});

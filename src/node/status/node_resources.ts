@@ -1,0 +1,55 @@
+/** The Node's huge pages, devices and other extended resources. Pure. */
+import type { NodeStatus } from "../../kinds/core/node.ts";
+import { isExtendedResource } from "../../kinds/core/pod/resource_validation.ts";
+import { canonicalQuantity, formatQuantity, quantityOf } from "../../kinds/machinery/quantity.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import type { HostInfo } from "../host.ts";
+
+/** By the name of a device plugin's resource. */
+export type DeviceCounts = ReadonlyMap<string, { readonly all: number; readonly healthy: number }>;
+
+type Amounts = Readonly<Record<string, string>>;
+
+const binary = (bytes: number) => formatQuantity(quantityOf(bytes, "BinarySI"));
+
+/** Bytes by resource name, such as "hugepages-2Mi". */
+export function hugePagesOf({ hugePages = [] }: HostInfo): ReadonlyMap<string, number> {
+  return new Map(hugePages.map(({ pageBytes, count }) => [`hugepages-${binary(pageBytes)}`, pageBytes * count]));
+}
+
+/** Adds to the node's `own` resources. Those that an administrator has added to the capacity become allocatable. */
+export function withExtendedResources(
+  own: { readonly capacity: Amounts; readonly allocatable: Amounts },
+  hostInfo: HostInfo,
+  devices: DeviceCounts,
+  old: DeepReadonly<NodeStatus>,
+): { capacity: Amounts; allocatable: Amounts } {
+  // Another host, such as one that a backup was restored on, need not have the same hardware.
+  const isOtherHost = Boolean(old.nodeInfo?.machineID) && old.nodeInfo?.machineID !== hostInfo.machineId;
+  const isStale = (name: string) => name.startsWith("hugepages-") || (isOtherHost && isExtendedResource(name));
+  const common = Object.fromEntries([
+    ...Object.entries(old.capacity ?? {}).map(([name, amount]) => [name, isStale(name) ? "0" : amount] as const),
+    ...[...hugePagesOf(hostInfo)].map(([name, bytes]) => [name, binary(bytes)] as const),
+  ]);
+  const counts = (part: "all" | "healthy") =>
+    Object.fromEntries([...devices].map(([name, count]) => [name, canonicalQuantity(String(count[part]))]));
+  return {
+    capacity: { ...common, ...counts("all"), ...own.capacity },
+    allocatable: { ...common, ...counts("healthy"), ...own.allocatable },
+  };
+}
+
+/** A merge patch. It omits unchanged resources, so that it cannot undo an administrator's concurrent change. */
+export function statusPatch(old: DeepReadonly<NodeStatus>, status: NodeStatus) {
+  const changes = (before: Amounts = {}, now: Amounts = {}) =>
+    Object.fromEntries(
+      Object.keys({ ...before, ...now })
+        .filter((name) => before[name] !== now[name])
+        .map((name) => [name, now[name] ?? null]),
+    );
+  return {
+    ...status,
+    capacity: changes(old.capacity, status.capacity),
+    allocatable: changes(old.allocatable, status.allocatable),
+  };
+}

@@ -1,0 +1,88 @@
+/**
+ * The contents of `image` volumes. Docker cannot mount an image before version 28, so each image is unpacked once, to
+ * ID/root, and shared by the pods that have an entry in ID/users. It is removed with the last of them.
+ */
+import { describeError } from "../../env/log.ts";
+import type { ContainerRuntime } from "../container/runtime.ts";
+import { KeyedMutex } from "../csi/keyed_mutex.ts";
+import type { PodFiles } from "../host.ts";
+import { VolumeError } from "./volume_error.ts";
+
+const userOf = (podUid: string, volume: string) => `${podUid}_${volume}`;
+
+export class UnpackedImages {
+  readonly #files: PodFiles;
+  readonly #runtime: Pick<ContainerRuntime, "unpackImage">;
+  readonly #directory: string;
+  readonly #mutex = new KeyedMutex();
+
+  constructor(files: PodFiles, runtime: Pick<ContainerRuntime, "unpackImage">, directory: string) {
+    this.#files = files;
+    this.#runtime = runtime;
+    this.#directory = directory;
+  }
+
+  /** The path of a volume that is already set up. A pod keeps its image, even if the tag has moved. */
+  async find(podUid: string, volume: string): Promise<string | undefined> {
+    for (const name of await this.#files.list(this.#directory)) {
+      const base = `${this.#directory}/${name}`;
+      const isUser = (await this.#files.kindOf(`${base}/users/${userOf(podUid, volume)}`)) !== undefined;
+      if (isUser && (await this.#files.kindOf(`${base}/root`)) !== undefined) return `${base}/root`;
+    }
+    return undefined;
+  }
+
+  /** Resolves with the volume's path. Rejects with VolumeError. */
+  setUp(podUid: string, volume: string, imageId: string, signal: AbortSignal): Promise<string> {
+    const files = this.#files;
+    const name = imageId.replace(/\W/g, "-");
+    const base = `${this.#directory}/${name}`;
+    return this.#mutex.take(name, async () => {
+      try {
+        // An image may contain setuid files, which the host's users must not reach.
+        await files.makeDirectory(this.#directory, 0o700);
+        if ((await files.kindOf(`${base}/root`)) === undefined) {
+          await files.removeTree(`${base}/partial`);
+          await files.makeDirectory(`${base}/partial`, 0o755);
+          await this.#runtime.unpackImage(imageId, `${base}/partial`, signal);
+          await files.moveDirectory(`${base}/partial`, `${base}/root`);
+        }
+        await files.writeFile(`${base}/users/${userOf(podUid, volume)}`, new Uint8Array(), 0o600);
+        return `${base}/root`;
+      } catch (error) {
+        await this.#removeIfUnused(base).catch(() => undefined);
+        throw new VolumeError(volume, describeError(error), error);
+      }
+    });
+  }
+
+  /** The pod's containers must have stopped. */
+  release(podUid: string): Promise<void> {
+    return this.#release((uid) => uid === podUid, false);
+  }
+
+  /** At startup: releases the images of pods that are gone, and removes what a crash has left. */
+  sweep(isGone: (podUid: string) => boolean): Promise<void> {
+    return this.#release(isGone, true);
+  }
+
+  async #release(matches: (podUid: string) => boolean, checksAll: boolean): Promise<void> {
+    const files = this.#files;
+    for (const name of await files.list(this.#directory)) {
+      const base = `${this.#directory}/${name}`;
+      const users = (await files.list(`${base}/users`)).filter((user) => matches(user.split("_")[0] ?? ""));
+      if (users.length === 0 && !checksAll) continue;
+      await this.#mutex.take(name, async () => {
+        for (const user of users) await files.removeTree(`${base}/users/${user}`);
+        await this.#removeIfUnused(base);
+      });
+    }
+  }
+
+  async #removeIfUnused(base: string): Promise<void> {
+    if ((await this.#files.list(`${base}/users`)).length > 0) return;
+    // Renamed first, so that a crash cannot leave half of an image under the name of a complete one.
+    await this.#files.moveDirectory(`${base}/root`, `${base}/partial`);
+    await this.#files.removeTree(base);
+  }
+}
