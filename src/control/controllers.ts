@@ -35,6 +35,7 @@ import { runEndpointSliceController } from "./services/endpoint_slice.ts";
 import { runEndpointSliceMirroring } from "./services/endpoint_slice_mirroring.ts";
 import { runEndpointsController } from "./services/endpoints.ts";
 import { type LoadBalancerOptions, runLoadBalancerController } from "./services/load_balancer.ts";
+import { runServiceCidrController } from "./services/service_cidr.ts";
 import { runUnservedPorts } from "./services/unserved_ports.ts";
 import { runAttachments } from "./storage/attachments.ts";
 import { runEphemeralVolumes } from "./storage/ephemeral_volumes.ts";
@@ -145,6 +146,7 @@ function startAllOthers(
     runEndpointSliceMirroring(context, signal),
     runEndpointsController(context, signal),
     runUnservedPorts(context, signal),
+    runServiceCidrController(context, signal),
     runNamespaceController(context, signal),
     runResourceQuotaController(context, signal),
     runStorageProtectionController(context, signal),

@@ -25,3 +25,13 @@ export function ipv4Octets(address: string): number[] {
 export function formatIpv4(value: number): string {
   return `${value >>> 24}.${(value >>> 16) & 255}.${(value >>> 8) & 255}.${value & 255}`;
 }
+
+/** Whether two IPv4 networks share an address. False if either is not an IPv4 network. */
+export function cidrsOverlap(a: string, b: string): boolean {
+  const [one, other] = [a, b].map((cidr) => {
+    const [address = "", prefix = ""] = cidr.split("/");
+    const first = parseIpv4(address, { allowLeadingZeros: true });
+    return first === undefined ? undefined : { first, last: first + 2 ** (32 - Number(prefix)) - 1 };
+  });
+  return one !== undefined && other !== undefined && one.first <= other.last && other.first <= one.last;
+}

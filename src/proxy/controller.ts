@@ -11,6 +11,7 @@ import { type Service, serviceKind } from "../kinds/core/service.ts";
 import { type EndpointSlice, endpointSliceKind } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
+import { cidrsOverlap, parseIpv4 } from "../lib/ipv4.ts";
 import { type HostPorts, hasHostPorts, hostPorts, type RejectedHostPort } from "./host_ports.ts";
 import { type DnsOptions, ObservedDns } from "./observed_dns.ts";
 import { ObservedServices, type ServiceProblem, type ServicesView } from "./observed_services.ts";
@@ -99,6 +100,8 @@ class Controller implements ProxyController {
   readonly #observedServices: ObservedServices;
   readonly #names: ObservedDns | undefined;
   readonly #routes: ObservedRoutes | undefined;
+  /** By the Service's namespace and name. */
+  readonly #otherClusterIps = new Map<string, string>();
   readonly #waiters = new Set<Waiter>();
   #markReady: () => void = () => {};
   /** Counts what was observed; `#acknowledged` is the count that the proxy's state accounts for. */
@@ -131,6 +134,15 @@ class Controller implements ProxyController {
     this.#services = options.informers.of(serviceKind);
     this.#slices = options.informers.of(endpointSliceKind);
     const changed = () => this.#changed();
+    const keyOf = ({ metadata }: Observed<Service>) => `${metadata.namespace}/${metadata.name}`;
+    const noteClusterIp = (service: Observed<Service>) => {
+      const { clusterIP = "" } = service.spec;
+      if (parseIpv4(clusterIP) === undefined || cidrsOverlap(options.serviceCidr, `${clusterIP}/32`))
+        this.#otherClusterIps.delete(keyOf(service));
+      else this.#otherClusterIps.set(keyOf(service), clusterIP);
+    };
+    const forgetClusterIp = (service: Observed<Service>) => void this.#otherClusterIps.delete(keyOf(service));
+    this.#services.on({ add: noteClusterIp, update: noteClusterIp, delete: forgetClusterIp });
     const nodes = options.dns?.nodes;
     const zoneOf = (node: Observed<Node> | undefined) => node?.metadata.labels?.[zoneLabel];
     const rules: RuleOptions = {
@@ -269,7 +281,8 @@ class Controller implements ProxyController {
     const routes = this.#routes?.current();
     const http =
       routes !== undefined && this.#restricted.size > 0 ? applyRoutePolicies(routes, this.#admitted) : routes;
-    const rest = JSON.stringify([ofPods.listeners, keptPorts, http]);
+    const otherClusterIps = [...this.#otherClusterIps.values()].sort();
+    const rest = JSON.stringify([ofPods.listeners, keptPorts, http, otherClusterIps]);
     const { listeners, ownEndpoints, healthChecks } = services;
     const before = this.#acceptedServices;
     const isSame =
@@ -279,6 +292,7 @@ class Controller implements ProxyController {
         version: 1,
         generation: ++this.#generation,
         serviceCidr,
+        ...(otherClusterIps.length === 0 ? {} : { otherClusterIps }),
         clusterCidr,
         nodePortRange,
         listeners: ofPods.listeners.length === 0 ? listeners : inOrder([...listeners, ...ofPods.listeners]),

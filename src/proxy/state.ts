@@ -13,6 +13,11 @@ export interface ProxyState {
   /** Grows with each state of one control-plane run; only for logs and acknowledgements. */
   readonly generation: number;
   readonly serviceCidr: string;
+  /**
+   * The ClusterIPs from additional ServiceCIDRs. Only addresses in use are listed, so that a range that overlaps the
+   * host's network cannot cut the node off. Absent: there are none.
+   */
+  readonly otherClusterIps?: readonly string[];
   readonly clusterCidr: string;
   readonly nodePortRange: { readonly from: number; readonly to: number };
   /** One that has not changed is the same object as in the state before. */

@@ -135,7 +135,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
     renewals: new LeaseRenewals(clock, (nodeName) => options.isServerReachable?.(nodeName) === true),
     quotas: new QuotaLedger(storage, new WatchedObjects(storage, hub, resourceQuotaKind), clock),
     claims: new Map<string, Claims>([
-      ["services.", new ServiceAllocator(store, clock, random, options.serviceCidr, options.nodePortRange)],
+      ["services.", new ServiceAllocator(store, storage, clock, random, options.serviceCidr, options.nodePortRange)],
       ["ipaddresses.networking.k8s.io", new IpAddressGuard(storage)],
     ]),
     kubelets: options.kubelets ?? (() => undefined),

@@ -302,7 +302,8 @@ export class Dataplane {
     return httpElements(http, this.#http?.status.listeners ?? []);
   }
 
-  #view({ serviceCidr, clusterCidr, keptPorts = [], ownEndpoints = [], names, http }: ProxyState): KernelView {
+  #view(state: ProxyState): KernelView {
+    const { serviceCidr, otherClusterIps = [], clusterCidr, keptPorts = [], ownEndpoints = [], names, http } = state;
     const parts = new Map<string, readonly Element[]>();
     const served = new Set<string>();
     for (const { frontend, listener, elements } of this.#live.values()) {
@@ -334,6 +335,11 @@ export class Dataplane {
       "kept ports",
       [...new Set(kept)].map((key) => ({ setName: "kept_ports", key, value: "" })),
     );
+    if (otherClusterIps.length > 0)
+      parts.set(
+        "other ClusterIPs",
+        [...new Set(otherClusterIps)].map((key) => ({ setName: "cluster_ips", key, value: "" })),
+      );
     const loops = (this.#kernelForwards ? ownEndpoints : []).map((address) => `${address} . ${address}`);
     const forwards = this.#kernelForwards === true;
     parts.set(
@@ -343,14 +349,14 @@ export class Dataplane {
     return { kernelForwards: forwards, serviceCidr, clusterCidr, privateAddress: this.#address, parts, ipv6Ports };
   }
 
-  async #serveNames({ names, serviceCidr, clusterCidr }: ProxyState): Promise<void> {
+  async #serveNames({ names, serviceCidr, otherClusterIps = [], clusterCidr }: ProxyState): Promise<void> {
     const { resolver, tcp, udp, clock, ports } = this.#options;
     if (names === undefined) {
       this.#names?.close();
       this.#names = undefined;
       return;
     }
-    resolver.use(names, [serviceCidr, clusterCidr]);
+    resolver.use(names, [serviceCidr, clusterCidr, ...otherClusterIps.map((address) => `${address}/32`)]);
     if (this.#names !== undefined) return;
     const start = (udpPort: number, tcpPort: number) =>
       startDnsServer({ tcp, udp, clock, resolver, address: this.#address, ports: { udp: udpPort, tcp: tcpPort } });

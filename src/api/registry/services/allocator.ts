@@ -12,7 +12,9 @@ import type { Compare, Operation, Store } from "../../../store/store.ts";
 import type { ApiObject, StoredObject } from "../object.ts";
 import type { ClaimPlan, Claims } from "../registry.ts";
 import { collectionPrefix, keyBytes, keyText, prefixEnd } from "../storage/keys.ts";
+import type { ObjectStorage } from "../storage/object_storage.ts";
 import { encodeStored } from "../storage/stored_value.ts";
+import { additionalRanges } from "./additional_ranges.ts";
 import { dynamicBand, type NumberRange, serviceAddresses } from "./address_range.ts";
 
 /** The IPAddress object of an address is the claim of it: whoever has it, Services and others, holds this one key. */
@@ -56,14 +58,23 @@ function unservedFamilies(spec: Spec, old: Spec | undefined): FieldError[] {
  */
 export class ServiceAllocator implements Claims {
   readonly #store: Store;
+  readonly #storage: ObjectStorage;
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #cidr: string;
   readonly #addresses: NumberRange;
   readonly #ports: NumberRange;
 
-  constructor(store: Store, clock: Clock, random: Random, serviceCidr: string, nodePortRange: NumberRange) {
+  constructor(
+    store: Store,
+    storage: ObjectStorage,
+    clock: Clock,
+    random: Random,
+    serviceCidr: string,
+    nodePortRange: NumberRange,
+  ) {
     this.#store = store;
+    this.#storage = storage;
     this.#clock = clock;
     this.#random = random;
     this.#cidr = serviceCidr;
@@ -73,8 +84,8 @@ export class ServiceAllocator implements Claims {
 
   async plan(object: ApiObject | undefined, old: StoredObject | undefined): Promise<ClaimPlan> {
     const held = old === undefined ? new Set<string>() : claimsOf(specOf(old));
-    const wanted = object === undefined ? new Set<string>() : await this.#settle(object, held, old);
     const compare: Compare[] = [];
+    const wanted = object === undefined ? new Set<string>() : await this.#settle(object, held, old, compare);
     const also: Operation[] = [];
     const { namespace = "", name = "" } = object?.metadata ?? {};
     const portValue = new Uint8Array([claimVersion, ...keyBytes(`${namespace}/${name}`)]);
@@ -98,37 +109,71 @@ export class ServiceAllocator implements Claims {
   }
 
   /** Fills in what is open and checks what is given; the claims that the Service then needs. */
-  async #settle(object: ApiObject, held: ReadonlySet<string>, old: StoredObject | undefined): Promise<Set<string>> {
+  async #settle(
+    object: ApiObject,
+    held: ReadonlySet<string>,
+    old: StoredObject | undefined,
+    compare: Compare[],
+  ): Promise<Set<string>> {
     const spec = specOf(object);
     const errors = unservedFamilies(spec, old && specOf(old));
-    if (errors.length === 0 && needsAddress(spec)) await this.#settleAddress(spec, held, errors);
+    if (errors.length === 0 && needsAddress(spec)) await this.#settleAddress(spec, held, errors, compare);
     if (needsPorts(spec)) await this.#settlePorts(spec, held, errors);
     if (errors.length > 0) throw invalid({ group: "", kind: "Service" }, object.metadata.name ?? "", errors);
     object.spec = spec;
     return claimsOf(spec);
   }
 
-  async #settleAddress(spec: ServiceSpec, held: ReadonlySet<string>, errors: FieldError[]): Promise<void> {
+  async #settleAddress(
+    spec: ServiceSpec,
+    held: ReadonlySet<string>,
+    errors: FieldError[],
+    compare: Compare[],
+  ): Promise<void> {
     if (!spec.clusterIP) {
-      const band = dynamicBand(this.#addresses, 16, 256);
-      const text = (number: number) => addressPrefix + formatIpv4(number);
-      spec.clusterIP = (await this.#draw(addressPrefix, this.#addresses, band, new Set(), text)).slice(
-        addressPrefix.length,
-      );
+      spec.clusterIP = await this.#drawAddress(compare);
       spec.clusterIPs = [spec.clusterIP];
       return;
     }
     const addresses = spec.clusterIPs ?? [spec.clusterIP];
     spec.clusterIPs = addresses;
     for (const address of addresses) {
+      // A Service keeps its address even if the range is terminating.
+      if (held.has(addressPrefix + address)) continue;
       const number = parseIpv4(address);
+      const isIn = ({ first, last }: NumberRange) => number !== undefined && number >= first && number <= last;
       const refuse = (detail: string) =>
         errors.push(invalidValue("spec.clusterIPs", addresses, `failed to allocate IP ${address}: ${detail}`));
-      if (number === undefined || number < this.#addresses.first || number > this.#addresses.last)
-        refuse(`the provided IP (${address}) is not in the valid range. The range of valid IPs is ${this.#cidr}`);
-      else if (!held.has(addressPrefix + address) && (await this.#isTaken(addressPrefix + address)))
-        refuse("provided IP is already allocated");
+      if (!isIn(this.#addresses)) {
+        const ranges = await additionalRanges(this.#store, this.#storage);
+        const range = ranges.find((one) => isIn(one.addresses));
+        if (range === undefined) {
+          const valid = [this.#cidr, ...ranges.map(({ cidr }) => cidr)].join(", ");
+          refuse(`the provided IP (${address}) is not in the valid range. The range of valid IPs is ${valid}`);
+          continue;
+        }
+        compare.push(range.unchanged);
+      }
+      if (await this.#isTaken(addressPrefix + address)) refuse("provided IP is already allocated");
     }
+  }
+
+  /** From --service-cidr. Additional ServiceCIDRs are read only when it is full. */
+  async #drawAddress(compare: Compare[]): Promise<string> {
+    const text = (number: number) => addressPrefix + formatIpv4(number);
+    const drawFrom = async (range: NumberRange) =>
+      (await this.#draw(addressPrefix, range, dynamicBand(range, 16, 256), new Set(), text))?.slice(
+        addressPrefix.length,
+      );
+    const preferred = await drawFrom(this.#addresses);
+    if (preferred !== undefined) return preferred;
+    for (const { addresses, unchanged } of await additionalRanges(this.#store, this.#storage)) {
+      const address = await drawFrom(addresses);
+      if (address === undefined) continue;
+      compare.push(unchanged);
+      return address;
+    }
+    throw rangeIsFull("a serviceIP");
   }
 
   async #settlePorts(spec: ServiceSpec, held: ReadonlySet<string>, errors: FieldError[]): Promise<void> {
@@ -164,7 +209,9 @@ export class ServiceAllocator implements Claims {
   async #drawPort(mine: ReadonlySet<string>): Promise<number> {
     const band = dynamicBand(this.#ports, 32, 128);
     const text = (number: number) => portPrefix + String(number);
-    return Number((await this.#draw(portPrefix, this.#ports, band, mine, text)).slice(portPrefix.length));
+    const claim = await this.#draw(portPrefix, this.#ports, band, mine, text);
+    if (claim === undefined) throw rangeIsFull("a nodePort");
+    return Number(claim.slice(portPrefix.length));
   }
 
   /** A claim that nobody has: a few at random from `band`, then the first free one of the band, then of the range. */
@@ -174,7 +221,7 @@ export class ServiceAllocator implements Claims {
     band: NumberRange,
     mine: ReadonlySet<string>,
     text: (number: number) => string,
-  ): Promise<string> {
+  ): Promise<string | undefined> {
     const size = band.last - band.first + 1;
     for (let draw = 0; draw < draws; draw++) {
       const claim = text(band.first + Math.floor(this.#random.fraction() * size));
@@ -187,13 +234,16 @@ export class ServiceAllocator implements Claims {
         const claim = text(number);
         if (!mine.has(claim) && !taken.has(claim)) return claim;
       }
-    const what = prefix === addressPrefix ? "a serviceIP" : "a nodePort";
-    throw new StatusError(500, "InternalError", `Internal error occurred: failed to allocate ${what}: range is full`);
+    return undefined;
   }
 
   async #isTaken(claim: string): Promise<boolean> {
     return (await this.#store.range({ key: keyBytes(claim), countOnly: true })).count > 0;
   }
+}
+
+function rangeIsFull(what: string): StatusError {
+  return new StatusError(500, "InternalError", `Internal error occurred: failed to allocate ${what}: range is full`);
 }
 
 /** A copy that may be changed. */

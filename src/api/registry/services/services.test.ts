@@ -208,3 +208,24 @@ describe("ranges", () => {
       expect(() => serviceAddresses(bad)).toThrow("expected an IPv4 network between /8 and /30");
   });
 });
+
+test("addresses come from an additional ServiceCIDR when the default range is full", async () => {
+  const cluster = await TestCluster.started({ serviceCidr: "10.43.0.0/30" });
+  const allocate = async (name: string) => valueAt(await cluster.create("services", service(name)), "spec.clusterIP");
+  await cluster.create("servicecidrs", { metadata: { name: "more" }, spec: { cidrs: ["10.99.0.0/30"] } });
+  expect([await allocate("first"), await allocate("a")].sort()).toEqual(["10.43.0.1", "10.43.0.2"]);
+  expect([await allocate("b"), await allocate("c")].sort()).toEqual(["10.99.0.1", "10.99.0.2"]);
+  expect((await rejectionOf(allocate("d"))).message).toContain("range is full");
+});
+
+test("a terminating ServiceCIDR gives no new addresses, and its Services can still be updated", async () => {
+  const cluster = await TestCluster.started();
+  const metadata = { name: "more", finalizers: ["example.com/hold"] };
+  await cluster.create("servicecidrs", { metadata, spec: { cidrs: ["10.99.0.0/24"] } });
+  await cluster.create("services", service("web", { clusterIP: "10.99.0.5" }));
+  await cluster.delete("servicecidrs", "more");
+  const error = await rejectionOf(cluster.create("services", service("late", { clusterIP: "10.99.0.6" })));
+  expect(error.message).toContain("not in the valid range");
+  const updated = await cluster.update("services", "web", service("web", { ports: [{ port: 81 }] }));
+  expect(valueAt(updated, "spec.clusterIP")).toBe("10.99.0.5");
+});

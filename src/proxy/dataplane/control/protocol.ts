@@ -96,11 +96,12 @@ export function checkState(value: unknown): ProxyState {
   const state = object(value, "state");
   if (state.version !== 1) throw new ProtocolError(`state.version is ${JSON.stringify(state.version)}, expected 1`);
   const range = object(state.nodePortRange, "state.nodePortRange");
-  const { keptPorts, names, http, ownEndpoints, healthChecks } = state;
+  const { keptPorts, names, http, ownEndpoints, healthChecks, otherClusterIps } = state;
   return {
     version: 1,
     generation: integer(state.generation, "state.generation", 0),
     serviceCidr: cidr(state.serviceCidr, "state.serviceCidr"),
+    ...(otherClusterIps === undefined ? {} : { otherClusterIps: listOf(otherClusterIps, "otherClusterIps", ipv4) }),
     clusterCidr: cidr(state.clusterCidr, "state.clusterCidr"),
     nodePortRange: { from: port(range.from, "nodePortRange.from"), to: port(range.to, "nodePortRange.to") },
     listeners: listOf(state.listeners, "state.listeners", checkListener),

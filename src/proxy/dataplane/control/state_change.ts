@@ -33,8 +33,8 @@ const isSame = (a: unknown, b: unknown) => a === b || JSON.stringify(a) === JSON
 /** Undefined: it is not worth it, or more than lists has changed; then the whole state is to be told. */
 export function changeBetween(from: ProxyState, to: ProxyState): StateChange | undefined {
   const rest = (state: ProxyState) => {
-    const { serviceCidr, clusterCidr, nodePortRange, http, names } = state;
-    return [serviceCidr, clusterCidr, nodePortRange, http, names && restOf(names)];
+    const { serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, names } = state;
+    return [serviceCidr, otherClusterIps, clusterCidr, nodePortRange, http, names && restOf(names)];
   };
   const named = [from.names?.services ?? [], to.names?.services ?? []] as const;
   const areInOrder =

@@ -36,6 +36,7 @@ export type SetName =
   | "outsiders_relays"
   | "node_relays"
   | "node_outsiders_relays"
+  | "cluster_ips"
   | "closed"
   | "closed_node_ports"
   | "kept_ports"

@@ -62,6 +62,7 @@ const setDeclarations: Readonly<Record<SetName, string>> = {
   outsiders_relays: `map outsiders_relays { type ${frontend} : inet_service`,
   node_relays: `map node_relays { type ${nodePort} : inet_service`,
   node_outsiders_relays: `map node_outsiders_relays { type ${nodePort} : inet_service`,
+  cluster_ips: "set cluster_ips { type ipv4_addr",
   closed: `set closed { type ${frontend}`,
   closed_node_ports: `set closed_node_ports { type ${nodePort}`,
   kept_ports: `set kept_ports { type ${frontend}`,
@@ -102,7 +103,7 @@ export function fullTable(view: KernelView): string {
   ];
   const at = "ip daddr . meta l4proto . th dport";
   const toRelay = (key: string, map: string) => `meta l4proto { tcp, udp } dnat to ${address}:${key} map @${map}`;
-  const refuse = `    ip daddr ${cidr} jump refuse\n    ct state new ${at} @closed jump refuse`;
+  const refuse = `    ip daddr ${cidr} jump refuse\n    ip daddr @cluster_ips jump refuse\n    ct state new ${at} @closed jump refuse`;
   // Not by `meta l4proto`: for a set of ranges nft 1.0 swaps that byte as if it were two, which Linux 7.3 refuses.
   const guard = `    ct state new ${at} @guarded ip daddr . ip protocol . th dport . ip saddr != @sources drop`;
   const remember = ["tcp", "udp"].flatMap((protocol) => [
@@ -123,6 +124,7 @@ ${remember.join("\n")}
     type filter hook prerouting priority mangle; policy accept;
     iifname { "lo", "docker0", "wherry0" } return
     ct state new ip daddr ${cidr} ip saddr != ${view.clusterCidr} iifname != "br-*" ct mark set ct mark | ${outsiderMark}
+    ct state new ip daddr @cluster_ips ip saddr != ${view.clusterCidr} iifname != "br-*" ct mark set ct mark | ${outsiderMark}
   }
   chain input {
     type nat hook input priority 95; policy accept;
