@@ -14,6 +14,7 @@ import type { Identity } from "../core.ts";
 import { imagePath } from "../image_service.ts";
 import { WorkThrottle } from "../work_throttle.ts";
 import { unauthorized } from "./authentication.ts";
+import { negotiate } from "./codec/negotiate.ts";
 import { prettyPrinted } from "./codec/pretty_json.ts";
 import { Discovery } from "./discovery.ts";
 import { withEtag } from "./etag.ts";
@@ -70,7 +71,7 @@ export function createHttpHandler(given: HttpOptions): HttpHandler {
   const openApi = new OpenApiRoutes(options.kinds, discovery, version, options.clock);
   const app = new Hono<Bindings>({ strict: false });
 
-  app.onError((error, context) => shown(context, translate(error, options)));
+  app.onError((error, context) => shown(context, translate(error, options, context.req.header("accept"))));
 
   const serveCaller = (
     { env, req: { raw } }: Context<Bindings>,
@@ -365,10 +366,11 @@ async function serveFound(options: HttpContext, found: ResourceRequest, peer: Pe
   return serveResource(options, found);
 }
 
-function translate(error: unknown, { log }: HttpOptions): Response {
-  if (error instanceof StatusError) return errorResponse(error);
+function translate(error: unknown, { log, kinds }: HttpOptions, accept?: string): Response {
+  const protobufKinds = negotiate(accept ?? null)?.format === "protobuf" ? kinds : undefined;
+  if (error instanceof StatusError) return errorResponse(error, protobufKinds);
   log.error("a request failed unexpectedly", { error: describeError(error) });
-  return errorResponse(internalError());
+  return errorResponse(internalError(), protobufKinds);
 }
 
 function rootPaths(discovery: Discovery): string[] {

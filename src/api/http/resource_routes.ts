@@ -9,12 +9,13 @@ import type { CoreEvent, CoreRequest, Identity } from "../core.ts";
 import { subresourcesOf, verbsOf } from "./api_resources.ts";
 import { decodeObject, decodePatch, readBody } from "./codec/body.ts";
 import { compressed } from "./codec/compression.ts";
-import { negotiate, notAcceptable, type Representation } from "./codec/negotiate.ts";
+import { negotiate, notAcceptable, protobufType, type Representation } from "./codec/negotiate.ts";
 import { prettyPrinted } from "./codec/pretty_json.ts";
+import { encodeWatchFrame } from "./codec/protobuf_encoder.ts";
 import { parseIncludeObject, toPartial, toTable } from "./codec/table.ts";
 import type { HttpContext, HttpOptions } from "./options.ts";
 import type { ResourcePath } from "./request_info.ts";
-import { buildResponse, methodNotAllowed, objectResponse, streamResponse } from "./respond.ts";
+import { buildResponse, methodNotAllowed, objectResponse, protobufResponse, streamResponse } from "./respond.ts";
 import { eventLine } from "./streams/event_lines.ts";
 import { encodeList, type ItemList, isItemList, isLongList, listStream } from "./streams/list_stream.ts";
 import { watchResponse } from "./streams/watch_stream.ts";
@@ -53,10 +54,10 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
       ? verbsOf(kind)
       : (subresourcesOf(kind).find(({ name }) => name === path.subresource)?.verbs ?? []);
   // A review or an eviction is answered, never kept: it has no columns.
-  const representation = negotiate(request.headers.get("accept"), allowed.includes("get"));
+  const representation = negotiate(request.headers.get("accept"), allowed.includes("get"), kind.custom !== undefined);
   if (!representation) {
     ask();
-    throw notAcceptable(["application/json", "application/yaml"]);
+    throw notAcceptable(["application/json", "application/yaml", ...(kind.custom ? [] : [protobufType])]);
   }
   if (isWatch(request.method, path, query)) return serveWatch(options, resource, query, representation);
 
@@ -101,6 +102,8 @@ export async function serveResource(options: HttpContext, resource: ResourceRequ
     return compressed(request, await prettyPrinted(url, whole));
   }
   const shown = represent(answered.object, resource, options, query, representation);
+  if (format === "protobuf")
+    return compressed(request, protobufResponse(options.kinds, answered.code, shown, answered.warnings));
   return prettyPrinted(url, objectResponse(answered.code, shown, format, answered.warnings));
 }
 
@@ -173,7 +176,7 @@ function serveWatch(
   options: HttpOptions,
   { request, path, kind, identity }: ResourceRequest,
   query: Readonly<Record<string, string>>,
-  { as, metaVersion }: Representation,
+  { format, as, metaVersion }: Representation,
 ): Promise<Response> {
   if (path.subresource !== undefined || !verbsOf(kind).includes("watch")) throw methodNotAllowed();
   const { group, version, plural, namespace, name } = path;
@@ -181,7 +184,10 @@ function serveWatch(
   const fieldSelector = [query.fieldSelector, named].filter((part) => part !== undefined && part !== "").join(",");
   const includeObject = parseIncludeObject(query.includeObject);
   let first = true;
+  const frame = (type: string, object: unknown) => encodeWatchFrame(options.kinds, type, object);
   const encode = (event: CoreEvent): Uint8Array => {
+    if (format === "protobuf")
+      return frame(event.type, as === "partial" ? toPartial(event.object, metaVersion) : event.object);
     if (as === "object" && options.jsonBytes) return eventLine(event, options.jsonBytes);
     let object = event.object;
     if (as === "partial") object = toPartial(object, metaVersion);
@@ -210,6 +216,9 @@ function serveWatch(
         signal,
       ),
     encode,
+    ...(format === "protobuf"
+      ? { contentType: `${protobufType};stream=watch`, encodeError: (status) => frame("ERROR", status) }
+      : {}),
   });
 }
 

@@ -1,7 +1,9 @@
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { KindRegistry } from "../../kinds/registry.ts";
 import { stringifyJson } from "../../lib/json/text.ts";
 import { goYaml } from "../../lib/yaml/go_yaml.ts";
-import type { Representation } from "./codec/negotiate.ts";
+import { protobufType, type Representation } from "./codec/negotiate.ts";
+import { encodeObject } from "./codec/protobuf_encoder.ts";
 
 const encoder = new TextEncoder();
 
@@ -30,8 +32,12 @@ export function jsonResponse(code: number, object: unknown, contentType = "appli
 }
 
 /** JSON whose length nobody knows yet. */
-export function streamResponse(body: ReadableStream<Uint8Array>, warnings: readonly string[] = []): Response {
-  const headers = new Headers({ "content-type": "application/json", "cache-control": "no-cache, private" });
+export function streamResponse(
+  body: ReadableStream<Uint8Array>,
+  warnings: readonly string[] = [],
+  contentType = "application/json",
+): Response {
+  const headers = new Headers({ "content-type": contentType, "cache-control": "no-cache, private" });
   for (const warning of warningHeaders(warnings)) headers.append("warning", warning);
   return new Response(body, { status: 200, headers });
 }
@@ -43,7 +49,7 @@ export function textResponse(code: number, text: string): Response {
 export function objectResponse(
   code: number,
   object: unknown,
-  format: Representation["format"],
+  format: Exclude<Representation["format"], "protobuf">,
   warnings: readonly string[],
 ): Response {
   const text = format === "yaml" ? goYaml(object) : `${stringifyJson(object)}\n`;
@@ -75,12 +81,24 @@ function warningHeader(text: string): string {
   return `299 - "${printable.replace(/[\\"]/g, "\\$&")}"`;
 }
 
-export function errorResponse(error: StatusError): Response {
+export function protobufResponse(
+  kinds: KindRegistry,
+  code: number,
+  object: unknown,
+  warnings: readonly string[],
+): Response {
+  return buildResponse({ code, contentType: protobufType, bytes: encodeObject(kinds, object), warnings });
+}
+
+/** With `protobufKinds`, the Status is encoded as protobuf. */
+export function errorResponse(error: StatusError, protobufKinds?: KindRegistry): Response {
   const retry = error.details?.retryAfterSeconds;
   return buildResponse({
     code: error.code,
-    contentType: "application/json",
-    bytes: encoder.encode(`${JSON.stringify(error.toStatus())}\n`),
+    contentType: protobufKinds ? protobufType : "application/json",
+    bytes: protobufKinds
+      ? encodeObject(protobufKinds, error.toStatus())
+      : encoder.encode(`${JSON.stringify(error.toStatus())}\n`),
     headers: retry === undefined ? {} : { "retry-after": String(retry) },
   });
 }

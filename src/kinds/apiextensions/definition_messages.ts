@@ -167,8 +167,8 @@ export type CustomResourceDefinitionStatus = Infer<typeof CustomResourceDefiniti
 export const CustomResourceDefinition = message(
   "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.CustomResourceDefinition",
   {
-    apiVersion: optional(2, string),
-    kind: optional(1, string),
+    apiVersion: optional([], string),
+    kind: optional([], string),
     metadata: optional(1, ObjectMeta),
     spec: required(2, CustomResourceDefinitionSpec),
     status: optional(3, CustomResourceDefinitionStatus),

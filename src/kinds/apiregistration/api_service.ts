@@ -43,8 +43,8 @@ export const APIServiceStatus = message("io.k8s.kube-aggregator.pkg.apis.apiregi
 export type APIServiceStatus = Infer<typeof APIServiceStatus>;
 
 export const APIService = message("io.k8s.kube-aggregator.pkg.apis.apiregistration.v1.APIService", {
-  apiVersion: optional(2, string),
-  kind: optional(1, string),
+  apiVersion: optional([], string),
+  kind: optional([], string),
   metadata: optional(1, ObjectMeta),
   spec: optional(2, APIServiceSpec),
   status: optional(3, APIServiceStatus),

@@ -1,6 +1,6 @@
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 
-const protobuf = "application/vnd.kubernetes.protobuf";
+export const protobufType = "application/vnd.kubernetes.protobuf";
 
 /** One media range of an Accept header, or a Content-Type: compared by its parsed parameters, never as text. */
 export interface MediaRange {
@@ -32,22 +32,26 @@ export function parseMediaRange(text: string): MediaRange {
   return { type: type.toLowerCase(), parameters, quality };
 }
 
-/** How an answer is to look. Protobuf is never answered. */
+/** The form of a response. */
 export interface Representation {
-  readonly format: "json" | "yaml";
+  readonly format: "json" | "yaml" | "protobuf";
   readonly as: "object" | "table" | "partial";
   /** Of meta.k8s.io, for tables and partial objects. */
   readonly metaVersion: "v1" | "v1beta1";
 }
 
 /** Undefined when nothing that the client takes can be made: 406. `hasTable`: what is asked for can stand in a table. */
-export function negotiate(accept: string | null, hasTable = true): Representation | undefined {
+export function negotiate(accept: string | null, hasTable = true, isCustom = false): Representation | undefined {
   const ranges = parseAccept(accept);
-  // Who takes nothing but protobuf gets JSON, as HTTP allows (RFC 9110, 12.5.1): Kubernetes' clients read what Content-Type says.
-  const instead = ranges
-    .filter(({ type }) => type === protobuf)
-    .map((range) => ({ ...range, type: "application/json" }));
-  return firstOf(ranges, hasTable) ?? firstOf(instead, hasTable);
+  // JSON is stored and needs no encoding, so protobuf is only for clients that accept nothing else.
+  const text = firstOf(ranges, hasTable);
+  if (text !== undefined) return text;
+  for (const range of ranges) {
+    const form = range.type === protobufType ? firstOf([{ ...range, type: "application/json" }], false) : undefined;
+    // As in Kubernetes, Tables have no protobuf form, and of a custom resource only the metadata has one.
+    if (form !== undefined && (!isCustom || form.as === "partial")) return { ...form, format: "protobuf" };
+  }
+  return undefined;
 }
 
 function firstOf(ranges: readonly MediaRange[], hasTable: boolean): Representation | undefined {

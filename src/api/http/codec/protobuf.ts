@@ -1,6 +1,5 @@
 /**
  * Decodes Kubernetes protobuf request bodies into the equivalent JSON, with field numbers from the kinds' descriptors.
- * There is no encoder, because every client accepts JSON responses.
  */
 
 import { isZero, omitsZero } from "../../../kinds/machinery/omitted_zeroes.ts";

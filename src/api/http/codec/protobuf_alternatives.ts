@@ -1,5 +1,6 @@
 import { JsonSchemaProps } from "../../../kinds/apiextensions/json_schema.ts";
 import { boolean, type FieldMap, list, type Message, map, message, optional, string } from "../../../kinds/schema.ts";
+import { isRecord } from "../../../lib/record.ts";
 
 /**
  * Where the schema of a custom resource may have a schema or something else, JSON has the one or the other, and protobuf a message with a
@@ -36,4 +37,11 @@ export function wireFields({ name, fields }: Message): FieldMap {
 /** What JSON has in the place of a decoded message. */
 export function alternativeOf(type: Message, decoded: Record<string, unknown>): unknown {
   return alternatives.includes(type) ? (decoded.schema ?? decoded.other) : decoded;
+}
+
+/** The inverse of `alternativeOf`: the fields of the message that carries a JSON value. */
+export function alternativeFields(type: Message, value: unknown): Record<string, unknown> {
+  if (!alternatives.includes(type)) return isRecord(value) ? value : {};
+  if (!isRecord(value)) return { other: value };
+  return type === orBoolean ? { other: true, schema: value } : { schema: value };
 }

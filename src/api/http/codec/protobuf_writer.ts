@@ -21,3 +21,17 @@ function varint(value: number): Uint8Array {
   bytes.push(rest);
   return Uint8Array.from(bytes);
 }
+
+/** An int32, int64 or bool field. A negative number takes ten bytes. */
+export function integerField(number: number, value: number | bigint): Uint8Array {
+  const bytes: number[] = [];
+  let rest = BigInt.asUintN(64, BigInt(value));
+  for (; rest >= 0x80n; rest >>= 7n) bytes.push(Number(rest & 0x7fn) | 0x80);
+  return Uint8Array.from([...varint(number << 3), ...bytes, Number(rest)]);
+}
+
+export function doubleField(number: number, value: number): Uint8Array {
+  const bytes = new Uint8Array(8);
+  new DataView(bytes.buffer).setFloat64(0, value, true);
+  return concatBytes([varint((number << 3) | 1), bytes]);
+}

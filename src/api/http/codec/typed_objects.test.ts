@@ -6,6 +6,7 @@ import { KindRegistry } from "../../../kinds/registry.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { stringAt } from "./json_value.ts";
 import { decodeMessage, readEnvelope } from "./protobuf.ts";
+import { encodeObject } from "./protobuf_encoder.ts";
 import packed from "./testdata/typed_objects.json" with { type: "json" };
 import { schemaOf } from "./wire_kinds.ts";
 
@@ -37,6 +38,9 @@ describe("a body of Go's typed clients is the same in protobuf and in JSON:", ()
       const [ours, theirs] = [decoded, object.json].map((body) => checkMessage(schema, body));
       expect(withoutNothing(ours?.object)).toEqual(withoutNothing(theirs?.object));
       expect([ours?.problems, theirs?.problems]).toEqual([[], []]);
+      const encoded = readEnvelope(encodeObject(kinds, object.json));
+      const again = { apiVersion: encoded.apiVersion, kind: encoded.kind, ...decodeMessage(schema, encoded.raw) };
+      expect(withoutNothing(checkMessage(schema, again).object)).toEqual(withoutNothing(theirs?.object));
     });
   }
 });

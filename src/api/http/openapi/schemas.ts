@@ -101,6 +101,10 @@ export class SchemaCollection {
     this.#named = namedScalars(dialect);
   }
 
+  has(message: Message): boolean {
+    return message.name in this.#schemas;
+  }
+
   /** By name. */
   sorted(): Record<string, JsonSchema> {
     return Object.fromEntries(Object.entries(this.#schemas).sort(([a], [b]) => (a < b ? -1 : 1)));

@@ -71,3 +71,20 @@ test("a field with a fixed set of values names them, and a list names those of i
   expect(fieldsOf("PersistentVolumeClaimSpec").accessModes.items.enum).toContain("ReadWriteOnce");
   expect(fieldsOf("Container").image.enum).toBeUndefined();
 });
+
+test("a kind has the same group, version and kind in every document that contains it", async () => {
+  const server = testServer();
+  const { paths } = await (await server.fetch("/openapi/v3")).json();
+  const identities = new Map<string, unknown>();
+  for (const path of Object.keys(paths)) {
+    const { components } = await (await document(server, path)).json();
+    for (const name of Object.keys(components.schemas)) {
+      const identity = components.schemas[name]["x-kubernetes-group-version-kind"];
+      if (!identities.has(name)) identities.set(name, identity);
+      expect([path, name, identity]).toEqual([path, name, identities.get(name)]);
+    }
+  }
+  expect(identities.get("io.k8s.api.core.v1.PersistentVolumeClaim")).toEqual([
+    { group: "", version: "v1", kind: "PersistentVolumeClaim" },
+  ]);
+});

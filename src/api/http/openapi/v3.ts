@@ -1,3 +1,4 @@
+import { allKinds } from "../../../kinds/all.ts";
 import { type AnyKind, apiVersionOf } from "../../../kinds/kind.ts";
 import { DeleteOptions, Status, WatchEvent } from "../../../kinds/meta/meta.ts";
 import type { KindRegistry } from "../../../kinds/registry.ts";
@@ -156,6 +157,8 @@ export function openApiDocument(
         paths[`${path}/{path}`] = { ...operations, parameters: [...objectParameters, pathParameter("path")] };
     }
   }
+  // A kind of another group may be embedded in one of this group, as a PersistentVolumeClaim is in a StatefulSet.
+  for (const kind of allKinds) if (schemas.has(kind.schema)) schemas.addKind(kind);
   return {
     openapi: "3.0.0",
     info: { title: "Kubernetes", version: productVersion },

@@ -1,6 +1,7 @@
 import type { ProtocolSwitch, WebSocketAccept } from "../../../env/http.ts";
 import { badRequest, StatusError } from "../../../kinds/meta/status_error.ts";
 import { webSocketToken } from "../authentication.ts";
+import { protobufType } from "../codec/negotiate.ts";
 import type { HttpContext, HttpOptions } from "../options.ts";
 import { isTrue, type ResourceRequest, serveResource } from "../resource_routes.ts";
 import { channelProtocols, failChannels, serveChannels, webSocketChannelProtocols } from "./channel_stream.ts";
@@ -83,7 +84,10 @@ export async function upgradeWatch(
 ): Promise<WebSocketAccept | Response> {
   const [protocol = ""] = offeredProtocols(resource.request);
   const answer = await serveResource(options, resource);
-  return answer.ok ? bodyFrames(answer, protocol, "text") : answer;
+  if (!answer.ok) return answer;
+  const isProtobuf = answer.headers.get("content-type")?.startsWith(protobufType);
+  // A WebSocket message has its own length, so the four bytes of each event's prefix are left out.
+  return isProtobuf ? bodyFrames(answer, protocol, "bytes", 4) : bodyFrames(answer, protocol, "text");
 }
 
 /** The text of a GET, a frame for each piece. */

@@ -26,6 +26,9 @@ export interface WatchStreamOptions {
   start(signal: AbortSignal, dropped: () => void): AsyncIterable<CoreEvent>;
   /** One line, with its line end. */
   encode(event: CoreEvent): Uint8Array;
+  /** Both are absent for JSON. */
+  readonly contentType?: string;
+  encodeError?(status: unknown): Uint8Array;
 }
 
 /**
@@ -96,11 +99,12 @@ export async function watchResponse(options: WatchStreamOptions): Promise<Respon
     lastWords(error) {
       const status = error instanceof StatusError ? error : internalError();
       if (status !== error) log.error("a watch failed", { error: describeError(error) });
+      if (options.encodeError) return options.encodeError(status.toStatus());
       return encoder.encode(`${JSON.stringify({ type: "ERROR", object: status.toStatus() })}\n`);
     },
     release,
   });
   first.catch(() => undefined);
-  response = streamResponse(body, options.warnings);
+  response = streamResponse(body, options.warnings, options.contentType);
   return response;
 }

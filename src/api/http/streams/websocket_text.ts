@@ -18,7 +18,7 @@ const decoder = new TextDecoder();
 const digitZero = 0x30;
 
 /** The answer to a GET as it goes on, a frame for each piece. */
-export function bodyFrames(answer: Response, protocol: string, form: "bytes" | "text"): WebSocketAccept {
+export function bodyFrames(answer: Response, protocol: string, form: "bytes" | "text", skipBytes = 0): WebSocketAccept {
   const isBase64 = form === "bytes" && protocol === base64Protocol;
   return {
     protocol,
@@ -27,8 +27,10 @@ export function bodyFrames(answer: Response, protocol: string, form: "bytes" | "
       setResponseAborter(answer, () => connection.close(1013, "the client is not reading"));
       void ignore(connection.messages);
       // Ends with the connection, by the request's signal.
-      for await (const piece of answer.body ?? [])
+      for await (const chunk of answer.body ?? []) {
+        const piece = chunk.subarray(skipBytes);
         await connection.send(isBase64 ? encoder.encode(piece.toBase64()) : piece);
+      }
       connection.close(1000);
       notifyWritten(answer);
     },

@@ -1,0 +1,113 @@
+/** Encodes API objects as Kubernetes protobuf, with field numbers from the kinds' descriptors. */
+import { ListMeta, ObjectMeta } from "../../../kinds/meta/meta.ts";
+import { durationMs } from "../../../kinds/meta/timestamp.ts";
+import type { KindRegistry } from "../../../kinds/registry.ts";
+import { fieldType, list, type Message, message, optional, type Type } from "../../../kinds/schema.ts";
+import { concatBytes } from "../../../lib/bytes.ts";
+import { stringifyJson } from "../../../lib/json/text.ts";
+import { isRecord } from "../../../lib/record.ts";
+import { stringAt } from "./json_value.ts";
+import { alternativeFields, wireFields } from "./protobuf_alternatives.ts";
+import { doubleField, field, integerField } from "./protobuf_writer.ts";
+import { schemaOf } from "./wire_kinds.ts";
+
+const magic = Uint8Array.of(0x6b, 0x38, 0x73, 0x00);
+const partial = message("PartialObjectMetadata", { metadata: optional(1, ObjectMeta) });
+
+/** `k8s\0` and runtime.Unknown, which names the object's kind. */
+export function encodeObject(kinds: KindRegistry, object: unknown): Uint8Array<ArrayBuffer> {
+  const [apiVersion, kind] = ["apiVersion", "kind"].map((name) => (isRecord(object) ? stringAt(object, name) : ""));
+  const schema = schemaFor(kinds, apiVersion ?? "", kind ?? "");
+  if (schema === undefined) throw new Error(`Cannot encode ${apiVersion} ${kind} as protobuf: it has no schema`);
+  const typeMeta = concatBytes([field(1, apiVersion ?? ""), field(2, kind ?? "")]);
+  return concatBytes([magic, field(1, typeMeta), field(2, encodeMessage(schema, object))]);
+}
+
+/** A WatchEvent after its length in four bytes. Only the object inside it has an envelope. */
+export function encodeWatchFrame(kinds: KindRegistry, type: string, object: unknown): Uint8Array {
+  const event = concatBytes([field(1, type), field(2, field(1, encodeObject(kinds, object)))]);
+  const length = new Uint8Array(4);
+  new DataView(length.buffer).setUint32(0, event.length);
+  return concatBytes([length, event]);
+}
+
+function schemaFor(kinds: KindRegistry, apiVersion: string, kind: string): Message | undefined {
+  const schema = kind === "PartialObjectMetadata" ? partial : schemaOf(kinds, apiVersion, kind);
+  if (schema !== undefined || !kind.endsWith("List")) return schema;
+  const item = schemaFor(kinds, apiVersion, kind.slice(0, -"List".length));
+  return item && message(kind, { metadata: optional(1, ListMeta), items: optional(2, list(item)) });
+}
+
+export function encodeMessage(schema: Message, value: unknown): Uint8Array {
+  const fields = wireFields(schema);
+  const parts: Uint8Array[] = [];
+  for (const [name, member] of Object.entries(alternativeFields(schema, value))) {
+    const descriptor = Object.hasOwn(fields, name) ? fields[name] : undefined;
+    const number = descriptor?.number.at(-1);
+    if (descriptor === undefined || number === undefined || member === undefined || member === null) continue;
+    // Where Go inlines a struct, each field gets its own enclosing message, and decoders merge those.
+    const enclosing = descriptor.number.slice(0, -1);
+    const encoded = encodeField(number, fieldType(descriptor), member);
+    parts.push(enclosing.reduceRight((inner, outer) => field(outer, inner), encoded));
+  }
+  return concatBytes(parts);
+}
+
+function encodeField(number: number, type: Type, value: unknown): Uint8Array {
+  switch (type.type) {
+    case "message":
+      return field(number, encodeMessage(type, value));
+    case "list":
+      return concatBytes((Array.isArray(value) ? value : []).map((item) => encodeElement(number, type.item, item)));
+    case "map":
+      return concatBytes(
+        Object.entries(isRecord(value) ? value : {}).map(([key, member]) =>
+          field(number, concatBytes([field(1, key), encodeElement(2, type.value, member)])),
+        ),
+      );
+    case "string":
+      return field(number, String(value ?? ""));
+    case "int32":
+    case "int64":
+    case "boolean":
+      return integerField(number, typeof value === "bigint" ? value : Number(value));
+    case "double":
+      return doubleField(number, Number(value));
+    case "bytes":
+      return field(
+        number,
+        Uint8Array.from(atob(String(value ?? "")), (char) => char.charCodeAt(0)),
+      );
+    case "quantity":
+      return field(number, field(1, String(value ?? 0)));
+    case "intOrString":
+      return field(
+        number,
+        typeof value === "string"
+          ? concatBytes([integerField(1, 1), field(3, value)])
+          : concatBytes([integerField(1, 0), integerField(2, Number(value))]),
+      );
+    case "time":
+    case "microTime":
+      return field(number, timestamp(String(value)));
+    case "duration":
+      return field(number, integerField(1, Math.round((durationMs(String(value)) ?? 0) * 1e6)));
+    case "fieldsV1":
+    case "any":
+    case "json":
+      return field(number, field(1, stringifyJson(value)));
+  }
+}
+
+/** A list inside a list or a map has an enclosing message. */
+function encodeElement(number: number, type: Type, value: unknown): Uint8Array {
+  return type.type === "list" ? field(number, encodeField(1, type, value)) : encodeField(number, type, value);
+}
+
+/** Empty for Go's zero time. */
+function timestamp(text: string): Uint8Array {
+  const ms = Date.parse(text);
+  if (Number.isNaN(ms)) return new Uint8Array(0);
+  const nanoseconds = Number((/\.(\d{1,9})/.exec(text)?.[1] ?? "").padEnd(9, "0"));
+  return concatBytes([integerField(1, Math.floor(ms / 1000)), integerField(2, nanoseconds)]);
+}
