@@ -92,6 +92,13 @@ async function commandLine(): Promise<number> {
   const { realRandom } = await import("./env/real/random.ts");
   const { realCommandRunner } = await import("./env/real/host/command_runner.ts");
   const { realTerminal } = await import("./env/real/terminal.ts");
+  const { formatError } = await import("./cli/errors.ts");
+  // Without this, the runtime prints a stack trace and source code for an error outside the command's own promise.
+  for (const event of ["uncaughtException", "unhandledRejection"] as const)
+    process.on(event, (error: unknown) => {
+      process.stderr.write(`${formatError(error)}\n`);
+      process.exit(1);
+    });
   return runCommandLine(process.argv.slice(2), {
     clock: realClock,
     disk: realDisk,

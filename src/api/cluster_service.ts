@@ -50,6 +50,7 @@ export const ClusterSettings = z.object({
   clusterDomain: z.string(),
   /** Absent: a server of a version that had no DNS server. */
   clusterDns: z.string().optional(),
+  apiAddress: z.string().optional(),
 });
 export type ClusterSettings = z.infer<typeof ClusterSettings>;
 

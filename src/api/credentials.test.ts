@@ -140,3 +140,17 @@ test("a kubeconfig holds the server, its authority and the token", () => {
     users: [{ user: { token: "t" } }],
   });
 });
+
+test("the server's certificate is re-issued when a name is added to or removed from the extra names", async () => {
+  const authority = await loadCa(pki, options());
+  const load = (...extraNames: string[]) =>
+    loadServerCertificate(pki, authority, { ...names, extraNames }, { ...options(), nowMs: realClock.now() });
+  await load();
+  const extended = await load("api.example.com", "198.51.100.1", "2001:db8::1");
+  expect(await pki.inspect(extended.certificatePem)).toMatchObject({
+    dnsNames: expect.arrayContaining(["api.example.com"]),
+    ipAddresses: expect.arrayContaining(["198.51.100.1"]),
+  });
+  expect(await load("2001:db8::1", "198.51.100.1", "api.example.com")).toEqual(extended);
+  expect((await pki.inspect((await load("198.51.100.1")).certificatePem)).dnsNames).not.toContain("api.example.com");
+});

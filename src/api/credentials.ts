@@ -2,9 +2,11 @@
  * The cluster's credentials in DATA-DIR/pki: the CA, which is created at the first start; the server certificate, which
  * is renewed before it expires; and the admin token. Private keys and tokens are stored with mode 0600.
  */
+
 import type { Disk } from "../env/disk.ts";
 import type { CertificateRequest, KeyPair, PeerIdentity, Pki } from "../env/pki.ts";
 import type { Random } from "../env/random.ts";
+import { ipFamily } from "../lib/ip.ts";
 
 const caValidityDays = 3650;
 const serverDays = 365;
@@ -33,6 +35,8 @@ export interface ServerNames {
   readonly serviceIp: string;
   /** "cluster.local". */
   readonly clusterDomain: string;
+  /** DNS names and IP addresses that the owner has added. */
+  readonly extraNames?: readonly string[];
 }
 
 /** A damaged authority: clients trust it, so that no other may take its place unasked. */
@@ -102,20 +106,29 @@ export async function loadPeerIdentity(pki: Pki, nodeName: string, options: Cred
   return made;
 }
 
-/** The server's certificate for all of its names, made again when a name is missing, it ends soon, or the CA changed. */
-export function loadServerCertificate(
+/** The server's certificate for all of its names, re-issued if a name is missing or was removed, it expires soon, or the CA changed. */
+export async function loadServerCertificate(
   pki: Pki,
   authority: KeyPair,
   names: ServerNames,
   options: CredentialOptions & { readonly nowMs: number },
 ): Promise<KeyPair> {
+  const { disk, dataDir } = options;
+  const extra = [...new Set(names.extraNames)].sort();
+  const extraIps = extra.filter((name) => ipFamily(name) !== undefined);
   const request = {
     commonName: "kube-apiserver",
-    dnsNames: serverDnsNames(names),
-    ipAddresses: [...new Set(["127.0.0.1", "::1", ...names.nodeIps, names.serviceIp])],
+    dnsNames: [...new Set([...serverDnsNames(names), ...extra.filter((name) => !extraIps.includes(name))])],
+    ipAddresses: [...new Set(["127.0.0.1", "::1", ...names.nodeIps, names.serviceIp, ...extraIps])],
     usages: ["server"] as const,
   };
-  return loadCertificate(pki, authority, "apiserver", request, options);
+  // The certificate itself does not tell a removed name from an address that the host lacks only for the moment.
+  const listPath = `${dataDir}/pki/apiserver.names`;
+  const issuedFor = (await disk.exists(listPath)) ? new TextDecoder().decode(await disk.readFile(listPath)) : "";
+  const isStale = issuedFor !== extra.join("\n");
+  const pair = await loadCertificate(pki, authority, "apiserver", request, { ...options, isStale });
+  if (isStale) await disk.writeFileAtomic(listPath, new TextEncoder().encode(extra.join("\n")), { mode: 0o600 });
+  return pair;
 }
 
 /**
@@ -127,7 +140,7 @@ export async function loadCertificate(
   authority: KeyPair,
   file: string,
   request: Omit<CertificateRequest, "validDays">,
-  options: CredentialOptions & { readonly nowMs: number },
+  options: CredentialOptions & { readonly nowMs: number; readonly isStale?: boolean },
 ): Promise<KeyPair> {
   const { dnsNames = [], ipAddresses = [] } = request;
   const renew = async () => {
@@ -137,7 +150,7 @@ export async function loadCertificate(
   };
   const present = await readPair(pki, options, file);
   // "mismatch": the last renewal wrote the key and not the certificate.
-  if (typeof present !== "object") return renew();
+  if (typeof present !== "object" || options.isStale) return renew();
   const [facts, issuer, isOurs] = await Promise.all([
     pki.inspect(present.certificatePem),
     pki.inspect(authority.certificatePem),

@@ -72,6 +72,7 @@ export interface GlobalFlags {
   readonly token?: string | undefined;
   /** The timeout of each request; 0 disables it. */
   readonly requestTimeoutMs?: number | undefined;
+  readonly tlsServerName?: string | undefined;
   /** Do not verify the server's certificate. */
   readonly insecureSkipTlsVerify?: boolean | undefined;
   readonly as?: Impersonation | undefined;

@@ -34,6 +34,8 @@ export function formatError(error: unknown, doing = ""): string {
   const before = doing === "" ? "" : `${doing}: `;
   if (error instanceof StatusError) return statusText(error, before);
   if (error instanceof ConnectionFailed) return error.message;
+  if (error instanceof TypeError || error instanceof ReferenceError)
+    return `error: ${before}the command failed unexpectedly. This is a bug in Wherry, or the server sent something unexpected; please report it with the command and this detail: ${error.message}`;
   return `error: ${before}${describeError(error)}`;
 }
 

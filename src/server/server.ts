@@ -13,6 +13,7 @@ import { openApiServer } from "./api/api_server.ts";
 import { serveKubelet } from "./api/kubelet_port.ts";
 import { kubeletDirectory } from "./api/kubelets.ts";
 import { createRequestFilters } from "./api/request_filters.ts";
+import { openApiAddress, startApiAddress } from "./api_address/api_address.ts";
 import { saveClusterUid } from "./datastore/cluster_uid.ts";
 import { openEmbeddedDatastore } from "./datastore/embedded_datastore.ts";
 import { serveEtcd } from "./datastore/etcd_port.ts";
@@ -49,6 +50,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   await disk.makeDirectory(config.dataDir);
   await rejectAgentDirectory(disk, config.dataDir, "server");
   const credentials = { disk, random, dataDir: config.dataDir };
+  const apiAddress = await openApiAddress(config, env, lifecycle);
 
   // The store: nothing is true that is not in it.
   const datastore =
@@ -99,6 +101,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
     env,
     lifecycle,
   );
+  await startApiAddress(apiAddress, api, datastore, config, env, lifecycle);
   const { etcdPort } = config;
   if (etcdPort !== undefined && datastore.cluster !== undefined) {
     const port = await serveEtcd(datastore.cluster, { ...config, etcdPort }, env, lifecycle.ending);

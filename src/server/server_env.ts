@@ -19,12 +19,19 @@ import type { Pool } from "../volumes/pool/pool.ts";
 import type { RestoreFiles } from "../volumes/restore/files.ts";
 import type { ApiPortEnv } from "./api/api_port.ts";
 import type { KubeletsEnv } from "./api/kubelets.ts";
+import type { ApiAddressEnv } from "./api_address/api_address.ts";
 import type { EmbeddedDatastoreEnv } from "./datastore/embedded_datastore.ts";
 import type { EtcdEnv } from "./datastore/etcd_port.ts";
 import type { ExternalEtcdEnv } from "./datastore/external_etcd.ts";
 
 /** Every effect of a node: what its parts need, and what the node itself does. */
-export interface ServerEnv extends ApiPortEnv, KubeletsEnv, EmbeddedDatastoreEnv, EtcdEnv, ExternalEtcdEnv {
+export interface ServerEnv
+  extends ApiAddressEnv,
+    ApiPortEnv,
+    KubeletsEnv,
+    EmbeddedDatastoreEnv,
+    EtcdEnv,
+    ExternalEtcdEnv {
   /** The engine, speaking only of containers of this cluster. */
   readonly containerRuntime: (clusterUid: string) => ContainerRuntime;
   /** Absent where the runtime is not Docker. */

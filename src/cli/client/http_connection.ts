@@ -8,14 +8,13 @@ import {
   type WebSocketClient,
   WebSocketRejected,
 } from "../../env/http.ts";
-import { describeError } from "../../env/log.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
-import { isRecord } from "../../lib/record.ts";
 import type { Impersonation } from "../cli.ts";
-import { ConnectionFailed, RequestTimedOut } from "../errors.ts";
+import { RequestTimedOut } from "../errors.ts";
 import type { ClusterAccess } from "../kubeconfig/parse.ts";
 import type { ApiConnection, ApiRequest, Query } from "./api_connection.ts";
+import { connectionFailure, connectionLost, notAnApiServer } from "./connection_errors.ts";
 
 export interface HttpConnectionOptions {
   readonly access: ClusterAccess;
@@ -65,12 +64,20 @@ export function httpConnection({
       });
     } catch (cause) {
       if (signal?.aborted) throw cause;
-      throw noAnswer(access.server, cause);
+      throw connectionFailure(access, cause);
     }
     for (const text of parseWarningHeader(response.headers.get("warning") ?? "")) warn(text);
-    if (!response.ok) throw readStatus(response.status, await response.text());
+    if (!response.ok) throw rejection(request.path, response.status, await textOf(response, signal));
     return response;
   };
+  const lost = (error: unknown, signal: AbortSignal | undefined) => (signal?.aborted ? error : connectionLost(access));
+  const textOf = (response: Response, signal: AbortSignal | undefined) =>
+    response.text().catch((error: unknown) => Promise.reject(lost(error, signal)));
+  /** Only what is behind the proxy subresource may respond with a web page. */
+  const rejection = (path: string, status: number, body: string): Error =>
+    /^\s*<(!doctype|html)/i.test(body) && status < 500 && !path.includes("/proxy")
+      ? notAnApiServer(access, `it responded with a web page and HTTP status ${status}`)
+      : readStatus(status, body);
 
   /** A request's own signal, and that of the time it may take; `late` says what happened when that was over first. */
   const limited = (signal: AbortSignal | undefined) => {
@@ -90,7 +97,7 @@ export function httpConnection({
       const { signal, late, done } = limited(given);
       let text: string;
       try {
-        text = await (await send(request, signal)).text();
+        text = await textOf(await send(request, signal), signal);
       } catch (error) {
         throw late(error);
       } finally {
@@ -98,8 +105,8 @@ export function httpConnection({
       }
       try {
         return parseJson(text);
-      } catch (cause) {
-        throw new Error(`the server's response to ${request.method} ${request.path} is not JSON`, { cause });
+      } catch {
+        throw notAnApiServer(access, `its response to ${request.method} ${request.path} is not JSON`);
       }
     },
     stream: async (request, given) => {
@@ -113,7 +120,7 @@ export function httpConnection({
         try {
           yield* bodyChunks(body);
         } catch (error) {
-          failed(error);
+          failed(lost(error, signal));
         } finally {
           done();
         }
@@ -125,15 +132,17 @@ export function httpConnection({
       for (const name of [...merged.keys()]) if (/^(authorization|impersonate-.*)$/.test(name)) merged.delete(name);
       for (const [name, value] of Object.entries(headers))
         if (name !== "user-agent") repeated[name] = splitHeaderValues(value);
-      return httpRelay.send({ ...request, url: access.server + path, headers: merged, repeated, tls: access.tls });
+      return httpRelay
+        .send({ ...request, url: access.server + path, headers: merged, repeated, tls: access.tls })
+        .catch((cause: unknown) => Promise.reject(connectionFailure(access, cause)));
     },
     webSocket: async (path, query, protocols) => {
       const url = access.server.replace(/^http/, "ws") + path + search(query);
       try {
         return await webSocketClient.connect(url, { protocols, headers, tls: access.tls });
       } catch (cause) {
-        if (cause instanceof WebSocketRejected) throw readStatus(cause.status, cause.body);
-        throw noAnswer(access.server, cause);
+        if (cause instanceof WebSocketRejected) throw rejection(path, cause.status, cause.body);
+        throw connectionFailure(access, cause);
       }
     },
   };
@@ -162,16 +171,4 @@ function search(query: Query | undefined): string {
 /** Texts of `299 - "text"`, several separated by commas (RFC 7234). */
 export function parseWarningHeader(header: string): string[] {
   return [...header.matchAll(/299 \S+ "((?:[^"\\]|\\.)*)"/g)].map((match) => (match[1] ?? "").replace(/\\(.)/g, "$1"));
-}
-
-function noAnswer(server: string, cause: unknown): ConnectionFailed {
-  const why = describeError(cause);
-  const host = server.replace(/^https?:\/\//, "");
-  const code = isRecord(cause) ? String(cause.code ?? "") : "";
-  if (/ConnectionRefused|ECONNREFUSED/.test(code) || /ECONNREFUSED|refused|Unable to connect/i.test(why))
-    return new ConnectionFailed(
-      `The connection to the server ${host} was refused - did you specify the right host or port? Is "wherry up" running there?`,
-      { cause },
-    );
-  return new ConnectionFailed(`Unable to connect to the server ${host}: ${why}`, { cause });
 }

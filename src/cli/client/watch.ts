@@ -30,11 +30,19 @@ export async function* watchEvents(
   const query = [...(request.query ?? []), ["watch", "true"] as const];
   for await (const line of readLines(untilLate(await api.stream({ ...request, query }, signal)))) {
     if (line.trim() === "") continue;
-    const event = parseJson(line);
+    const event = parseEvent(api, line);
     if (!isRecord(event)) continue;
     const { type, object } = event;
     if (type === "ERROR") throw readStatus(500, JSON.stringify(object));
     if (type === "ADDED" || type === "MODIFIED" || type === "DELETED" || type === "BOOKMARK") yield { type, object };
+  }
+}
+
+function parseEvent({ server }: ApiConnection, line: string): unknown {
+  try {
+    return parseJson(line);
+  } catch {
+    throw new Error(`${server} sent a watch event that is not JSON: check the server's URL, and try again`);
   }
 }
 

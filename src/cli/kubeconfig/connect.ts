@@ -27,6 +27,18 @@ export async function readUserKubeconfig({ env, flags }: Cli): Promise<UserKubec
   return { path, content: parseKubeconfig(path, parse(text)) };
 }
 
+export interface MergeOptions {
+  readonly name: string;
+  readonly target: string;
+  readonly path: string;
+  /** Default: the address at which the server accepted the SSH connection. */
+  readonly host?: string | undefined;
+  /** Default: that of the server's kubeconfig. */
+  readonly port?: string | undefined;
+  /** The `tls-server-name`. */
+  readonly serverName?: string | undefined;
+}
+
 /**
  * Adds a context to the kubeconfig. `output` is a line with the SSH connection's addresses, followed by the server's
  * kubeconfig, which points to 127.0.0.1. Throws UsageError if the name belongs to another cluster.
@@ -34,7 +46,7 @@ export async function readUserKubeconfig({ env, flags }: Cli): Promise<UserKubec
 export function mergeRemoteKubeconfig(
   present: Kubeconfig,
   output: string,
-  { name, target, path }: { readonly name: string; readonly target: string; readonly path: string },
+  { name, target, path, host, port, serverName }: MergeOptions,
 ): { readonly file: Kubeconfig; readonly server: string } {
   const end = output.indexOf("\n");
   const address = output.slice(0, end).split(" ")[2];
@@ -43,7 +55,9 @@ export function mergeRemoteKubeconfig(
   if (address === undefined || cluster === undefined || user === undefined)
     throw new Error(`${target} returned no kubeconfig: check that "wherry up" is running there`);
   const url = new URL(cluster.cluster.server);
-  url.hostname = address.includes(":") ? `[${address}]` : address;
+  const hostname = host ?? address;
+  url.hostname = hostname.includes(":") ? `[${hostname}]` : hostname;
+  if (port) url.port = port;
   const server = url.href.replace(/\/$/, "");
   const caDataKey = "certificate-authority-data";
   const before = present.clusters.find((one) => one.name === name)?.cluster;
@@ -61,7 +75,10 @@ export function mergeRemoteKubeconfig(
     ...present,
     "current-context": name,
     contexts: [...others(present.contexts), { name, context }],
-    clusters: [...others(present.clusters), { name, cluster: { ...cluster.cluster, server } }],
+    clusters: [
+      ...others(present.clusters),
+      { name, cluster: { ...cluster.cluster, server, ...(serverName ? { "tls-server-name": serverName } : {}) } },
+    ],
     users: [...others(present.users), { name, user: user.user }],
   };
   return { file, server };

@@ -34,6 +34,7 @@ const KubeconfigFile = z.looseObject({
       "certificate-authority-data": z.string().optional(),
       "certificate-authority": z.string().optional(),
       "insecure-skip-tls-verify": z.boolean().optional(),
+      "tls-server-name": z.string().optional(),
     }),
   }),
   users: named({
@@ -65,6 +66,7 @@ export interface KubeconfigOverrides {
   readonly user?: string | undefined;
   readonly server?: string | undefined;
   readonly token?: string | undefined;
+  readonly tlsServerName?: string | undefined;
 }
 
 export interface KubeconfigSource {
@@ -132,9 +134,12 @@ export async function clusterAccess({ path, content, overrides, readText }: Kube
   const server = (overrides.server ?? cluster.server).replace(/\/+$/, "");
   // As kubectl: whoever listens on the way would have the cluster. What answers there, such as `wherry proxy`, has credentials of its own.
   const isInTheClear = /^http:/i.test(server);
+  // As in kubectl, --server discards the name that the file has for its own server.
+  const serverName = overrides.tlsServerName || (overrides.server === undefined ? cluster["tls-server-name"] : "");
   return {
     server,
     tls: {
+      ...(serverName ? { serverName } : {}),
       ...(caPem === undefined ? {} : { caPem }),
       ...(cluster["insecure-skip-tls-verify"] === true ? { insecureSkipVerify: true } : {}),
       ...(certificatePem === undefined ? {} : { certificatePem }),

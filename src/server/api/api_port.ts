@@ -1,4 +1,5 @@
 /** Serves the API over HTTPS with the cluster's credentials, and connects it to the pods of every node. */
+
 import {
   type CredentialOptions,
   certificateCheckMs,
@@ -22,6 +23,8 @@ import { sleep } from "../../env/clock.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { Listening } from "../../env/http.ts";
+import { describeError } from "../../env/log.ts";
+import { abortedWith } from "../../lib/abort.ts";
 import { formatIpv4, ipv4ToNumber } from "../../lib/ipv4.ts";
 import { exposition } from "../../lib/prometheus_text.ts";
 import type { UpgradeService } from "../../upgrade/status.ts";
@@ -32,6 +35,7 @@ import type { Lifecycle } from "../lifecycle.ts";
 import { createClusterService, type Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
 import { volumeMetricsText } from "../volumes/volume_metrics.ts";
+import { readAddedNames, saveAddedNames, watchAddedNames } from "./added_names.ts";
 import type { ApiServer } from "./api_server.ts";
 import { oidcSettings } from "./authentication.ts";
 import { clusterTraffic } from "./cluster_traffic.ts";
@@ -155,7 +159,14 @@ export async function serveApi(
   lifecycle.first("https", () => listening.close(1000));
   lifecycle.run(
     "certificates",
-    renewCertificate(listening, certificate.certificatePem, options, config, env, lifecycle.ending),
+    renewCertificate(
+      listening,
+      certificate.certificatePem,
+      { ...options, admin: api.admin },
+      config,
+      env,
+      lifecycle.ending,
+    ),
   );
 
   const local = config.bindAddress === "0.0.0.0" ? "127.0.0.1" : config.bindAddress;
@@ -183,34 +194,59 @@ interface CertificateOptions {
 }
 
 /** This server's, made anew where the present one does not last. */
-export function loadCertificate({ api, credentials }: CertificateOptions, config: Config, { clock, pki, http }: Env) {
+export async function loadCertificate(
+  { api, credentials }: CertificateOptions,
+  config: Config,
+  { clock, disk, pki, http }: Env,
+) {
+  const { tlsSans = [], apiAddress } = config;
   const names: ServerNames = {
     nodeName: config.nodeName,
     nodeIps: [config.nodeIp, ...(http.ipv6Addresses?.() ?? [])],
     serviceIp: firstAddress(config.serviceCidr),
     clusterDomain: config.clusterDomain,
+    extraNames: [
+      ...tlsSans,
+      ...(apiAddress === undefined ? [] : [apiAddress]),
+      ...(await readAddedNames(disk, config.dataDir)),
+    ],
   };
   return loadServerCertificate(pki, api.ca, names, { ...credentials, nowMs: clock.now() });
 }
 
-/** Until `signal` is aborted. */
+/** Until `signal` is aborted. With `admin`, a change of the added names takes effect at once. */
 export async function renewCertificate(
   listening: Listening,
   certificatePem: string,
-  options: CertificateOptions,
+  options: CertificateOptions & { readonly admin?: ApiServer["admin"] },
   config: Config,
   env: Env,
   signal: AbortSignal,
 ): Promise<void> {
-  const { clock, log } = env;
+  const { clock, disk, log } = env;
   let present = certificatePem;
+  let added: readonly string[] = await readAddedNames(disk, config.dataDir);
+  let pause = abortedWith(signal);
+  const changed = (names: readonly string[]) => {
+    if (names.join() === added.join()) return;
+    added = names;
+    pause.abort();
+  };
+  const watching = options.admin && watchAddedNames(options.admin, env, changed, signal);
   while (!signal.aborted) {
-    await sleep(clock, certificateCheckMs, signal);
-    if (signal.aborted) return;
-    const renewed = await loadCertificate(options, config, env);
-    if (renewed.certificatePem === present) continue;
-    listening.renew(renewed);
-    present = renewed.certificatePem;
-    log.info("renewed the API server's certificate", { area: "api" });
+    await sleep(clock, certificateCheckMs, pause.signal);
+    if (signal.aborted) break;
+    if (pause.signal.aborted) pause = abortedWith(signal);
+    try {
+      if (watching !== undefined) await saveAddedNames(disk, config.dataDir, added);
+      const renewed = await loadCertificate(options, config, env);
+      if (renewed.certificatePem === present) continue;
+      listening.renew(renewed);
+      present = renewed.certificatePem;
+      log.info("renewed the API server's certificate", { area: "api" });
+    } catch (error) {
+      log.warn("cannot renew the API server's certificate; retrying", { area: "api", error: describeError(error) });
+    }
   }
+  await watching;
 }

@@ -32,9 +32,9 @@ export function ownMemberDetails(config: Config): MemberDetails {
 }
 
 export function settingsOf(config: Config): ClusterSettings {
-  const { clusterCidr, serviceCidr, nodePortRange, clusterDomain, clusterDns } = config;
+  const { clusterCidr, serviceCidr, nodePortRange, clusterDomain, clusterDns, apiAddress } = config;
   const serviceNodePortRange = `${nodePortRange.from}-${nodePortRange.to}`;
-  return { clusterCidr, serviceCidr, serviceNodePortRange, clusterDomain, clusterDns };
+  return { clusterCidr, serviceCidr, serviceNodePortRange, clusterDomain, clusterDns, apiAddress };
 }
 
 /** Raised when a server cannot join: the person who started it can do something about it. */
@@ -184,8 +184,16 @@ export function settingsMismatch(own: ClusterSettings, cluster: ClusterSettings)
     serviceNodePortRange: "--service-node-port-range",
     clusterDomain: "--cluster-domain",
     clusterDns: "--cluster-dns",
+    apiAddress: "--api-address",
   };
-  for (const key of ["clusterCidr", "serviceCidr", "serviceNodePortRange", "clusterDomain", "clusterDns"] as const)
+  for (const key of [
+    "clusterCidr",
+    "serviceCidr",
+    "serviceNodePortRange",
+    "clusterDomain",
+    "clusterDns",
+    "apiAddress",
+  ] as const)
     if (cluster[key] !== undefined && own[key] !== undefined && cluster[key] !== own[key])
       return `this server has ${flags[key]} ${own[key]}, but the cluster has ${cluster[key]}. Start this server with ${flags[key]} ${cluster[key]}`;
   return undefined;

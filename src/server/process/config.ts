@@ -6,6 +6,7 @@ import type { TolerationSeconds } from "../../kinds/core/pod/admission.ts";
 import { periodMs } from "../../node/eviction/settings.ts";
 import type { NodeSettings } from "../../node/node_settings.ts";
 import { type AcmeSettings, acmeFlagShapes, acmeFlags, acmeSettingsOf } from "./acme_flags.ts";
+import { type AddressSettings, addressFlagShapes, addressFlags, addressSettingsOf } from "./address_flags.ts";
 import { agentSetting, agentShape, checkAgentSettings } from "./agent_flags.ts";
 import { evictionFlags } from "./eviction_flags.ts";
 import { ingressFlags } from "./ingress_flags.ts";
@@ -93,6 +94,7 @@ export const upCommand: ServerCommand = {
       settings: [
         { name: "bind-address", value: "IP", help: "IP address on which the API server listens", default: "0.0.0.0" },
         { name: "https-listen-port", value: "PORT", help: "Port of the API server", default: "6443" },
+        ...addressFlags,
         {
           name: "peer-port",
           value: "PORT",
@@ -305,6 +307,7 @@ const Settings = z.strictObject({
     .regex(/^(unix:\/\/\/|tcp:\/\/|http:\/\/)/, "must start with unix:///, tcp:// or http://")
     .optional(),
   ...networkFlagShapes,
+  ...addressFlagShapes,
   "write-kubeconfig": absolutePath.optional(),
   "kubelet-port": port.default(10250),
   "etcd-port": port.optional(),
@@ -371,7 +374,7 @@ export interface DatastoreConfig {
 }
 
 /** A node's configuration, checked. What only the machine knows (its name, its address) is filled in by up.ts. */
-export interface Config extends NetworkSettings {
+export interface Config extends AddressSettings, NetworkSettings {
   readonly dataDir: string;
   readonly nodeName: string;
   readonly nodeIp: string;
@@ -490,6 +493,7 @@ export function readConfig(sources: ConfigSources): Config {
         );
   }
   const networks = networkSettingsOf(values, sourceOf);
+  const addresses = addressSettingsOf(values, networks, sourceOf);
   const oidc = oidcOf(values, sourceOf);
   const acme = acmeSettingsOf(values, sourceOf);
   const node = nodeSettingsOf(values);
@@ -506,6 +510,7 @@ export function readConfig(sources: ConfigSources): Config {
     httpsListenPort: values["https-listen-port"],
     dockerHost: values["docker-host"] ?? (sources.environment.DOCKER_HOST || undefined),
     ...networks,
+    ...addresses,
     writeKubeconfig: values["write-kubeconfig"] ?? `${values["data-dir"]}/kubeconfig.yaml`,
     agent: values.agent,
     server: values.server,

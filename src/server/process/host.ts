@@ -27,7 +27,7 @@ export function hostAddress(): string | undefined {
     if (destination === "00000000" && address !== undefined) return address;
   }
   return Object.keys(interfaces)
-    .filter((name) => !/^(docker|wherry|veth|br-)|:lb$/.test(name))
+    .filter((name) => !/^(docker|wherry|veth|br-)|:(lb|api)$/.test(name))
     .map(ipv4Of)
     .find((address) => address !== undefined);
 }

@@ -5,7 +5,7 @@ import type { ForwardedZone } from "../../dns/cluster_records.ts";
 import { parseUpstreamAddress } from "../../dns/upstream_address.ts";
 import type { HttpSettings } from "../../ingress/http_settings.ts";
 import { dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
-import { ipv4ToNumber, parseIpv4 } from "../../lib/ipv4.ts";
+import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
 import { type PodNetworkMode, podNetworkModes } from "../../node/network/pod_network_mode.ts";
 import { ingressFlagShapes, ingressSettingsOf } from "./ingress_flags.ts";
 import { ConfigError, dnsLabel, ipv4, listed, type Setting } from "./settings.ts";
@@ -115,7 +115,7 @@ export interface NetworkSettings {
 /** Throws ConfigError. */
 export function networkSettingsOf(values: z.infer<typeof Values>, sourceOf: (name: string) => string): NetworkSettings {
   const [clusterCidr, serviceCidr] = [values["cluster-cidr"], values["service-cidr"]];
-  if (overlap(clusterCidr, serviceCidr)) {
+  if (cidrsOverlap(clusterCidr, serviceCidr)) {
     const both = `cluster-cidr ${clusterCidr} and service-cidr ${serviceCidr}`;
     throw new ConfigError(
       `${both} overlap: a pod and a Service could have the same address; choose ranges that do not overlap`,
@@ -134,22 +134,12 @@ export function networkSettingsOf(values: z.infer<typeof Values>, sourceOf: (nam
   };
 }
 
-/** Whether two networks (checked before) share an address. */
-function overlap(a: string, b: string): boolean {
-  const [one, other] = [a, b].map((cidr) => {
-    const [address = "", prefix = ""] = cidr.split("/");
-    const first = ipv4ToNumber(address);
-    return { first, last: first + 2 ** (32 - Number(prefix)) - 1 };
-  });
-  return one !== undefined && other !== undefined && one.first <= other.last && other.first <= one.last;
-}
-
 function clusterDnsOf(values: z.infer<typeof Values>, sourceOf: (name: string) => string): string {
   const { "service-cidr": cidr, "cluster-dns": given } = values;
   const [network = ""] = cidr.split("/");
   // No prefix is longer than /24, so the last octet of the network is 0.
   if (given === undefined) return network.replace(/\d+$/, "10");
-  if (!overlap(cidr, `${given}/32`) || given === network || given === network.replace(/\d+$/, "1"))
+  if (!cidrsOverlap(cidr, `${given}/32`) || given === network || given === network.replace(/\d+$/, "1"))
     throw new ConfigError(
       `${sourceOf("cluster-dns")} ${given} cannot be the DNS server's address: choose an address in service-cidr ${cidr} other than the first two, which are reserved`,
     );

@@ -127,6 +127,7 @@ function unknownSetting(of: ServerCommand, given: string, shown: string): Config
 const repeatable: ReadonlySet<string> = new Set([
   "disable",
   "dns-forward",
+  "tls-san",
   "node-label",
   "node-taint",
   "restore-map-node",

@@ -197,6 +197,8 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       }),
       restoreFiles: realRestoreFiles,
       addressLink,
+      floatingAddress: async (address) =>
+        (await import("../../env/real/net/floating_address.ts")).FloatingAddress.open(address, env.clock, env.log),
       guard,
       policyLink: new KernelPolicies(),
       shutdownInhibitor: createShutdownInhibitor({ clock: env.clock, log: env.log.with({ area: "power" }) }),

@@ -1,12 +1,17 @@
 import { Command } from "@commander-js/extra-typings";
+import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
+import { isCertificateName } from "../../../kinds/core/tls_san.ts";
 import { goYaml } from "../../../lib/yaml/go_yaml.ts";
 import type { Cli } from "../../cli.ts";
+import type { ApiConnection } from "../../client/api_connection.ts";
+import { httpConnection } from "../../client/http_connection.ts";
 import { UsageError } from "../../errors.ts";
-import { mergeRemoteKubeconfig, readUserKubeconfig } from "../../kubeconfig/connect.ts";
+import { addCertificateName } from "../../kubeconfig/certificate_name.ts";
+import { type MergeOptions, mergeRemoteKubeconfig, readUserKubeconfig } from "../../kubeconfig/connect.ts";
 import { sortedKubeconfig } from "../../kubeconfig/edit.ts";
+import { clusterAccess, type Kubeconfig } from "../../kubeconfig/parse.ts";
 import { directoryOf } from "../../path.ts";
-import { openSession } from "../../session.ts";
 import { readOutput, runOverSsh } from "../../ssh.ts";
 
 export function define(cli: Cli) {
@@ -14,32 +19,87 @@ export function define(cli: Cli) {
     .description("Fetch a server's kubeconfig over SSH, merge it into your kubeconfig, and switch to the new context")
     .argument("<server>", "SSH destination as USER@HOST. The user must be root or have passwordless sudo")
     .option("--name <name>", "Name of the context (default: the hostname)")
-    .addHelpText("after", "\nExample:\n  wherry connect root@192.0.2.7")
+    .addHelpText(
+      "after",
+      "\nExample:\n  wherry connect root@192.0.2.7\n  wherry connect root@192.0.2.7 --server https://api.example.com:6443",
+    )
     .action(async (target, { name = hostOf(target) }) => {
+      const routes = routesTo(target, cli.flags.server);
       const output = await readOutput(
         runOverSsh(cli, target, 'echo "$SSH_CONNECTION"; $S wherry kubeconfig'),
         `read the kubeconfig of ${target}`,
       );
       const { path, content } = await readUserKubeconfig(cli);
-      const changed = mergeRemoteKubeconfig(content, output, { name, target, path });
+      const merge = (route: Route) => mergeRemoteKubeconfig(content, output, { name, target, path, ...route });
+      const { route, failure } = await chooseRoute(cli, routes, (one) => connectionTo(cli, path, merge(one).file));
+      const changed = merge(route);
       await cli.env.disk.makeDirectory(directoryOf(path));
       const text = goYaml(sortedKubeconfig(changed.file));
       await cli.env.disk.writeFileAtomic(path, new TextEncoder().encode(text), { mode: 0o600 });
       await cli.print(`Switched to context "${name}", saved in ${path}.`);
-      try {
-        const { api } = await openSession(
-          cli.env,
-          { kubeconfig: path, context: name, requestTimeoutMs: timeoutMs },
-          () => undefined,
-        );
-        await api.json({ method: "GET", path: "/version" });
-      } catch (error) {
+      if (failure !== undefined)
         throw new Error(
-          `cannot reach ${changed.server} from this host: ${describeError(error)}\nIf a firewall blocks the port, open a tunnel with "ssh -N -L 6443:127.0.0.1:6443 ${target}" and use --server https://127.0.0.1:6443`,
+          `cannot reach ${changed.server} from this host: ${failure}\nIf a firewall blocks the port, open a tunnel with "ssh -N -L 6443:127.0.0.1:6443 ${target}" and use --server https://127.0.0.1:6443`,
         );
-      }
-      await cli.print("The API server is reachable. Try: wherry get nodes");
+      await cli.print(`The API server is reachable at ${changed.server}. Try: wherry get nodes`);
     });
+}
+
+type Route = Pick<MergeOptions, "host" | "port" | "serverName">;
+
+/** The SSH destination may be an alias that only ssh knows, so the server's own address is tried after it. */
+function routesTo(target: string, server: string | undefined): Route[] {
+  const bare = (host: string) => host.replace(/^\[|\]$/g, "").toLowerCase();
+  if (server === undefined) return [...[bare(hostOf(target))].filter(isCertificateName).map((host) => ({ host })), {}];
+  if (!server.startsWith("https://") || !URL.canParse(server))
+    throw new UsageError(`--server "${server}" is not a valid URL: use the form https://api.example.com:6443`);
+  const { hostname, port } = new URL(server);
+  return [{ host: bare(hostname), port: /:443\/?$/.test(server) ? "443" : port }];
+}
+
+async function connectionTo({ env }: Cli, path: string, content: Kubeconfig): Promise<ApiConnection> {
+  const readText = () => Promise.reject(new Error("the server's kubeconfig refers to a file on the server"));
+  const access = await clusterAccess({ path, content, overrides: {}, readText });
+  const userAgent = `wherry/${env.version}`;
+  return httpConnection({ ...env, access, userAgent, requestTimeoutMs: timeoutMs, warn: () => undefined });
+}
+
+/** Returns the first route that reaches the cluster. Its host is added to the servers' certificates if they lack it. */
+async function chooseRoute(
+  cli: Cli,
+  routes: readonly Route[],
+  connect: (route: Route) => Promise<ApiConnection>,
+): Promise<{ readonly route: Route; readonly failure?: string | undefined }> {
+  const failureOf = (route: Route) =>
+    connect(route)
+      .then((api) => api.json({ method: "GET", path: "/version" }))
+      .then(() => undefined, describeError);
+  let failure: string | undefined;
+  for (const route of routes) {
+    // Every server's certificate has this name, so the CA is verified before the host is in the certificate.
+    const renamed = { ...route, serverName: "kubernetes" };
+    const failures = await Promise.all([failureOf(route), failureOf(renamed)]);
+    failure = failures[0];
+    if (failure === undefined) return { route };
+    if (failures[1] !== undefined) continue;
+    const verified = await connect(renamed);
+    const host = new URL(verified.server).hostname.replace(/^\[|\]$/g, "");
+    try {
+      await addCertificateName(verified, host);
+    } catch (error) {
+      await cli.warn(`Warning: cannot add ${host} to the API server's certificate: ${describeError(error)}`);
+      return { route: renamed };
+    }
+    for (let attempt = 0; attempt < 20; attempt++) {
+      await sleep(cli.env.clock, 250);
+      if ((await failureOf(route)) !== undefined) continue;
+      await cli.print(`Added ${host} to the API server's certificate.`);
+      return { route };
+    }
+    // An older server does not read the added names.
+    return { route: renamed };
+  }
+  return { route: routes.at(-1) ?? {}, failure };
 }
 
 const timeoutMs = 10_000;

@@ -14,7 +14,8 @@ export const realWebSocketClient: WebSocketClient = {
     const { protocols, headers = {}, tls = {} } = options;
     const sent = Object.entries(headers).map(([name, value]) => [name, toNodeHeader(value)] as const);
     // Bun's would join several headers of one name, such as groups to speak for, into one that names somebody else.
-    if ("Bun" in globalThis && sent.some(([, value]) => Array.isArray(value)))
+    const repeatsHeader = "Bun" in globalThis && sent.some(([, value]) => Array.isArray(value));
+    if (repeatsHeader || tls.serverName !== undefined)
       return (await import("./websocket_upgrade.ts")).upgradedWebSocket(url, options);
     return new Promise((resolve, reject) => {
       const socket = new WebSocket(url, [...protocols], {

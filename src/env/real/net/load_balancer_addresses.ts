@@ -50,7 +50,7 @@ export function hostNetworks(interfaces = cachedInterfaces()): string[] {
  * On `lo`, whence the kernel answers for it on every interface, and where no network manager tidies; on the interface itself where the machine is told
  * to answer only for what is there.
  */
-function deviceFor(at: Interface | undefined): string {
+export function deviceFor(at: Interface | undefined): string {
   if (at === undefined) return "lo";
   const isStrict = ["all", at.name].some((name) => {
     try {
@@ -62,7 +62,7 @@ function deviceFor(at: Interface | undefined): string {
   return isStrict ? at.name : "lo";
 }
 
-function routers(): string[] {
+export function routers(): string[] {
   return [...readKernelRoutes()].flatMap((route) => /^0\.0\.0\.0\/0 via (\S+)/.exec(route)?.[1] ?? []);
 }
 

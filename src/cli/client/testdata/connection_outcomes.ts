@@ -1,0 +1,80 @@
+/** Prints, as JSON, what each transport of the CLI reports for servers with various faults. Runs on Bun and Deno. */
+import { once } from "node:events";
+import { createServer as createHttpsServer } from "node:https";
+import { createServer, type Server, type Socket } from "node:net";
+import type { ClientTls } from "../../../env/http.ts";
+import { realClock } from "../../../env/real/clock.ts";
+import { realHttpClient } from "../../../env/real/http/client.ts";
+import { commandHttpRelay } from "../../../env/real/http/relay.ts";
+import { commandWebSocketClient } from "../../../env/real/http/websocket_client.ts";
+import { realPki } from "../../../env/real/pki/pki.ts";
+import { realRandom } from "../../../env/real/random.ts";
+import { formatError } from "../../errors.ts";
+import { httpConnection } from "../http_connection.ts";
+import { watchEvents } from "../watch.ts";
+
+const pki = realPki(realClock, realRandom);
+const [ca, otherCa] = [await pki.createCa("ca", 30), await pki.createCa("other", 30)];
+
+async function listen(server: Server): Promise<string> {
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const address = server.address();
+  return `https://127.0.0.1:${typeof address === "object" ? address?.port : ""}`;
+}
+
+async function httpsServer(body: string, ageDays = 0): Promise<string> {
+  const issuer = realPki({ ...realClock, now: () => realClock.now() - ageDays * 86_400_000 }, realRandom);
+  const pair = await issuer.issue(ca, { commonName: "api", dnsNames: ["api.test"], usages: ["server"], validDays: 1 });
+  const options = { cert: pair.certificatePem, key: pair.privateKeyPem };
+  return listen(createHttpsServer(options, (_, response) => response.writeHead(404).end(body)));
+}
+
+const tcpServer = (respond: (socket: Socket) => void) =>
+  listen(createServer((socket) => socket.on("error", () => undefined).once("data", () => respond(socket))));
+
+async function outcomes(server: string, tls: ClientTls): Promise<Record<string, string>> {
+  const api = httpConnection({
+    access: { server, tls, token: undefined, namespace: undefined, contextName: "" },
+    httpClient: realHttpClient,
+    webSocketClient: commandWebSocketClient,
+    httpRelay: commandHttpRelay,
+    userAgent: "wherry",
+    clock: realClock,
+    requestTimeoutMs: 20_000,
+    warn: () => undefined,
+  });
+  const request = { method: "GET", path: "/api" } as const;
+  const { signal } = new AbortController();
+  return {
+    request: await api.json(request).then(String, formatError),
+    watch: await watchEvents(api, request).next().then(String, formatError),
+    webSocket: await api.webSocket("/api", [], []).then(String, formatError),
+    relay: await api
+      .relay({ ...request, headers: new Headers(), body: null, signal })
+      .then(() => "reached", formatError),
+  };
+}
+
+const tls = { caPem: ca.certificatePem, serverName: "api.test" };
+const unnamed = { caPem: ca.certificatePem };
+const good = await httpsServer('{"kind":"Status","message":"reached"}');
+const closed = createServer();
+const closedUrl = await listen(closed);
+const plain = await tcpServer((socket) => socket.end("HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n"));
+const reset = await tcpServer((socket) => socket.destroy());
+const [expired, webPage] = [await httpsServer("", 5), await httpsServer("<!DOCTYPE html><title>Shop</title>")];
+await once(closed.close(), "close");
+console.log(
+  JSON.stringify({
+    serverName: await outcomes(good, tls),
+    wrongName: await outcomes(good, unnamed),
+    wrongServerName: await outcomes(good, { ...tls, serverName: "other.test" }),
+    unknownCa: await outcomes(good, { ...tls, caPem: otherCa.certificatePem }),
+    expired: await outcomes(expired, tls),
+    refused: await outcomes(closedUrl, unnamed),
+    reset: await outcomes(reset, unnamed),
+    notTls: await outcomes(plain, unnamed),
+    webPage: await outcomes(webPage, tls),
+  }),
+);
+process.exit(0);

@@ -1,0 +1,19 @@
+/** Adds the name by which `wherry connect` reached a cluster to the certificates of its servers. */
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import { tlsSanConfigMap } from "../../kinds/core/tls_san.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
+
+export async function addCertificateName(api: ApiConnection, host: string): Promise<void> {
+  const { namespace, name } = tlsSanConfigMap;
+  // A key cannot contain the colons of an IPv6 address.
+  const data = { [host.replaceAll(":", "_")]: host };
+  try {
+    const path = resourcePath(configMapKind, namespace, name);
+    await api.json({ method: "PATCH", path, contentType: "application/merge-patch+json", body: { data } });
+  } catch (error) {
+    if (!isNotFound(error)) throw error;
+    const body = { apiVersion: "v1", kind: "ConfigMap", metadata: { name }, data };
+    await api.json({ method: "POST", path: resourcePath(configMapKind, namespace), body });
+  }
+}

@@ -1,0 +1,146 @@
+/** The floating API address on this host. Implements server/api_address/link.ts. */
+import { type ChildProcess, spawn } from "node:child_process";
+import { networkInterfaces } from "node:os";
+import { ipv4ToNumber } from "../../../lib/ipv4.ts";
+import type { Clock } from "../../clock.ts";
+import { describeError, type Log } from "../../log.ts";
+import { runOrThrow } from "../host/run_tool.ts";
+import { ArpSocket, type Interface } from "./arp_socket.ts";
+import { deviceFor, hostNetworks, interfaceFor, routers } from "./load_balancer_addresses.ts";
+
+const label = "api";
+const lifetimeSeconds = "10";
+const renewEveryMs = 3000;
+const readInterfacesEveryMs = 2000;
+/** Removes the address if the pipe closes or is silent. It needs bash, because the `read` of dash has no timeout. */
+const guardScript = `trap "" TERM INT HUP
+while read -r -t 1.2 word; do [ "$word" = stay ] && exit; done
+ip address del "$1" dev "$2"`;
+
+export class FloatingAddress {
+  readonly #address: string;
+  readonly #clock: Clock;
+  readonly #log: Log;
+  #socket: ArpSocket | undefined;
+  #socketError: unknown;
+  #guard: ChildProcess | undefined;
+  #renewedMs = Number.NEGATIVE_INFINITY;
+  #interfaces = networkInterfaces();
+  #interfacesMs = Number.NEGATIVE_INFINITY;
+
+  private constructor(address: string, clock: Clock, log: Log) {
+    this.#address = address;
+    this.#clock = clock;
+    this.#log = log;
+  }
+
+  static async open(address: string, clock: Clock, log: Log): Promise<FloatingAddress> {
+    const link = new FloatingAddress(address, clock, log);
+    try {
+      link.#socket = await ArpSocket.open();
+    } catch (error) {
+      link.#socketError = error;
+    }
+    return link;
+  }
+
+  async problem(): Promise<string | undefined> {
+    if (this.#socket === undefined) return describeError(this.#socketError);
+    const interfaces = networkInterfaces();
+    for (const [name, entries = []] of Object.entries(interfaces))
+      if (entries.some(({ address }) => address === this.#address))
+        return `it is already assigned to ${name} on this host; choose an unused address`;
+    const networks = hostNetworks(interfaces);
+    for (const network of networks) {
+      const [first = "", prefix] = network.split("/");
+      const offset = ipv4ToNumber(this.#address) - ipv4ToNumber(first);
+      const last = 2 ** (32 - Number(prefix)) - 1;
+      if (offset > 0 && offset < last) return undefined;
+      if (offset === 0 || offset === last)
+        return `it is the network or broadcast address of ${network}; choose another address`;
+    }
+    return `it is outside this host's subnets (${networks.join(", ") || "none"}), so ARP cannot announce it; choose an unused address on the servers' subnet`;
+  }
+
+  async hold(): Promise<void> {
+    this.#guard?.stdin?.write("\n");
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#renewedMs < renewEveryMs) return;
+    const at = this.#interfaceFor(this.#address);
+    if (at === undefined || this.#socket === undefined) throw new Error(await this.problem());
+    const device = deviceFor(at);
+    const cidr = `${this.#address}/32`;
+    // The guard comes first, so that a crash in between cannot leave the address behind.
+    this.#guard ??= this.#startGuard(cidr, device);
+    const lifetime = ["valid_lft", lifetimeSeconds, "preferred_lft", lifetimeSeconds];
+    this.#renewedMs = nowMs;
+    try {
+      await runOrThrow("ip", ["address", "replace", cidr, "dev", device, "label", `${device}:${label}`, ...lifetime]);
+    } catch (error) {
+      this.#renewedMs = Number.NEGATIVE_INFINITY;
+      throw error;
+    }
+  }
+
+  #startGuard(cidr: string, device: string): ChildProcess {
+    const guard = spawn("bash", ["-c", guardScript, "wherry-api-address", cidr, device], {
+      stdio: ["pipe", "ignore", "ignore"],
+      detached: true,
+    });
+    guard.on("error", (error) =>
+      this.#log.warn("cannot start the guard of the API address; after a crash, the address moves only after 10 s", {
+        error: describeError(error),
+      }),
+    );
+    guard.on("exit", () => {
+      if (this.#guard !== guard) return;
+      // This process was stalled, and the guard has removed the address.
+      this.#guard = undefined;
+      this.#renewedMs = Number.NEGATIVE_INFINITY;
+    });
+    guard.stdin?.on("error", () => undefined);
+    guard.unref();
+    return guard;
+  }
+
+  async release(): Promise<void> {
+    this.#renewedMs = Number.NEGATIVE_INFINITY;
+    for (const [name, entries = []] of Object.entries(networkInterfaces()))
+      if (name.endsWith(`:${label}`) && entries.some(({ address }) => address === this.#address))
+        await runOrThrow("ip", ["address", "del", `${this.#address}/32`, "dev", name.slice(0, -label.length - 1)]);
+    this.#guard?.stdin?.end("stay\n");
+    this.#guard = undefined;
+  }
+
+  announce(): void {
+    const at = this.#interfaceFor(this.#address);
+    if (at !== undefined) this.#socket?.announce(at, this.#address);
+  }
+
+  poll(neighbours: readonly string[]): { readonly holder: string | undefined; readonly anyHost: boolean } {
+    const own = new Set(Object.values(this.#interfaces).flatMap((entries = []) => entries.map(({ mac }) => mac)));
+    const heard = (this.#socket?.read() ?? []).filter(({ mac }) => !own.has(mac));
+    for (const address of [this.#address, ...(neighbours.length === 0 ? [] : [...neighbours, ...routers()])]) {
+      const at = this.#interfaceFor(address);
+      if (at !== undefined) this.#socket?.ask(at, address);
+    }
+    return { holder: heard.findLast(({ address }) => address === this.#address)?.mac, anyHost: heard.length > 0 };
+  }
+
+  /** Listing the interfaces is slow on a node with many pods, so the list is cached. */
+  #interfaceFor(address: string): Interface | undefined {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs - this.#interfacesMs >= readInterfacesEveryMs) {
+      this.#interfaces = networkInterfaces();
+      this.#interfacesMs = nowMs;
+    }
+    return interfaceFor(address, this.#interfaces);
+  }
+
+  /** If the address is still held, the guard removes it. */
+  close(): void {
+    this.#guard?.stdin?.end();
+    this.#socket?.close();
+    this.#socket = undefined;
+  }
+}

@@ -1,0 +1,49 @@
+/** The certificate names that `wherry connect` has added. They are cached in a file, because TLS starts before the store. */
+import type { Client } from "../../client/client.ts";
+import { Informer } from "../../client/informer.ts";
+import type { Disk } from "../../env/disk.ts";
+import type { Env } from "../../env/env.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import { isCertificateName, tlsSanConfigMap } from "../../kinds/core/tls_san.ts";
+
+/** Clients reject very large certificates. */
+const maxNames = 100;
+const pathOf = (dataDir: string) => `${dataDir}/pki/added-names`;
+
+export async function readAddedNames(disk: Disk, dataDir: string): Promise<string[]> {
+  if (!(await disk.exists(pathOf(dataDir)))) return [];
+  return new TextDecoder()
+    .decode(await disk.readFile(pathOf(dataDir)))
+    .split("\n")
+    .filter(isCertificateName);
+}
+
+export async function saveAddedNames(disk: Disk, dataDir: string, names: readonly string[]): Promise<void> {
+  if ((await readAddedNames(disk, dataDir)).join() === names.join()) return;
+  await disk.writeFileAtomic(pathOf(dataDir), new TextEncoder().encode(names.join("\n")), { mode: 0o600 });
+}
+
+/** Calls `changed` with the names when they are first known, and after each change, until `signal` is aborted. */
+export async function watchAddedNames(
+  client: Client,
+  { clock, random, log }: Env,
+  changed: (names: readonly string[]) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  const { namespace, name } = tlsSanConfigMap;
+  const select = { namespace, fieldSelector: `metadata.name=${name}` };
+  const informer = new Informer(configMapKind, { client, clock, random, log, select });
+  const report = () => {
+    const given = [...new Set(Object.values(informer.get(namespace, name)?.data ?? {}))].sort();
+    const names = given.filter(isCertificateName).slice(0, maxNames);
+    if (names.length < given.length)
+      log.warn(`some values are not added to the certificate: at most ${maxNames} DNS names or IPs are allowed`, {
+        configMap: `${namespace}/${name}`,
+        ignored: given.length - names.length,
+      });
+    changed(names);
+  };
+  informer.on({ add: report, update: report, delete: report });
+  void informer.synced.then(report, () => undefined);
+  await informer.run(signal);
+}

@@ -1,0 +1,161 @@
+/** Checks `--api-address`, and connects its election to the store and to the other servers. */
+import { abortAfter, sleep } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import { describeError } from "../../env/log.ts";
+import type { ApiServer } from "../api/api_server.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import { listMembers } from "../members/member_list.ts";
+import type { Datastore } from "../members/membership.ts";
+import type { Config } from "../process/config.ts";
+import { ConfigError } from "../process/settings.ts";
+import { runElection } from "./election.ts";
+import type { FloatingAddressLink } from "./link.ts";
+
+export interface ApiAddressEnv extends Env {
+  /** Absent in the simulator. */
+  readonly floatingAddress?: (address: string) => Promise<FloatingAddressLink>;
+}
+
+const keyPrefix = "/wherry/api-address/";
+const requestTimeoutMs = 2000;
+const verifyHolderEveryMs = 30_000;
+const encode = (text: string) => new TextEncoder().encode(text);
+const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
+const markerPath = ({ dataDir }: Config) => `${dataDir}/api-address`;
+
+/** The address with which this server last started, or "". */
+async function previousAddress(config: Config, { disk }: Env): Promise<string> {
+  return (await disk.exists(markerPath(config))) ? decode(await disk.readFile(markerPath(config))) : "";
+}
+
+/**
+ * Runs before the server joins, so that a mistake leaves no member behind. Rejects with ConfigError if a new address
+ * cannot be announced from this host.
+ */
+export async function openApiAddress(
+  config: Config,
+  env: ApiAddressEnv,
+  lifecycle: Lifecycle,
+): Promise<FloatingAddressLink | undefined> {
+  const { apiAddress } = config;
+  if (apiAddress === undefined) return undefined;
+  const link = await env.floatingAddress?.(apiAddress);
+  if (link === undefined) throw new ConfigError("--api-address is not supported in this environment");
+  lifecycle.atEnd("API address", async () => link.close());
+  await link.release();
+  const problem = await link.problem();
+  if (problem === undefined) return link;
+  if ((await previousAddress(config, env)) !== apiAddress)
+    throw new ConfigError(`cannot use --api-address ${apiAddress}: ${problem}`);
+  env.log.error("this server cannot hold the API address", { address: apiAddress, problem });
+  return link;
+}
+
+/** Rejects with ConfigError if this is the only server, and another host already uses a new address. */
+export async function startApiAddress(
+  link: FloatingAddressLink | undefined,
+  api: ApiServer,
+  datastore: Datastore,
+  config: Config,
+  env: Env,
+  lifecycle: Lifecycle,
+): Promise<void> {
+  const { apiAddress: address = "" } = config;
+  const { clock } = env;
+  const { store, cluster, servers } = datastore;
+  const isChanged = (await previousAddress(config, env)) !== address;
+  if (link === undefined && !isChanged) return;
+  const log = env.log.with({ area: "api-address", address });
+  if (link !== undefined && isChanged && servers.others().length === 0) await rejectIfInUse(link, address, env);
+  const recorded = recordAddress(datastore, config, { ...env, log }, isChanged).catch((error: unknown) =>
+    log.warn("cannot compare --api-address with the other servers", { error: describeError(error) }),
+  );
+  lifecycle.run("API address record", recorded);
+  if (link === undefined) return;
+
+  const get = async (url: string, headers: Record<string, string> = {}) => {
+    const limit = abortAfter(clock, requestTimeoutMs);
+    try {
+      const tls = { caPem: api.ca.certificatePem };
+      const response = await env.httpClient.fetch(url, { headers, tls, signal: limit.signal });
+      await response.arrayBuffer();
+      if (!response.ok) throw new Error(`HTTP status ${response.status}`);
+    } finally {
+      limit.cancel();
+    }
+  };
+  const authorization = `Bearer ${api.adminToken}`;
+  let verified = { mac: "", atMs: Number.NEGATIVE_INFINITY, failures: 0 };
+  const election = runElection(
+    {
+      link,
+      clock,
+      log,
+      own: config.nodeIp,
+      others: () => servers.others().map((url) => new URL(url).hostname),
+      isEligible: () =>
+        servers.failoverUrl() === undefined && (cluster === undefined || listMembers(cluster, clock).hasQuorum),
+      confirmOwnQuorum: () => store.range({ key: new Uint8Array([0]), countOnly: true }),
+      confirmOtherQuorum: () =>
+        Promise.any(servers.others().map((url) => get(`${url}/api/v1/namespaces/default`, { authorization }))),
+      heardHolder(mac) {
+        const atMs = clock.monotonicMs();
+        if (mac !== verified.mac) verified = { mac, atMs: Number.NEGATIVE_INFINITY, failures: 0 };
+        const current = verified;
+        // The first failure may be a server that was just stopping, so it is confirmed soon.
+        if (atMs - current.atMs < (current.failures === 1 ? 2 * requestTimeoutMs : verifyHolderEveryMs)) return;
+        current.atMs = atMs;
+        get(`https://${address}:${config.httpsListenPort}/cacerts`).then(
+          () => {
+            current.atMs = Number.POSITIVE_INFINITY;
+            current.failures = 0;
+          },
+          (error: unknown) => {
+            if (++current.failures < 2) return;
+            log.error(
+              "the API address is in use by a host that does not serve this cluster's API; free the address, or choose another --api-address",
+              { mac, error: describeError(error) },
+            );
+          },
+        );
+      },
+    },
+    lifecycle.ending,
+  );
+  lifecycle.run("API address", election);
+}
+
+async function rejectIfInUse(link: FloatingAddressLink, address: string, { clock }: Env): Promise<void> {
+  for (let probes = 0; probes < 4; probes++) {
+    const { holder } = link.poll([]);
+    if (holder !== undefined)
+      throw new ConfigError(
+        `cannot use --api-address ${address}: the host with the MAC address ${holder} already uses it; choose an unused address outside the range of your DHCP server`,
+      );
+    await sleep(clock, 200);
+  }
+}
+
+/** Publishes this server's address if it has changed, and logs the servers that have a different one. */
+async function recordAddress(
+  { store, servers }: Datastore,
+  config: Config,
+  { disk, log }: Env,
+  isChanged: boolean,
+): Promise<void> {
+  const { apiAddress = "", nodeName } = config;
+  if (isChanged) {
+    const put = { type: "put", key: encode(keyPrefix + nodeName), value: encode(apiAddress) } as const;
+    await store.txn({ compare: [], success: [put], failure: [] });
+    await disk.writeFileAtomic(markerPath(config), encode(apiAddress), { mode: 0o600 });
+  }
+  const { kvs } = await store.range({ key: encode(keyPrefix), end: encode(`${keyPrefix}\x7f`) });
+  const different = kvs
+    .map(({ key, value }) => ({ name: decode(key).slice(keyPrefix.length), address: decode(value) }))
+    .filter(({ name, address }) => address !== "" && address !== apiAddress && servers.urlOf(name) !== undefined);
+  if (apiAddress !== "" && different.length > 0)
+    log.error(
+      "the servers disagree on --api-address, so each address fails over only among the servers that have it; set the same address on every server",
+      { others: different.map(({ name, address }) => `${name}=${address}`).join() },
+    );
+}

@@ -1,0 +1,21 @@
+/** What the floating API address needs from the host. Implemented in env/real/net/floating_address.ts. */
+export interface FloatingAddressLink {
+  /** Why this host cannot announce the address, or undefined if it can. */
+  problem(): Promise<string | undefined>;
+  /** Adds the address, or extends its life. It is removed unless this is called at least once a second. */
+  hold(): Promise<void>;
+  /** Also removes an address that an earlier process left behind. */
+  release(): Promise<void>;
+  /** Sends gratuitous ARP. */
+  announce(): void;
+  /** Returns what was heard since the last call, then probes for the address and for `neighbours`. */
+  poll(neighbours: readonly string[]): Heard;
+  close(): void;
+}
+
+export interface Heard {
+  /** The MAC address of another host that has the address. */
+  readonly holder: string | undefined;
+  /** Whether any other host was heard. */
+  readonly anyHost: boolean;
+}
