@@ -8,7 +8,7 @@ import type { Observed } from "../kinds/kind.ts";
 import { timeMs } from "../kinds/meta/timestamp.ts";
 import { command } from "./command_text.ts";
 import type { Finding } from "./finding.ts";
-import { isDone, isReady } from "./pod_view.ts";
+import { hasFinished, isDone, isReady } from "./pod_view.ts";
 
 export interface Applications {
   readonly deployments: readonly Observed<Deployment>[];
@@ -64,9 +64,9 @@ function runningFindings(
 ): Finding[] {
   if (ready >= wanted) return [];
   const { namespace = "default", name } = metadata;
-  const failing = pods.find(
-    (pod) => pod.metadata.namespace === namespace && carries(pod, labels) && !isReady(pod) && !isDone(pod),
-  );
+  const own = pods.filter((pod) => pod.metadata.namespace === namespace && carries(pod, labels));
+  if (ready + own.filter(hasFinished).length >= wanted) return [];
+  const failing = own.find((pod) => !isReady(pod) && !isDone(pod));
   const why = failing === undefined ? "" : `: ${podSummary(failing).status}`;
   const isDown = ready === 0;
   return [

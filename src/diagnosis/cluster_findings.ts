@@ -37,6 +37,8 @@ export interface ClusterSnapshot {
   /** Of the nodes; each says by its node's clock when it was renewed. */
   readonly leases: readonly Observed<Lease>[];
   readonly pods: readonly Observed<Pod>[];
+  /** The pods that count against their app's health. Default: every pod that is not well. */
+  readonly failingPods?: readonly Observed<Pod>[] | undefined;
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly volumes?: readonly Observed<PersistentVolume>[];
   /** Only those that match `mountFailureSelector` are needed. */
@@ -248,8 +250,10 @@ function backupFindings({ backups, servers }: ClusterSnapshot): Finding[] {
 /** So many are named one by one. */
 const most = 5;
 
-function podFindings({ pods, nowMs }: ClusterSnapshot): Finding[] {
-  const failing = pods.filter((pod) => !isDone(pod) && isPodFailing(pod, nowMs) && !isYoung(pod.metadata, nowMs));
+function podFindings({ pods, failingPods = pods, nowMs }: ClusterSnapshot): Finding[] {
+  const failing = failingPods.filter(
+    (pod) => !isDone(pod) && isPodFailing(pod, nowMs) && !isYoung(pod.metadata, nowMs),
+  );
   const findings = failing.slice(0, most).map((pod): Finding => {
     const { status, restarts } = podSummary(pod);
     const { namespace, name } = pod.metadata;

@@ -12,6 +12,8 @@ import {
   isContainerFailing,
   isDone,
   isPodFailing,
+  isRateLimit,
+  isRejected,
   lastTermination,
   type Status,
   statusesOf,
@@ -23,8 +25,8 @@ export function containerCauses(observation: Observation): Cause[] {
   const found = new Map<string, Cause>();
   for (const pod of observation.pods) {
     if (!isPodFailing(pod, observation.nowMs) || isDone(pod) || !pod.spec.nodeName) continue;
-    if (pod.status.reason === "Evicted") {
-      const cause = evicted(pod);
+    if (isRejected(pod) || pod.status.reason === "Evicted") {
+      const cause = isRejected(pod) ? rejected(observation, pod) : evicted(pod);
       found.set(cause.id, cause);
       continue;
     }
@@ -55,6 +57,24 @@ function causeOf(observation: Observation, pod: Observed<Pod>, status: Status): 
     crashCause(observation, pod, status) ??
     cannotStart(observation, pod, status)
   );
+}
+
+function rejected({ workload }: Observation, pod: Observed<Pod>): Cause {
+  const { reason = "", message } = pod.status;
+  return {
+    id: "PodRejected",
+    summary: `the node ${pod.spec.nodeName} rejected the pod (${reason})`,
+    evidence: message,
+    remedy: /^(OutOf|Evicted|NodeShutdown)/.test(reason)
+      ? { text: "Check the node's state and capacity", command: command(["describe", `node/${pod.spec.nodeName}`]) }
+      : workload === undefined
+        ? see(
+            pod,
+            ["describe", `pod/${pod.metadata.name}`],
+            "Re-create the pod without the rejected setting. To see it",
+          )
+        : see(pod, ["edit", target(workload)], "Change the rejected setting"),
+  };
 }
 
 function evicted({ status, spec }: Observed<Pod>): Cause {
@@ -120,7 +140,7 @@ function imageCause(observation: Observation, pod: Observed<Pod>, { name }: Stat
 /** Failed pulls for which the image's name is not at fault. */
 function pullProblem(pod: Observed<Pod>, image: string, evidence: string): Cause | undefined {
   const push = (text: string) => ({ text, command: command(["push", image]) });
-  if (/toomanyrequests|too many requests|rate limit/i.test(evidence))
+  if (isRateLimit(evidence))
     return {
       id: "RegistryRateLimit",
       summary: `the registry is rate-limiting pulls of the image ${image}`,

@@ -1,6 +1,6 @@
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { closedRouteCauses } from "./closed_routes.ts";
+import { appHealth, type Health, hasProblem } from "./app_health.ts";
 import { command } from "./command_text.ts";
 import { containerCauses } from "./container_causes.ts";
 import { containerLines, podLine } from "./containers.ts";
@@ -12,7 +12,6 @@ import type { Observation } from "./observation.ts";
 import { isDone, isPodFailing, isReady } from "./pod_view.ts";
 import { replicaCauses } from "./replica_problems.ts";
 import { creationCauses, schedulingCauses } from "./scheduling_causes.ts";
-import { serviceCauses } from "./service_causes.ts";
 import { stuckPodCauses } from "./stuck_pods.ts";
 import { timelineOf } from "./timeline.ts";
 import { volumeCauses } from "./volume_problems.ts";
@@ -21,10 +20,12 @@ import { volumeCauses } from "./volume_problems.ts";
  * Diagnoses an application, a pod or a node from API objects. Pure, so the CLI and the console show the same result.
  * Root causes come first: a lost node before its pods, and pods before their Service.
  */
-export function diagnose(observation: Observation): Diagnosis {
+export function diagnose(given: Observation): Diagnosis {
+  const health = healthOf(given);
+  const observation = { ...given, pods: health?.pods ?? given.pods };
   const { subject, workload, pods, lastLogLines, nowMs } = observation;
   const waited = pods.filter((pod) => !isDone(pod));
-  const worst = waited.find((pod) => isPodFailing(pod, nowMs));
+  const worst = health?.failingPods[0] ?? waited.find((pod) => isPodFailing(pod, nowMs));
   const wanted = workload?.replicas ?? waited.length;
   const ready = waited.filter(isReady).length;
   const volumes = [...heldVolumeCauses(observation), ...volumeCauses(observation), ...replicaCauses(observation)];
@@ -47,24 +48,37 @@ export function diagnose(observation: Observation): Diagnosis {
           ...(isStranded ? [] : schedulingCauses(observation)),
           ...containerCauses(observation),
           ...(isBlocking ? [] : stuck),
-          ...serviceCauses(observation),
-          ...closedRouteCauses(observation.closedRoutes ?? []),
+          ...(health?.unreachable ?? []),
         ];
   const words = lastLogLines.filter(({ pod }) => pod === worst?.metadata.name);
-  const healthy = found.length === 0 && worst === undefined && ready >= wanted;
+  const isWell = health === undefined ? ready >= wanted : !hasProblem(health.state) && health.state !== "starting";
+  const healthy = found.length === 0 && worst === undefined && isWell;
   return {
     subject: `${subject.word}/${subject.name}`,
     namespace: subject.namespace,
-    state: subject.kind === "Node" ? nodeState(observation, ready, waited) : `${ready} of ${wanted} pods ready`,
+    state: health === undefined ? nodeState(observation, ready, waited) : appState(health),
     healthy,
-    causes: healthy || found.length > 0 ? found : [unknown(observation, worst)],
-    timeline: timelineOf(observation),
+    health: health?.state,
+    causes: healthy || found.length > 0 ? found : [unknown(observation, worst, health)],
+    timeline: timelineOf(given),
     containers:
       worst === undefined || subject.kind === "Node" || isUnheard(observation, worst)
         ? []
         : [podLine(worst), ...containerLines(observation, worst)],
     lastLogLines: subject.kind === "Node" ? [] : [...words, ...pastLogLines(observation, words)],
   };
+}
+
+function healthOf(observation: Observation): Health | undefined {
+  const { subject, workload } = observation;
+  if (subject.kind === "Node") return undefined;
+  const own = subject.kind === "Pod" ? undefined : workload;
+  return appHealth({ ...observation, kind: (own ?? subject).kind, createdAt: own?.createdAt, replicas: own?.replicas });
+}
+
+function appState({ state, ready, wanted }: Health): string {
+  const hasNoPods = wanted === 0 && (state === "completed" || state === "failed");
+  return hasNoPods ? state : `${ready} of ${wanted} pods ready`;
 }
 
 /** What its status says is what was so when its node was last heard of. */
@@ -102,12 +116,21 @@ function failingPods({ pods, nowMs }: Observation): Cause[] {
 }
 
 /** Pods that have only just been made, most often. */
-function unknown({ subject, workload }: Observation, worst: Observed<Pod> | undefined): Cause {
+function unknown({ subject, workload }: Observation, worst: Observed<Pod> | undefined, health?: Health): Cause {
+  if (health?.state === "failed" && subject.kind !== "Pod")
+    return {
+      id: "JobFailed",
+      summary: `the Job failed: ${health.reason}`,
+      remedy: {
+        text: "Check its settings and events",
+        command: command(["describe", `${subject.word}/${subject.name}`], subject.namespace),
+      },
+    };
   const name = worst?.metadata.name;
-  const starting = worst !== undefined;
+  const state = health?.state === "starting" ? "is still starting" : "is not ready; cause unknown";
   return {
     id: "Unknown",
-    summary: starting ? `the pod ${name} is not ready; cause unknown` : "its pods have not been created yet",
+    summary: worst !== undefined ? `the pod ${name} ${state}` : "its pods have not been created yet",
     remedy: {
       text: "Watch for changes",
       command: command(["get", "pods", ...(name === undefined ? [] : [name]), "-w"], (workload ?? subject).namespace),

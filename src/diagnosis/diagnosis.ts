@@ -7,6 +7,8 @@ export interface Diagnosis {
   /** "0 of 2 pods ready". */
   readonly state: string;
   readonly healthy: boolean;
+  /** As `status`, `doctor` and the console report it. Absent for a node or a deleted object. */
+  readonly health?: HealthState | undefined;
   /** The root cause is first. Later causes may be its consequences. */
   readonly causes: readonly Cause[];
   /** What happened, the oldest first. */
@@ -15,6 +17,9 @@ export interface Diagnosis {
   readonly containers: readonly string[];
   readonly lastLogLines: readonly LastLogLines[];
 }
+
+/** Only "down" makes the cluster's overall health fail. "failed" is for work that runs to completion. */
+export type HealthState = "healthy" | "starting" | "degraded" | "down" | "failed" | "completed" | "stopped";
 
 export type CauseId =
   | "NodeLost"
@@ -42,6 +47,10 @@ export type CauseId =
   | "Unschedulable"
   | "NoEndpoints"
   | "WrongPort"
+  | "PortPending"
+  | "CertificateNotIssued"
+  | "PodRejected"
+  | "JobFailed"
   | "RouteClosed"
   | "FailingPods"
   | "Gone"

@@ -267,7 +267,9 @@ const ownPorts: readonly (readonly [port: number, what: string])[] = [
 const ownPrograms = /wherry|^bun/;
 
 function portFindings({ listening }: HostDiagnostics, sharedPorts: readonly number[]): Finding[] {
-  const others = listening.filter(({ protocol, program }) => protocol === "TCP" && !ownPrograms.test(program ?? ""));
+  const others = listening.filter(
+    ({ protocol, program, isWherry }) => protocol === "TCP" && !isWherry && !ownPrograms.test(program ?? ""),
+  );
   return others.flatMap(({ port, program = "another process" }): Finding[] => {
     const own = ownPorts.find(([wanted]) => wanted === port)?.[1];
     if (own === undefined && !sharedPorts.includes(port)) return [];

@@ -1,3 +1,4 @@
+import type { Job } from "../kinds/batch/job.ts";
 import type { Event } from "../kinds/core/event_versions.ts";
 import type { Node } from "../kinds/core/node.ts";
 import type { PersistentVolume } from "../kinds/core/persistent_volume.ts";
@@ -6,6 +7,7 @@ import type { PodSpec } from "../kinds/core/pod/spec.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
+import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import type { StorageClass } from "../kinds/storage/storage_class.ts";
 
@@ -24,7 +26,12 @@ export interface Observation {
   /** Those that lead to the pods, and those that are named as the subject is. */
   readonly services: readonly Observed<Service>[];
   /** In front of those Services. */
+  readonly ingresses?: readonly Observed<Ingress>[];
   readonly closedRoutes?: readonly ClosedRoute[];
+  /** The Secrets of the type kubernetes.io/tls. Undefined if they were not read. */
+  readonly tlsSecrets?: readonly Named[] | undefined;
+  /** The subject if it is a Job, or the Jobs of a CronJob. */
+  readonly jobs?: readonly Observed<Job>[];
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly volumes?: readonly Observed<PersistentVolume>[];
   readonly storageClasses: readonly Observed<StorageClass>[];
@@ -50,6 +57,7 @@ export interface Subject {
 /** What makes pods, whatever its kind. */
 export interface WorkloadView extends Subject {
   readonly uid: string;
+  readonly createdAt?: string | undefined;
   /** undefined: as many as there are nodes, or as a Job has to do. */
   readonly replicas: number | undefined;
   readonly template: DeepReadonly<PodSpec>;
@@ -63,6 +71,8 @@ export interface WorkloadView extends Subject {
 export interface Revision {
   readonly number: number;
   readonly atMs: number;
+  /** A rollback reuses an older revision, which keeps its creation time. `atMs` is then only a lower bound. */
+  readonly isTimeUnknown?: boolean;
   readonly template: DeepReadonly<PodSpec>;
 }
 
@@ -74,7 +84,12 @@ export interface Setting {
   readonly changedMs: number | undefined;
 }
 
+export interface Named {
+  readonly metadata: { readonly namespace?: string | undefined; readonly name: string };
+}
+
 export interface PodPort {
+  readonly namespace?: string | undefined;
   readonly pod: string;
   readonly port: number;
 }

@@ -17,6 +17,28 @@ export function isDone({ status, metadata }: Observed<Pod>): boolean {
   return status.phase === "Succeeded" || metadata.deletionTimestamp !== undefined;
 }
 
+/**
+ * True if the pod has done its work, as opposed to one that was deleted, evicted or shut down. Among the pods of a
+ * Deployment, only those of a one-shot Compose service finish.
+ */
+export function hasFinished({ status, metadata }: Observed<Pod>): boolean {
+  const isDisrupted = status.conditions?.some((one) => one.type === "DisruptionTarget" && one.status === "True");
+  return status.phase === "Succeeded" && !status.reason && !isDisrupted && metadata.deletionTimestamp === undefined;
+}
+
+/** True if the pod's node did not admit it. */
+export function isRejected({ status }: Observed<Pod>): boolean {
+  return status.phase === "Failed" && status.message?.startsWith("Pod was rejected") === true;
+}
+
+export const isRateLimit = (pullError: string) => /toomanyrequests|too many requests|rate limit/i.test(pullError);
+
+/** True if so little time has passed that an object may just be starting. */
+export function isWithinGrace(since: string | undefined, nowMs: number, graceMs = 120_000): boolean {
+  const sinceMs = timeMs(since);
+  return sinceMs !== undefined && nowMs - sinceMs < graceMs;
+}
+
 export function statusesOf({ status }: Observed<Pod>): readonly Status[] {
   return [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
 }
@@ -33,7 +55,7 @@ export function crashed(status: Status): boolean {
 }
 
 /** So long after a restart a container that is ready may well end again. */
-const watchfulMs = 10 * 60_000;
+export const watchfulMs = 10 * 60_000;
 
 export function isContainerFailing(status: Status, nowMs: number): boolean {
   const endedMs = timeMs(status.lastState?.terminated?.finishedAt);

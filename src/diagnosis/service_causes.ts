@@ -2,32 +2,80 @@ import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { command } from "./command_text.ts";
 import type { Cause } from "./diagnosis.ts";
-import type { Observation } from "./observation.ts";
-import { isDone, isReady } from "./pod_view.ts";
+import { isDone, isReady, isWithinGrace, statusesOf } from "./pod_view.ts";
+import type { Problem, Reachability } from "./reachability.ts";
+import { expectedPorts, ingressesTo, isRouted, selects } from "./routing.ts";
 
-/** Explains why running pods cannot be reached through their Service. */
-export function serviceCauses(observation: Observation): Cause[] {
-  return observation.services.flatMap((service) => [
-    ...selection(observation, service),
-    ...ports(observation, service),
+/**
+ * Explains why running pods cannot be reached through their Services. The app is down if an Ingress depends on what is
+ * broken, or if none of its Service ports works. Otherwise it is degraded, for example by an unused metrics port.
+ */
+export function serviceProblems(input: Reachability): Problem[] {
+  const { services, ingresses = [], nowMs } = input;
+  const checked = services.map((service) => {
+    const [unselected] = selection(input, service);
+    const wrong = unselected === undefined ? wrongPorts(input, service) : [];
+    const works = unselected === undefined && wrong.length < Math.max(1, expectedPorts(service, ingresses).length);
+    return { service, unselected, wrong, works };
+  });
+  const impactOf = (isNeeded: boolean) => (isNeeded || !checked.some(({ works }) => works) ? "down" : "degraded");
+  // Without a readiness probe, a container is ready before its process listens.
+  const hasJustStarted = input.pods.some((pod) =>
+    statusesOf(pod).some(({ state }) => isWithinGrace(state?.running?.startedAt, nowMs)),
+  );
+  return checked.flatMap(({ service, unselected, wrong }): Problem[] => [
+    ...(unselected === undefined
+      ? []
+      : [{ cause: unselected, impact: impactOf(ingressesTo([service], ingresses).length > 0) } as const]),
+    ...wrong.map(
+      ({ cause, port, isClosed }): Problem => ({
+        cause,
+        impact: isClosed && hasJustStarted ? "starting" : impactOf(isRouted(service, port, ingresses)),
+      }),
+    ),
+    ...pendingPort(input, service),
   ]);
 }
 
-const matches = (selector: Readonly<Record<string, string>>, labels: Readonly<Record<string, string>> = {}) =>
-  Object.entries(selector).every(([key, value]) => labels[key] === value);
+const hasAddress = ({ status }: Observed<Service>) => (status?.loadBalancer?.ingress ?? []).length > 0;
+
+/** A LoadBalancer Service without an address. */
+function pendingPort({ nowMs, pods, services, ingresses = [] }: Reachability, service: Observed<Service>): Problem[] {
+  if (service.spec.type !== "LoadBalancer" || hasAddress(service)) return [];
+  const { name, namespace, creationTimestamp } = service.metadata;
+  const refusal = service.status?.conditions?.find((one) => one.type === "AddressAssigned" && one.status === "False");
+  // With externalTrafficPolicy Local, this is only a consequence of having no ready pod.
+  if (refusal?.reason === "NoNode" && !pods.some(isReady)) return [];
+  const isOnlyEntry = ingresses.length === 0 && !services.some(hasAddress);
+  const isNew = isWithinGrace(creationTimestamp, nowMs);
+  const ports = (service.spec.ports ?? []).map(({ port }) => port).join(", ");
+  return [
+    {
+      impact: refusal === undefined ? (isNew ? "starting" : "degraded") : isOnlyEntry ? "down" : "degraded",
+      cause: {
+        id: "PortPending",
+        summary: `the Service ${name} is not published on port ${ports}: ${refusal?.message ?? "it has no external address"}`,
+        remedy:
+          refusal?.reason === "PortTaken"
+            ? { text: "Free the port, or choose another one", command: command(["edit", "service", name], namespace) }
+            : { text: "Check the Service's events", command: command(["describe", "service", name], namespace) },
+      },
+    },
+  ];
+}
 
 const pairs = (labels: Readonly<Record<string, string>>) =>
   Object.entries(labels)
     .map(([key, value]) => `${key}=${value}`)
     .join(",");
 
-function selection({ pods, workload }: Observation, service: Observed<Service>): Cause[] {
+function selection({ pods, workload }: Reachability, service: Observed<Service>): Cause[] {
   const { selector } = service.spec;
   if (selector === undefined || Object.keys(selector).length === 0) return [];
   const { name, namespace } = service.metadata;
-  if (pods.some(({ metadata }) => matches(selector, metadata.labels))) return [];
+  if (pods.some(({ metadata }) => selects(service, metadata.labels))) return [];
   const wanted = workload?.labels;
-  if (wanted !== undefined && matches(selector, wanted)) return [];
+  if (wanted !== undefined && selects(service, wanted)) return [];
   const dropped = Object.fromEntries(Object.keys(selector).map((key) => [key, null]));
   return [
     {
@@ -48,44 +96,39 @@ function selection({ pods, workload }: Observation, service: Observed<Service>):
   ];
 }
 
-function ports({ pods, closedPorts }: Observation, service: Observed<Service>): Cause[] {
-  const { selector = {}, ports: own = [] } = service.spec;
+function wrongPorts({ pods, closedPorts = [], ingresses = [] }: Reachability, service: Observed<Service>) {
   const { name, namespace } = service.metadata;
-  const behind = pods.filter((pod) => matches(selector, pod.metadata.labels) && isReady(pod) && !isDone(pod));
-  const [pod] = behind;
-  if (pod === undefined) return [];
-  const declared = pod.spec.containers.flatMap(({ ports: list = [] }) => list);
-  return own.flatMap((port, at): Cause[] => {
+  const behind = pods.filter((pod) => selects(service, pod.metadata.labels) && isReady(pod) && !isDone(pod));
+  if (behind.length === 0) return [];
+  const declared = behind
+    .flatMap(({ spec }) => [...spec.containers, ...(spec.initContainers ?? [])])
+    .flatMap(({ ports = [] }) => ports);
+  const isClosed = (port: number) =>
+    closedPorts.some((closed) => closed.port === port && behind.some(({ metadata }) => metadata.name === closed.pod));
+  return expectedPorts(service, ingresses).flatMap((port) => {
     const to = port.targetPort ?? port.port;
-    const wrong =
-      typeof to === "string"
-        ? !declared.some((one) => one.name === to)
-        : closedPorts.some(
-            (closed) => closed.port === to && behind.some(({ metadata }) => metadata.name === closed.pod),
-          );
-    if (!wrong) return [];
-    const better = declared.find(
-      ({ containerPort }) => containerPort !== to && !closedPorts.some((closed) => closed.port === containerPort),
-    );
-    const patch = [{ op: "add", path: `/spec/ports/${at}/targetPort`, value: better?.containerPort }];
-    return [
-      {
-        id: "WrongPort",
-        summary:
-          typeof to === "string"
-            ? `the Service ${name} targets the port named ${to}, but its pods have no port with that name`
-            : `the Service ${name} targets port ${to}, but its pods do not listen on that port`,
-        remedy:
-          better === undefined
-            ? {
-                text: "Set targetPort to the port that the app listens on",
-                command: command(["edit", "service", name], namespace),
-              }
-            : {
-                text: `The pods listen on ${better.containerPort}. Set targetPort to ${better.containerPort}`,
-                command: command(["patch", "service", name, "--type=json", "-p", JSON.stringify(patch)], namespace),
-              },
-      },
-    ];
+    const number = typeof to === "string" ? declared.find((one) => one.name === to)?.containerPort : to;
+    if (number !== undefined && !((port.protocol ?? "TCP") === "TCP" && isClosed(number))) return [];
+    const better = declared.find(({ containerPort }) => containerPort !== number && !isClosed(containerPort));
+    const path = `/spec/ports/${service.spec.ports?.indexOf(port)}/targetPort`;
+    const patch = [{ op: "add", path, value: better?.containerPort }];
+    const cause: Cause = {
+      id: "WrongPort",
+      summary:
+        number === undefined
+          ? `the Service ${name} targets the port named ${to}, but its pods have no port with that name`
+          : `the Service ${name} targets port ${number}, but its pods do not listen on that port`,
+      remedy:
+        better === undefined
+          ? {
+              text: "Set targetPort to the port that the app listens on",
+              command: command(["edit", "service", name], namespace),
+            }
+          : {
+              text: `The pods listen on ${better.containerPort}. Set targetPort to ${better.containerPort}`,
+              command: command(["patch", "service", name, "--type=json", "-p", JSON.stringify(patch)], namespace),
+            },
+    };
+    return [{ cause, port, isClosed: number !== undefined }];
   });
 }

@@ -60,7 +60,8 @@ function changes({ workload, settings }: Observation): Step[] {
       before === undefined
         ? `revision ${revision.number} was created with ${images}`
         : changeText(before.template, revision);
-    steps.push({ atMs: revision.atMs, text, count: 1 });
+    const note = revision.isTimeUnknown === true ? " (a rollback, at this time or later)" : "";
+    steps.push({ atMs: revision.atMs, text: text + note, count: 1 });
   }
   // A second apart: what makes an object may write it twice.
   for (const { kind, name, createdMs, changedMs } of settings)

@@ -61,4 +61,6 @@ export interface Listener {
   readonly port: number;
   /** "nginx"; undefined: another user's. */
   readonly program: string | undefined;
+  /** The process has the same name as this one, so it is Wherry even if the executable was renamed. */
+  readonly isWherry?: boolean;
 }

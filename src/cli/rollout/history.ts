@@ -14,6 +14,8 @@ import { changeCauseAnnotation, revisionAnnotation, revisionsOf, type Workload }
 export interface RolloutRevision {
   readonly number: number;
   readonly madeAt: string;
+  /** A rollback gave it its number, so `madeAt` is the time of an earlier revision. Known only for Deployments. */
+  readonly isReused?: boolean;
   readonly changeCause: string | undefined;
   /** As its pods were made of it. */
   readonly template: DeepReadonly<PodTemplateSpec>;
@@ -74,6 +76,7 @@ function ofReplicaSet(
   return {
     number,
     madeAt: metadata.creationTimestamp,
+    isReused: metadata.annotations?.["deployment.kubernetes.io/revision-history"] !== undefined,
     changeCause: metadata.annotations?.[changeCauseAnnotation],
     template,
     ownTemplate,

@@ -1,8 +1,9 @@
-import type { LastLogLines, Observation, PodPort, Setting, WorkloadView } from "../../diagnosis/observation.ts";
-import { isPodFailing, isReady, lastTermination, statusesOf } from "../../diagnosis/pod_view.ts";
+import type { LastLogLines, Observation, Setting, WorkloadView } from "../../diagnosis/observation.ts";
+import { isPodFailing, lastTermination, statusesOf } from "../../diagnosis/pod_view.ts";
+import { ingressesTo, servicesOfApp } from "../../diagnosis/routing.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { cronJobKind } from "../../kinds/batch/cron_job.ts";
-import { jobKind } from "../../kinds/batch/job.ts";
+import { type Job, jobKind } from "../../kinds/batch/job.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
@@ -12,12 +13,13 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podReferences } from "../../kinds/core/pod/references.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { type Service, serviceKind } from "../../kinds/core/service.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
 import type { AnyKind, Observed } from "../../kinds/kind.ts";
 import { zero } from "../../kinds/machinery/quantities.ts";
 import { integerValue, milliValue } from "../../kinds/machinery/quantity.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
+import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import type { Cli, Session } from "../cli.ts";
 import { query, resourcePath } from "../client/api_connection.ts";
@@ -27,7 +29,7 @@ import { readLines } from "../client/watch.ts";
 import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { selectorOf } from "../objects/pod_owner.ts";
 import { readMetrics } from "../top/metrics.ts";
-import { isPortClosed } from "./port_probe.ts";
+import { findClosedPorts, readCertificateChecks } from "./route_checks.ts";
 import type { DiagnosisTarget } from "./target.ts";
 import { ownersOf, workloadView } from "./workload.ts";
 
@@ -65,17 +67,23 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
   const concerned =
     kind === serviceKind
       ? services.filter(({ metadata }) => metadata.name === name)
-      : kind === podKind || isNode
+      : isNode || (kind === podKind && workload !== undefined)
         ? []
-        : services.filter(
-            ({ metadata, spec }) => metadata.name === name || pods.some((pod) => selectsPod(spec.selector ?? {}, pod)),
-          );
-  const [settings, lastLogLines, closedPorts, metrics, closedRoutes] = await Promise.all([
+        : servicesOfApp({ name, labels: workload?.labels, pods }, services, allPods);
+  const ingresses =
+    concerned.length === 0 ? [] : ingressesTo(concerned, await allowed(readList(api, ingressKind, namespace)));
+  const [, allJobs = []] = parts;
+  // Sound: these objects were listed as Jobs.
+  const jobs = (allJobs as readonly unknown[] as readonly Observed<Job>[]).filter(({ metadata }) =>
+    [metadata, ...owners.above(metadata)].some(({ uid }) => uid === object.metadata?.uid),
+  );
+  const [settings, lastLogLines, closedPorts, metrics, closedRoutes, { tlsSecrets }] = await Promise.all([
     isNode ? [] : settingsOf(session, pods),
     wordsOf(session, pods.filter((pod) => isPodFailing(pod, cli.env.clock.now())).slice(0, 3)),
-    findClosedPorts(cli, session, pods, concerned),
+    findClosedPorts(cli, { pods, services: concerned, ingresses }),
     readMetrics(cli, { plural: "pods", namespace }).catch(() => []),
     concerned.length === 0 ? [] : readClosedRoutes(cli, namespace),
+    readCertificateChecks(api, ingresses, namespace),
   ]);
   return {
     nowMs: cli.env.clock.now(),
@@ -86,6 +94,9 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
     past,
     nodes,
     services: concerned,
+    ingresses,
+    tlsSecrets,
+    jobs,
     closedRoutes: closedRoutes.filter((route) =>
       concerned.some(({ metadata }) => route.services.includes(metadata.name)),
     ),
@@ -210,33 +221,4 @@ async function wordsOf({ api }: Session, pods: readonly Observed<Pod>[]): Promis
     return tail.length === 0 ? [] : [{ pod: pod.name, container: status.name, lines: tail }];
   };
   return (await Promise.all(ended.map(read))).flat();
-}
-
-/**
- * Probes the Services' target ports on one ready pod. If a port is closed, also probes the declared container ports.
- */
-async function findClosedPorts(
-  cli: Cli,
-  { api }: Session,
-  pods: readonly Observed<Pod>[],
-  services: readonly Observed<Service>[],
-): Promise<PodPort[]> {
-  const test = async (pod: Observed<Pod>, port: number): Promise<PodPort[]> => {
-    const closed = await isPortClosed({ api, clock: cli.env.clock }, pod.metadata, port).catch(() => false);
-    return closed ? [{ pod: pod.metadata.name, port }] : [];
-  };
-  const each = services.map(async ({ spec }) => {
-    const pod = pods.find((one) => isReady(one) && selectsPod(spec.selector ?? {}, one));
-    if (pod === undefined) return [];
-    const targets = (spec.ports ?? [])
-      .filter(({ protocol = "TCP" }) => protocol === "TCP")
-      .map((port) => port.targetPort ?? port.port)
-      .filter((port) => typeof port === "number");
-    const closed = (await Promise.all(targets.map((port) => test(pod, port)))).flat();
-    if (closed.length === 0) return [];
-    const named = pod.spec.containers.flatMap(({ ports = [] }) => ports.map(({ containerPort }) => containerPort));
-    const others = named.filter((port) => !targets.includes(port));
-    return [...closed, ...(await Promise.all(others.map((port) => test(pod, port)))).flat()];
-  });
-  return (await Promise.all(each)).flat();
 }

@@ -61,22 +61,37 @@ export async function workloadView(
       : undefined;
   const past = revised === undefined ? [] : await rolloutHistory(session, revised).catch(() => []);
   const revisions: Revision[] = [];
-  for (const { number, madeAt, template: old } of past) {
+  for (const { number, madeAt, isReused, template: old } of past) {
     if (old.spec === undefined) continue;
-    // Going back to an old one gives it a number, but no time.
-    const atMs = Math.max(timeMs(madeAt) ?? 0, revisions.at(-1)?.atMs ?? 0);
-    revisions.push({ number, atMs, template: old.spec });
+    const [madeMs, previousMs] = [timeMs(madeAt) ?? 0, revisions.at(-1)?.atMs ?? 0];
+    const isRollback = isReused === true || madeMs < previousMs;
+    const rolledBackMs = isRollback && number === past.at(-1)?.number ? templateWrittenMs(object) : undefined;
+    const atMs = Math.max(madeMs, previousMs, rolledBackMs ?? 0);
+    revisions.push({ number, atMs, isTimeUnknown: isRollback && rolledBackMs === undefined, template: old.spec });
   }
+  const nodes = isRecord(object.status) ? object.status.desiredNumberScheduled : undefined;
+  const replicas = type === "CronJob" ? 0 : (spec.replicas ?? nodes);
   return {
     kind: type,
     word: kind.singular,
     name: object.metadata?.name ?? "",
     namespace: session.namespace,
     uid,
-    replicas: typeof spec.replicas === "number" ? spec.replicas : type === "CronJob" ? 0 : undefined,
+    createdAt: object.metadata?.creationTimestamp,
+    replicas: typeof replicas === "number" ? replicas : undefined,
     template: template.spec,
     labels: template.metadata?.labels ?? {},
     parts: owners.below(uid),
     revisions,
   };
+}
+
+/** The time of the last write by a field manager of the pod template. */
+function templateWrittenMs({ metadata }: AnyObject): number | undefined {
+  const entries: readonly unknown[] = Array.isArray(metadata?.managedFields) ? metadata.managedFields : [];
+  const times = entries.filter(isRecord).flatMap(({ fieldsV1, time }) => {
+    const spec = isRecord(fieldsV1) ? fieldsV1["f:spec"] : undefined;
+    return isRecord(spec) && "f:template" in spec && typeof time === "string" ? (timeMs(time) ?? []) : [];
+  });
+  return times.length === 0 ? undefined : Math.max(...times);
 }

@@ -1,27 +1,45 @@
 /** Watches the objects that several views share. */
 
 import { useMemo } from "preact/hooks";
+import {
+  ingressEventSelector,
+  metadataList,
+  requestsCertificate,
+  tlsSecretSelector,
+} from "../../diagnosis/ingress_causes.ts";
+import type { Named } from "../../diagnosis/observation.ts";
+import type { RouteChecks } from "../../diagnosis/reachability.ts";
 import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
 import type { ReplicaSet } from "../../kinds/apps/replica_set.ts";
 import type { StatefulSet } from "../../kinds/apps/stateful_set.ts";
 import type { CronJob } from "../../kinds/batch/cron_job.ts";
 import type { Job } from "../../kinds/batch/job.ts";
+import type { Event } from "../../kinds/core/event_versions.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { ApiFailure } from "./api.ts";
-import { useLive } from "./hooks.ts";
+import { useLive, usePolled } from "./hooks.ts";
 import { type App, appsOf, type ClusterObjects } from "./model/apps.ts";
 import { pathOf } from "./model/paths.ts";
 
 export interface Cluster {
   readonly objects: ClusterObjects;
   readonly apps: readonly App[];
+  readonly checks: RouteChecks;
   readonly loaded: boolean;
+  /** True when everything that the apps' health depends on has been read. */
+  readonly isChecked: boolean;
   readonly failure: ApiFailure | undefined;
 }
+
+interface List<T> {
+  readonly items?: readonly T[];
+}
+
+const certificatePollMs = 15_000;
 
 /** `namespace` undefined: all. */
 export function useCluster(namespace: string | undefined, nowMs: number): Cluster {
@@ -34,7 +52,17 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
   const pods = useLive<Observed<Pod>>(pathOf("v1", "pods", namespace));
   const services = useLive<Observed<Service>>(pathOf("v1", "services", namespace));
   const ingresses = useLive<Observed<Ingress>>(pathOf("networking.k8s.io/v1", "ingresses", namespace));
-  const needed = [deployments, statefulSets, daemonSets, pods];
+  const needsCertificates = ingresses.items.some(requestsCertificate);
+  const selected = (plural: string, selector: string) =>
+    needsCertificates ? `${pathOf("v1", plural, namespace)}?fieldSelector=${encodeURIComponent(selector)}` : undefined;
+  const events = usePolled<List<Observed<Event>>>(selected("events", ingressEventSelector), certificatePollMs);
+  const secrets = usePolled<List<Named>>(selected("secrets", tlsSecretSelector), certificatePollMs, metadataList);
+  // Without the events, a certificate that has just failed could not be told from one that is being ordered.
+  const checks = {
+    events: events.value?.items,
+    tlsSecrets: events.value && secrets.value && (secrets.value.items ?? []),
+  };
+  const needed = [deployments, statefulSets, daemonSets, replicaSets, pods];
   const objects = {
     deployments: deployments.items,
     statefulSets: statefulSets.items,
@@ -46,10 +74,17 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
     services: services.items,
     ingresses: ingresses.items,
   };
-  const apps = useMemo(() => appsOf(objects, nowMs), [...Object.values(objects), nowMs]);
+  const apps = useMemo(
+    () => appsOf(objects, nowMs, checks),
+    [...Object.values(objects), nowMs, events.value, secrets.value],
+  );
   return {
     objects,
     apps,
+    checks,
+    isChecked:
+      [jobs, cronJobs, services, ingresses].every(({ loaded, failure }) => loaded || failure !== undefined) &&
+      (!needsCertificates || [events, secrets].every(({ value, failure }) => (value ?? failure) !== undefined)),
     loaded: needed.every(({ loaded, failure }) => loaded || failure !== undefined),
     failure: needed.find(({ failure }) => failure !== undefined)?.failure,
   };

@@ -48,12 +48,9 @@ export const strings = {
     byWherry: "Written by Wherry",
     byHost: "Written by host",
     watched: "Measured over",
-    fills: (node: string, path: string, pace: string, days: string) =>
-      `${node}: the disk of ${path} grows by ${pace} a day and will be full in ${days}`,
     clockOff: (node: string, aheadSeconds: number) =>
       `the clock of ${node} is ${Math.abs(aheadSeconds)} s ${aheadSeconds > 0 ? "ahead of" : "behind"} this server's`,
     clockRisk: "certificates and logins are rejected, and CronJobs run at the wrong time",
-    fillsRisk: "pods are evicted as the disk fills up; on a completely full disk, the cluster cannot store changes",
     certificates: "Certificates",
     certificate: "Certificate",
     endsIn: "Expires in",

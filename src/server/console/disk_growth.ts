@@ -3,6 +3,8 @@ import { dayMinutes } from "./day_counts.ts";
 
 /** Less says nothing. */
 const leastMinutes = 10;
+/** In a shorter measurement, one image pull would dominate the slope. */
+const settledMinutes = 120;
 
 export class DiskGrowth {
   /** What was left, by minute. */
@@ -16,14 +18,24 @@ export class DiskGrowth {
     }
   }
 
-  /** The slope of the least squares over the last day, so that a file that came and went hardly counts. */
+  /**
+   * The least-squares slope over the last day, so that a temporary file hardly counts. A short measurement yields the
+   * lowest slope of its thirds, so that only sustained growth counts.
+   */
   bytesPerDay(): number | undefined {
     const points = [...this.#available];
     if (points.length <= leastMinutes) return undefined;
-    const mean = (of: (point: readonly [number, number]) => number) =>
-      points.reduce((sum, point) => sum + of(point), 0) / points.length;
-    const [minute, bytes] = [mean(([at]) => at), mean(([, left]) => left)];
-    const slope = mean(([at, left]) => (at - minute) * (bytes - left)) / mean(([at]) => (at - minute) ** 2);
-    return Math.round(slope * dayMinutes);
+    if (points.length >= settledMinutes) return growthPerDay(points);
+    const bound = (third: number) => Math.round((third * points.length) / 3);
+    return Math.min(...[0, 1, 2].map((third) => growthPerDay(points.slice(bound(third), bound(third + 1)))));
   }
+}
+
+type Point = readonly [minute: number, availableBytes: number];
+
+function growthPerDay(points: readonly Point[]): number {
+  const mean = (of: (point: Point) => number) => points.reduce((sum, point) => sum + of(point), 0) / points.length;
+  const [minute, bytes] = [mean(([at]) => at), mean(([, left]) => left)];
+  const slope = mean(([at, left]) => (at - minute) * (bytes - left)) / mean(([at]) => (at - minute) ** 2);
+  return Math.round(slope * dayMinutes);
 }

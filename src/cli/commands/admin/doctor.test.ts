@@ -138,12 +138,6 @@ const faults: readonly (readonly [name: string, fault: Fault, id: string, comman
     "wherry top pods",
   ],
   [
-    "a pod that crashes",
-    { lists: { pods: [pod({ status: { phase: "Running", conditions: [ready("False")] } })] } },
-    "PodFails",
-    "wherry why pod/web-1 -n shop",
-  ],
-  [
     "a claim without a volume",
     {
       lists: {
@@ -175,6 +169,23 @@ describe("doctor finds", () => {
       expect(JSON.parse(out)).toEqual([expect.objectContaining({ id, command: expect.stringContaining(command) })]);
       expect(code).toBe(1);
     });
+});
+
+test("doctor reports an app that is down once, and retains the pod's finding for scripts", async () => {
+  const down = situation({ lists: { pods: [pod({ status: { phase: "Running", conditions: [ready("False")] } })] } });
+  const { out, code } = await wherry(["doctor", "-o", "json"], down);
+  const command = "wherry why pod/web-1 -n shop";
+  expect(JSON.parse(out)).toMatchObject([
+    { id: "AppDown", severity: "high", command },
+    { id: "PodFails", severity: "medium", command },
+  ]);
+  expect(code).toBe(1);
+  expect((await wherry(["doctor"], down)).out).toMatch(/^HIGH +shop\/web-1 is down[\s\S]*Problems: 1 high\.$/m);
+});
+
+test("doctor recognises its own node if the executable was renamed", async () => {
+  const listening = [{ protocol: "TCP", port: 6443, program: "k8s", isWherry: true }] as const;
+  expect((await wherry(["doctor"], situation({ machine: { listening } }))).code).toBe(0);
 });
 
 test("doctor finds nothing where all is well", async () => {

@@ -2,8 +2,10 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { closedRouteFindings } from "../../../diagnosis/closed_routes.ts";
 import { type ClusterSnapshot, clusterFindings, sharedPorts } from "../../../diagnosis/cluster_findings.ts";
 import { type Finding, severities } from "../../../diagnosis/finding.ts";
+import { isPodFinding } from "../../../diagnosis/health_findings.ts";
 import { beforeInstallFindings, hostFindings } from "../../../diagnosis/host_findings.ts";
 import type { HostDiagnostics } from "../../../env/host_inspector.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { localAgentFindings } from "../../doctor/agent_findings.ts";
 import { applyFixes } from "../../doctor/auto_fix.ts";
@@ -15,6 +17,7 @@ import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { textWidth, wrapText } from "../../output/word_wrap.ts";
 import { absolutePath } from "../../path.ts";
 import { agentWithoutKubeconfig } from "../../status/agents.ts";
+import { readApps, readDiskFindings } from "../../status/apps.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -41,13 +44,26 @@ export function define(cli: Cli) {
       const cluster = await readClusterInfo(cli).catch((error: unknown) => formatError(error));
       const canList = typeof cluster !== "string" && cluster.servers?.hasQuorum !== false;
       const agent = await agentWithoutKubeconfig(cli, dataDir);
-      const findings = bySeverity([
+      const closedRoutes = canList ? await readClosedRoutes(cli) : [];
+      const [report, disks] = canList
+        ? await Promise.all([readApps(cli, { ...cluster, closedRoutes }), readDiskFindings(cli)])
+        : [undefined, []];
+      const apps = report instanceof StatusError ? undefined : report;
+      const failingPods = apps?.apps.flatMap(({ status }) => status.failingPods);
+      const snapshot = typeof cluster === "string" ? cluster : { ...cluster, failingPods };
+      const all = bySeverity([
         ...(agent === undefined
-          ? allFindings(machine, cluster, await nodeCertificates(cli, dataDir))
+          ? allFindings(machine, snapshot, await nodeCertificates(cli, dataDir))
           : [...localAgentFindings(agent), ...(machine === undefined ? [] : hostFindings(machine))]),
-        ...closedRouteFindings(canList ? await readClosedRoutes(cli) : []),
+        ...(apps?.findings ?? []),
+        ...(report instanceof StatusError ? [appsUnchecked(report)] : []),
+        // The host's checks report how full its disks are now.
+        ...disks.filter(({ id }) => id === "DiskFills" || machine === undefined),
+        ...closedRouteFindings(closedRoutes),
       ]);
-      if (output === "json") await cli.print(JSON.stringify(findings.map(withEarlierNames), null, 4));
+      // An app's finding covers its pods. Existing scripts read the pods' findings, so JSON retains them.
+      const findings = apps === undefined ? all : all.filter((finding) => !isPodFinding(finding));
+      if (output === "json") await cli.print(JSON.stringify(all.map(withEarlierNames), null, 4));
       else {
         const width = textWidth(cli.env.terminal);
         for (const finding of findings) await cli.print(`${findingText(finding, width)}\n`);
@@ -117,6 +133,17 @@ function unreachable(why: string, machine: HostDiagnostics | undefined): Finding
     finding: `the API server is not responding: ${why.replace(/^error: /, "")}`,
     risk: "the cluster cannot be changed and cannot replace failed pods; running pods are not affected",
     command: machine?.units === undefined ? "wherry up" : "journalctl -u wherry -n 30; systemctl restart wherry",
+    autoFixable: false,
+  };
+}
+
+function appsUnchecked({ message }: StatusError): Finding {
+  return {
+    id: "AppsNotChecked",
+    severity: "low",
+    finding: `the apps' health was not checked: ${message}`,
+    risk: "an app may be down without being listed here",
+    command: "wherry auth can-i --list",
     autoFixable: false,
   };
 }

@@ -47,8 +47,8 @@ test("status says what it knows when the objects cannot be read", async () => {
 
 test("status counts a pod as ready by its condition, not by its phase", async () => {
   const pod = (name: string, phase: string, ready: "True" | "False") => ({
-    metadata: { name, namespace: "default", creationTimestamp: "2026-01-01T00:00:00Z" },
-    spec: {},
+    metadata: { name, uid: name, namespace: "default", creationTimestamp: "2026-01-01T00:00:00Z" },
+    spec: { containers: [] },
     status: { phase, conditions: [{ type: "Ready", status: ready }] },
   });
   const answer: Answer = ({ path }) => {
@@ -171,5 +171,44 @@ describe("status with a volume", () => {
       volumes: [{ namespace: "shop", claim: "data", backup: { result: "failed", lastGood, ageSeconds: 33 * 3600 } }],
       volumeProblems: [{ id: "VolumeBackupFailed" }],
     });
+  });
+});
+
+describe("status with apps and disks", () => {
+  const metadata = { name: "web", namespace: "shop", uid: "web", creationTimestamp: "2026-01-01T00:00:00Z" };
+  const node = { metadata, spec: {}, status: { conditions: [{ type: "Ready", status: "True" }] } };
+  const cluster =
+    (replicas: number, growthBytesPerDay = 0): Answer =>
+    ({ path }) => {
+      const disk = { path: "/", sizeBytes: 100e9, availableBytes: 50e9, inodes: 0, freeInodes: 0, growthBytesPerDay };
+      if (path === "/version") return { gitVersion: "v1.35.0" };
+      if (path.startsWith("/readyz")) return new Response("ok");
+      if (path === "/wherry/v1/outlook") return { nodes: [{ name: "boat", watchedMinutes: 45, disks: [disk] }] };
+      if (path.startsWith("/api/v1/nodes?")) return { items: [node] };
+      if (path.includes("/deployments?")) return { items: [{ metadata, spec: { replicas, template: {} } }] };
+      return path.includes("?limit") ? { items: [] } : undefined;
+    };
+
+  test("an app that is down fails the status, but not the cluster's own health", async () => {
+    const { code, out } = await wherry(["status"], { answer: cluster(1) });
+    expect(out).toMatch(
+      /^Apps: +1 down\nProblem: +shop\/web is down: 0 of 1 pods ready\n +wherry why deployment\/web/m,
+    );
+    expect(code).toBe(1);
+    expect(JSON.parse((await wherry(["status", "-o", "json"], { answer: cluster(1) })).out)).toMatchObject({
+      healthy: false,
+      clusterHealthy: true,
+      apps: [{ name: "web", health: "down" }],
+    });
+  });
+
+  test("an app that is scaled to zero does not", async () => {
+    const { code, out } = await wherry(["status"], { answer: cluster(0) });
+    expect([code, out]).toEqual([0, expect.stringMatching(/^Apps: +1 stopped$/m)]);
+  });
+
+  test("a disk that will be full within a day does", async () => {
+    const { code, out } = await wherry(["status"], { answer: cluster(0, 60e9) });
+    expect([code, out]).toEqual([1, expect.stringMatching(/^Problem: +boat: .* full in under a day/m)]);
   });
 });

@@ -14,27 +14,34 @@ import { versionInKubelet } from "../../../lib/version.ts";
 import { findBackupState } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
 import { readList } from "../../client/object.ts";
+import { readClosedRoutes } from "../../doctor/closed_routes.ts";
 import { readLastKnownVolumes, readNodeStorage } from "../../doctor/volume_info.ts";
 import { ExitError } from "../../errors.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";
 import { agentsText, agentWithoutKubeconfig, localAgentLines, readAgents } from "../../status/agents.ts";
 import { alertsLine } from "../../status/alerts.ts";
+import { appCounts, appStatus, findingLines, readApps, readDiskFindings } from "../../status/apps.ts";
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
 import { readVolumesReport, volumeLines, volumeProblemsOf } from "../../status/volumes.ts";
+import type { ProbeCache } from "../../why/route_checks.ts";
 
 export function define(cli: Cli) {
+  return statusCommand(cli, new Map());
+}
+
+function statusCommand(cli: Cli, probes: ProbeCache) {
   return new Command()
-    .description("Show the health of the cluster: API, quorum, nodes, pods, backups, volumes and alerts")
+    .description("Show the health of the cluster: API, quorum, nodes, apps, disks, backups, volumes and alerts")
     .option("-w, --watch", "Show a live view that also lists failing pods and recent warnings; press q to quit")
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]).conflicts("watch"))
     .addHelpText(
       "after",
-      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses).\n\nExits with 1 if the API, a member, a node, the backups, a volume or the alert configuration has a problem. Warnings and pods that are not ready do not affect the exit code.\n\nExamples:\n  wherry status\n  wherry status --watch",
+      "\nThe Cluster line shows how many more server failures the cluster tolerates. Writes require a quorum: a majority of the voting members (servers and witnesses).\n\nExits with 1 if the API, a member, a node, the backups, a volume or the alert configuration has a problem, if an app is down, or if a disk is about to be full. Warnings do not affect the exit code, and neither do apps that are starting, completed or scaled to zero.\n\nExamples:\n  wherry status\n  wherry status --watch",
     )
     .action(async ({ watch, output }) => {
       if (watch === true) {
         const { watchStatus } = await import("../../status/live_view.ts");
-        const once = (into: Cli): Promise<unknown> => define(into).parseAsync([], { from: "user" });
+        const once = (into: Cli): Promise<unknown> => statusCommand(into, probes).parseAsync([], { from: "user" });
         await watchStatus(cli, once);
         return;
       }
@@ -55,10 +62,12 @@ export function define(cli: Cli) {
       ];
       let healthy = problems.length === 0;
       const report: Record<string, unknown> = { server: api.server, version, apiProblems: problems };
-      const finish = async (isHealthy: boolean) => {
+      let areAppsUp = true;
+      const finish = async (clusterHealthy: boolean) => {
+        const isHealthy = clusterHealthy && areAppsUp;
         await cli.print(
           output === "json"
-            ? JSON.stringify({ healthy: isHealthy, ...report }, null, 4)
+            ? JSON.stringify({ healthy: isHealthy, clusterHealthy, ...report }, null, 4)
             : alignTabs(lines.join("\n"), describeStops),
         );
         if (!isHealthy) throw new ExitError(1);
@@ -161,6 +170,23 @@ export function define(cli: Cli) {
         `Pods:\t${ready} ready, ${ended} completed, ${pods.length - ready - ended} not ready`,
         `Workloads:\t${counted(deployments.length, "deployment")}, ${counted(services.length, "service")}`,
       );
+      const [apps, disks] = await Promise.all([
+        readClosedRoutes(cli).then((closedRoutes) => readApps(cli, { pods, services, closedRoutes }, probes)),
+        readDiskFindings(cli),
+      ]);
+      if (apps instanceof StatusError) {
+        lines.push(`Apps:\tcannot be checked: ${apps.message}`);
+        report.appsError = apps.message;
+        areAppsUp = apps.code < 500;
+      } else {
+        lines.push(`Apps:\t${appCounts(apps.apps)}`, ...findingLines(apps.findings));
+        report.apps = apps.apps.map(appStatus);
+        report.appProblems = apps.findings;
+        areAppsUp = !apps.findings.some(({ severity }) => severity === "high");
+      }
+      lines.push(...findingLines(disks));
+      report.diskProblems = disks;
+      healthy = healthy && !disks.some(({ severity }) => severity === "high");
       const backups = await findBackupState(api).catch(() => undefined);
       const problem = backups && backupProblem(backups, now);
       if (backups !== undefined) {

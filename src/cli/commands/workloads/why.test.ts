@@ -133,3 +133,27 @@ test("why tells of an application that is gone what is remembered of it", async 
   expect(out).toContain("which exited 2d ago\n  panic: no database\n");
   expect(out).not.toContain("another application's");
 });
+
+test("why dates a rollback by the change of the Deployment, not by the ReplicaSet that it reuses", async () => {
+  const replicaSet = (revision: number, creationTimestamp: string) => ({
+    metadata: metadata(`shop-${revision}`, {
+      creationTimestamp,
+      annotations: { "deployment.kubernetes.io/revision": String(revision) },
+      ownerReferences: controlledBy("Deployment", "shop"),
+    }),
+    spec: { template: { spec: { containers: [{ name: "app", image: `shop:${revision}` }] } } },
+  });
+  const time = "2026-11-23T11:50:00Z";
+  const managedFields = [
+    { time, fieldsV1: { "f:spec": { "f:template": {} } } },
+    { time: "2026-11-23T11:55:00Z", fieldsV1: { "f:status": {} } },
+  ];
+  const rolledBack: Answer = (request) =>
+    request.path.endsWith("/deployments/shop")
+      ? { ...deployment, metadata: metadata("shop", { managedFields }) }
+      : request.path.includes("/replicasets?")
+        ? { items: [replicaSet(2, "2026-11-23T11:10:00Z"), replicaSet(3, "2026-11-23T11:00:00Z")] }
+        : answer(request);
+  const { timeline } = JSON.parse((await wherry(["why", "shop", "-o", "json"], { answer: rolledBack })).out);
+  expect(timeline).toContainEqual({ atMs: Date.parse(time), text: expect.stringContaining("revision 3"), count: 1 });
+});

@@ -51,7 +51,10 @@ test("a Deployment is one app with its pods, Services and the names that lead th
           spec: {
             tls: [{ hosts: ["shop.example.com"] }],
             rules: [
-              { host: "shop.example.com", http: { paths: [{ path: "/", backend: { service: { name: "front" } } }] } },
+              {
+                host: "shop.example.com",
+                http: { paths: [{ path: "/", backend: { service: { name: "front", port: { number: 80 } } } }] },
+              },
             ],
           },
         },
@@ -75,7 +78,7 @@ test("a Deployment is one app with its pods, Services and the names that lead th
   ]);
 });
 
-test("a pod that is not ready makes its app fail after a minute, and one that nobody made is an app", () => {
+test("a pod that is not ready makes its app fail after two minutes, and one that nobody made is an app", () => {
   const young = pod("new", "", false);
   const apps = appsOf(
     objects({

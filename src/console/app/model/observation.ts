@@ -8,7 +8,7 @@ import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volum
 import type { Observed } from "../../../kinds/kind.ts";
 import type { App } from "./apps.ts";
 
-export interface RelatedObjects {
+export interface RelatedObjects extends Pick<Observation, "tlsSecrets"> {
   readonly events: readonly Observed<Event>[];
   /** Of the last days. */
   readonly past: readonly Observed<Event>[];
@@ -19,15 +19,24 @@ export interface RelatedObjects {
 
 /** The app as a diagnosis names it. */
 export function subjectOf(app: App): Pick<Observation, "subject" | "workload"> {
-  const { kind, word, name, namespace, uid, replicas, template, labels, parts } = app;
+  const { kind, word, name, namespace, uid, createdAt, replicas, template, labels, parts } = app;
   const subject = { kind, word, name, namespace };
-  const workload = { ...subject, uid, replicas, template, labels, parts, revisions: [] };
+  const workload = {
+    ...subject,
+    uid,
+    createdAt,
+    replicas: kind === "DaemonSet" ? app.wanted : replicas,
+    template,
+    labels,
+    parts,
+    revisions: [],
+  };
   return { subject, workload: word === "pod" ? undefined : workload };
 }
 
 export function observationOf(
   app: App,
-  { events, past, nodes, claims, volumes }: RelatedObjects,
+  { events, past, nodes, claims, volumes, tlsSecrets }: RelatedObjects,
   nowMs: number,
 ): Observation {
   const mounted = new Set(
@@ -41,6 +50,9 @@ export function observationOf(
     past,
     nodes,
     services: app.services,
+    ingresses: app.ingresses,
+    jobs: app.jobs,
+    tlsSecrets,
     claims: claims.filter(({ metadata }) => mounted.has(metadata.name)),
     volumes,
     storageClasses: [],

@@ -59,7 +59,14 @@ export function AppView({ cluster, nowMs, namespace, word, name }: AppViewProps)
   const past = history.value?.items ?? [];
   const own = useMemo(() => (app ? eventsOf(app, events.items, past) : []), [uid, events.items, history.value]);
   if (app === undefined) return <p class="empty">{cluster.loaded ? strings.app.gone : strings.home.wait}</p>;
-  const around = { events: events.items, past, nodes: nodes.items, claims: claims.items, volumes: volumes.items };
+  const around = {
+    events: events.items,
+    past,
+    nodes: nodes.items,
+    claims: claims.items,
+    volumes: volumes.items,
+    tlsSecrets: cluster.checks.tlsSecrets,
+  };
   return (
     <>
       <h1>

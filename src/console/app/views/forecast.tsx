@@ -1,8 +1,9 @@
 import { certificateLabel } from "../../../diagnosis/certificate_findings.ts";
+import { daysUntilFull } from "../../../diagnosis/forecast_findings.ts";
 import { type Forecast, forecastPath } from "../../../kinds/metrics/forecast.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { Card, Command, Stat, TableHead, useFirst } from "../components.tsx";
-import { daysUntil, daysUntilFull } from "../model/forecast.ts";
+import { daysUntil } from "../model/forecast.ts";
 import { strings } from "../strings.ts";
 
 interface ForecastProps {

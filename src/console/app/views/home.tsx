@@ -1,6 +1,7 @@
 import { type BackupView, backupProblem } from "../../../backup/backup_problem.ts";
 import { type ClusterSnapshot, clusterFindings, mountFailureSelector } from "../../../diagnosis/cluster_findings.ts";
 import { type Finding, severities } from "../../../diagnosis/finding.ts";
+import { healthFindings, isPodFinding } from "../../../diagnosis/health_findings.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
@@ -61,9 +62,13 @@ export function Home({ cluster, members, nowMs }: HomeProps) {
           : undefined,
     certificates: forecast?.certificates ?? [],
   };
-  const findings = [...clusterFindings(facts), ...(forecast ? forecastFindings(forecast) : [])].sort(
-    (a, b) => severities.indexOf(a.severity) - severities.indexOf(b.severity),
-  );
+  // If a list of workloads is missing, apps would seem to have no pods.
+  const hasApps = cluster.failure === undefined;
+  const findings = [
+    ...(hasApps && cluster.isChecked ? healthFindings(cluster.apps, cluster.objects, nowMs) : []),
+    ...clusterFindings(facts).filter((finding) => !hasApps || !isPodFinding(finding)),
+    ...(forecast ? forecastFindings(forecast) : []),
+  ].sort((a, b) => severities.indexOf(a.severity) - severities.indexOf(b.severity));
   const worst = findings[0]?.severity;
   const apps = cluster.apps.filter(({ health }) => health !== "idle");
   // Without a majority nobody writes that into their Nodes.
@@ -72,7 +77,7 @@ export function Home({ cluster, members, nowMs }: HomeProps) {
   const verdict = worst === undefined ? home.yes : worst === "high" ? home.no : home.mostly;
   // No yes before all is heard, and none of a server that has fallen silent.
   const isHeard = (forecast ?? noForecast) !== undefined && (backup.value ?? backup.failure) !== undefined;
-  const isSettled = worst === "high" || (isHeard && members.failure?.status !== 0);
+  const isSettled = worst === "high" || (isHeard && cluster.isChecked && members.failure?.status !== 0);
   return (
     <>
       <p class={`verdict ${isSettled ? (worst ?? "fine") : ""}`}>{isSettled ? verdict : home.wait}</p>

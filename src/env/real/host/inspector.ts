@@ -157,6 +157,7 @@ async function inspectSockets(): Promise<Pick<HostDiagnostics, "listening" | "in
       else if (target === "anon_inode:inotify") instances.set(uid, (instances.get(uid) ?? 0) + 1);
     }
   }
+  const ownProgram = (await text(`/proc/${process.pid}/comm`)).trim();
   const listening: Listener[] = [];
   for (const [table, protocol, state] of [
     ["tcp", "TCP", "0A"],
@@ -169,7 +170,8 @@ async function inspectSockets(): Promise<Pick<HostDiagnostics, "listening" | "in
     for (const [, hex = "", found, inode = ""] of rows) {
       const port = Number.parseInt(hex, 16);
       if (found !== state || listening.some((one) => one.port === port && one.protocol === protocol)) continue;
-      listening.push({ protocol, port, program: owners.get(inode) });
+      const program = owners.get(inode);
+      listening.push({ protocol, port, program, isWherry: program === ownProgram });
     }
   }
   const limit = Number(await text("/proc/sys/fs/inotify/max_user_instances"));

@@ -1,0 +1,115 @@
+/** Reads the health of all apps and the disk forecast, for `wherry status` and `wherry doctor`. */
+
+import { type ClusterApp, clusterApps } from "../../diagnosis/apps.ts";
+import type { HealthState } from "../../diagnosis/diagnosis.ts";
+import type { Finding } from "../../diagnosis/finding.ts";
+import { diskForecastFindings } from "../../diagnosis/forecast_findings.ts";
+import { healthFindings } from "../../diagnosis/health_findings.ts";
+import type { ClosedRoute } from "../../diagnosis/observation.ts";
+import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
+import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
+import { cronJobKind } from "../../kinds/batch/cron_job.ts";
+import { jobKind } from "../../kinds/batch/job.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Service } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { type Forecast, legacyForecastPath } from "../../kinds/metrics/forecast.ts";
+import { ingressKind } from "../../kinds/networking/ingress.ts";
+import { isRecord } from "../../lib/record.ts";
+import type { Cli } from "../cli.ts";
+import { readList } from "../client/object.ts";
+import { printable } from "../output/table.ts";
+import { findClosedPorts, type ProbeCache, readCertificateChecks } from "../why/route_checks.ts";
+
+export interface AppsReport {
+  readonly apps: readonly ClusterApp[];
+  readonly findings: readonly Finding[];
+}
+
+interface AlreadyRead {
+  readonly pods: readonly Observed<Pod>[];
+  readonly services: readonly Observed<Service>[];
+  readonly closedRoutes: readonly ClosedRoute[];
+}
+
+/** Resolves to the API's error if a list cannot be read, because a partial view would show healthy apps as down. */
+export async function readApps(
+  cli: Cli,
+  { pods, services, closedRoutes }: AlreadyRead,
+  probes?: ProbeCache,
+): Promise<AppsReport | StatusError> {
+  const { api } = await cli.session();
+  try {
+    const [deployments, statefulSets, daemonSets, replicaSets, jobs, cronJobs, ingresses] = await Promise.all([
+      readList(api, deploymentKind, undefined),
+      readList(api, statefulSetKind, undefined),
+      readList(api, daemonSetKind, undefined),
+      readList(api, replicaSetKind, undefined),
+      readList(api, jobKind, undefined),
+      readList(api, cronJobKind, undefined),
+      readList(api, ingressKind, undefined),
+    ]);
+    const objects = { deployments, statefulSets, daemonSets, replicaSets, jobs, cronJobs, ingresses, pods, services };
+    const [certificates, closedPorts] = await Promise.all([
+      readCertificateChecks(api, ingresses, undefined),
+      findClosedPorts(cli, objects, probes),
+    ]);
+    const nowMs = cli.env.clock.now();
+    const apps = clusterApps(objects, nowMs, { ...certificates, closedPorts, closedRoutes });
+    return { apps, findings: healthFindings(apps, objects, nowMs) };
+  } catch (error) {
+    if (error instanceof StatusError) return error;
+    throw error;
+  }
+}
+
+/** Empty if the server has no forecast, or the user may not read it. */
+export async function readDiskFindings(cli: Cli): Promise<Finding[]> {
+  const { api } = await cli.session();
+  const forecast = await api.json({ method: "GET", path: legacyForecastPath }).catch(() => undefined);
+  // Sound: the server has validated each node's report.
+  return isRecord(forecast) && Array.isArray(forecast.nodes)
+    ? diskForecastFindings(forecast.nodes as Forecast["nodes"])
+    : [];
+}
+
+const states: readonly HealthState[] = ["down", "degraded", "failed", "starting", "healthy", "completed", "stopped"];
+
+/** "1 down, 3 healthy". */
+export function appCounts(apps: readonly ClusterApp[]): string {
+  const byState = Map.groupBy(apps, ({ status }) => status.state);
+  return (
+    states.flatMap((state) => (byState.has(state) ? `${byState.get(state)?.length} ${state}` : [])).join(", ") || "none"
+  );
+}
+
+/** This is the format of `-o json`. */
+export const appStatus = ({ namespace, kind, name, status: { state, ready, wanted, reason } }: ClusterApp) => ({
+  namespace,
+  kind,
+  name,
+  health: state,
+  ready,
+  wanted,
+  reason,
+});
+
+const findingsShown = 10;
+
+/** Problems come before warnings. */
+export function findingLines(findings: readonly Finding[]): string[] {
+  const sorted = findings.toSorted((a, b) => Number(b.severity === "high") - Number(a.severity === "high"));
+  const more = sorted.length - findingsShown;
+  return [
+    ...sorted
+      .slice(0, findingsShown)
+      .flatMap(({ severity, finding, command }) => [
+        `${severity === "high" ? "Problem" : "Warning"}:\t${printable(finding)}`,
+        `\t  ${printable(command)}`,
+      ]),
+    ...(more > 0 ? [`\t${more} more: run wherry doctor`] : []),
+  ];
+}

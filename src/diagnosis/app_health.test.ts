@@ -1,0 +1,212 @@
+import { describe, expect, test } from "bun:test";
+import { type ClusterObjects, clusterApps } from "./apps.ts";
+import { diagnose } from "./diagnose.ts";
+import type { HealthState } from "./diagnosis.ts";
+import { healthFindings } from "./health_findings.ts";
+import type { RouteChecks } from "./reachability.ts";
+
+const nowMs = Date.parse("2026-11-23T03:00:00Z");
+const at = (minutesAgo: number) => new Date(nowMs - minutesAgo * 60_000).toISOString().replace(".000", "");
+const labels = { app: "web" };
+const meta = (name: string, more: object = {}) => ({
+  namespace: "shop",
+  name,
+  uid: name,
+  creationTimestamp: at(60),
+  ...more,
+});
+const ownedBy = (kind: string, uid: string) => ({ ownerReferences: [{ kind, uid, name: uid, controller: true }] });
+const containers = [{ name: "app", image: "web:1", ports: [{ name: "http", containerPort: 80 }] }];
+const template = { metadata: { labels }, spec: { containers } };
+const deployment = (replicas: number, more?: object) => [{ metadata: meta("web", more), spec: { replicas, template } }];
+
+function pod(status: object = {}, metadata: object = {}, container: object = {}) {
+  const running = { name: "app", ready: true, restartCount: 0, state: { running: { startedAt: at(60) } } };
+  return {
+    metadata: meta("web-1-a", { labels, ...ownedBy("ReplicaSet", "web-1"), ...metadata }),
+    spec: { nodeName: "n1", containers },
+    status: {
+      phase: "Running",
+      conditions: [{ type: "Ready", status: "True" }],
+      containerStatuses: [{ ...running, ...container }],
+      ...status,
+    },
+  };
+}
+const unready = (state: object, metadata?: object, more?: object) =>
+  pod({ conditions: [] }, metadata, { ready: false, state, ...more });
+const ended = (status: object, metadata?: object) =>
+  pod({ conditions: [], containerStatuses: [], ...status }, metadata);
+const young = { creationTimestamp: at(1) };
+const crashing = unready({ waiting: { reason: "CrashLoopBackOff" } }, young, {
+  restartCount: 2,
+  lastState: { terminated: { exitCode: 1, finishedAt: at(0) } },
+});
+const service = (spec: object = {}, status: object = {}, metadata: object = {}) => ({
+  metadata: meta("web", metadata),
+  spec: { selector: labels, ports: [{ port: 80 }], ...spec },
+  status,
+});
+function ingress(annotations: object = {}, number = 80) {
+  const paths = [{ backend: { service: { name: "web", port: { number } } } }];
+  return { metadata: meta("web", { uid: "i", annotations }), spec: { rules: [{ host: "a.test", http: { paths } }] } };
+}
+const closed = (port: number) => [{ namespace: "shop", pod: "web-1-a", port }];
+const twoPorts = { ports: [{ port: 80 }, { port: 9090 }] };
+const withTls = [ingress({ "wherry.io/tls": "auto" })];
+const issued = [{ metadata: meta("web-tls") }];
+const event = (reason: string, minutesAgo: number) => ({
+  metadata: meta(reason, { creationTimestamp: at(minutesAgo) }),
+  involvedObject: { kind: "Ingress", name: "web", uid: "i" },
+  reason,
+  message: "a.test has no DNS record",
+});
+const taken = { type: "AddressAssigned", status: "False", reason: "PortTaken", message: "port 80/TCP is taken" };
+const cronJob = {
+  deployments: [],
+  replicaSets: [],
+  services: [],
+  cronJobs: [{ metadata: meta("web"), spec: { jobTemplate: { spec: { template } } } }],
+  pods: [ended({ phase: "Failed" }, ownedBy("Job", "web-50"))],
+};
+const job = (type: string, minutesAgo: number) => ({
+  metadata: meta(`web-${minutesAgo}`, { creationTimestamp: at(minutesAgo), ...ownedBy("CronJob", "web") }),
+  spec: { template },
+  status: { conditions: [{ type, status: "True", lastTransitionTime: at(minutesAgo), reason: "DeadlineExceeded" }] },
+});
+
+/** A healthy Deployment with one pod and a Service, except for what is given. */
+function cluster(given: object) {
+  // Sound: no other fields are read.
+  const objects = {
+    ...{ statefulSets: [], daemonSets: [], jobs: [], cronJobs: [], ingresses: [] },
+    deployments: deployment(1),
+    replicaSets: [{ metadata: meta("web-1", ownedBy("Deployment", "web")), spec: { template } }],
+    pods: [pod()],
+    services: [service()],
+    ...given,
+  } as unknown as ClusterObjects & RouteChecks;
+  const apps = clusterApps(objects, nowMs, objects);
+  return { objects, apps, findings: healthFindings(apps, objects, nowMs) };
+}
+
+const cases: readonly (readonly [name: string, given: object, state: HealthState, cause?: string])[] = [
+  ["ready pods behind a Service", {}, "healthy"],
+  ["no replicas", { deployments: deployment(0), pods: [] }, "stopped"],
+  ["a one-shot service that has finished", { pods: [ended({ phase: "Succeeded" })] }, "completed"],
+  ["a pod that was shut down", { pods: [ended({ phase: "Succeeded", reason: "Terminated" })] }, "down", "Unknown"],
+  ["a new pod", { pods: [unready({ waiting: { reason: "ContainerCreating" } }, young)] }, "starting", "Unknown"],
+  ["a new workload without pods", { deployments: deployment(1, young), pods: [] }, "starting", "Unknown"],
+  ["a pod that is being re-created", { pods: [pod({}, { deletionTimestamp: at(0) })] }, "starting", "Unknown"],
+  [
+    "a slow startup probe",
+    { pods: [unready({ running: { startedAt: at(5) } }, {}, { started: false })] },
+    "starting",
+    "Unknown",
+  ],
+  ["an old workload without pods", { pods: [] }, "down", "Unknown"],
+  ["a crash loop, however new", { pods: [crashing] }, "down", "Crash"],
+  ["one of two pods crashing", { deployments: deployment(2), pods: [pod(), crashing] }, "degraded", "Crash"],
+  ["an evicted pod that was replaced", { pods: [pod(), ended({ phase: "Failed", reason: "Evicted" })] }, "healthy"],
+  [
+    "a rejected pod",
+    { pods: [ended({ phase: "Failed", reason: "SysctlForbidden", message: "Pod was rejected: a sysctl" }, young)] },
+    "down",
+    "PodRejected",
+  ],
+  [
+    "a registry's rate limit",
+    { pods: [unready({ waiting: { reason: "ErrImagePull", message: "toomanyrequests" } }, young)] },
+    "down",
+    "RegistryRateLimit",
+  ],
+  ["a Service without endpoints", { services: [service({ selector: { app: "wbe" } })] }, "down", "NoEndpoints"],
+  ["an unknown port name", { services: [service({ ports: [{ port: 80, targetPort: "x" }] })] }, "down", "WrongPort"],
+  ["a closed target port", { closedPorts: closed(80) }, "down", "WrongPort"],
+  [
+    "a port that is not open yet",
+    { pods: [pod({}, young, { state: { running: { startedAt: at(0) } } })], closedPorts: closed(80) },
+    "starting",
+    "WrongPort",
+  ],
+  ["one closed port of two", { services: [service(twoPorts)], closedPorts: closed(9090) }, "degraded", "WrongPort"],
+  [
+    "a closed port behind an Ingress",
+    { services: [service(twoPorts)], ingresses: [ingress()], closedPorts: closed(80) },
+    "down",
+    "WrongPort",
+  ],
+  [
+    "an unused port of a Compose image",
+    { services: [service({}, {}, { annotations: { "wherry.io/all-ports": "true" } })], closedPorts: closed(80) },
+    "healthy",
+  ],
+  [
+    "a failing health check that does not cut traffic",
+    {
+      services: [service({}, {}, { annotations: { "wherry.io/serve-unready": "true" } })],
+      pods: [unready({ running: { startedAt: at(60) } })],
+    },
+    "degraded",
+    "Unknown",
+  ],
+  ["a Service without ports", { services: [service({ ports: undefined })] }, "healthy"],
+  ["an Ingress to a port that the Service lacks", { ingresses: [ingress({}, 81)] }, "down", "WrongPort"],
+  ["a taken port", { services: [service({ type: "LoadBalancer" }, { conditions: [taken] })] }, "down", "PortPending"],
+  [
+    "no certificate",
+    { ingresses: withTls, events: [event("CertificateWaits", 1)], tlsSecrets: [] },
+    "down",
+    "CertificateNotIssued",
+  ],
+  ["no certificate, and expired events", { ingresses: withTls, tlsSecrets: [] }, "down", "CertificateNotIssued"],
+  [
+    "a renewal that fails",
+    { ingresses: withTls, events: [event("CertificateFailed", 1)], tlsSecrets: issued },
+    "degraded",
+    "CertificateNotIssued",
+  ],
+  [
+    "a certificate that was issued after a failure",
+    { ingresses: withTls, events: [event("CertificateFailed", 9), event("CertificateMade", 1)], tlsSecrets: issued },
+    "healthy",
+  ],
+  ["Secrets that the user may not list", { ingresses: withTls }, "healthy"],
+  ["a last run that failed", { ...cronJob, jobs: [job("Failed", 50)] }, "failed", "JobFailed"],
+  ["a good run after a failed one", { ...cronJob, jobs: [job("Failed", 50), job("Complete", 5)] }, "completed"],
+];
+
+describe("the findings and the diagnosis agree about an app with", () => {
+  for (const [name, given, state, cause] of cases)
+    test(name, () => {
+      const { objects, apps, findings } = cluster(given);
+      const [app] = apps;
+      if (app === undefined) throw new Error("no app");
+      expect(apps.map(({ status }) => status.state)).toEqual([state]);
+      const severity = state === "down" ? ["high"] : state === "degraded" || state === "failed" ? ["medium"] : [];
+      expect(findings.map((finding): string => finding.severity)).toEqual(severity);
+      const { health, healthy, causes } = diagnose({
+        ...{ past: [], nodes: [], claims: [], storageClasses: [], settings: [], lastLogLines: [], usage: [] },
+        ...app,
+        nowMs,
+        subject: app,
+        workload: { ...app, revisions: [] },
+        events: objects.events ?? [],
+        closedPorts: objects.closedPorts ?? [],
+        tlsSecrets: objects.tlsSecrets,
+      });
+      expect([health, healthy, causes[0]?.id as string | undefined]).toEqual([state, cause === undefined, cause]);
+    });
+});
+
+test("a Service with an app's name that selects another app is not held against it", () => {
+  const green = pod({}, { name: "green", uid: "green", labels: { app: "green" }, ownerReferences: [] });
+  const { findings } = cluster({ pods: [pod(), green], services: [service({ selector: { app: "green" } })] });
+  expect(findings).toEqual([]);
+});
+
+test("a Service that selects no app is reported only if it is published", () => {
+  const stray = (type: string) => cluster({ services: [service({ type, selector: { a: "b" } }, {}, { name: "old" })] });
+  expect(stray("ClusterIP").findings).toEqual([]);
+  expect(stray("NodePort").findings).toMatchObject([{ id: "ServiceWithoutEndpoints", about: "shop/old" }]);
+});

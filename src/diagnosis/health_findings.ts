@@ -1,0 +1,65 @@
+/** The health of apps as findings, for `doctor`, `status` and the console. */
+import { hasProblem } from "./app_health.ts";
+import type { ClusterApp, ClusterObjects } from "./apps.ts";
+import { command } from "./command_text.ts";
+import type { Finding } from "./finding.ts";
+import { isWithinGrace } from "./pod_view.ts";
+import { ingressesTo } from "./routing.ts";
+
+export function healthFindings(
+  apps: readonly ClusterApp[],
+  objects: Pick<ClusterObjects, "services" | "ingresses">,
+  nowMs: number,
+): Finding[] {
+  return [...apps.flatMap(appFindings), ...strayServiceFindings(apps, objects, nowMs)];
+}
+
+/** A finding about single pods, which the finding about their app repeats. */
+export const isPodFinding = ({ id }: Finding) => id === "PodFails" || id === "PodsFail";
+
+const outcomes = {
+  down: { id: "AppDown", severity: "high", verb: "is down", risk: "clients cannot reach the app" },
+  degraded: { id: "AppDegraded", severity: "medium", verb: "is degraded", risk: "some requests or tasks may fail" },
+  failed: { id: "JobFailed", severity: "medium", verb: "failed", risk: "its work was not completed" },
+} as const;
+
+function appFindings({ word, namespace, name, status: { state, reason } }: ClusterApp): Finding[] {
+  if (!hasProblem(state)) return [];
+  const { verb, ...outcome } = outcomes[state];
+  return [
+    {
+      ...outcome,
+      about: `${namespace}/${name}`,
+      finding: `${namespace}/${name} ${verb}: ${reason}`,
+      command: command(["why", `${word}/${name}`], namespace),
+      autoFixable: false,
+    },
+  ];
+}
+
+/** Published Services that select no app. Internal ones are not reported, because charts often leave some unused. */
+function strayServiceFindings(
+  apps: readonly ClusterApp[],
+  { services, ingresses }: Pick<ClusterObjects, "services" | "ingresses">,
+  nowMs: number,
+): Finding[] {
+  const used = new Set(apps.flatMap((app) => app.services));
+  return services.flatMap((service): Finding[] => {
+    const { namespace, name, creationTimestamp } = service.metadata;
+    const { selector = {}, type } = service.spec;
+    if (used.has(service) || Object.keys(selector).length === 0 || isWithinGrace(creationTimestamp, nowMs)) return [];
+    const near = ingresses.filter(({ metadata }) => metadata.namespace === namespace);
+    if (type !== "LoadBalancer" && type !== "NodePort" && ingressesTo([service], near).length === 0) return [];
+    return [
+      {
+        id: "ServiceWithoutEndpoints",
+        about: `${namespace}/${name}`,
+        severity: "medium",
+        finding: `the Service ${namespace}/${name} is published, but no pod matches its selector`,
+        risk: "requests to it fail",
+        command: command(["why", `service/${name}`], namespace),
+        autoFixable: false,
+      },
+    ];
+  });
+}
