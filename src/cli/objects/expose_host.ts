@@ -1,12 +1,19 @@
+import { command } from "../../diagnosis/command_text.ts";
+import { lastSeenMs } from "../../diagnosis/pod_view.ts";
+import { backendsOf } from "../../diagnosis/routing.ts";
 import { sleep } from "../../env/clock.ts";
 import { eventKind } from "../../kinds/core/event.ts";
+import type { Event } from "../../kinds/core/event_versions.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
-import { ingressKind } from "../../kinds/networking/ingress.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import { internalCaConfigMap, type TlsMode, tlsAnnotation } from "../../kinds/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
-import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
-import { type AnyObject, findObject, readList } from "../client/object.ts";
+import { type ApiConnection, query, resourcePath } from "../client/api_connection.ts";
+import { type AnyObject, anyObject, findObject, readList, readObject } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
+import { printChange } from "../output/formats.ts";
 import { type CreateFlags, createObject } from "./create.ts";
 
 /** Resolves a bare name such as "web" to the Service of that name if it exists, otherwise to the Deployment. */
@@ -56,7 +63,7 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   const number = httpPort(`Service ${name}`, ports, flags.port);
   const backend = { service: { name, port: { number } } };
   const annotations = flags.tls === undefined ? {} : { annotations: { [tlsAnnotation]: flags.tls } };
-  const ingress = await createObject(
+  const created = createObject(
     cli,
     ingressKind,
     {
@@ -66,8 +73,15 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
     flags,
     { word: "exposed", fieldManager: "kubectl-expose" },
   );
-  if (flags.tls === undefined || (flags.dryRun ?? "none") !== "none") return;
-  const words = await firstCertificateEvent(cli, ingress);
+  const { ingress, isNews } = await created.then(
+    (object) => ({ ingress: object, isNews: anyEvent }),
+    (error: unknown) => {
+      if (!(error instanceof StatusError) || error.code !== 409) throw error;
+      return addTls(cli, name, host, flags);
+    },
+  );
+  if (flags.tls === undefined || isNews === undefined || (flags.dryRun ?? "none") !== "none") return;
+  const words = await firstCertificateEvent(cli, ingress, isNews);
   await cli.warn(words ?? `The certificate has not been issued yet: see wherry describe ingress ${name}`);
   if (flags.tls === "internal")
     await cli.warn(
@@ -75,17 +89,71 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
     );
 }
 
+type EventFilter = (event: Observed<Event>) => boolean;
+const anyEvent: EventFilter = () => true;
+
+/** Requests a certificate for an Ingress that exists, unless that would affect other hosts or the user's own Secret. */
+async function addTls(cli: Cli, name: string, host: string, { tls, port, output, dryRun = "none" }: HostFlags) {
+  const { api, namespace } = await cli.session();
+  const existing = await readObject(api, ingressKind, namespace, name);
+  const obstacle = tlsObstacle(existing, host, port, tls);
+  if (obstacle !== undefined) throw new Error(`the Ingress ${name} already exists, and ${obstacle}`);
+  const { uid, resourceVersion, annotations } = existing.metadata;
+  if (annotations?.[tlsAnnotation] === tls) {
+    await printChange(cli, anyObject(existing), "unchanged", { output, dryRun });
+    return { ingress: anyObject(existing), isNews: undefined };
+  }
+  const earlier = await readList(api, eventKind, namespace, { fieldSelector: `involvedObject.uid=${uid}` });
+  const ingress = anyObject(
+    await api.json({
+      method: "PATCH",
+      path: resourcePath(ingressKind, namespace, name),
+      query: query({ fieldManager: "kubectl-expose", dryRun: dryRun === "server" ? "All" : undefined }),
+      contentType: "application/merge-patch+json",
+      body: { metadata: { resourceVersion, annotations: { [tlsAnnotation]: tls } } },
+    }),
+  );
+  await printChange(cli, ingress, "configured", { output, dryRun });
+  const isNews: EventFilter = (event) =>
+    !earlier.some((old) => old.metadata.name === event.metadata.name && lastSeenMs(old) === lastSeenMs(event));
+  return { ingress, isNews };
+}
+
+/** Completes the sentence "the Ingress already exists, and ...". */
+function tlsObstacle(ingress: Observed<Ingress>, host: string, port: number | undefined, tls: TlsMode | undefined) {
+  const { name, namespace, annotations } = ingress.metadata;
+  const { rules = [], tls: secrets = [] } = ingress.spec;
+  const hosts = [...new Set(rules.flatMap((rule) => rule.host || []))];
+  const edit = command(["edit", "ingress", name], namespace);
+  const annotate = command(["annotate", "ingress", name, `${tlsAnnotation}=${tls}`, "--overwrite"], namespace);
+  if (!hosts.includes(host)) return `does not route ${host}. To add or change a host, run: ${edit}`;
+  const isSame = backendsOf(ingress).some(
+    (one) => one.name === name && (port === undefined || one.port?.number === port),
+  );
+  if (!isSame) return `routes to another Service or port. To change that, run: ${edit}`;
+  if (tls === undefined) return `routes ${host}. To add a certificate, use --tls auto or --tls internal`;
+  if (annotations?.[tlsAnnotation] === tls) return undefined;
+  if (hosts.length > 1) return `has several hosts (${hosts.join(", ")}). To use TLS for all of them, run: ${annotate}`;
+  if (secrets.length > 0 && annotations?.[tlsAnnotation] === undefined)
+    return `has its own certificate. To let Wherry manage that Secret, run: ${annotate}`;
+  return undefined;
+}
+
 const certificateTimeoutMs = 60_000;
 
 /** What the leader says first of the Ingress's certificate. */
-async function firstCertificateEvent(cli: Cli, { metadata = {} }: AnyObject): Promise<string | undefined> {
+async function firstCertificateEvent(
+  cli: Cli,
+  { metadata = {} }: AnyObject,
+  isNews: EventFilter,
+): Promise<string | undefined> {
   const { api } = await cli.session();
   const { clock } = cli.env;
   const giveUpMs = clock.monotonicMs() + certificateTimeoutMs;
   const fieldSelector = `involvedObject.uid=${metadata.uid}`;
   while (clock.monotonicMs() < giveUpMs) {
     const events = await readList(api, eventKind, metadata.namespace, { fieldSelector });
-    const found = events.find(({ reason }) => reason?.startsWith("Certificate"));
+    const found = events.find((event) => event.reason?.startsWith("Certificate") && isNews(event));
     if (found !== undefined) return `${found.reason}: ${found.message}`;
     await sleep(clock, 1000);
   }

@@ -222,6 +222,52 @@ describe("run and expose", () => {
     });
     expect((await wherry(["expose", "deployment", "web", "--tls=auto"], { answer })).code).toBe(2);
   });
+
+  test("expose --tls adds a certificate to a host that is already exposed, or says how", async () => {
+    const spec = { selector: { app: "web" }, ports: [{ port: 80 }] };
+    const service = { kind: "Service", metadata: { name: "web" }, spec };
+    const deployment = {
+      kind: "Deployment",
+      metadata: { name: "web" },
+      spec: { selector: { matchLabels: spec.selector }, template: { spec: { containers: [] } } },
+    };
+    const http = { paths: [{ backend: { service: { name: "web", port: { number: 80 } } } }] };
+    const expose = (args: string, more: object = {}, annotations: object = {}) => {
+      const metadata = { name: "web", namespace: "default", resourceVersion: "7", annotations };
+      const type = { apiVersion: "networking.k8s.io/v1", kind: "Ingress" };
+      const ingress = { ...type, metadata, spec: { rules: [{ host: "a.test", http }], ...more } };
+      const exists = { kind: "Status", status: "Failure", reason: "AlreadyExists", code: 409, message: "exists" };
+      const events = [{ reason: "CertificateWaits", message: "earlier", metadata: { name: "old" } }];
+      const answer: Answer = ({ method, path }) => {
+        if (method === "POST") return Response.json(exists, { status: 409 });
+        if (method === "PATCH") events.push({ reason: "CertificateMade", message: "now", metadata: { name: "new" } });
+        if (path.includes("/events")) return { items: events };
+        return path.includes("/ingresses/") ? ingress : path.includes("/deployments/") ? deployment : service;
+      };
+      return wherry(["expose", ...args.split(" ")], { answer });
+    };
+    for (const target of ["web", "deployment/web --port=80"]) {
+      const { code, out, err, requests } = await expose(`${target} --host=a.test --tls=internal`);
+      expect([code, out]).toEqual([0, "ingress.networking.k8s.io/web configured\n"]);
+      expect(err).toContain("CertificateMade: now");
+      expect(requests.find(({ method }) => method === "PATCH")?.body).toEqual({
+        metadata: { resourceVersion: "7", annotations: { "wherry.io/tls": "internal" } },
+      });
+    }
+    const again = await expose("web --host=a.test --tls=auto", {}, { "wherry.io/tls": "auto" });
+    expect([again.code, again.out]).toEqual([0, "ingress.networking.k8s.io/web unchanged\n"]);
+    const refusals = [
+      ["web --host=b.test --tls=auto", {}, "wherry edit ingress web"],
+      ["web --host=a.test", {}, "use --tls"],
+      ["web --host=a.test --tls=auto", { tls: [{ secretName: "own" }] }, "has its own certificate"],
+      ["web --host=a.test --tls=auto", { rules: [{ host: "a.test", http }, { host: "b.test" }] }, "wherry annotate"],
+    ] as const;
+    for (const [args, more, advice] of refusals) {
+      const { code, err, requests } = await expose(args, more);
+      expect([code, err]).toEqual([1, expect.stringContaining(advice)]);
+      expect(requests.map(({ method }) => method)).not.toContain("PATCH");
+    }
+  });
 });
 
 describe("apply", () => {

@@ -1,9 +1,10 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { serviceKind } from "../../../kinds/core/service.ts";
+import { firstDifference } from "../../../kinds/machinery/equality.ts";
 import { tlsModes } from "../../../kinds/networking/tls_annotation.ts";
 import type { Cli } from "../../cli.ts";
 import { resourcePath } from "../../client/api_connection.ts";
-import { type AnyObject, anyObject } from "../../client/object.ts";
+import { type AnyObject, anyObject, findObject } from "../../client/object.ts";
 import { UsageError } from "../../errors.ts";
 import { dryRunOption, outputOption, parseInteger } from "../../flags.ts";
 import { parseLabels } from "../../key_value_args.ts";
@@ -41,7 +42,7 @@ export function define(cli: Cli) {
     .addOption(
       new Option(
         "--tls <issuer>",
-        "With --host, the certificate issuer: auto (a public CA) or internal (the cluster's CA)",
+        "With --host, the certificate issuer: auto (a public CA) or internal (the cluster's CA). Also applies to a host that is already exposed",
       ).choices(tlsModes),
     )
     .addOption(outputOption)
@@ -76,6 +77,16 @@ Examples:
       if (flags.host !== undefined) httpPort(`${kind.kind} ${name}`, ports, flags.port);
       const target = flags.targetPort === undefined ? undefined : portOrName(flags.targetPort);
       const labels = flags.labels === undefined ? object.metadata?.labels : parseLabels(flags.labels);
+      if (flags.host !== undefined && flags.tls !== undefined && flags.dryRun !== "client") {
+        // Only flags that describe the Ingress can apply to a Service that exists.
+        const { targetPort, protocol, type, clusterIp, sessionAffinity } = flags;
+        const settings = [targetPort, protocol, type, clusterIp, sessionAffinity, flags.labels];
+        const existing = settings.every((one) => one === undefined)
+          ? await findObject(api, resourcePath(serviceKind, namespace, flags.name ?? name))
+          : undefined;
+        if (existing !== undefined && firstDifference(selectorOf(existing), selector, "") === undefined)
+          return exposeHost(cli, existing, flags.host, flags);
+      }
       const service = await createObject(
         cli,
         serviceKind,
