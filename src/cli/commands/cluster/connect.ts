@@ -41,7 +41,7 @@ export function define(cli: Cli) {
         throw new Error(
           `cannot reach ${changed.server} from this host: ${failure}\nIf a firewall blocks the port, open a tunnel with "ssh -N -L 6443:127.0.0.1:6443 ${target}" and use --server https://127.0.0.1:6443`,
         );
-      await cli.print(`The API server is reachable at ${changed.server}. Try: wherry get nodes`);
+      await cli.print("The API server is reachable. Try: wherry get nodes");
     });
 }
 
