@@ -103,6 +103,16 @@ function powerOff(node: SimulatedNode): void {
   node.guard.reboot();
 }
 
+function powerOffAfter(node: SimulatedNode, method: "snapshot" | "receive" | "clone" | "writeEpoch" | "retire"): void {
+  const original = node.pool[method].bind(node.pool) as (...args: unknown[]) => Promise<never>;
+  const step = spyOn(node.pool, method).mockImplementation(async (...args: unknown[]) => {
+    const result = await original(...args);
+    step.mockRestore();
+    powerOff(node);
+    return result;
+  });
+}
+
 function cutOff(node: SimulatedNode): void {
   const { network, nodes } = node.sharedNetwork;
   network.partition(
@@ -245,13 +255,7 @@ test("a power cut of either node at each step of a drain loses nothing", () =>
     for (const [role, method] of steps) {
       const { epoch } = record();
       const [drained, victim] = [named(record().holder), named(record()[role])];
-      const original = victim.pool[method].bind(victim.pool) as (...args: unknown[]) => Promise<never>;
-      const step = spyOn(victim.pool, method).mockImplementation(async (...args: unknown[]) => {
-        const result = await original(...args);
-        step.mockRestore();
-        powerOff(victim);
-        return result;
-      });
+      powerOffAfter(victim, method);
       await wait(1000);
       await cordon(drained, true);
       await evict();
@@ -263,6 +267,29 @@ test("a power cut of either node at each step of a drain loses nothing", () =>
       await ledger.converge();
     }
     expect(ledger.losses).toEqual([]);
+  }));
+
+test("a power cut at each step of a failover loses no more than the failover, and the former data is kept", () =>
+  run(automatic, async ({ ledger, holder, standby, until, writesOn, wait, cluster }) => {
+    const restartAfter = async (node: SimulatedNode, method: "clone" | "writeEpoch" | "retire") => {
+      powerOffAfter(node, method);
+      // The power may fail before the node is ready.
+      if (!node.isRunning) void node.start().catch(() => undefined);
+      await until("running", () => node.isRunning);
+      await until(`cut after ${method}`, () => !node.isRunning);
+      await wait(3000);
+    };
+    powerOff(holder);
+    for (const method of ["clone", "writeEpoch"] as const) await restartAfter(standby, method);
+    await standby.start();
+    await writesOn(standby);
+    for (const method of ["retire", "writeEpoch"] as const) await restartAfter(holder, method);
+    await holder.start();
+    await ledger.converge();
+    expect(ledger.losses).toHaveLength(1);
+    expect(ledger.losses[0]?.lostMs).toBeLessThanOrEqual(11_000);
+    const { copies } = await listCopies(cluster, ledger.volume);
+    expect(copies.filter(({ kind }) => kind === "kept")).toMatchObject([{ node: holder.name }]);
   }));
 
 test("a standby that misses a deletion removes its copy when the trash has expired", () =>
