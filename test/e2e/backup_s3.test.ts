@@ -1,7 +1,5 @@
 /** Tests backups against a real S3-compatible store, SeaweedFS. Skipped unless `weed` or micromamba is on the PATH. */
 import { expect, test } from "bun:test";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { decryptBackup } from "../../src/backup/encryption.ts";
 import { ownerOf } from "../../src/backup/names.ts";
@@ -9,79 +7,17 @@ import { prune } from "../../src/backup/prune.ts";
 import { type S3Access, s3Destination } from "../../src/backup/s3.ts";
 import { listBackups, saveBackup } from "../../src/backup/save.ts";
 import { realHttpClient } from "../../src/env/real/http/client.ts";
-import { freePort } from "../../src/env/real/real.test_support.ts";
 import { realRestic } from "../../src/volumes/backup/real/restic.ts";
 import { repositoryLocation } from "../../src/volumes/backup/repository.ts";
-import { capture } from "./support/command.ts";
-
-async function fetchedWeed(): Promise<string | null> {
-  const prefix = join(tmpdir(), "wherry-seaweedfs");
-  const found = () => Bun.which("weed", { PATH: join(prefix, "bin") });
-  if (found() === null && Bun.which("micromamba") !== null) {
-    const create = ["create", "-y", "-p", prefix, "-c", "conda-forge", "seaweedfs"];
-    await capture("micromamba", create, { timeoutMs: 120_000 }).catch(console.warn);
-  }
-  return found();
-}
-
-const weed = Bun.which("weed") ?? (await fetchedWeed());
-if (weed === null)
-  console.warn("skipped: backups in a bucket (micromamba install -c conda-forge seaweedfs brings weed)");
-
-const keys = { accessKeyId: "harbour", secretAccessKey: "a secret of the test" };
+import { S3Server, weed } from "./support/s3_server.ts";
 
 async function withStore(work: (access: S3Access) => Promise<void>): Promise<void> {
-  const directory = await mkdtemp(join(tmpdir(), "wherry-bucket-"));
-  const credentials = [{ accessKey: keys.accessKeyId, secretKey: keys.secretAccessKey }];
-  const identities = [{ name: "test", credentials, actions: ["Admin", "Read", "Write", "List"] }];
-  await writeFile(join(directory, "s3.json"), JSON.stringify({ identities }));
-  const names = ["master", "volume", "filer", "s3"] as const;
-  const grpc: number[] = [];
-  const ports: Partial<Record<(typeof names)[number], number>> = {};
-  for (const name of names) {
-    ports[name] = await freePort();
-    grpc.push(await freePort());
-  }
-  const flags = names.flatMap((name, at) => [`-${name}.port=${ports[name]}`, `-${name}.port.grpc=${grpc[at]}`]);
-  const store = Bun.spawn(
-    [
-      weed ?? "",
-      "server",
-      `-dir=${directory}`,
-      "-ip=127.0.0.1",
-      "-ip.bind=127.0.0.1",
-      "-volume.max=5",
-      "-s3",
-      `-s3.config=${directory}/s3.json`,
-      ...flags,
-    ],
-    { stdout: "ignore", stderr: "ignore" },
-  );
+  const server = await S3Server.start();
   try {
-    await work({ endpoint: `http://127.0.0.1:${ports.s3}`, region: "us-east-1", ...keys });
+    await server.createBucket("harbour");
+    await work(server.access);
   } finally {
-    store.kill();
-    await store.exited;
-    await rm(directory, { recursive: true, force: true });
-  }
-}
-
-/** The store makes a bucket for who may, with the first PUT of it. */
-async function makeBucket(access: S3Access, name: string): Promise<void> {
-  const { AwsV4Signer } = await import("aws4fetch");
-  for (let attempt = 0; ; attempt++) {
-    const { endpoint, region } = access;
-    const { url, headers } = await new AwsV4Signer({
-      ...keys,
-      region,
-      service: "s3",
-      method: "PUT",
-      url: `${endpoint}/${name}`,
-    }).sign();
-    const answer = await fetch(url, { method: "PUT", headers }).catch(() => undefined);
-    if (answer?.ok) return;
-    if (attempt === 300) throw new Error(`the store does not come up: ${answer?.status} ${await answer?.text()}`);
-    await Bun.sleep(200);
+    await server.stop();
   }
 }
 
@@ -105,7 +41,6 @@ test.skipIf(weed === null)(
   "a bucket gives back backups of any size, keeps the newest, and says why it refuses (needs weed from SeaweedFS)",
   async () => {
     await withStore(async (access) => {
-      await makeBucket(access, "harbour");
       const place = s3Destination(realHttpClient, "s3://harbour/a b's+(c)&d", access);
       const seal = { passphrase: "correct horse", workFactor: 4 };
       const atMs = Date.parse("2026-11-23T12:00:00Z");

@@ -16,7 +16,7 @@ import {
   unpack,
   withParentDirectories,
 } from "../../../scripts/test_images.ts";
-import type { ImageConfig, TarEntry } from "../../../src/node/docker/image_archive.ts";
+import type { TarEntry } from "../../../src/node/docker/image_archive.ts";
 
 const start = `#!/bin/sh
 set -e
@@ -53,7 +53,7 @@ function postgres(scratch: string): { readonly root: string; readonly version: s
 function postgresLayer(scratch: string): TarEntry[] {
   const { root, version } = postgres(scratch);
   const bin = `usr/lib/postgresql/${version}/bin`;
-  const programs = ["postgres", "initdb", "psql", "pg_isready"];
+  const programs = ["postgres", "initdb", "psql", "pg_isready", "pgbench", "pg_amcheck"];
   const linked = programs.flatMap((name) => libraries(join(root, bin, name), root));
   const zone = readFileSync("/usr/share/zoneinfo/UTC");
   const entries: TarEntry[] = [
@@ -63,8 +63,12 @@ function postgresLayer(scratch: string): TarEntry[] {
       return { path: `${bin}/${name}`, type: "file", mode: 0o755, content: readFileSync(join(root, bin, name)) };
     }),
     ...programs.map((name): TarEntry => ({ path: `bin/${name}`, type: "symlink", target: `/${bin}/${name}` })),
-    ...tree(root, `usr/lib/postgresql/${version}/lib`, (path) => /(plpgsql|dict_snowball)\.so$/.test(path)),
-    ...tree(root, `usr/share/postgresql/${version}`, (path) => !/\/(man|locale|extension\/(?!plpgsql))/.test(path)),
+    ...tree(root, `usr/lib/postgresql/${version}/lib`, (path) => /(plpgsql|dict_snowball|amcheck)\.so$/.test(path)),
+    ...tree(
+      root,
+      `usr/share/postgresql/${version}`,
+      (path) => !/\/(man|locale|extension\/(?!plpgsql|amcheck))/.test(path),
+    ),
     { path: "usr/share/zoneinfo/UTC", type: "file", mode: 0o644, content: zone },
     { path: "usr/share/zoneinfo/Etc/UTC", type: "file", mode: 0o644, content: zone },
     text("etc/passwd", "root:x:0:0:root:/root:/bin/sh\npostgres:x:999:999::/tmp:/bin/sh\n"),
@@ -81,14 +85,26 @@ function redisLayer(scratch: string): TarEntry[] {
 
 /** Puts both images into the Engine. */
 export async function loadDatabaseImages(docker: Docker = new Docker()): Promise<void> {
+  await loadPostgresImage(docker);
   const { Arch: architecture } = await docker.version();
   const scratch = mkdtempSync(join(tmpdir(), "wherry-databases-"));
-  const images: readonly [ImageConfig, () => TarEntry[]][] = [
-    [{ tags: ["postgres:test"], architecture, command: ["/bin/start-database"] }, () => postgresLayer(scratch)],
-    [{ tags: ["redis:test"], architecture, command: ["/bin/redis-server"] }, () => redisLayer(scratch)],
-  ];
   try {
-    for (const [config, layer] of images) await load(docker, config, layer());
+    await load(docker, { tags: ["redis:test"], architecture, command: ["/bin/redis-server"] }, redisLayer(scratch));
+  } finally {
+    rmSync(scratch, { recursive: true, force: true });
+  }
+}
+
+let builtLayer: TarEntry[] | undefined;
+
+/** Loads only `postgres:test`. Its layer is built once, also for several daemons. */
+export async function loadPostgresImage(docker: Docker): Promise<void> {
+  const { Arch: architecture } = await docker.version();
+  const scratch = mkdtempSync(join(tmpdir(), "wherry-databases-"));
+  const config = { tags: ["postgres:test"], architecture, command: ["/bin/start-database"] };
+  try {
+    builtLayer ??= postgresLayer(scratch);
+    await load(docker, config, builtLayer);
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }

@@ -8,7 +8,9 @@ import { createWriteStream } from "node:fs";
 import { mkdir, mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { guardDirectory } from "../../../src/volumes/fencing/real/guard_process.ts";
 import { type CommandOptions, type CommandResult, capture, eventually, must, noDiskEviction } from "./command.ts";
+import { killHost, processesInNamespace } from "./host_processes.ts";
 import { executable, stockKubectl } from "./node_under_test.ts";
 
 export interface NamespaceOptions {
@@ -60,33 +62,41 @@ export class DockerInNamespace {
   /** By its path. */
   #kubectl = "";
 
-  private constructor(name: string, directory: string) {
+  readonly #options: NamespaceOptions;
+
+  private constructor(name: string, directory: string, options: NamespaceOptions) {
+    this.#options = options;
     this.name = name;
     this.directory = directory;
   }
 
   static async create(name: string, options: NamespaceOptions = {}): Promise<DockerInNamespace> {
-    const { address = "192.0.2.10", gateway = "192.0.2.1", wharf } = options;
     const directory = await mkdtemp(join(tmpdir(), `${name}-`));
-    const machine = new DockerInNamespace(name, directory);
-    await capture("ip", ["netns", "del", name]);
-    await must("ip", ["netns", "add", name]);
-    await machine.inside("ip", "link", "set", "lo", "up");
-    if (wharf === undefined) {
-      // A way out that leads nowhere, as a machine whose cable is out: its address is the node's.
-      await machine.inside("ip", "link", "add", "uplink0", "type", "veth", "peer", "name", "nowhere0");
-      await machine.inside("ip", "link", "set", "nowhere0", "up");
-    } else {
-      const other = ["peer", "name", name, "netns", wharf.name];
-      await machine.inside("ip", "link", "add", "uplink0", "type", "veth", ...other);
-      await wharf.inside("ip", "link", "set", name, "master", "wharf0", "up");
-    }
-    await machine.inside("ip", "address", "add", `${address}/24`, "dev", "uplink0");
-    await machine.inside("ip", "link", "set", "uplink0", "up");
-    await machine.inside("ip", "route", "add", "default", "via", gateway, "dev", "uplink0");
+    const machine = new DockerInNamespace(name, directory, options);
+    await machine.#createNetwork();
     await mkdir(join(directory, "data"), { recursive: true });
     machine.#kubectl = await stockKubectl();
     return machine;
+  }
+
+  async #createNetwork(): Promise<void> {
+    const { name } = this;
+    const { address = "192.0.2.10", gateway = "192.0.2.1", wharf } = this.#options;
+    await capture("ip", ["netns", "del", name]);
+    await must("ip", ["netns", "add", name]);
+    await this.inside("ip", "link", "set", "lo", "up");
+    if (wharf === undefined) {
+      // A way out that leads nowhere, as a machine whose cable is out: its address is the node's.
+      await this.inside("ip", "link", "add", "uplink0", "type", "veth", "peer", "name", "nowhere0");
+      await this.inside("ip", "link", "set", "nowhere0", "up");
+    } else {
+      const other = ["peer", "name", name, "netns", wharf.name];
+      await this.inside("ip", "link", "add", "uplink0", "type", "veth", ...other);
+      await wharf.inside("ip", "link", "set", name, "master", "wharf0", "up");
+    }
+    await this.inside("ip", "address", "add", `${address}/24`, "dev", "uplink0");
+    await this.inside("ip", "link", "set", "uplink0", "up");
+    await this.inside("ip", "route", "add", "default", "via", gateway, "dev", "uplink0");
   }
 
   get socket(): string {
@@ -115,7 +125,7 @@ export class DockerInNamespace {
       async () => {
         return (await capture("docker", ["-H", `unix://${this.socket}`, "version"])).code === 0;
       },
-      60_000,
+      180_000,
     );
   }
 
@@ -138,6 +148,7 @@ export class DockerInNamespace {
   async startNode(
     options: {
       readonly withoutReady?: boolean;
+      readonly timeoutMs?: number;
       readonly flags?: readonly string[];
       readonly program?: readonly string[];
       /** For a release that has no eviction flags. */
@@ -171,8 +182,43 @@ export class DockerInNamespace {
           throw new Error(`wherry up ended with ${node.exitCode}: ${this.#nodeLog.slice(-2000)}`);
         return ready;
       },
-      60_000,
+      options.timeoutMs ?? 60_000,
     );
+  }
+
+  /** Runs a witness instead of a node, without waiting for it. */
+  startWitness(flags: readonly string[]): void {
+    const own = ["--name", this.name, "--data-dir", join(this.directory, "data")];
+    this.#node = spawn("nsenter", this.#enter(executable, "witness", ...own, ...flags), { stdio: "pipe" });
+    this.#node.stderr?.on("data", (chunk: Buffer) => {
+      this.#nodeLog += chunk.toString();
+    });
+  }
+
+  /** The host's processes, except those in its pods' network namespaces. */
+  processes(): number[] {
+    return processesInNamespace(this.name);
+  }
+
+  /**
+   * Kills every process and container without warning, and discards what a reboot would discard. Unlike a real power
+   * cut, it loses no unsynced writes: test/vm/power_cut.ts covers those.
+   */
+  async cutPower(): Promise<void> {
+    const containers = await must("docker", ["-H", `unix://${this.socket}`, "ps", "--quiet", "--no-trunc"]);
+    await this.#options.wharf?.cable(this.name, "down");
+    await killHost(this.name, containers.split("\n").filter(Boolean));
+    await this.#options.wharf?.inside("ip", "link", "del", this.name);
+    await this.#unmountAll();
+    const inMemory = ["exec", "docker.pid", "docker.sock"].map((name) => join(this.directory, name));
+    for (const path of [...inMemory, guardDirectory(join(this.directory, "data"))])
+      await rm(path, { recursive: true, force: true });
+  }
+
+  /** Starts the network and Docker after `cutPower`. */
+  async powerOn(): Promise<void> {
+    await this.#createNetwork();
+    await this.startEngine();
   }
 
   nodeLog(): string {
@@ -228,10 +274,14 @@ export class DockerInNamespace {
     await this.stopEngine();
     await stopOthers?.();
     await capture("ip", ["netns", "del", this.name]);
-    // What the Engine mounted for its containers, deepest first; some of it outlives the Engine.
+    await this.#unmountAll();
+    await rm(this.directory, { recursive: true, force: true });
+  }
+
+  /** Deepest first. Some of Docker's mounts outlive it. */
+  async #unmountAll(): Promise<void> {
     const mounts = (await readFile("/proc/mounts", "utf8")).split("\n").map((line) => line.split(" ")[1] ?? "");
     for (const path of mounts.filter((mount) => mount.startsWith(`${this.directory}/`)).reverse())
       await capture("umount", ["--lazy", path]);
-    await rm(this.directory, { recursive: true, force: true });
   }
 }
