@@ -17,6 +17,7 @@ const scripts: Readonly<Record<string, string>> = {
   scheduler: join(import.meta.dirname, "scheduler.ts"),
   failover: join(import.meta.dirname, "failover.ts"),
   scale: join(import.meta.dirname, "scale", "main.ts"),
+  volumes: join(import.meta.dirname, "volumes", "main.ts"),
 };
 const known = ["start", "idle", "pods", ...Object.keys(scripts)];
 const usage = `Usage: bun run bench [NAME...] [OPTIONS]
@@ -33,7 +34,7 @@ Options:
   --installed-docker  With "--against kubernetes", use the installed Docker whatever its version
   --json          Print JSON
 
-The store, api and scale benchmarks have other options: see "bun run bench NAME --help".`;
+The store, api, scale and volumes benchmarks have other options: see "bun run bench NAME --help".`;
 
 function wrong(text: string): never {
   console.error(`error: ${text}\n\n${usage}`);
@@ -43,7 +44,7 @@ function wrong(text: string): never {
 const args = process.argv.slice(2);
 // Watchers are one of the loads of the API's bench.
 if (args[0] === "watch") args.splice(0, 1, "api", "--no-in-process", "--operations", "event to 1000 watchers");
-if (args[0] === "store" || args[0] === "api" || args[0] === "scale") {
+if (args[0] === "store" || args[0] === "api" || args[0] === "scale" || args[0] === "volumes") {
   const script = scripts[args[0]] ?? "";
   process.exit(spawnSync(process.execPath, [script, ...args.slice(1)], { stdio: "inherit" }).status ?? 1);
 }
