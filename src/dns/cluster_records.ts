@@ -2,7 +2,9 @@
  * Computes the cluster's DNS records from Services, EndpointSlices and namespaces, in the compact form that the data
  * plane stores. Pure and deterministic.
  */
+
 import type { Namespace } from "../kinds/core/namespace.ts";
+import { dnsAliasesOf } from "../kinds/core/service/annotations.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -56,6 +58,8 @@ export interface NamedService {
   readonly name: string;
   /** Of type ExternalName: the name that it stands for. */
   readonly alias?: string;
+  /** Further names in its namespace. A Service of that name takes precedence. */
+  readonly otherNames?: readonly string[];
   /** Its own addresses; absent: it is headless, and its endpoints' addresses stand for it. */
   readonly addresses?: readonly string[];
   readonly ports: readonly NamedPort[];
@@ -118,9 +122,11 @@ export function clusterRecordsOf({
     const isHeadless = addresses[0] === "None";
     if (addresses.length === 0) continue;
     const own = groups.get(`${namespace}/${name}`) ?? [];
+    const otherNames = dnsAliasesOf({ metadata });
     named.push({
       namespace,
       name,
+      ...(otherNames.length === 0 ? {} : { otherNames }),
       ...(isHeadless ? {} : { addresses }),
       ports: portsOf(spec.ports ?? []),
       endpoints: own.sort((a, b) => (a.slice < b.slice ? -1 : 1)).map(({ group }) => group),

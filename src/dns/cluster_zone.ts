@@ -29,6 +29,8 @@ export class ClusterZone {
   readonly #options: ZoneOptions;
   readonly #namespaces: ReadonlySet<string>;
   readonly #services = new Map<string, NamedService>();
+  /** Addresses by "ALIAS.NAMESPACE". */
+  readonly #otherNames = new Map<string, string[]>();
   #reverse: ReadonlyMap<string, readonly string[]> | undefined;
 
   constructor(names: ClusterRecords, options: ZoneOptions) {
@@ -36,6 +38,12 @@ export class ClusterZone {
     this.#options = options;
     this.#namespaces = new Set(names.namespaces);
     for (const service of names.services) this.#services.set(`${service.name}.${service.namespace}`, service);
+    for (const { otherNames = [], namespace, addresses, endpoints } of names.services)
+      for (const other of otherNames) {
+        const key = `${other}.${namespace}`;
+        const own = addresses ?? endpoints.flatMap(({ members }) => members.map(({ address }) => address));
+        if (!this.#services.has(key)) this.#otherNames.set(key, [...(this.#otherNames.get(key) ?? []), ...own]);
+      }
   }
 
   /** Undefined: the name is not the cluster's. */
@@ -115,11 +123,16 @@ export class ClusterZone {
   }
 
   #service(name: string, labels: readonly string[], type: number): ZoneAnswer {
+    const addressesOf = (all: Iterable<string>) => [...new Set(all)].map((address) => addressRecord(name, address));
+    const aliased = this.#otherNames.get(labels.join("."));
+    if (aliased !== undefined) return this.#found(type, addressesOf(aliased));
     const service = this.#services.get(labels.slice(-2).join("."));
     const before = labels.slice(0, -2);
     if (service === undefined || before.length > 2) return this.#none();
     if (service.alias !== undefined)
       return before.length > 0 ? this.#none() : { alias: { name, ttl, type: "CNAME", target: service.alias } };
+    if (before.length === 0 && service.addresses !== undefined && service.ports.length === 0)
+      return this.#found(type, addressesOf(service.addresses));
     const [port, protocol] = before;
     const hostname = before.length === 1 ? before[0] : undefined;
     const isAsked = (one: NamedPort) =>

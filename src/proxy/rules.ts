@@ -1,6 +1,7 @@
 /**
  * Computes the proxy's listeners from Services and their endpoints. Pure, and independent of the order of its input.
  */
+import { hasAllPorts } from "../kinds/core/service/annotations.ts";
 import type { Service, ServicePort } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -49,11 +50,32 @@ export function serviceListeners(
   if (address === undefined) return [];
   if (address === options.dnsAddress && service.spec.selector === undefined) return [];
   const { relay } = parseProxyAnnotations(service);
-  return (service.spec.ports ?? [])
+  const listeners = (service.spec.ports ?? [])
     .flatMap((port) => portListeners(service, port, address, slices, options))
     .map((listener) =>
       relay === undefined || listener.protocol === "UDP" ? listener : { ...unrestricted(listener, options), relay },
     );
+  return hasAllPorts(service) ? [...listeners, otherPortsListener(service, address, slices, options)] : listeners;
+}
+
+/** The discard port. The proxy of an earlier release can still read a saved state that contains it. */
+const placeholder = { port: 9 };
+
+function otherPortsListener(
+  service: Observed<Service>,
+  address: string,
+  slices: readonly Observed<EndpointSlice>[],
+  options: RuleOptions,
+): Listener {
+  const withPort = slices.map((slice) => ({ ...slice, ports: [placeholder] }));
+  const { cluster, local } = usableEndpoints(candidatesFor(withPort, placeholder, options), options);
+  return {
+    key: `${keyOf(service)}:*`,
+    protocol: "TCP",
+    frontend: { type: "clusterIP", address, ...placeholder },
+    endpoints: service.spec.internalTrafficPolicy === "Local" ? local : cluster,
+    otherPorts: true,
+  };
 }
 
 /** Behind a private socket nobody can tell who calls, so it leads to no pod for which that matters. */

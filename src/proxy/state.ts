@@ -75,6 +75,11 @@ export interface Listener {
   readonly affinitySeconds?: number;
   /** IPv4 networks; others are not heard. Absent: everybody is. */
   readonly sources?: readonly string[];
+  /**
+   * Forwards every protocol and port of the address that no other listener has, to the same port of an endpoint. The
+   * listener's protocol and ports are placeholders. Only the kernel can do this.
+   */
+  readonly otherPorts?: true;
   /** What only the proxy in user space does. Absent: the kernel carries it, where it can. */
   readonly relay?: RelayOptions;
 }

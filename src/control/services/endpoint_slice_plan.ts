@@ -1,4 +1,5 @@
 import type { Node } from "../../kinds/core/node.ts";
+import { servesUnready } from "../../kinds/core/service/annotations.ts";
 import type { Endpoint, EndpointPort, EndpointSlice } from "../../kinds/discovery/endpoint_slice.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
@@ -100,6 +101,8 @@ export function arrangeEndpoints(
 /** Endpoints by family and ports; a family without any has one empty group, for which an empty slice stands. */
 function groupsOf({ service, pods, node }: EndpointSliceView): EndpointGroup[] {
   const groups: EndpointGroup[] = [];
+  const isServing = (pod: ObservedPod) => isPodReady(pod) && pod.metadata.deletionTimestamp === undefined;
+  const isLastResort = servesUnready(service) && !pods.some(isServing);
   for (const text of service.spec.ipFamilies ?? ["IPv4"]) {
     const family = text === "IPv6" ? "IPv6" : "IPv4";
     const byPorts = new Map<string, EndpointGroup>();
@@ -110,7 +113,7 @@ function groupsOf({ service, pods, node }: EndpointSliceView): EndpointGroup[] {
       const key = portsKey(ports);
       const group = byPorts.get(key) ?? { family, ports, endpoints: new Map() };
       byPorts.set(key, group);
-      const endpoint = endpointOf(service, pod, address, node);
+      const endpoint = endpointOf(service, pod, address, node, isLastResort);
       group.endpoints.set(identityOf(endpoint), endpoint);
     }
     if (byPorts.size === 0) groups.push({ family, ports: [], endpoints: new Map() });
@@ -118,6 +121,8 @@ function groupsOf({ service, pods, node }: EndpointSliceView): EndpointGroup[] {
   }
   return groups;
 }
+
+const isRunning = ({ status }: ObservedPod) => status.containerStatuses?.some(({ state }) => state?.running) === true;
 
 function addressOf(pod: ObservedPod, family: "IPv4" | "IPv6"): string | undefined {
   const addresses = pod.status.podIPs?.map(({ ip }) => ip) ?? (pod.status.podIP ? [pod.status.podIP] : []);
@@ -138,9 +143,10 @@ function endpointOf(
   pod: ObservedPod,
   address: string,
   node: EndpointSliceView["node"],
+  isLastResort: boolean,
 ): Endpoint {
   const { namespace, name, uid } = pod.metadata;
-  const serving = isPodReady(pod);
+  const serving = isPodReady(pod) || (isLastResort && isRunning(pod));
   const terminating = pod.metadata.deletionTimestamp !== undefined;
   const hostname = hostnameIn(service, pod);
   const { nodeName } = pod.spec;

@@ -1,6 +1,7 @@
 import { connectVerbs, defineKind } from "../kind.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, message, optional, string } from "../schema.ts";
+import { hasAllPorts } from "./service/annotations.ts";
 import { serviceColumns } from "./service/columns.ts";
 import { defaultService, prepareServiceForCreate, prepareServiceForUpdate } from "./service/defaults.ts";
 import { ServiceSpec, ServiceStatus } from "./service/spec.ts";
@@ -61,8 +62,8 @@ export const serviceKind = defineKind<typeof Service>({
   defaults: defaultService,
   prepareForCreate: prepareServiceForCreate,
   prepareForUpdate: prepareServiceForUpdate,
-  validate({ spec = {} }, { old }) {
-    const errors = validateServiceSpec(spec);
+  validate({ metadata, spec = {} }, { old }) {
+    const errors = validateServiceSpec(spec, hasAllPorts({ metadata: metadata ?? {} }));
     return old === undefined ? errors : [...validateServiceUpdate(spec, old.spec), ...errors];
   },
   warnings: serviceWarnings,

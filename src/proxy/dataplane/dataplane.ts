@@ -280,7 +280,8 @@ export class Dataplane {
         (listener === undefined ? idle : takenOver).push(bound);
       }
       someLeftKernel ||=
-        live.elements.some(({ setName }) => setName.endsWith("endpoints")) && someLeft(live.listener, listener);
+        live.elements.some(({ setName }) => setName.endsWith("endpoints") || setName === "other_ports") &&
+        someLeft(live.listener, listener);
       if (listener === undefined) this.#live.delete(key);
     }
     const lastChoiceMs = (await Promise.all(choices)).reduce((a, b) => Math.max(a, b), Number.NEGATIVE_INFINITY);
@@ -445,7 +446,8 @@ export class Dataplane {
   }
 }
 
-function frontendKey({ protocol, frontend }: Listener): string {
+function frontendKey({ protocol, frontend, otherPorts }: Listener): string {
+  if (otherPorts && frontend.type === "clusterIP") return `${frontend.address}:*`;
   const setName = frontend.type === "clusterIP" ? `${frontend.address}:${frontend.port}` : `node:${frontend.port}`;
   return `${setName}/${protocol}`;
 }

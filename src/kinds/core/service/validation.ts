@@ -27,11 +27,12 @@ type Spec = DeepReadonly<ServiceSpec>;
 
 const types = ["ClusterIP", "ExternalName", "LoadBalancer", "NodePort"];
 
-export function validateServiceSpec(spec: Spec): Errors {
+export function validateServiceSpec(spec: Spec, hasAllPorts = false): Errors {
   const { type = "", ports = [] } = spec;
   const headless = spec.clusterIP === "None";
   const errors: Errors = [];
-  if (ports.length === 0 && !headless && type !== "ExternalName") errors.push(requiredValue("spec.ports"));
+  const needsNoPorts = headless || (hasAllPorts && type === "ClusterIP");
+  if (ports.length === 0 && !needsNoPorts && type !== "ExternalName") errors.push(requiredValue("spec.ports"));
   if (headless && (type === "LoadBalancer" || type === "NodePort"))
     errors.push(invalidValue("spec.clusterIPs[0]", "None", `may not be set to 'None' for ${type} services`));
   if (type === "ExternalName") errors.push(...validateExternalName(spec));

@@ -2,7 +2,7 @@ import { runOrThrow } from "../../../env/real/host/run_tool.ts";
 import type { Netlink } from "../../../env/real/net/netlink.ts";
 import type { KernelView } from "../nftables/table.ts";
 import { deleteRequest, type Flow, flowsRequest, isStale, parseFlow, unrepliedRequest } from "./messages.ts";
-import { hasCurrentDestination, type StaleEntry } from "./stale_entries.ts";
+import { anyPort, hasCurrentDestination, type StaleEntry } from "./stale_entries.ts";
 
 /**
  * Deletes the conntrack entries of UDP flows, so that the next datagram of each is routed again. Without netlink, it
@@ -13,7 +13,10 @@ export async function deleteFlows(stale: readonly StaleEntry[], netlink: Netlink
   if (netlink !== undefined) return forgetThose((flow) => stale.some((memory) => isStale(flow, memory)), netlink);
   for (const { address, port, endpoint } of stale) {
     const [to, toPort] = endpoint?.split(" . ") ?? [address, String(port)];
-    const called = [...option("--orig-dst", address), ...option("--orig-port-dst", String(port))];
+    const called = [
+      ...option("--orig-dst", address),
+      ...option("--orig-port-dst", port === anyPort ? undefined : String(port)),
+    ];
     await forget([...called, ...option("--reply-src", to), ...option("--reply-port-src", toPort)]);
   }
 }

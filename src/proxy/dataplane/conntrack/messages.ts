@@ -1,7 +1,7 @@
 /** Netlink messages that list and delete conntrack entries (<linux/netfilter/nfnetlink_conntrack.h>). Pure. */
 import type { NetlinkMessage } from "../../../env/real/net/netlink.ts";
 import { ackFlag, attributesIn, dumpFlag, netlinkMessage } from "../../../env/real/net/netlink_message.ts";
-import type { StaleEntry } from "./stale_entries.ts";
+import { anyPort, type StaleEntry } from "./stale_entries.ts";
 
 export interface Flow {
   /** Where the client sends to. */
@@ -58,6 +58,7 @@ function endsOf(tuple: Uint8Array, wanted: number) {
 }
 
 export function isStale({ address, port, endpoint }: Flow, memory: StaleEntry): boolean {
+  if (memory.port === anyPort) return memory.address === address && endpoint.startsWith(`${memory.endpoint} . `);
   return (
     (memory.address === undefined || memory.address === address) &&
     memory.port === port &&

@@ -22,7 +22,27 @@ export interface StaleEntry extends TrackedFrontend {
 const isUdpDestination = ({ setName, key }: Element) => /(endpoints|relays)$/.test(setName) && key.includes("udp . ");
 
 /** Flows of UDP that lead elsewhere than a caller would be led now. */
-export function staleFlows({ added, removed, parts }: ElementChange, privateAddress: string): StaleEntry[] {
+export function staleFlows(change: ElementChange, privateAddress: string): StaleEntry[] {
+  return [...staleListedFlows(change, privateAddress), ...staleOtherPorts(change)];
+}
+
+/** In a StaleEntry: any port. Its endpoint is then only an address. */
+export const anyPort = 0;
+
+function staleOtherPorts({ removed, parts }: ElementChange): StaleEntry[] {
+  const pairsOf = (elements: readonly Element[]) =>
+    elements.flatMap(({ setName, key, value }) =>
+      setName === "other_ports_targets" ? [`${key.split(" . ")[0]} ${value}`] : [],
+    );
+  const gone = new Set(pairsOf(removed));
+  if (gone.size > 0) for (const pair of parts.flatMap(({ after }) => pairsOf(after))) gone.delete(pair);
+  return [...gone].map((pair) => {
+    const [address = "", endpoint = ""] = pair.split(" ");
+    return { address, protocol: "udp", port: anyPort, endpoint };
+  });
+}
+
+function staleListedFlows({ added, removed, parts }: ElementChange, privateAddress: string): StaleEntry[] {
   if (![...added, ...removed].some(isUdpDestination)) return [];
   const idOf = (element: Element) => `${frontendId(element)} ${endpointOf(element, privateAddress)}`;
   const now = new Set(parts.flatMap(({ after }) => after.filter(isUdpDestination).map(idOf)));

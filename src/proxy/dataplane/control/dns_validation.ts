@@ -50,11 +50,12 @@ function checkDirective(value: unknown, at: string): Directive {
 }
 
 export function checkNamedService(value: unknown, at: string): NamedService {
-  const { namespace, name, alias, addresses, ports, endpoints } = object(value, at);
+  const { namespace, name, alias, otherNames, addresses, ports, endpoints } = object(value, at);
   return {
     namespace: text(namespace, `${at}.namespace`),
     name: text(name, `${at}.name`),
     ...(alias === undefined ? {} : { alias: text(alias, `${at}.alias`) }),
+    ...(otherNames === undefined ? {} : { otherNames: listOf(otherNames, `${at}.otherNames`, text) }),
     ...(addresses === undefined ? {} : { addresses: listOf(addresses, `${at}.addresses`, address) }),
     ports: listOf(ports, `${at}.ports`, checkPort),
     endpoints: listOf(endpoints, `${at}.endpoints`, checkGroup),

@@ -22,6 +22,7 @@ export function checkListener(value: unknown, at: string): Listener {
     endpoints: endpoints(listener.endpoints, `${at}.endpoints`),
     ...(inside === undefined ? {} : { inside: endpoints(inside, `${at}.inside`) }),
     ...(isSilent === true ? { isSilent } : {}),
+    ...(listener.otherPorts === true ? { otherPorts: true } : {}),
     ...(affinitySeconds === undefined ? {} : { affinitySeconds: integer(affinitySeconds, `${at}.affinitySeconds`, 1) }),
     ...(sources === undefined ? {} : { sources: listOf(sources, `${at}.sources`, cidr) }),
     ...(relay === undefined ? {} : { relay: relayOptions(relay, `${at}.relay`) }),

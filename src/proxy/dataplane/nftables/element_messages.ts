@@ -63,18 +63,18 @@ function listsOf(elements: readonly Element[], type: number, flags: number): Lis
 
 function elementOf({ setName, key, value }: Element, withValue: boolean): Attribute[] {
   const network = setName === "sources" ? key.slice(key.lastIndexOf(" ") + 1) : undefined;
-  const attributes: Attribute[] = [[1, [[1, keyBytes(key, network && "first")]]]];
+  const attributes: Attribute[] = [[1, [[1, keyBytes(key, network && "first", setName === "other_ports_targets")]]]];
   if (network !== undefined) attributes.push([10, [[1, keyBytes(key, "last")]]]);
   if (withValue && value !== "") attributes.push([2, [resultOf(value)]]);
   return attributes;
 }
 
 /** Every part of a key takes four bytes. Addresses and ports are the network's, numbers of endpoints the processor's. */
-function keyBytes(key: string, edge?: "first" | "last" | ""): Uint8Array {
+function keyBytes(key: string, edge?: "first" | "last" | "", isPortless = false): Uint8Array {
   const parts = key.split(" . ");
   const bytes = new Uint8Array(parts.length * 4);
   const view = new DataView(bytes.buffer);
-  let hasPort = false;
+  let hasPort = isPortless;
   for (const [at, part] of parts.entries()) {
     const protocol = protocols[part];
     if (protocol !== undefined) bytes[at * 4] = protocol;

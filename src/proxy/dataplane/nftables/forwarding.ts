@@ -44,7 +44,12 @@ export type SetName =
   | "sources"
   | "sticky"
   | "sticky_node_ports"
-  | "loops";
+  | "loops"
+  | "other_ports"
+  | "other_ports_targets";
+
+/** Each address in `other_ports` has this many targets. Up to 4, 6 or 12 endpoints get equal shares. */
+export const otherPortsSlots = 12;
 
 /** Endpoints for callers from outside stand in the same map as the others, from here on. */
 export const externalIndexOffset = 65_536;
@@ -68,6 +73,7 @@ export function isRelayed({ relay, frontend, endpoints, inside = [] }: Listener)
 /** The private sockets that a listener needs. A node port has one also where the kernel carries it: for the machine's calls to its loopback. */
 export function relaysOf(listener: Listener, kernelForwards: boolean): Relay[] {
   const { endpoints, inside, frontend } = listener;
+  if (listener.otherPorts) return [];
   if (kernelForwards && !isRelayed(listener))
     return frontend.type === "nodePort" ? [{ of: "", endpoints: inside ?? endpoints }] : [];
   if (inside === undefined) return [{ of: "", endpoints }];
@@ -83,6 +89,7 @@ export function elementsOf(
   kernelForwards: boolean,
   portOf: (relay: Relay["of"]) => number | undefined,
 ): Element[] {
+  if (listener.otherPorts) return kernelForwards ? otherPortsElements(listener) : [];
   const { frontend, endpoints, inside = endpoints, affinitySeconds, sources, isSilent } = listener;
   const protocol = listener.protocol.toLowerCase();
   const isNode = frontend.type === "nodePort";
@@ -124,6 +131,19 @@ export function elementsOf(
   if (exposure === "local") addEndpoints("outsiders_", endpoints);
   if (affinitySeconds !== undefined) add(isNode ? "sticky_node_ports" : "sticky", `jump remember_${affinitySeconds}`);
   return elements;
+}
+
+function otherPortsElements({ frontend, endpoints }: Listener): Element[] {
+  if (frontend.type !== "clusterIP" || endpoints.length === 0) return [];
+  const targets = Array.from(
+    { length: otherPortsSlots },
+    (_, slot): Element => ({
+      setName: "other_ports_targets",
+      key: `${frontend.address} . ${slot}`,
+      value: endpoints[slot % endpoints.length]?.address ?? "",
+    }),
+  );
+  return [{ setName: "other_ports", key: frontend.address, value: "goto other_ports" }, ...targets];
 }
 
 /**

@@ -13,7 +13,7 @@ import {
   masqueradeMark,
   outsiderMark,
 } from "./chains.ts";
-import type { Element, SetName } from "./forwarding.ts";
+import { type Element, otherPortsSlots, type SetName } from "./forwarding.ts";
 
 export interface KernelView extends ChainOptions {
   /** Whether callers are led to endpoints. Without that the table has only what every nft knows. */
@@ -71,10 +71,12 @@ const setDeclarations: Readonly<Record<SetName, string>> = {
   sticky: `map sticky { type ${frontend} : verdict`,
   sticky_node_ports: `map sticky_node_ports { type ${nodePort} : verdict`,
   loops: "set loops { type ipv4_addr . ipv4_addr",
+  other_ports: "map other_ports { type ipv4_addr : verdict",
+  other_ports_targets: "map other_ports_targets { typeof ip daddr . numgen random mod 2 : ip daddr",
 };
 
 /** What only a table has that leads callers to endpoints. */
-const isOfEndpoints = (setName: string) => /picks$|endpoints$|^sticky|^loops$/.test(setName);
+const isOfEndpoints = (setName: string) => /picks$|endpoints$|^sticky|^loops$|^other_ports/.test(setName);
 
 /** The whole table, in place of whatever is there, in one transaction. */
 export function fullTable(view: KernelView): string {
@@ -117,7 +119,12 @@ export function fullTable(view: KernelView): string {
   }
 `;
   // No chain of type nat is asked after one that has translated, as that of policies does at srcnat - 10: so `leaving` remembers before it.
-  const afterwards = `  chain remember {
+  const afterwards = `  chain other_ports {
+    ip saddr != ${view.clusterCidr} ct mark set ct mark | ${masqueradeMark}
+    ct mark set ct mark | ${forwardedMark}
+    dnat to ip daddr . numgen random mod ${otherPortsSlots} map @other_ports_targets
+  }
+  chain remember {
 ${remember.join("\n")}
   }
   chain outsiders {
@@ -154,7 +161,7 @@ ${declared.join("")}${view.kernelForwards ? affinity : ""}${chains.join("")}  ch
   chain translate {
     ${at} vmap @services
     ${toRelay(at, "relays")}
-    fib daddr type local ip daddr != ${address} jump node_ports
+${view.kernelForwards ? "    ip daddr vmap @other_ports\n" : ""}    fib daddr type local ip daddr != ${address} jump node_ports
   }
   chain guard {
     type filter hook prerouting priority raw; policy accept;
@@ -166,6 +173,7 @@ ${guard}
   }
   chain prerouting {
     type nat hook prerouting priority dstnat - 5; policy accept;
+    ip daddr 127.0.0.0/8 return
     jump translate
   }
   chain output {
