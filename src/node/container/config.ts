@@ -19,7 +19,7 @@ import type {
   Mount,
   SandboxConfig,
 } from "./runtime.ts";
-import { type ResolvedUser, resolveUser } from "./user.ts";
+import { type ResolvedUser, resolveUser, type UserInput } from "./user.ts";
 
 export const graceLabel = "io.kubernetes.pod.terminationGracePeriod";
 
@@ -169,6 +169,7 @@ export interface ContainerConfigInput {
   readonly seccompDefault: boolean;
   /** The image's USER. */
   readonly imageUser: string;
+  readonly overrides?: UserInput["overrides"];
   /** Undefined if they could not be read. */
   readonly accounts: ImageAccounts | undefined;
   readonly runtimeHandler?: string | undefined;

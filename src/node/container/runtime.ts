@@ -1,3 +1,5 @@
+import type { HealthTiming } from "../../kinds/core/pod/compose_settings.ts";
+
 /**
  * What the kubelet needs from a container runtime: CRI's operations, with one sandbox for each pod. It is implemented
  * by docker/real/runtime.ts and by the simulated runtime in sim/, and both pass runtime_contract.ts. All calls reject
@@ -138,6 +140,9 @@ export interface ContainerConfig {
   readonly devices?: readonly (Pick<Mount, "hostPath" | "containerPath"> & { readonly permissions?: string })[];
   /** Names in the Container Device Interface, such as "nvidia.com/gpu=0". */
   readonly cdiDevices?: readonly string[];
+  readonly pidsLimit?: number;
+  /** The runtime's init process runs as PID 1. */
+  readonly init?: true;
   readonly stdin: boolean;
   readonly stdinOnce: boolean;
   readonly tty: boolean;
@@ -157,6 +162,10 @@ export interface Mount {
   readonly recursiveReadOnly?: true;
   /** Absent: what is mounted on either side later stays there. */
   readonly propagation?: "rslave" | "rshared";
+  /** If `hostPath` is empty, it first gets the files, owner and mode that the image has at `containerPath`. */
+  readonly fillFromImage?: true;
+  /** A new tmpfs with these options is mounted instead of `hostPath`. */
+  readonly tmpfs?: readonly string[];
 }
 
 export interface ContainerResources {
@@ -213,6 +222,8 @@ export interface ObservedContainer {
   readonly lost?: boolean;
   /** The kubelet ended it to start another, whatever the pod's policy says of its exit code. Never said by an engine (worker_context.ts). */
   readonly replaced?: boolean;
+  /** Its Compose restart policy leaves it exited. Never set by a runtime (pod/final_exits.ts). */
+  readonly isFinal?: boolean;
   readonly createdAtMs: number;
   readonly startedAtMs?: number;
   readonly finishedAtMs?: number;
@@ -234,6 +245,7 @@ export interface ObservedImage {
   readonly hasRegistryDigest: boolean;
   /** The image's USER: a number, a name, or "". */
   readonly user: string;
+  readonly healthCheck?: HealthTiming & { readonly command: readonly string[] };
 }
 
 /** Who pulls, where a registry asks. */

@@ -14,6 +14,7 @@ import type { PodContext } from "../pod/worker_context.ts";
 import { type AnyVolume, imageVolumesOf, volumeDevices, wantsRecursiveReadOnly } from "../volumes/pod_volumes.ts";
 import { VolumeError } from "../volumes/volume_error.ts";
 import type { BackOff } from "./back_off.ts";
+import { containerSettings, withComposeSettings } from "./compose.ts";
 import { containerConfig } from "./config.ts";
 import { readFileKeys } from "./env_file.ts";
 import { ConfigError, environmentOf } from "./environment.ts";
@@ -130,7 +131,8 @@ export class ContainerStarts {
     const sources = isCurrent ? prepared : await this.#directory.reload(pod, podIp);
     const env = environmentOf(container, sources, await readFileKeys(context.files, container, volumeStorage));
     const mounts = await this.#directory.mounts(pod, container, attempt, volumeStorage, env, canRecurse);
-    const config = containerConfig({
+    const compose = containerSettings(pod, container);
+    const plain = containerConfig({
       pod,
       container,
       attempt,
@@ -140,12 +142,20 @@ export class ContainerStarts {
       nodeMemoryBytes: hostInfo.memoryBytes,
       profileRoot,
       seccompDefault: settings.seccompDefault,
-      imageUser: outcome.image.user,
+      imageUser: compose.user ?? outcome.image.user,
+      overrides: compose,
       accounts,
       runtimeHandler,
       hasAppArmor: hostInfo.hasAppArmor,
       processesOf: this.#target(start),
     });
+    const empty = new Set<string>();
+    for (const { name: volume, mountPath } of container.volumeMounts ?? []) {
+      const storage = compose.fill?.includes(mountPath) ? volumeStorage.get(volume) : undefined;
+      if (storage?.readOnly === false && (await context.files.list(storage.path)).length === 0) empty.add(volume);
+    }
+    const isEmpty = (volume: string) => empty.has(volume);
+    const config = withComposeSettings(plain, { pod, container, image: outcome.image, isEmpty });
     if (start.afterEndMs !== undefined) this.#backOff.repeated(name, start.afterEndMs, clock.now());
     const id = await this.#podContext.queueStart(() =>
       runtime.createContainer(sandboxId, withDevices(config, devices)),

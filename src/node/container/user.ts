@@ -16,6 +16,10 @@ export interface UserInput {
   readonly container: AnyContainer;
   /** The image's USER: "", "app", "1000" or "app:staff". */
   readonly imageUser: string;
+  /** Of a Compose service. If it names a user, `imageUser` is that user. */
+  readonly overrides?:
+    | { readonly user?: string | undefined; readonly groups?: readonly string[] | undefined }
+    | undefined;
   /** Undefined if the image's files could not be read. */
   readonly accounts: ImageAccounts | undefined;
 }
@@ -42,7 +46,7 @@ function entriesOf(text: string) {
  * wherever a group or the policy Strict is involved, the IDs are resolved here and passed as numbers. Throws
  * ConfigError.
  */
-export function resolveUser({ pod, container, imageUser, accounts }: UserInput): ResolvedUser {
+export function resolveUser({ pod, container, imageUser, accounts, overrides = {} }: UserInput): ResolvedUser {
   const shared = pod.spec.securityContext ?? {};
   const runAsUser = container.securityContext?.runAsUser ?? shared.runAsUser;
   const runAsGroup = container.securityContext?.runAsGroup ?? shared.runAsGroup;
@@ -53,6 +57,11 @@ export function resolveUser({ pod, container, imageUser, accounts }: UserInput):
   const wantedGroup = runAsGroup === undefined ? imageGroup : String(runAsGroup);
 
   const groups = entriesOf(accounts?.group ?? "");
+  for (const wanted of overrides.groups ?? []) {
+    const group = groups.find(({ name }) => name === wanted);
+    if (group === undefined) throw new ConfigError(`cannot find the group "${wanted}" in the image's /etc/group`);
+    podGroups.push(group.id);
+  }
   const account = entriesOf(accounts?.passwd ?? "").find(({ name, id }) =>
     isNumber(wantedUser) ? id === Number(wantedUser) : name === wantedUser,
   );
@@ -66,6 +75,8 @@ export function resolveUser({ pod, container, imageUser, accounts }: UserInput):
     supplementalGroups: podGroups.map(Number),
   };
   if (uid === undefined || gid === undefined) {
+    if (overrides.user !== undefined)
+      throw new ConfigError(`cannot find the user "${overrides.user}" in the image's /etc/passwd and /etc/group`);
     if (!isStrict && runAsGroup === undefined) return { request: leftToDocker };
     const what = uid === undefined ? `user "${wantedUser}"` : `the group of user "${wantedUser}"`;
     throw new ConfigError(
@@ -75,7 +86,7 @@ export function resolveUser({ pod, container, imageUser, accounts }: UserInput):
   }
   const memberships = groups.filter(({ fourth }) => account !== undefined && fourth.split(",").includes(account.name));
   const added = [...new Set([...(isStrict ? [] : memberships.map(({ id }) => id)), ...podGroups.map(Number)])];
-  const isExplicit = isStrict || wantedGroup !== "";
+  const isExplicit = isStrict || wantedGroup !== "" || overrides.user !== undefined;
   return {
     request: isExplicit ? { runAsUser: uid, runAsGroup: gid, supplementalGroups: added } : leftToDocker,
     user: { uid, gid, supplementalGroups: [...new Set([gid, ...added])] },

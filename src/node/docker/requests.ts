@@ -164,6 +164,7 @@ export function containerBody(
     security.runAsUser === undefined
       ? undefined
       : `${security.runAsUser}${security.runAsGroup === undefined ? "" : `:${security.runAsGroup}`}`;
+  const tmpfs = config.mounts.flatMap((mount) => (mount.tmpfs ? [[mount.containerPath, mount.tmpfs.join(",")]] : []));
   return {
     Image: config.image,
     ...(config.command ? { Entrypoint: config.command } : {}),
@@ -193,7 +194,7 @@ export function containerBody(
       LogConfig: { Type: "json-file", Config: { "max-size": "10m", "max-file": "5" } },
       RestartPolicy: { Name: "no" },
       Mounts: [
-        ...config.mounts.map(mountBody),
+        ...config.mounts.filter(({ tmpfs }) => tmpfs === undefined).map(mountBody),
         ...(config.namedVolumes ?? []).map(({ name, containerPath }) => ({
           Type: "volume",
           Source: name,
@@ -202,6 +203,9 @@ export function containerBody(
       ],
       ...(config.devices ? { Devices: config.devices.map(deviceBody) } : {}),
       ...(config.cdiDevices?.length ? { DeviceRequests: [{ Driver: "cdi", DeviceIDs: config.cdiDevices }] } : {}),
+      ...(tmpfs.length > 0 ? { Tmpfs: Object.fromEntries(tmpfs) } : {}),
+      ...(config.pidsLimit === undefined ? {} : { PidsLimit: config.pidsLimit }),
+      ...(config.init ? { Init: true } : {}),
       ...limitsBody(resources),
       ...(namespaces.cgroupParent === undefined ? {} : { CgroupParent: namespaces.cgroupParent }),
       OomScoreAdj: Math.max(resources.oomScoreAdjust, limits.lowestOomScore),

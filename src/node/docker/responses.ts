@@ -75,6 +75,15 @@ export function inspectedFrom({ Id, State, Image, ImageID, Created: seconds, Lab
   };
 }
 
+/** Durations are in nanoseconds, and 0 selects the default. */
+const Healthcheck = z.object({
+  Test: z.array(z.string()).nullish(),
+  Interval: z.number().nullish(),
+  Timeout: z.number().nullish(),
+  StartInterval: z.number().nullish(),
+  Retries: z.number().nullish(),
+});
+
 export const InspectedImage = z.object({
   Id: z.string(),
   RepoTags: z
@@ -86,7 +95,9 @@ export const InspectedImage = z.object({
     .nullish()
     .transform((value) => value ?? []),
   Size: z.number(),
-  Config: z.object({ User: z.string().default("") }).nullish(),
+  Config: z
+    .object({ User: z.string().default(""), Healthcheck: Healthcheck.nullish(), Shell: z.array(z.string()).nullish() })
+    .nullish(),
   // Newer Engines name a digest for every image, and say here where it came from.
   Identity: z.object({ Pull: z.array(z.unknown()).nullish() }).nullish(),
   // Only where containerd keeps the images.
@@ -181,5 +192,22 @@ export function observedImage(inspected: z.infer<typeof InspectedImage>, reports
     sizeBytes: inspected.Size,
     hasRegistryDigest: reportsOrigins && isOfContainerd ? pulled.length > 0 : inspected.RepoDigests.length > 0,
     user: inspected.Config?.User ?? "",
+    ...healthCheckOf(inspected.Config),
+  };
+}
+
+function healthCheckOf(config: z.infer<typeof InspectedImage>["Config"]): Pick<ObservedImage, "healthCheck"> {
+  const { Test, Interval, Timeout, StartInterval, Retries } = config?.Healthcheck ?? {};
+  const [kind, ...words] = Test ?? [];
+  if (kind !== "CMD" && kind !== "CMD-SHELL") return {};
+  const seconds = (nanos: number | null | undefined) => (nanos ? Math.max(1, Math.round(nanos / 1e9)) : undefined);
+  return {
+    healthCheck: {
+      command: kind === "CMD" ? words : [...(config?.Shell ?? ["/bin/sh", "-c"]), ...words],
+      periodSeconds: seconds(Interval),
+      timeoutSeconds: seconds(Timeout),
+      startIntervalSeconds: seconds(StartInterval),
+      retries: Retries || undefined,
+    },
   };
 }

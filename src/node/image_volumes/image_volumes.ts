@@ -1,4 +1,5 @@
 /** Keeps the data under an image's VOLUME paths when a Compose service's container is re-created. See DESIGN.md. */
+
 import type { Client } from "../../client/client.ts";
 import { syncedOrAborted } from "../../client/controller.ts";
 import { EventRecorder } from "../../client/events.ts";
@@ -7,6 +8,8 @@ import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { nameSuffix } from "../../env/random.ts";
+import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import { composeSettingsOf } from "../../kinds/core/pod/compose_settings.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { type ComposeService, composeServiceOf } from "../../kinds/storage/image_volumes.ts";
@@ -29,6 +32,8 @@ export interface ImageVolumesOptions extends Pick<Env, "clock" | "random" | "log
   /** This node's pods. */
   readonly pods: Informer<Pod>;
   readonly nodeName: string;
+  /** Moves the data of a deleted volume to the trash. */
+  discard(volume: Observed<PersistentVolume>): Promise<void>;
 }
 
 interface Existing {
@@ -147,7 +152,9 @@ export class ImageVolumes {
     const { pods, docker } = this.#options;
     const pod = pods.get(config.pod.namespace, config.pod.name);
     const service = pod?.metadata.uid === config.pod.uid ? composeServiceOf(pod) : undefined;
-    if (pod === undefined || service?.service !== config.name) return [];
+    if (pod === undefined || service === undefined) return [];
+    const isGuest = service.service !== config.name;
+    if (isGuest && composeSettingsOf(pod)?.containers[config.name] === undefined) return [];
     const mounted = new Set(config.mounts.map(({ containerPath }) => cleanPath(containerPath)));
     const paths = [...new Set((await docker.declaredBy(config.image)).map(cleanPath))].filter(
       (path) => !mounted.has(path),
@@ -159,7 +166,11 @@ export class ImageVolumes {
     if (inherited.length === paths.length) return inherited;
     await this.#firstPass.promise;
     try {
-      return await this.#locked(service, () => this.#assign(pod, service, paths));
+      // The volumes of a service that shares another's network belong to that service's slot, as "NAME:/PATH".
+      const prefix = isGuest ? `${config.name}:` : "";
+      const keys = paths.map((path) => prefix + path);
+      const assigned = await this.#locked(service, () => this.#assign(pod, service, keys));
+      return assigned.map(({ name, containerPath }) => ({ name, containerPath: containerPath.slice(prefix.length) }));
     } catch (error) {
       if (error instanceof RuntimeError) throw error;
       throw new RuntimeError(

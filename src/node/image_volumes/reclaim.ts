@@ -1,13 +1,14 @@
 import { runController } from "../../client/controller.ts";
 import { Informer } from "../../client/informer.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
-import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../kinds/kind.ts";
 import { imageVolumeKey, imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import type { ImageVolumesOptions } from "./image_volumes.ts";
 
 const inUseRetryMs = 5000;
 
-/** Removes this node's image volumes once their claims are deleted, if their reclaim policy is Delete. */
+/** Moves this node's image volumes to the trash once their claims are deleted, if their reclaim policy is Delete. */
 export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: AbortSignal): Promise<void> {
   const { client, clock, random, log, docker, nodeName } = options;
   const select = { labelSelector: imageVolumeKey };
@@ -16,7 +17,7 @@ export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: 
   const enqueue = ({ metadata }: { readonly metadata: { readonly name: string } }) => queue.add(metadata.name);
   volumes.on({ add: enqueue, update: enqueue });
   /** Docker volumes whose PersistentVolume is deleted already, by its name. */
-  const doomed = new Map<string, string>();
+  const doomed = new Map<string, { readonly volume: Observed<PersistentVolume>; readonly dockerVolume: string }>();
 
   const reconcile = async (name: string) => {
     const volume = volumes.byKey(name);
@@ -29,10 +30,12 @@ export async function reclaimImageVolumes(options: ImageVolumesOptions, signal: 
       // The object goes first, and only if it is unchanged: a restore may be rebinding it.
       const { uid, resourceVersion } = metadata;
       await client.delete(persistentVolumeKind, { name }, { preconditions: { uid, resourceVersion } });
-      doomed.set(name, record.dockerVolume);
+      doomed.set(name, { volume, dockerVolume: record.dockerVolume });
     }
-    const dockerVolume = doomed.get(name);
-    if (dockerVolume === undefined) return undefined;
+    const deleted = doomed.get(name);
+    if (deleted === undefined) return undefined;
+    const { dockerVolume } = deleted;
+    await options.discard(deleted.volume);
     await docker.remove(dockerVolume);
     doomed.delete(name);
     log.info("deleted an image volume whose claim is gone", { volume: name, dockerVolume });

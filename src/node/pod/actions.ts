@@ -109,6 +109,7 @@ export function restarts(
   ended: ObservedContainer,
 ): boolean {
   if (ended.replaced || (init && isSidecar(container))) return true;
+  if (ended.isFinal) return false;
   const code = ended.exitCode ?? 0;
   for (const rule of container.restartPolicyRules ?? []) {
     const values = rule.exitCodes?.values ?? [];

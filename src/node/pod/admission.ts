@@ -2,7 +2,9 @@
  * The kubelet's admission checks. They apply to every pod, because a pod can bypass the scheduler by setting
  * `nodeName`. Pure. Reasons and messages match Kubernetes', and the first failed check decides.
  */
+
 import type { Node } from "../../kinds/core/node.ts";
+import { composeSettingsOf } from "../../kinds/core/pod/compose_settings.ts";
 import { hostPortTaken, matchesNodeSelection, tolerates } from "../../kinds/core/pod/node_fit.ts";
 import { podResourcesWithOverhead } from "../../kinds/core/pod/resources.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
@@ -14,7 +16,7 @@ import type { PressureCondition } from "../eviction/pressure.ts";
 import { isCritical } from "../eviction/ranking.ts";
 import type { Allocatable } from "../status/node_status.ts";
 import type { PodAllocation } from "./resource_allocations.ts";
-import { forbiddenSysctl } from "./sysctls.ts";
+import { dockerSysctls, forbiddenSysctl } from "./sysctls.ts";
 
 export interface AdmissionRejection {
   readonly reason: string;
@@ -48,7 +50,7 @@ export function admissionRejection(input: AdmissionInput): AdmissionRejection | 
   const { spec } = pod;
   if (isRejected(pod, input.pressures))
     return { reason: "Evicted", message: `The node had condition: [${input.pressures.join(" ")}]. ` };
-  const sysctl = forbiddenSysctl(spec, input.allowedSysctls);
+  const sysctl = forbiddenSysctl(spec, [...input.allowedSysctls, ...(composeSettingsOf(pod) ? dockerSysctls : [])]);
   if (sysctl !== undefined) return { reason: "SysctlForbidden", message: sysctl };
   if (spec.os?.name && spec.os.name !== "linux")
     return { reason: "PodOSNotSupported", message: "Failed to admit pod as the OS field doesn't match node OS" };

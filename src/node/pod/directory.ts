@@ -1,7 +1,10 @@
 /** One pod's directory on this node: its volumes, its hosts and resolv.conf files, and each container's mounts. */
+
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import { composeSettingsOf } from "../../kinds/core/pod/compose_settings.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { sameValue } from "../../kinds/machinery/equality.ts";
 import type { ObjectMeta } from "../../kinds/meta/meta.ts";
@@ -20,7 +23,7 @@ import {
 } from "../volumes/pod_volumes.ts";
 import { PodTokens, tokenProjections } from "../volumes/service_account_tokens.ts";
 import { VolumeError } from "../volumes/volume_error.ts";
-import { hostsFile, resolvConf } from "./dns_files.ts";
+import { composeHosts, hostsFile, resolvConf } from "./dns_files.ts";
 import { readSources, readVolumeSources } from "./sources.ts";
 import type { PodContext } from "./worker_context.ts";
 
@@ -101,7 +104,10 @@ export class PodDirectory {
     const volumeStorage = new Map<string, MountedStorage>();
     const resolver = resolvConf(pod, dns, await context.nodeResolvConf());
     for (const complaint of resolver.complaints) this.#podContext.event("Warning", "DNSConfigForming", complaint);
-    const hosts = hostsFile(pod, podIp, hostInfo.hosts, dns.clusterDomain);
+    const { namespace } = this.#podContext.identity;
+    const listed = composeSettingsOf(pod)?.serviceHosts && (await context.client.list(serviceKind, { namespace }));
+    const hosts =
+      hostsFile(pod, podIp, hostInfo.hosts, dns.clusterDomain) + composeHosts(pod, context.nodeIp, listed?.items ?? []);
     await Promise.all([
       files.writeFile(`${root}/etc-hosts`, encoder.encode(hosts), 0o644),
       files.writeFile(`${root}/resolv.conf`, encoder.encode(resolver.text), 0o644),

@@ -1,5 +1,8 @@
 /** Generates a pod's /etc/hosts and /etc/resolv.conf. Pure. */
+import { composeSettingsOf } from "../../kinds/core/pod/compose_settings.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
+import { dnsAliasesOf } from "../../kinds/core/service/annotations.ts";
+import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { hostnameOf, qualifiedNameOf } from "../container/config.ts";
 
@@ -119,4 +122,16 @@ export function hostsFile(
     own,
     tail,
   ].join("");
+}
+
+/** The lines that a Compose service adds to /etc/hosts. ClusterIPs do not change, so the lines stay true. */
+export function composeHosts(pod: Observed<Pod>, nodeIp: string, services: readonly Observed<Service>[]): string {
+  const { nodeHosts = [], serviceHosts = [] } = composeSettingsOf(pod) ?? {};
+  const lines = nodeHosts.map((name) => `${nodeIp}\t${name}\n`);
+  for (const service of services) {
+    const { clusterIP = "None" } = service.spec;
+    if (clusterIP !== "None" && serviceHosts.includes(service.metadata.name))
+      lines.push(`${[clusterIP, service.metadata.name, ...dnsAliasesOf(service)].join("\t")}\n`);
+  }
+  return lines.join("");
 }

@@ -18,6 +18,12 @@ const safe: ReadonlySet<string> = new Set([
   "net.ipv4.tcp_wmem",
 ]);
 
+/**
+ * The namespaced sysctls, which Docker allows, and so does a node for Compose services. Pod Security's baseline level
+ * still rejects them, and without that level a pod can be privileged anyway.
+ */
+export const dockerSysctls = ["net.*", "kernel.shm*", "kernel.msg*", "kernel.sem", "fs.mqueue.*"];
+
 /** `allowed`: further names; one that ends in an asterisk stands for all that begin so. */
 export function forbiddenSysctl(spec: DeepReadonly<PodSpec>, allowed: readonly string[]): string | undefined {
   const isAllowed = (name: string) =>

@@ -29,6 +29,7 @@ import type { UnpackedImages } from "../volumes/unpacked_images.ts";
 import { ephemeralContainers, type PodObservation, runningSandbox } from "./actions.ts";
 import type { PodAdmitter } from "./admitter.ts";
 import type { DnsSettings } from "./dns_files.ts";
+import { FinalExits } from "./final_exits.ts";
 import type { ResourceAllocations } from "./resource_allocations.ts";
 import type { RuntimeCache } from "./runtime_cache.ts";
 import type { SourcesOptions } from "./sources.ts";
@@ -80,6 +81,7 @@ export class PodContext {
   readonly givenUp: Promise<never>;
   /** Instances that were ended so that others follow. */
   readonly #replaced = new Set<string>();
+  readonly #finalExits = new FinalExits();
   readonly #starting = new AbortController();
   readonly #ticket: number;
 
@@ -132,7 +134,7 @@ export class PodContext {
   /** What the engine has of the pod, and what it had as far as the pod's status knows. */
   observation(): PodObservation {
     const listed = this.context.observed.of(this.identity.uid);
-    const observed = this.pod ? withRemovedContainers(this.pod, listed) : listed;
+    const observed = this.pod ? this.#finalExits.mark(this.pod, withRemovedContainers(this.pod, listed)) : listed;
     if (this.#replaced.size === 0) return observed;
     const marked = (container: ObservedContainer) =>
       this.#replaced.has(container.id) ? { ...container, replaced: true } : container;

@@ -1,5 +1,7 @@
 /** Probes one pod's running containers. Each probe has a loop, and the pod worker reads the results. */
+
 import { sleep } from "../../env/clock.ts";
+import { withImageProbes } from "../container/compose.ts";
 import type { AnyContainer } from "../container/environment.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
 import type { ProbeState } from "../pod/actions.ts";
@@ -47,7 +49,8 @@ export class Prober {
     this.#options = options;
   }
 
-  state(container: ObservedContainer, spec: AnyContainer): ProbeState {
+  state(container: ObservedContainer, written: AnyContainer): ProbeState {
+    const spec = withImageProbes(written, container);
     if (!spec.startupProbe && !spec.readinessProbe && !spec.livenessProbe) return unprobed;
     const probed = this.#probed.get(container.id);
     // Not probed yet by this kubelet: what the pod's status says of this very container still holds.
@@ -67,8 +70,9 @@ export class Prober {
       probed.stop.abort();
       this.#probed.delete(id);
     }
-    for (const { spec, container } of running) {
+    for (const { spec: written, container } of running) {
       if (this.#probed.has(container.id)) continue;
+      const spec = withImageProbes(written, container);
       if (!spec.startupProbe && !spec.readinessProbe && !spec.livenessProbe) continue;
       const known = this.#options.lastKnown(container.id);
       const probed: Probed = {

@@ -22,6 +22,7 @@ import type { ProxyLink } from "../../proxy/state.ts";
 import { requestsByService } from "../../proxy/traffic/http_requests.ts";
 import { NodeTrafficCollector } from "../../proxy/traffic/node_traffic.ts";
 import type { Fence } from "../../volumes/fencing/fence.ts";
+import { imageVolumeTrash } from "../../volumes/trash/image_volumes.ts";
 import type { NodeTrash } from "../../volumes/trash/node_trash.ts";
 import { NodeStatsRecorder } from "../console/node_stats.ts";
 import type { Lifecycle } from "../lifecycle.ts";
@@ -75,7 +76,7 @@ export async function startKubelet(
     serverClient: config.agent ? undefined : access.client,
     pods,
     networkClient: access.proxyClient,
-    runtime: await withImageVolumes({ access, pods, runtime }, config, env, lifecycle),
+    runtime: await withImageVolumes({ access, pods, runtime, trash }, config, env, lifecycle),
     imagePeers: access.imagePeers,
     lastFrozenMs: (podUid) => fence.lastFrozenMs(podUid),
     paused: env.freezer,
@@ -121,15 +122,16 @@ export async function startKubelet(
 
 /** The runtime, extended so that Compose services keep the data under their images' VOLUME paths. */
 async function withImageVolumes(
-  { access, pods, runtime }: Pick<KubeletNeeds, "access" | "pods" | "runtime">,
+  { access, pods, runtime, trash }: Pick<KubeletNeeds, "access" | "pods" | "runtime" | "trash">,
   { nodeName }: Config,
-  { clock, random, log, dockerVolumes }: ServerEnv,
+  { clock, random, log, dockerVolumes, disk, storageDirectories: directories }: ServerEnv,
   lifecycle: Lifecycle,
 ): Promise<ContainerRuntime> {
   if (dockerVolumes === undefined) return runtime;
   const { client, clusterUid } = access;
   const docker = dockerVolumes(clusterUid);
-  const options = { client, docker, pods, nodeName, clock, random, log: log.with({ area: "image-volumes" }) };
+  const discard = imageVolumeTrash({ trash, docker, disk, directories });
+  const options = { client, docker, discard, pods, nodeName, clock, random, log: log.with({ area: "image-volumes" }) };
   const volumes = new ImageVolumes(options);
   const running = Promise.all([
     volumes.adoptExisting(lifecycle.ending),

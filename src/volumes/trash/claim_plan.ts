@@ -39,7 +39,8 @@ export interface ClaimState {
 }
 
 /** The node whose trash a volume goes to; undefined if it does not go to one. */
-export const nodeOf = (volume: Volume) => localPathLocation(volume)?.nodeName ?? replicaRecordOf(volume)?.holder;
+export const nodeOf = (volume: Volume) =>
+  localPathLocation(volume)?.nodeName ?? replicaRecordOf(volume)?.holder ?? imageVolumeOf(volume)?.node;
 
 export function planData(state: ClaimState, trash: TrashContents): DataPlan {
   const { claim, entry, present, current } = state;
@@ -76,7 +77,6 @@ const unreachable = (nodeName: string): DataPlan => ({
 function missing({ claim, oldVolume }: ClaimState, trash: TrashContents): DataPlan {
   const because = (why: string): DataPlan => ({ action: "missing", why });
   const volume = `its volume ${claim.spec.volumeName}`;
-  if (imageVolumeOf(claim) !== undefined) return because("its data was in a Docker volume, which has no trash");
   const nodeName = oldVolume && nodeOf(oldVolume);
   if (oldVolume?.spec.persistentVolumeReclaimPolicy === "Retain")
     return because(`${volume} was retained, but the PersistentVolume was deleted; create it again`);

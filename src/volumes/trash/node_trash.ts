@@ -137,6 +137,7 @@ export class NodeTrash implements Trash {
       if (isInTrash && isInPlace)
         throw new StatusError(409, "Conflict", `${path} already exists: move it aside and try again`, {});
       const storage = this.#storageOf(entry.storage);
+      if (isInTrash) await storage.prepareRecovery?.(entry);
       if (isInTrash) await this.#options.directories.move(entry.path, path);
       await storage.recovered?.(entry);
       await this.#options.disk.remove(recordOf(entry));

@@ -44,6 +44,8 @@ export interface TrashStorage {
   remove(path: string): Promise<void>;
   /** The directory whose size is the entry's size (default: `path`). It must not contain other subvolumes. */
   contentsOf?(path: string): string;
+  /** Called before the data is moved back. */
+  prepareRecovery?(entry: TrashEntry): Promise<void>;
   /** Called after the data was moved back to `entry.originalPath`. */
   recovered?(entry: TrashEntry): Promise<void>;
 }

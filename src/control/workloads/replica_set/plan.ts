@@ -1,5 +1,6 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import type { ReplicaSet, ReplicaSetStatus } from "../../../kinds/apps/replica_set.ts";
+import { hasCompleted } from "../../../kinds/core/pod/compose_settings.ts";
 import { editable, type Observed } from "../../../kinds/kind.ts";
 import { matchesMap } from "../../../kinds/meta/label_selector.ts";
 import { timeMs } from "../../../kinds/meta/timestamp.ts";
@@ -29,10 +30,14 @@ export interface ReplicaSetPlan {
   readonly remove: readonly ObservedPod[];
 }
 
+/** A Compose service that has completed keeps its place, so that it runs only once. It counts as available. */
+const isDone = (pod: ObservedPod) => pod.metadata.deletionTimestamp === undefined && hasCompleted(pod);
+const isReplica = (pod: ObservedPod) => isPodActive(pod) || isDone(pod);
+
 export function planReplicaSet(view: ReplicaSetView): ReplicaSetPlan {
   const { replicaSet, pods } = view;
   if (replicaSet.metadata.deletionTimestamp !== undefined) return { create: 0, remove: [] };
-  const active = pods.filter(isPodActive);
+  const active = pods.filter(isReplica);
   const missing = (replicaSet.spec.replicas ?? 1) - active.length;
   if (missing >= 0) return { create: Math.min(missing, burstReplicas), remove: [] };
   const relatedOnNode = view.relatedOnNode();
@@ -82,7 +87,7 @@ export function replicaSetStatus(
   failure: Failure | undefined,
   nowMs: number,
 ): ReplicaSetStatus {
-  const active = pods.filter(isPodActive);
+  const active = pods.filter(isReplica);
   const minReadySeconds = replicaSet.spec.minReadySeconds ?? 0;
   const templateLabels = replicaSet.spec.template?.metadata?.labels;
   const others = editable(replicaSet.status.conditions ?? []).filter(({ type }) => type !== "ReplicaFailure");
@@ -100,8 +105,9 @@ export function replicaSetStatus(
     replicas: active.length,
     ...nonZero({
       fullyLabeledReplicas: active.filter(({ metadata }) => matchesMap(templateLabels, metadata.labels)).length,
-      readyReplicas: active.filter(isPodReady).length,
-      availableReplicas: active.filter((pod) => untilAvailableMs(pod, minReadySeconds, nowMs) === 0).length,
+      readyReplicas: active.filter((pod) => isPodReady(pod) || isDone(pod)).length,
+      availableReplicas: active.filter((pod) => isDone(pod) || untilAvailableMs(pod, minReadySeconds, nowMs) === 0)
+        .length,
     }),
     terminatingReplicas: pods.filter((pod) => pod.metadata.deletionTimestamp !== undefined && !isPodTerminal(pod))
       .length,

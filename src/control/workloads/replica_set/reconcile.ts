@@ -15,6 +15,7 @@ import { PodControl, podFromTemplate } from "../../pod_control.ts";
 import { isPodActive } from "../../pod_state.ts";
 import { same } from "../../same.ts";
 import { type Failure, planReplicaSet, replicaSetStatus, untilNextAvailableMs } from "./plan.ts";
+import { rejectionDelayMs } from "./rejections.ts";
 
 /** A kind that maintains a number of identical pods. */
 export interface ReplicaKind<T extends KubeObject> {
@@ -66,6 +67,7 @@ export function reconcileReplicas<T extends KubeObject>(
     if (await enforceClaims(client, of.kind, replicaSet, podKind, claims)) return;
     let failure: Failure | undefined;
     let cause: unknown;
+    const delayMs = rejectionDelayMs(claims.owned, clock.now());
     if (settled) {
       const plan = planReplicaSet({
         replicaSet,
@@ -75,7 +77,9 @@ export function reconcileReplicas<T extends KubeObject>(
       try {
         failure = { reason: "FailedCreate", message: "" };
         const { template } = replicaSet.spec;
-        const wanted = Array.from({ length: plan.create }, () => podFromTemplate(replicaSet, template));
+        const wanted = Array.from({ length: delayMs > 0 ? 0 : plan.create }, () =>
+          podFromTemplate(replicaSet, template),
+        );
         const { error } = await control.create(replicaSet, wanted);
         if (error !== undefined) throw error;
         failure = { reason: "FailedDelete", message: "" };
@@ -91,7 +95,8 @@ export function reconcileReplicas<T extends KubeObject>(
     if (cause !== undefined) throw cause;
     // The cache is behind the pods that were just created: their events call again, or else the clock.
     if (!settled) return { requeueAfterMs: 1000 };
-    return { requeueAfterMs: untilNextAvailableMs(replicaSet, claims.owned, clock.now()) };
+    const availableMs = untilNextAvailableMs(replicaSet, claims.owned, clock.now());
+    return { requeueAfterMs: delayMs > 0 ? Math.min(delayMs, availableMs ?? delayMs) : availableMs };
   };
 
   const relatedOnNode = (replicaSet: Observed<ReplicaSet>): ReadonlyMap<string, number> => {

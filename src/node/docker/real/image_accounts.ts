@@ -1,6 +1,6 @@
 /**
- * Reads files from images: /etc/passwd and /etc/group, or all of them for an image volume. Docker can do that only
- * through a container, which is never started.
+ * Reads files from images: /etc/passwd and /etc/group, all of them for an image volume, or a volume's first contents.
+ * Docker can do that only through a container, which is never started.
  */
 
 import { posix } from "node:path";
@@ -8,13 +8,15 @@ import type { Readable } from "node:stream";
 import { abortAfter, type Clock } from "../../../env/clock.ts";
 import { readTar } from "../../../lib/tar.ts";
 import { labels } from "../../container/names.ts";
-import { type ImageAccounts, RuntimeError } from "../../container/runtime.ts";
+import { type ImageAccounts, type Mount, RuntimeError } from "../../container/runtime.ts";
+import { KeyedMutex } from "../../csi/keyed_mutex.ts";
 import { dockerError, statusOf } from "../errors.ts";
 import { Created, type Summary } from "../responses.ts";
 import { unpackExport } from "./unpack.ts";
 
 const timeoutMs = 60_000;
 const unpackTimeoutMs = 3_600_000;
+const copyTimeoutMs = 30 * 60_000;
 const maxFileBytes = 4 * 2 ** 20;
 const maxLinks = 8;
 const maxCachedImages = 128;
@@ -36,6 +38,8 @@ export class DockerAccounts {
   /** Label values of the containers that are being read. */
   readonly #inFlight = new Set<string>();
   #readers = 0;
+  /** One copy at a time, because two services may share a volume. */
+  readonly #copies = new KeyedMutex();
 
   constructor(options: DockerAccountsOptions) {
     this.#options = options;
@@ -61,6 +65,34 @@ export class DockerAccounts {
       if (reader !== undefined && !this.#inFlight.has(reader)) await this.#options.remove(id).catch(() => undefined);
     }
     return summaries.filter(({ Labels: own }) => own[labels.imageReader] === undefined);
+  }
+
+  /** Copies the image's files into a directory if it is empty. Docker does so for a volume that is backed by it. */
+  fill(image: string, { hostPath, containerPath }: Mount): Promise<void> {
+    const { connection, clock, clusterUid, remove } = this.#options;
+    return this.#copies.take(hostPath, async () => {
+      const reader = `${clock.now()} ${hostPath}`;
+      const DriverConfig = { Name: "local", Options: { type: "none", o: "bind", device: hostPath } };
+      const body = {
+        Image: image,
+        Entrypoint: ["/never-started"],
+        NetworkDisabled: true,
+        Labels: { [labels.cluster]: clusterUid, [labels.imageReader]: reader },
+        HostConfig: {
+          NetworkMode: "none",
+          Mounts: [{ Type: "volume", Target: containerPath, VolumeOptions: { DriverConfig } }],
+        },
+      };
+      this.#inFlight.add(reader);
+      try {
+        const created = await connection.request("POST", "/containers/create", { body, timeoutMs: copyTimeoutMs });
+        await remove(Created.parse(created).Id);
+      } catch (error) {
+        throw dockerError(`copy ${containerPath} of the image ${image} into its volume`, error);
+      } finally {
+        this.#inFlight.delete(reader);
+      }
+    });
   }
 
   async unpack(imageId: string, directory: string, cancelled: AbortSignal): Promise<void> {

@@ -344,6 +344,7 @@ class DockerRuntime implements ContainerRuntime {
     await this.#refuseUnenforced(config.security.seLinuxLabel);
     await this.#requireCdi(config.cdiDevices ?? []);
     const namespaces = await this.#namespacesOf(sandboxId);
+    for (const mount of config.mounts) if (mount.fillFromImage) await this.#accounts.fill(config.image, mount);
     const profile = config.security.seccompProfile;
     const seccomp =
       profile === "default"

@@ -1,0 +1,23 @@
+/** Slows down the replacement of pods that nodes reject, because the next pod is usually rejected too. Pure. */
+import { composeSettingsOf } from "../../../kinds/core/pod/compose_settings.ts";
+import { timeMs } from "../../../kinds/meta/timestamp.ts";
+import { backoffDelayMs } from "../../../lib/backoff.ts";
+import type { ObservedPod } from "../../pod_state.ts";
+
+const [firstDelayMs, maxDelayMs] = [2000, 5 * 60_000];
+const windowMs = 60 * 60_000;
+
+/** The pod of a Compose service also fails by itself if none of its containers is to be restarted. */
+function isRejected(pod: ObservedPod): boolean {
+  const { phase, reason, message = "" } = pod.status;
+  if (phase !== "Failed") return false;
+  return message.startsWith("Pod was rejected") || (!reason && composeSettingsOf(pod) !== undefined);
+}
+
+/** How long to wait before creating pods. Pods that were created in the same second count as one attempt. */
+export function rejectionDelayMs(pods: readonly ObservedPod[], nowMs: number): number {
+  const times = pods.filter(isRejected).map(({ metadata }) => timeMs(metadata.creationTimestamp) ?? 0);
+  const attempts = new Set(times.filter((atMs) => nowMs - atMs < windowMs && atMs <= nowMs + firstDelayMs));
+  if (attempts.size === 0) return 0;
+  return Math.max(0, Math.max(...attempts) + backoffDelayMs(attempts.size - 1, firstDelayMs, maxDelayMs) - nowMs);
+}

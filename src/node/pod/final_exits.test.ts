@@ -1,0 +1,24 @@
+import { expect, test } from "bun:test";
+import { composeSettingsAnnotation } from "../../kinds/core/pod/compose_settings.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { PodObservation } from "./actions.ts";
+import { FinalExits } from "./final_exits.ts";
+
+const annotations = { [composeSettingsAnnotation]: '{"containers":{"seed":{"staysExited":"on-success"}}}' };
+const pod = { metadata: { annotations }, status: {} } as unknown as Observed<Pod>;
+
+function isFinal(exits: FinalExits, exitCode: number, sandbox: "running" | "exited"): boolean {
+  const containers = [{ id: "c", sandboxId: "s", name: "seed", state: "exited", exitCode }];
+  const observed = { sandboxes: [{ id: "s", state: sandbox }], containers } as unknown as PodObservation;
+  return exits.mark(pod, observed).containers[0]?.isFinal === true;
+}
+
+test("a service that exits with 0 stays exited, also after its sandbox is stopped", () => {
+  const exits = new FinalExits();
+  expect([isFinal(exits, 0, "running"), isFinal(exits, 0, "exited")]).toEqual([true, true]);
+});
+
+test("a service is restarted if it fails, or if it exits with 0 because Docker shuts down", () => {
+  expect([isFinal(new FinalExits(), 1, "running"), isFinal(new FinalExits(), 0, "exited")]).toEqual([false, false]);
+});

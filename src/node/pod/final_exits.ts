@@ -1,0 +1,32 @@
+/** Decides which containers of a Compose service have exited permanently, as Docker's restart policies define it. */
+import { composeSettingsOf } from "../../kinds/core/pod/compose_settings.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { PodObservation } from "./actions.ts";
+
+/**
+ * An exit counts only if it is seen while the container's sandbox runs. A server also exits with 0 when Docker or the
+ * host shuts down, and it has to come back after that.
+ */
+export class FinalExits {
+  /** The sandbox is stopped after the last exit, so the decision has to be remembered. */
+  readonly #ids = new Set<string>();
+
+  mark(pod: Observed<Pod>, observed: PodObservation): PodObservation {
+    if (observed.containers.every(({ state }) => state !== "exited")) return observed;
+    const settings = composeSettingsOf(pod)?.containers;
+    if (settings === undefined) return observed;
+    const isRunning = (id: string) => observed.sandboxes.some((one) => one.id === id && one.state === "running");
+    const containers = observed.containers.map((container) => {
+      const { id, name, state, exitCode, sandboxId, lost } = container;
+      const policy = settings[name]?.staysExited;
+      if (policy === undefined || state !== "exited" || lost) return container;
+      if (policy === "on-success" && exitCode !== 0) return container;
+      const reported = pod.status.containerStatuses?.find((status) => status.name === name)?.state?.terminated;
+      const isReported = pod.status.phase === "Succeeded" && reported?.containerID === `docker://${id}`;
+      if (isRunning(sandboxId) || isReported) this.#ids.add(id);
+      return this.#ids.has(id) ? { ...container, isFinal: true } : container;
+    });
+    return { ...observed, containers };
+  }
+}
