@@ -1,10 +1,9 @@
+import { type ContainerSettings, healthProbes } from "../kinds/core/pod/compose_settings.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { Context } from "./context.ts";
-import { parseEnvFile, parseRawEnvFile } from "./env_file.ts";
-import { lookUp } from "./interpolation.ts";
-import { replaceServiceHosts } from "./names.ts";
-import type { ProjectFiles } from "./project.ts";
-import type { HealthCheck, ServiceSpec } from "./service_spec.ts";
+import { type Environment, hasCredential, literal } from "./environment.ts";
+import { hasHostIp } from "./ports.ts";
+import type { HealthCheck, PortSpec, ServiceSpec } from "./service_spec.ts";
 import { bytes, cpuQuantity, seconds } from "./units.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -15,50 +14,84 @@ export function fieldIfSet(key: string, value: unknown): Fields {
   return isNothing ? {} : { [key]: value };
 }
 
-/** Keys of settings that hold a host and nothing else. */
-const hostKey = /HOST|SERVER|ADDR|URL|ENDPOINT|DOMAIN/i;
-
-/** Kubernetes fills in $(NAME), and reads "$$" as "$"; compose has done with variables when it comes here. */
-const literal = (text: string) => text.replaceAll(/\$(?=[$(])/g, () => "$$");
+export interface ContainerParts {
+  readonly environment: Environment;
+  readonly mounts: readonly Fields[];
+  readonly hostPorts: readonly PortSpec[];
+  /** Other containers of the pod wait until this one is healthy. */
+  readonly gatesStart: boolean;
+}
 
 export async function containerOf(
   context: Context,
-  files: ProjectFiles,
   service: string,
   spec: ServiceSpec,
-  mounts: readonly Fields[],
+  { environment, mounts, hostPorts, gatesStart }: ContainerParts,
 ): Promise<Fields> {
-  const { ports = [] } = spec;
-  const published = ports.map(({ target, protocol, published: outside, mode, host_ip: ip }) => ({
-    containerPort: target,
-    protocol: protocol.toUpperCase(),
-    ...(mode === "host" && outside !== undefined ? { hostPort: outside, ...fieldIfSet("hostIP", ip) } : {}),
-  }));
-  const unique = published.filter(
-    (one, at) =>
-      published.findIndex((other) => other.containerPort === one.containerPort && other.protocol === one.protocol) ===
-      at,
-  );
-  const words = (list: readonly string[] | null | undefined) =>
-    list?.map((word) => literal(replaceServiceHosts(word, context.names)));
+  const words = (list: readonly string[] | null | undefined) => list?.map((word) => environment.argument(word));
+  // An empty entrypoint also replaces the image's, so the command is all that runs.
+  const command =
+    spec.entrypoint?.join("") === ""
+      ? fieldIfSet("command", words(spec.command))
+      : { ...fieldIfSet("command", words(spec.entrypoint)), ...fieldIfSet("args", words(spec.command)) };
+  const check = healthCommand(context, service, spec.healthcheck, environment);
   return {
     name: context.names.get(service),
     image: imageOf(context, service, spec),
-    ...fieldIfSet("imagePullPolicy", pullPolicy(spec)),
-    // An empty entrypoint stands for none, also in place of the image's: the command is all there is then.
-    ...(spec.entrypoint?.join("") === ""
-      ? fieldIfSet("command", words(spec.command))
-      : { ...fieldIfSet("command", words(spec.entrypoint)), ...fieldIfSet("args", words(spec.command)) }),
+    imagePullPolicy: pullPolicy(context, service, spec),
+    ...command,
     ...fieldIfSet("workingDir", spec.working_dir),
-    ...fieldIfSet("env", await environmentOf(context, files, spec)),
-    ...fieldIfSet("ports", unique),
+    ...fieldIfSet("env", await environment.finish()),
+    ...fieldIfSet("ports", containerPorts(spec, hostPorts)),
     ...fieldIfSet("resources", resourcesOf(service, spec)),
-    ...probesOf(context, service, spec.healthcheck),
+    ...(check === undefined ? {} : healthProbes(check, timingOf(service, spec.healthcheck), gatesStart)),
+    ...fieldIfSet(
+      "lifecycle",
+      spec.stop_signal === undefined ? undefined : { stopSignal: signalName(spec.stop_signal) },
+    ),
     ...fieldIfSet("volumeMounts", mounts),
     ...fieldIfSet("securityContext", securityOf(context, service, spec)),
     ...(spec.stdin_open === true ? { stdin: true } : {}),
     ...(spec.tty === true ? { tty: true } : {}),
   };
+}
+
+const signalName = (signal: string) => (/^\d+$/.test(signal) ? signal : signal.toUpperCase().replace(/^(SIG)?/, "SIG"));
+const isNumber = (text: string | undefined): text is string => text !== undefined && /^\d+$/.test(text);
+
+/** What the node has to do for the container, besides its volumes and its restart policy. */
+export function settingsOf(service: string, spec: ServiceSpec): ContainerSettings {
+  const { user = "", group_add: added = [], healthcheck } = spec;
+  const groups = added.filter((group) => !isNumber(group));
+  const pidsLimit = spec.deploy?.resources?.limits?.pids ?? spec.pids_limit ?? 0;
+  const usesImageCheck = healthcheck?.disable !== true && (healthcheck?.test ?? []).length === 0;
+  return {
+    ...(user === "" || numericUser(user) !== undefined ? {} : { user }),
+    ...(groups.length === 0 ? {} : { groups }),
+    ...(usesImageCheck ? { imageHealthCheck: timingOf(service, healthcheck) } : {}),
+    ...(pidsLimit > 0 ? { pidsLimit } : {}),
+  };
+}
+
+/** Undefined if only the image can resolve the user. */
+function numericUser(user: string): Fields | undefined {
+  const [uid, gid] = user.split(":").map((part) => (part === "root" ? "0" : part));
+  if (!isNumber(uid) || (gid !== undefined && !isNumber(gid))) return undefined;
+  return { runAsUser: Number(uid), ...(gid === undefined ? {} : { runAsGroup: Number(gid) }) };
+}
+
+function containerPorts({ ports = [] }: ServiceSpec, hostPorts: readonly PortSpec[]): Fields[] {
+  const keyOf = ({ target, protocol }: PortSpec) => `${target}/${protocol}`;
+  const plain = ports.filter((port) => !hostPorts.some((other) => keyOf(other) === keyOf(port)));
+  const fieldsOf = ({ target, protocol }: PortSpec) => ({ containerPort: target, protocol: protocol.toUpperCase() });
+  return [
+    ...new Map(plain.map((port) => [keyOf(port), fieldsOf(port)])).values(),
+    ...hostPorts.map((port) => ({
+      ...fieldsOf(port),
+      hostPort: port.published,
+      ...(hasHostIp(port) ? { hostIP: port.host_ip } : {}),
+    })),
+  ];
 }
 
 /** A built image gets the name that Compose would give it. */
@@ -68,31 +101,12 @@ export function imageOf({ project }: Pick<Context, "project">, service: string, 
   return `${project.name}-${service}`.toLowerCase();
 }
 
-function pullPolicy({ pull_policy: policy, build }: ServiceSpec): string | undefined {
-  if (policy === "always" || policy === "daily" || policy === "weekly") return "Always";
+/** Always explicit, because Kubernetes would pull `:latest` at every start. */
+function pullPolicy({ note }: Context, service: string, { pull_policy: policy = "missing" }: ServiceSpec): string {
   if (policy === "never") return "Never";
-  if (policy === "missing" || policy === "if_not_present" || build !== undefined) return "IfNotPresent";
-  return undefined;
-}
-
-async function environmentOf(context: Context, files: ProjectFiles, spec: ServiceSpec): Promise<Fields[]> {
-  const { project, names, note } = context;
-  const own = Object.entries(spec.environment ?? {}).map(
-    ([name, value]) => [name, value ?? lookUp(project.environment, name)] as const,
-  );
-  const outer = { ...Object.fromEntries(own.filter(([, value]) => value !== undefined)), ...project.environment };
-  const unset = (variable: string) => note(`the variable ${variable} is not set, so an empty string is used`);
-  let earlier: Record<string, string> = {};
-  for (const { path, required, format } of spec.env_file ?? []) {
-    const text = await files.readText(path);
-    if (text === undefined && required) throw new ComposeError(`env_file ${path} does not exist`);
-    const parse = format === "raw" ? parseRawEnvFile : parseEnvFile;
-    earlier = { ...earlier, ...parse(text ?? "", path, outer, { earlier, unset }) };
-  }
-  // A name that has no value in `environment` or in the shell is unset, even if an env_file has it.
-  return Object.entries({ ...earlier, ...Object.fromEntries(own) }).flatMap(([name, value]) =>
-    value === undefined ? [] : [{ name, value: literal(replaceServiceHosts(value, names, hostKey.test(name))) }],
-  );
+  if (!/^(always|daily|weekly|every_.*)$/.test(policy)) return "IfNotPresent";
+  note(`services.${service}.pull_policy: the image is pulled whenever a container starts, also after a crash`);
+  return "Always";
 }
 
 function resourcesOf(service: string, spec: ServiceSpec): Fields | undefined {
@@ -102,7 +116,9 @@ function resourcesOf(service: string, spec: ServiceSpec): Fields | undefined {
     ...(cpus === undefined || Number(cpus) === 0 ? {} : { cpu: cpuQuantity(cpus, where) }),
     ...(memory === undefined || memory === "0" ? {} : { memory: bytes(memory, where) }),
   });
-  const most = amounts(limits?.cpus ?? spec.cpus, limits?.memory ?? spec.mem_limit);
+  const { cpu_quota: quota = 0, cpu_period: period } = spec;
+  const ofQuota = quota > 0 ? String(quota / (period || 100_000)) : undefined;
+  const most = amounts(limits?.cpus ?? spec.cpus ?? ofQuota, limits?.memory ?? spec.mem_limit);
   // Without a word of its own a limit would be reserved in full: compose reserves nothing.
   const least = amounts(reservations?.cpus, reservations?.memory ?? spec.mem_reservation);
   const requests = { ...Object.fromEntries(Object.keys(most).map((key) => [key, "0"])), ...least };
@@ -110,57 +126,64 @@ function resourcesOf(service: string, spec: ServiceSpec): Fields | undefined {
   return { ...(Object.keys(most).length > 0 ? { limits: most } : {}), requests };
 }
 
-/** A health check tells whether others may come; Docker restarts nothing because of it, and neither does this. */
-function probesOf({ names }: Context, service: string, check: HealthCheck | undefined): Fields {
-  if (check?.test === undefined || check.disable === true) return {};
+function healthCommand(
+  context: Context,
+  service: string,
+  check: HealthCheck | undefined,
+  environment: Environment,
+): string[] | undefined {
+  if (check?.test === undefined || check.test.length === 0 || check.disable === true) return undefined;
   const [kind = "", ...words] = typeof check.test === "string" ? ["CMD-SHELL", check.test] : check.test;
-  if (kind === "NONE") return {};
-  const command = kind === "CMD-SHELL" ? ["/bin/sh", "-c", words.join(" ")] : words;
+  const where = `services.${service}.healthcheck.test`;
+  if (kind === "NONE") return undefined;
   if (kind !== "CMD" && kind !== "CMD-SHELL")
-    throw new ComposeError(
-      `services.${service}.healthcheck.test starts with "${kind}": expected CMD, CMD-SHELL or NONE`,
+    throw new ComposeError(`${where} starts with "${kind}": expected CMD, CMD-SHELL or NONE`);
+  const line = words.join(" ");
+  const isSecret = hasCredential(context, line);
+  if (kind === "CMD-SHELL") return ["/bin/sh", "-c", isSecret ? `eval "$${environment.hide(line)}"` : literal(line)];
+  if (isSecret)
+    context.note(
+      `${where} contains a password that users who can read the workload will see. Use CMD-SHELL to hide it`,
     );
+  return words.map(literal);
+}
+
+function timingOf(service: string, check: HealthCheck = {}) {
   const where = `services.${service}.healthcheck`;
-  const asked = {
-    exec: { command: command.map((word) => literal(replaceServiceHosts(word, names))) },
-    timeoutSeconds: seconds(check.timeout, where) ?? 30,
-  };
-  const [every, atFirst] = [seconds(check.interval, where) ?? 30, seconds(check.start_interval, where) ?? 5];
   return {
-    readinessProbe: { ...asked, periodSeconds: every, failureThreshold: check.retries || 3 },
-    // Nobody is led to a pod before it has passed: with "interval: 5m" each start would close the service for five minutes.
-    ...(atFirst < every ? { startupProbe: { ...asked, periodSeconds: atFirst, failureThreshold: forEver } } : {}),
+    ...fieldIfSet("periodSeconds", seconds(check.interval, where)),
+    ...fieldIfSet("startIntervalSeconds", seconds(check.start_interval, where)),
+    ...fieldIfSet("timeoutSeconds", seconds(check.timeout, where)),
+    ...fieldIfSet("retries", check.retries || undefined),
   };
 }
 
-/** Tries of a startup probe, after which the container would be ended. */
-const forEver = 1_000_000;
-
-function securityOf({ note }: Context, service: string, spec: ServiceSpec): Fields | undefined {
+function securityOf({ note, reject }: Context, service: string, spec: ServiceSpec): Fields | undefined {
   const { user = "", privileged, read_only: readOnly, cap_add: add, cap_drop: drop, security_opt: options = [] } = spec;
-  const [uid, gid] = user.split(":");
-  const isNumber = (text: string | undefined): text is string => text !== undefined && /^\d+$/.test(text);
-  if (user !== "" && !isNumber(uid) && uid !== "root")
-    note(
-      `services.${service}.user: the user name "${user}" is not supported, so the image's default user is used. Specify a numeric UID`,
-    );
   const capabilities = { ...fieldIfSet("add", add?.map(capability)), ...fieldIfSet("drop", drop?.map(capability)) };
   const found: Record<string, unknown> = {
-    ...(isNumber(uid) ? { runAsUser: Number(uid) } : uid === "root" ? { runAsUser: 0 } : {}),
-    ...(isNumber(gid) ? { runAsGroup: Number(gid) } : {}),
+    ...numericUser(user),
     ...(privileged === true ? { privileged } : {}),
     ...(readOnly === true ? { readOnlyRootFilesystem: true } : {}),
     ...(Object.keys(capabilities).length > 0 ? { capabilities } : {}),
   };
+  const label: Record<string, string> = {};
   for (const option of options) {
-    if (/^no-new-privileges([:=]true)?$/.test(option)) found.allowPrivilegeEscalation = false;
-    else if (/^seccomp[:=]unconfined$/.test(option)) found.seccompProfile = { type: "Unconfined" };
-    else if (/^apparmor[:=]unconfined$/.test(option)) found.appArmorProfile = { type: "Unconfined" };
-    else
-      note(
-        `services.${service}.security_opt: ${option} is not supported and is ignored: set securityContext in the Deployment`,
-      );
+    const [, key = "", value = "true"] = /^([^:=]*)(?:[:=](.*))?$/s.exec(option) ?? [];
+    const [, part, text = ""] = /^(user|role|type|level):(.+)$/.exec(value) ?? [];
+    const where = `services.${service}.security_opt: ${option}`;
+    if (key === "no-new-privileges") {
+      if (value !== "false") found.allowPrivilegeEscalation = false;
+    } else if (key === "seccomp" && value === "unconfined") found.seccompProfile = { type: "Unconfined" };
+    else if (key === "apparmor" && value === "unconfined") found.appArmorProfile = { type: "Unconfined" };
+    else if (key === "apparmor") {
+      if (value !== "docker-default") found.appArmorProfile = { type: "Localhost", localhostProfile: value };
+    } else if (key === "label" && part !== undefined) label[part] = text;
+    else if (key !== "seccomp") note(`${where} is not supported and is ignored: Docker's default applies`);
+    else if (value !== "builtin")
+      reject(`${where} is not supported, and the default profile may allow more. Remove it to use the default profile`);
   }
+  if (Object.keys(label).length > 0) found.seLinuxOptions = label;
   return Object.keys(found).length > 0 ? found : undefined;
 }
 

@@ -42,6 +42,8 @@ export interface Context {
   /** Objects beside the workload. One of the same name is the same one. */
   readonly add: (object: ComposedObject) => void;
   readonly note: (text: string) => void;
+  /** Reports a difference that would lose data or remove a protection, so the project must not be applied. */
+  readonly reject: (text: string) => void;
 }
 
 export const projectLabel = composeProjectLabel;
@@ -49,3 +51,10 @@ export const projectLabel = composeProjectLabel;
 export const dependsOnAnnotation = "compose.wherry.io/depends-on";
 /** On pods, so that they are re-created when the files copied for them change. */
 export const filesAnnotation = "compose.wherry.io/files";
+/** On the Secret with a service's environment: the service's name. Older versions remain for rollbacks. */
+export const environmentLabel = "compose.wherry.io/environment";
+
+/** The labels that select a service's pods. */
+export function selectorOf(context: Context, service: string): Readonly<Record<string, string>> {
+  return { ...context.labels, "app.kubernetes.io/name": context.names.get(service) ?? service };
+}

@@ -1,7 +1,6 @@
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
 import type { Context, LocalFile } from "./context.ts";
-import { replaceServiceHosts } from "./names.ts";
 
 export interface FileVolume {
   /** The entry for the pod's `volumes`. */
@@ -24,7 +23,7 @@ export function filesToObject(
 }
 
 export function filesToKind(
-  { add, labels, names }: Context,
+  { add, labels }: Context,
   { name, volumeName, isSecret }: { readonly name: string; readonly volumeName: string; readonly isSecret: boolean },
   files: readonly LocalFile[],
 ): FileVolume {
@@ -33,7 +32,7 @@ export function filesToKind(
   const items = files.map(({ path, mode, bytes }, at) => {
     const key = keyOf(path, at);
     const text = isSecret ? undefined : textOf(bytes);
-    if (text !== undefined) data[key] = replaceServiceHosts(text, names);
+    if (text !== undefined) data[key] = text;
     else binaryData[key] = Buffer.from(bytes).toString("base64");
     // Whoever the container runs as may read them, as on the machine.
     return { key, path: path === "" ? key : path, mode: (mode & 0o111) === 0 ? 0o444 : 0o555 };

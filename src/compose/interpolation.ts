@@ -5,6 +5,8 @@ export interface Variables {
   readonly values: Readonly<Record<string, string | undefined>>;
   /** Called for each variable that is not set and has no default. Its value is then the empty string. */
   readonly unset: (name: string) => void;
+  /** Called with each string of a file that contains the value of a variable, and with the names of those variables. */
+  readonly substituted?: (text: string, names: readonly string[]) => void;
   /** Called if a setting's unquoted number does not reach the container as it was written. */
   readonly rewritten?: (where: string, number: YamlNumber) => void;
 }
@@ -95,7 +97,15 @@ function numberAt(where: string, number: YamlNumber, { rewritten }: Variables): 
 
 /** Substitutes variables in every string of a YAML tree, and resolves its numbers. Keys stay as they are. */
 export function interpolateAll(value: unknown, variables: Variables, where: string): unknown {
-  if (typeof value === "string") return interpolate(value, variables, where);
+  if (typeof value === "string") {
+    const text = interpolate(value, variables, where);
+    const mentioned = [...value.matchAll(/\$\$|\$\{?([A-Za-z_]\w*)/g)].flatMap(([, variable]) => variable ?? []);
+    const used = mentioned.filter(
+      (variable) => variable !== "COMPOSE_PROJECT_NAME" && lookUp(variables.values, variable),
+    );
+    if (used.length > 0) variables.substituted?.(text, used);
+    return text;
+  }
   if (value instanceof YamlNumber) return numberAt(where, value, variables);
   if (Array.isArray(value)) return value.map((item, at) => interpolateAll(item, variables, `${where}[${at}]`));
   if (typeof value !== "object" || value === null) return value;

@@ -8,6 +8,7 @@ const replaced = new Set(["command", "entrypoint", "test"]);
 const identity: Readonly<Record<string, (entry: Tree) => string>> = {
   ports: ({ host_ip, target, published, protocol }) => [host_ip, target, published, protocol ?? "tcp"].join(" "),
   volumes: ({ target }) => String(target),
+  devices: ({ source, target }) => String(target ?? source),
   secrets: ({ source, target }) => String(target ?? source),
   configs: ({ source, target }) => String(target ?? source),
   env_file: ({ path }) => String(path),

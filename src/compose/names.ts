@@ -25,20 +25,3 @@ export function objectNames(services: readonly string[]): ReadonlyMap<string, st
   }
   return names;
 }
-
-/**
- * Updates a setting that refers to a renamed service as a host: before a port, in a URL, or (`isHost`) as the entire
- * value. Other uses of the name, such as a database name, are not changed.
- */
-export function replaceServiceHosts(text: string, names: ReadonlyMap<string, string>, isHost = false): string {
-  let out = text;
-  for (const [service, name] of names) {
-    if (service === name || !out.includes(service)) continue;
-    if (isHost && out === service) return name;
-    const word = service.replaceAll(/[^\w-]/g, "\\$&");
-    // What stands before "@" is a user, with or without a password.
-    const address = `(?:(?<![\\w.-])${word}(?=:\\d)|(?<=://|@)${word}(?![\\w.-]))(?![^\\s/@,]*@)`;
-    out = out.replaceAll(new RegExp(address, "g"), name);
-  }
-  return out;
-}

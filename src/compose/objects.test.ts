@@ -76,6 +76,7 @@ services:
   expect(container("web")).toEqual({
     name: "web",
     image: "shop:1",
+    imagePullPolicy: "IfNotPresent",
     command: ["/bin/shop"],
     // Else Kubernetes would look for a variable of that name.
     args: ["serve", "$$(date)"],
@@ -134,8 +135,9 @@ services:
     expect(ports(find("Service", "queue"))).toEqual([5672, 15672]);
   });
   test("is its name alone, at any port, where nothing tells of one", async () => {
-    const { find } = await composed("services: {app: {image: 'postgres:16'}, b: {image: x, command: [postgres:16]}}");
-    expect(ports(find("Service", "app"))).toMatchObject({ clusterIP: "None" });
+    const { find } = await composed("services: {app: {image: 'app:16'}}");
+    expect(find("Service", "app").spec).toEqual({ selector: expect.anything() });
+    expect(find("Service", "app").metadata.annotations).toMatchObject({ "wherry.io/all-ports": "true" });
   });
   test("are its other names too", async () => {
     const { find } = await composed(`
@@ -212,12 +214,9 @@ services:
   db: {image: c}
   once: {image: d, restart: "no"}
 `);
-  expect(objects.flatMap(({ kind, metadata }) => (kind === "Service" ? [] : [`${kind}/${metadata.name}`]))).toEqual([
-    "Deployment/db",
-    "Job/migrate",
-    "Deployment/web",
-    "Job/once",
-  ]);
+  expect(
+    objects.flatMap(({ kind, metadata }) => (/Service|Policy/.test(kind) ? [] : [`${kind}/${metadata.name}`])),
+  ).toEqual(["Deployment/db", "Job/migrate", "Deployment/web", "Job/once"]);
   expect(find("Deployment", "web").metadata.annotations).toEqual({
     "compose.wherry.io/depends-on": '{"db":"service_healthy","migrate":"service_completed_successfully"}',
   });
@@ -231,8 +230,8 @@ services:
   expect(notes).toEqual([
     "services.my_web.logging is not supported and is ignored: the node stores container logs; read them with wherry logs",
     "services.my_web.ulimits is not supported and is ignored: the default ulimits of the node's Docker apply",
-    "services.my_web is renamed to my-web; addresses in the services' settings are updated to match",
-    expect.stringContaining("80 is bound to localhost"),
+    expect.stringContaining("services.my_web.restart is not set"),
+    expect.stringContaining("a port with a host IP is published on the node that runs the pod"),
   ]);
   expect(await fails("services: {web: {image: a, prots: []}}")).toContain(
     "services.web.prots: the Compose specification has no",
@@ -243,32 +242,91 @@ services:
   );
 });
 
-test("a service that is called otherwise here is so in the others' settings and files too, but nothing else is", async () => {
-  const { container, objects, notes } = await composed(
-    `
+test("a service keeps the names that Kubernetes does not allow, so no setting has to change", async () => {
+  const { container, find } = await composed(`
 services:
-  web:
+  web: {image: a, command: [wait, "my_db:5432"]}
+  my_db: {image: b, hostname: Warehouse, networks: {default: {aliases: [db.shop]}}}
+`);
+  expect(container("web").args).toEqual(["wait", "my_db:5432"]);
+  expect(find("Service", "my-db").metadata.annotations?.["wherry.io/dns-aliases"]).toBe(
+    "my_db,db.shop,app-my_db-1,warehouse",
+  );
+});
+
+test("values from .env and env_file are only in a Secret, whose name changes with them", async () => {
+  const text = `
+services:
+  db:
     image: a
-    command: [wait, "my_db:5432"]
-    environment: {DB_HOST: my_db, DB_NAME: my_db, DB_URL: "pg://my_db@my_db/my_db", LIST: "x:1,my_db:2"}
-    volumes: ["./web.conf:/web.conf"]
-    platform: linux/amd64
-  my_db: {image: b, platform: linux/amd64}
-`,
-    { files: { "/app/web.conf": "server my_db:5432; db my_db;" } },
-  );
-  const { args, env } = container("web");
-  expect(args).toEqual(["wait", "my-db:5432"]);
-  expect((env as Tree[]).map(({ value }) => value)).toEqual([
-    "my-db",
-    "my_db",
-    "pg://my_db@my-db/my_db",
-    "x:1,my-db:2",
-  ]);
-  expect(objects[0]?.data).toEqual({ content: "server my-db:5432; db my_db;" });
-  expect(notes[0]).toBe(
-    "services.web.platform is not supported and is ignored: the node's platform is used (also applies to 1 other service)",
-  );
+    env_file: db.env
+    environment: ["URL=pg://me:$PASSWORD@db", PLAIN=visible]
+    command: run --password=$PASSWORD
+    healthcheck: {test: "ping -p $PASSWORD"}
+    labels: {auth: $PASSWORD}
+`;
+  const convert = (word: string) =>
+    composed(text, { files: { "/app/.env": `PASSWORD=${word}`, "/app/db.env": "A=hidden" } });
+  const [one, other] = [await convert("swordfish"), await convert("marlin")];
+  expect(JSON.stringify(one.find("Deployment", "db"))).not.toMatch(/swordfish|hidden/);
+  expect(one.container("db").env).toContainEqual({ name: "PLAIN", value: "visible" });
+  expect(one.container("db").args).toEqual(["run", "$(WHERRY_SECRET_1)"]);
+  expect(one.objects[0]?.data).toMatchObject({ A: btoa("hidden"), URL: btoa("pg://me:swordfish@db") });
+  expect(one.objects[0]?.metadata.name).not.toBe(other.objects[0]?.metadata.name);
+});
+
+test("a difference that would lose data or a protection is rejected", async () => {
+  for (const [service, rest, key] of [
+    ["network_mode: 'container:vpn'", "", "network_mode"],
+    ["security_opt: ['seccomp=strict.json']", "", "security_opt"],
+    ["userns_mode: auto", "", "userns_mode"],
+    ["volumes_from: ['container:old']", "", "volumes_from"],
+    ["volumes: ['v:/v']", "volumes: {v: {driver: rclone}}", "volumes.v.driver"],
+    ["volumes: ['v:/v']", "volumes: {v: {driver_opts: {type: cifs}}}", "volumes.v.driver_opts"],
+  ] as const)
+    expect(await fails(`services: {a: {image: a, ${service}}}\n${rest}`)).toMatch(
+      new RegExp(`nothing was changed[^]*${key}`),
+    );
+});
+
+test("a service without a network, or with only internal ones, cannot connect out", async () => {
+  const { find, objects } = await composed(`
+services:
+  alone: {image: a, network_mode: none}
+  db: {image: a, networks: [back], ports: ["5432:5432"]}
+networks: {back: {internal: true}}
+`);
+  const policyTypes = ["Ingress", "Egress"];
+  expect(find("NetworkPolicy", "alone-networks").spec).toEqual({ podSelector: expect.anything(), policyTypes });
+  expect(find("NetworkPolicy", "db-networks").spec).toMatchObject({ policyTypes });
+  expect(objects.filter(({ kind }) => kind === "Service").map(({ metadata }) => metadata.name)).toEqual(["db"]);
+});
+
+test("routing labels become an Ingress, unless that would leave out a restriction", async () => {
+  const { find, objects, notes } = await composed(`
+services:
+  page:
+    image: a
+    labels:
+      - traefik.http.routers.page.rule=Host(\`page.example.com\`) && PathPrefix(\`/a\`)
+      - traefik.http.routers.page.tls.certresolver=le
+      - traefik.http.services.page.loadbalancer.server.port=3000
+  blog: {image: a, labels: {caddy: "http://blog.example.com", caddy.reverse_proxy: "{{upstreams 8000}}"}}
+  admin:
+    image: nginx
+    labels: {traefik.http.routers.a.rule: "Host(\`admin.example.com\`)", traefik.http.routers.a.middlewares: auth@file}
+`);
+  const paths = (path: string, name: string, number: number) => [
+    { path, backend: { service: { name, port: { number } } } },
+  ];
+  expect(find("Ingress", "page-routes")).toMatchObject({
+    metadata: { annotations: { "wherry.io/tls": "auto" } },
+    spec: { rules: [{ host: "page.example.com", http: { paths: paths("/a", "page", 3000) } }] },
+  });
+  expect(find("Service", "page").spec).toMatchObject({ ports: [{ port: 3000 }] });
+  expect(find("Ingress", "blog-routes").spec).toMatchObject({ rules: [{ http: { paths: paths("/", "blog", 8000) } }] });
+  expect(objects.filter(({ kind }) => kind === "Ingress")).toHaveLength(2);
+  expect(notes.join("\n")).toMatch(/auth@file.*wherry expose deployment admin .*--port 80 --host admin.example.com/);
 });
 
 test("keys further down are named too, and those beside the services", async () => {
@@ -277,11 +335,11 @@ volume: {}
 services:
   web:
     build: {context: ., ssh: [default]}
+    restart: always
     ports: ["192.0.2.7:80:80", "9000"]
-    volumes: [{type: volume, source: share, target: /share, volume: {nocopy: true}}]
     networks: {back: {ipv4_address: 10.0.0.2, aliases: [web.example]}}
-    deploy: {update_config: {order: start-first}, resources: {reservations: {devices: [{capabilities: [gpu]}]}}, replica: 2}
-volumes: {share: {driver: rclone, driver_opts: {type: cifs}}}
+    deploy: {update_config: {delay: 1s}, resources: {reservations: {devices: [{capabilities: [gpu]}]}}, replica: 2}
+volumes: {share: {driver: rclone}}
 networks: {back: {driver: bridge, ipam: {}}}
 `);
   expect(notes.map((note) => note.replace(/ (is|are|cannot) .*/, "")).sort()).toEqual([
@@ -289,21 +347,18 @@ networks: {back: {driver: bridge, ipam: {}}}
     "services.web.build.ssh",
     "services.web.deploy.replica",
     "services.web.deploy.resources.reservations.devices",
-    "services.web.deploy.update_config",
+    "services.web.deploy.update_config.delay",
     "services.web.networks.back.ipv4_address",
-    "services.web.ports: 80",
     "services.web.ports: 9000",
-    "services.web.volumes.volume.nocopy",
-    "services.web: web.example",
+    "services.web.ports: a port with a host IP",
     "volume",
     "volumes.share.driver",
-    "volumes.share.driver_opts (type)",
   ]);
   expect(notes.filter((note) => note.endsWith("the key is unknown"))).toHaveLength(2);
 });
 
 test("a container gets the values that Docker would give it, and no others", async () => {
-  const { container, pod } = await composed(
+  const { container, pod, objects } = await composed(
     `
 name: shop
 services:
@@ -318,12 +373,12 @@ services:
   );
   // As the kubelet reads them.
   const { env, command, args } = container("web") as { env: { name: string; value: string }[] } & Tree;
-  expect(Object.fromEntries(env.map(({ name, value }) => [name, value.replaceAll("$$", () => "$")]))).toEqual({
-    RAW: '"$A" # b',
+  expect(Object.fromEntries(env.slice(1).map(({ name, value }) => [name, value.replaceAll("$$", () => "$")]))).toEqual({
     HASH: "$2a$14$1x",
     PATTERN: "^a$",
     TWO: "a$$b",
   });
+  expect(objects[0]?.data).toEqual({ RAW: btoa('"$A" # b') });
   expect([command, args]).toEqual([["run", "shop"], undefined]);
   expect(pod("web")).toMatchObject({ enableServiceLinks: false, automountServiceAccountToken: false });
 });
@@ -340,11 +395,10 @@ services:
   pg: {image: a, healthcheck: {test: [CMD, pg, ready], interval: 2s}}
 `);
   expect(container("my-web")).toMatchObject({
-    startupProbe: { exec: { command: ["/bin/sh", "-c", "curl http://my-web/"] }, periodSeconds: 5 },
+    startupProbe: { exec: { command: ["/bin/sh", "-c", "curl http://my_web/"] }, periodSeconds: 5 },
     readinessProbe: { periodSeconds: 300 },
   });
-  expect(find("Service", "my-web").spec).toHaveProperty("publishNotReadyAddresses", true);
-  expect(find("Service", "pg").spec).not.toHaveProperty("publishNotReadyAddresses");
+  expect(find("Service", "my-web").metadata.annotations).toMatchObject({ "wherry.io/serve-unready": "true" });
   expect(container("pg")).not.toHaveProperty("startupProbe");
 });
 

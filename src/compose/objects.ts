@@ -2,12 +2,14 @@ import { isRecord } from "../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
 import { imageOf } from "./container.ts";
 import { type ComposedObject, type Context, type LocalDirectories, projectLabel } from "./context.ts";
+import { parseEnvFile } from "./env_file.ts";
 import { objectName, objectNames } from "./names.ts";
+import { ownerOf } from "./pod_groups.ts";
 import type { Project, ProjectFiles } from "./project.ts";
 import { readService, type ServiceSpec } from "./service_spec.ts";
-import { servicesOf } from "./services.ts";
+import { networkObjectsOf } from "./services.ts";
 import { ignoredProjectKeyNotes } from "./unsupported.ts";
-import { searchableTextOf, workloadOf } from "./workload.ts";
+import { type Workload, workloadOf } from "./workload.ts";
 
 export interface Composed {
   readonly project: string;
@@ -19,10 +21,14 @@ export interface Composed {
   readonly builds: readonly { readonly image: string; readonly build: NonNullable<ServiceSpec["build"]> }[];
 }
 
-/** Converts a project to ordinary Kubernetes objects. Rejects with ComposeError. */
+/**
+ * Converts a project to Kubernetes objects. Rejects with ComposeError, also if the result would lose data or lack a
+ * protection that the file asks for. `isLenient` allows that, for callers that do not apply the objects.
+ */
 export async function composedObjects(
   project: Project,
   effects: { readonly files: ProjectFiles; readonly directories: LocalDirectories },
+  { isLenient = false }: { readonly isLenient?: boolean | undefined } = {},
 ): Promise<Composed> {
   const notes = new Set([...project.notes, ...ignoredProjectKeyNotes(project)]);
   const note = (text: string) => void notes.add(text);
@@ -32,9 +38,8 @@ export async function composedObjects(
       "no service is defined, or all services are in profiles: select a profile with --profile NAME",
     );
   const names = objectNames([...specs.keys()]);
-  for (const [service, name] of names)
-    if (name !== service)
-      note(`services.${service} is renamed to ${name}; addresses in the services' settings are updated to match`);
+  for (const [service, spec] of specs) specs.set(service, await withLabelFiles(effects.files, spec));
+  const rejections = new Set<string>();
   const beside = new Map<string, ComposedObject>();
   const context: Context = {
     project,
@@ -44,28 +49,35 @@ export async function composedObjects(
     labels: { [projectLabel]: objectName(project.name) },
     add: (object) => void beside.set(`${object.kind}/${object.metadata.name}`, object),
     note,
+    reject: (text) => void rejections.add(text),
   };
-  const workloads: [string, ServiceSpec, ComposedObject][] = [];
+  const workloads: [string, ServiceSpec, Workload][] = [];
   for (const [service, spec] of inOrder(specs))
     workloads.push([service, spec, await workloadOf(context, effects.files, service, spec)]);
-  if (Object.values(project.networks).some((network) => network.internal === true) || separates(specs))
-    note("Compose networks are ignored: services are not isolated. Use a NetworkPolicy to isolate them");
-  const words = [
-    ...workloads.map(([, , object]) => searchableTextOf(object)),
-    ...[...beside.values()].map(textIn),
-  ].join("\n");
+  const words = [...workloads.map(([, , workload]) => workload.words), ...[...beside.values()].map(textIn)].join("\n");
+  const network = workloads.flatMap(([service, spec]) => networkObjectsOf(context, service, spec, words));
+  if (rejections.size > 0 && !isLenient)
+    throw new ComposeError(
+      `nothing was changed, because the project would lose data or a protection:\n  ${[...rejections].join("\n  ")}`,
+    );
   return {
     project: objectName(project.name),
-    objects: [
-      ...beside.values(),
-      ...workloads.flatMap(([service, spec]) => servicesOf(context, service, spec, words)),
-      ...workloads.map(([, , object]) => object),
-    ],
+    objects: [...beside.values(), ...network, ...workloads.map(([, , { object }]) => object)],
     notes: grouped([...notes]),
-    builds: workloads.flatMap(([service, spec]) =>
+    builds: [...specs].flatMap(([service, spec]) =>
       spec.build === undefined ? [] : [{ image: imageOf(context, service, spec), build: spec.build }],
     ),
   };
+}
+
+async function withLabelFiles(files: ProjectFiles, spec: ServiceSpec): Promise<ServiceSpec> {
+  const labels: Record<string, string> = {};
+  for (const path of spec.label_file ?? []) {
+    const text = await files.readText(path);
+    if (text === undefined) throw new ComposeError(`label_file ${path} does not exist`);
+    Object.assign(labels, parseEnvFile(text, path, {}));
+  }
+  return { ...spec, labels: { ...labels, ...spec.labels } };
 }
 
 /** What is so with many services is said once. */
@@ -87,13 +99,7 @@ function textIn(object: ComposedObject): string {
   return isRecord(object.data) && object.kind === "ConfigMap" ? Object.values(object.data).join("\n") : "";
 }
 
-/** Some two of them share no network. */
-function separates(specs: ReadonlyMap<string, ServiceSpec>): boolean {
-  const all = [...specs.values()].map(({ networks }) => Object.keys(networks ?? { default: {} }));
-  return all.some((one) => all.some((other) => !one.some((network) => other.includes(network))));
-}
-
-/** What is needed first comes first. Throws ComposeError for services that wait for each other. */
+/** The services that have a pod, each after those that it needs. Throws ComposeError for a dependency cycle. */
 function inOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, ServiceSpec][] {
   const done = new Map<string, ServiceSpec>();
   const visit = (name: string, path: readonly string[]) => {
@@ -104,5 +110,9 @@ function inOrder(specs: ReadonlyMap<string, ServiceSpec>): [string, ServiceSpec]
     done.set(name, spec);
   };
   for (const name of specs.keys()) visit(name, []);
-  return [...done];
+  // A pod takes the place of the last of its services.
+  const owners = [...done.keys()].map((service) => ownerOf(specs, service));
+  return [...done]
+    .filter(([service]) => owners.includes(service))
+    .sort(([a], [b]) => owners.lastIndexOf(a) - owners.lastIndexOf(b));
 }

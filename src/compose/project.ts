@@ -40,9 +40,14 @@ export interface Project {
   readonly otherKeys: readonly string[];
   /** Shell, and .env. */
   readonly environment: Readonly<Record<string, string | undefined>>;
+  /** The strings of the files that contain the value of a variable. */
+  readonly substituted?: ReadonlySet<string>;
+  /** The values of the substituted variables whose names suggest a password or a key. */
+  readonly credentials?: readonly string[];
   readonly notes: readonly string[];
 }
 
+const credentialName = /PASS|SECRET|TOKEN|KEY|AUTH|CREDENTIAL|_PWD?$|DSN|(DATABASE|DB|REDIS)_UR[LI]/i;
 const parts = ["services", "volumes", "configs", "secrets", "networks"] as const;
 
 /** Reads and merges the files that were given with -f. Rejects with ComposeError. */
@@ -60,7 +65,16 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   const nameInFile = await nameIn(sources, { values: given, unset });
   const name = given.COMPOSE_PROJECT_NAME || nameInFile || directory.slice(directory.lastIndexOf("/") + 1);
   const environment: Readonly<Record<string, string>> = { ...given, COMPOSE_PROJECT_NAME: name };
-  const reader = new Reader(options.files, { values: environment, unset, rewritten });
+  const texts = new Set<string>();
+  const credentials = new Set<string>();
+  const substituted = (text: string, variables: readonly string[]) => {
+    texts.add(text);
+    for (const variable of variables) {
+      const value = environment[variable] ?? "";
+      if (credentialName.test(variable) && value.length >= 4) credentials.add(value);
+    }
+  };
+  const reader = new Reader(options.files, { values: environment, unset, rewritten, substituted });
   let whole: Tree = {};
   for (const source of sources) {
     const { tree, directives } = await reader.read(source, directory);
@@ -81,6 +95,8 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
     directory,
     services: active(sections.services, profiles),
     environment,
+    substituted: texts,
+    credentials: [...credentials],
     notes: [...notes],
   };
 }

@@ -24,8 +24,9 @@ export const VolumeSpec = z.object({
   source: z.string().optional(),
   target: z.string(),
   read_only: truth.optional(),
-  volume: z.object({ subpath: z.string().optional() }).optional(),
-  tmpfs: z.object({ size: text.optional() }).optional(),
+  volume: z.object({ subpath: z.string().optional(), nocopy: truth.optional() }).optional(),
+  bind: z.object({ propagation: z.string().optional(), create_host_path: truth.optional() }).optional(),
+  tmpfs: z.object({ size: text.optional(), mode: number.optional() }).optional(),
 });
 export type VolumeSpec = z.infer<typeof VolumeSpec>;
 
@@ -41,9 +42,13 @@ const Amounts = z.object({ cpus: text.optional(), memory: text.optional() });
 const Deploy = z.object({
   mode: z.enum(["global", "replicated", "replicated-job", "global-job"]).optional(),
   replicas: number.optional(),
+  labels: map.optional(),
+  update_config: z.object({ order: z.enum(["start-first", "stop-first"]).optional() }).optional(),
   endpoint_mode: z.string().optional(),
   placement: z.object({ constraints: texts.optional() }).optional(),
-  resources: z.object({ limits: Amounts.optional(), reservations: Amounts.optional() }).optional(),
+  resources: z
+    .object({ limits: Amounts.extend({ pids: number.optional() }).optional(), reservations: Amounts.optional() })
+    .optional(),
   restart_policy: z.object({ condition: z.string().optional() }).optional(),
 });
 
@@ -75,12 +80,36 @@ const fields = {
   command: texts.nullish(),
   configs: z.array(FileSpec).optional(),
   container_name: text.optional(),
+  cpu_period: number.optional(),
+  cpu_quota: number.optional(),
   cpus: text.optional(),
   depends_on: z
-    .record(z.string(), z.object({ condition: z.string().default("service_started"), required: truth.default(true) }))
+    .record(
+      z.string(),
+      z.object({
+        condition: z
+          .enum(["service_started", "service_healthy", "service_completed_successfully"])
+          .default("service_started"),
+        required: truth.default(true),
+      }),
+    )
     .optional(),
   deploy: Deploy.optional(),
+  devices: z
+    .array(
+      z.object({
+        source: z.string(),
+        target: z.string().optional(),
+        permissions: z
+          .string()
+          .regex(/^[rwm]{1,3}$/)
+          .default("rwm"),
+      }),
+    )
+    .optional(),
   dns: texts.optional(),
+  dns_opt: texts.optional(),
+  domainname: text.optional(),
   dns_search: texts.optional(),
   entrypoint: texts.nullish(),
   env_file: z
@@ -95,6 +124,7 @@ const fields = {
   image: text.optional(),
   init: truth.optional(),
   ipc: text.optional(),
+  label_file: texts.optional(),
   labels: map.optional(),
   links: texts.optional(),
   mem_limit: text.optional(),
@@ -102,23 +132,37 @@ const fields = {
   network_mode: text.optional(),
   networks: z.record(z.string(), z.object({ aliases: texts.optional() })).optional(),
   pid: text.optional(),
+  pids_limit: number.optional(),
   ports: z.array(PortSpec).optional(),
   privileged: truth.optional(),
   profiles: texts.optional(),
   pull_policy: text.optional(),
   read_only: truth.optional(),
-  restart: text.optional(),
+  restart: text
+    .pipe(
+      z
+        .string()
+        .regex(
+          /^(no|false|always|unless-stopped|on-failure(:\d+)?|)$/,
+          "expected no, always, on-failure or unless-stopped",
+        ),
+    )
+    .optional(),
+  runtime: text.optional(),
   scale: number.optional(),
   secrets: z.array(FileSpec).optional(),
   security_opt: texts.optional(),
   shm_size: text.optional(),
   stdin_open: truth.optional(),
   stop_grace_period: text.optional(),
+  stop_signal: text.optional(),
   sysctls: map.optional(),
   tmpfs: texts.optional(),
   tty: truth.optional(),
   user: text.optional(),
+  userns_mode: text.optional(),
   volumes: z.array(VolumeSpec).optional(),
+  volumes_from: texts.optional(),
   working_dir: text.optional(),
 };
 const ServiceSpec = z.object(fields);

@@ -1,8 +1,17 @@
-import type { ComposedObject, Context } from "./context.ts";
+import {
+  allPortsAnnotation,
+  dnsAliasesAnnotation,
+  isDnsAlias,
+  serveUnreadyAnnotation,
+} from "../kinds/core/service/annotations.ts";
+import { type ComposedObject, type Context, selectorOf } from "./context.ts";
 import { objectName } from "./names.ts";
-import type { PortSpec, ServiceSpec } from "./service_spec.ts";
+import { policyOf } from "./networks.ts";
+import { membersOf, ownerOf } from "./pod_groups.ts";
+import { isLoopback, portsOf } from "./ports.ts";
+import { ingressesOf, routesOf } from "./routes.ts";
+import type { ServiceSpec } from "./service_spec.ts";
 import { range } from "./short_syntax.ts";
-import { runsToCompletion, selectorOf } from "./workload.ts";
 
 /** Default ports of well-known images. Other services often refer to these by hostname only. */
 const usual: readonly (readonly [RegExp, readonly number[]])[] = [
@@ -22,91 +31,99 @@ interface ExposedPort {
 }
 
 /**
- * In a Compose network, other services can reach every port of a service, declared or not. A Kubernetes Service needs a
- * list, so it gets the declared ports, the ports that other services' settings refer to, and the default ports of
- * databases. If no port is known, the Service is headless and all ports are reachable.
+ * The Services, the NetworkPolicy and the Ingresses of one pod. As in a Compose network, all ports are reachable. The
+ * known ports are listed too, for Ingresses and `port-forward`: those that the file declares or refers to in `words`.
  */
-export function servicesOf(context: Context, service: string, spec: ServiceSpec, words: string): ComposedObject[] {
-  const { names, labels, note } = context;
+export function networkObjectsOf(
+  context: Context,
+  service: string,
+  spec: ServiceSpec,
+  words: string,
+): ComposedObject[] {
+  const { names, labels, specs, note } = context;
   const name = names.get(service) ?? service;
   const selector = selectorOf(context, service);
-  const others = [service, ...aliasesOf(context, service, spec)];
-  const exposedPorts = exposedPortsOf(service, spec, others, words);
-  // What ends when it is done serves nobody.
-  if (exposedPorts.length === 0 && runsToCompletion(context, service, spec)) return [];
-  const isHeadless = exposedPorts.length === 0 || spec.deploy?.endpoint_mode === "dnsrr";
+  const members = membersOf(specs, service);
+  const routes = members.map(([member, own]) => [member, routesOf(context, member, own)] as const);
+  const routed = routes.flatMap(([, own]) => own.flatMap(({ port }) => port ?? []));
+  const known = knownNames(context, service, spec);
+  const exposedPorts = exposedPortsOf(service, spec, known, words, routed);
+  const serviceNames = serviceNamesOf(context, service, spec);
+  const aliases = [...new Set(known.map((one) => one.toLowerCase()))].filter((one) => !serviceNames.includes(one));
+  for (const alias of aliases.filter((one) => !isDnsAlias(one)))
+    note(`services.${service}: ${alias} is not a valid DNS name, so other services must use ${name}`);
   const inner = (called: string): ComposedObject => ({
     apiVersion: "v1",
     kind: "Service",
-    metadata: { name: called, labels },
+    metadata: {
+      name: called,
+      labels,
+      annotations: {
+        [allPortsAnnotation]: "true",
+        [serveUnreadyAnnotation]: "true",
+        ...(called === name ? { [dnsAliasesAnnotation]: aliases.filter(isDnsAlias).join(",") } : {}),
+      },
+    },
     spec: {
       selector,
-      ...(isHeadless ? { clusterIP: "None" } : {}),
-      ...(asksItself(spec, others) ? { publishNotReadyAddresses: true } : {}),
+      ...(spec.deploy?.endpoint_mode === "dnsrr" ? { clusterIP: "None" } : {}),
       ...(exposedPorts.length === 0 ? {} : { ports: exposedPorts.map((exposed) => portOf(exposed, exposed.port)) }),
     },
   });
-  const outside = (spec.ports ?? []).filter(({ published, mode }) => published !== undefined && mode !== "host");
-  const local = outside.filter(isLoopback);
-  for (const { published, target } of local)
-    note(
-      `services.${service}.ports: ${published} is bound to localhost, so it is not published. To reach it, run: wherry port-forward service/${name} ${published}:${target}`,
-    );
-  const everywhere = outside.filter((port) => !isLoopback(port));
-  for (const { published, host_ip: ip } of everywhere)
-    if (ip !== undefined && !["0.0.0.0", "::"].includes(ip))
-      note(`services.${service}.ports: ${published} is published on all addresses of the servers, not only on ${ip}`);
-  for (const { published, target } of spec.ports ?? [])
-    if (published === undefined)
-      note(
-        `services.${service}.ports: ${target} is reachable only from other services. To publish it on the servers, use "${target}:${target}"`,
-      );
-  for (const alias of others.slice(1).filter((one) => !isName(one)))
-    note(`services.${service}: ${alias} is not a valid Service name, so other services must use ${name}`);
-  // Once for IPv4 and once for IPv6 is once.
-  const open = [...new Map(everywhere.map((port) => [`${port.protocol} ${port.published}`, port])).values()];
-  const called = [...new Set([name, ...others.slice(1).flatMap((one) => (isName(one) ? [objectName(one)] : []))])];
+  const { balanced, onHost } = portsOf(context, service, spec);
+  const published: ComposedObject = {
+    apiVersion: "v1",
+    kind: "Service",
+    metadata: { name: `${name.slice(0, 53)}-published`, labels, annotations: { [serveUnreadyAnnotation]: "true" } },
+    spec: {
+      type: "LoadBalancer",
+      selector,
+      ports: balanced.map(({ target, published: port = target, protocol }) => portOf({ port, protocol }, target)),
+    },
+  };
+  const open = [...balanced, ...onHost.filter((port) => !isLoopback(port))].map(({ target, protocol }) => ({
+    port: target,
+    protocol: protocol.toUpperCase(),
+  }));
   return [
-    ...called.map(inner),
-    ...(open.length === 0
-      ? []
-      : [
-          {
-            apiVersion: "v1",
-            kind: "Service",
-            metadata: { name: `${name.slice(0, 53)}-published`, labels },
-            spec: {
-              type: "LoadBalancer",
-              selector,
-              ports: open.map(({ target, published = target, protocol }) =>
-                portOf({ port: published, protocol }, target),
-              ),
-            },
-          },
-        ]),
+    ...policyOf(context, service, spec, selector, open),
+    ...serviceNames.map(inner),
+    ...(balanced.length === 0 ? [] : [published]),
+    ...routes.flatMap(([member, own]) => ingressesOf(context, member, name, own)),
   ];
 }
 
-/** A health check that goes by the service's own name would never pass while only healthy pods have that name. */
-function asksItself({ healthcheck }: ServiceSpec, names: readonly string[]): boolean {
-  // The first word is a program, which may be called as the service is.
-  const words = [healthcheck?.test ?? []]
-    .flat()
-    .join(" ")
-    .replace(/^(CMD(-SHELL)? )?\S+/, "")
-    .split(/[^\w.-]+/);
-  return names.some((name) => words.includes(name));
+/** The names of the service's ClusterIP Services. An alias gets one unless it is invalid or another service has it too. */
+export function serviceNamesOf(context: Context, service: string, spec: ServiceSpec): string[] {
+  const { specs, names } = context;
+  if (spec.network_mode === "none" || ownerOf(specs, service) !== service) return [];
+  const asNames = (owner: string, own: ServiceSpec) =>
+    aliasesOf(context, owner, own).flatMap((alias) => (/^[A-Za-z][\w-]*$/.test(alias) ? [objectName(alias)] : []));
+  const own = asNames(service, spec);
+  const others =
+    own.length === 0 ? [] : [...specs].flatMap(([other, its]) => (other === service ? [] : asNames(other, its)));
+  const taken = new Set([...names.values(), ...others]);
+  return [...new Set([names.get(service) ?? service, ...own.filter((alias) => !taken.has(alias))])];
 }
 
-const isLoopback = ({ host_ip: ip }: PortSpec) => ip !== undefined && /^127\.|^::1$/.test(ip);
-const isName = (text: string) => /^[A-Za-z][\w-]*$/.test(text);
+/** All names under which Docker's DNS server would know the service. */
+function knownNames(context: Context, service: string, spec: ServiceSpec): string[] {
+  const { hostname, domainname, container_name: containerName } = spec;
+  return [
+    service,
+    ...aliasesOf(context, service, spec),
+    ...(containerName === undefined ? [`${context.project.name}-${service}-1`] : []),
+    ...(hostname ? [hostname] : []),
+    ...(hostname && domainname ? [`${hostname}.${domainname}`] : []),
+  ];
+}
 
 function portOf({ port, protocol }: ExposedPort, targetPort: number) {
   return { name: `${protocol}-${port}`, port, targetPort, protocol: protocol.toUpperCase() };
 }
 
 /** Other names by which the services know this one. */
-function aliasesOf({ specs, names }: Context, service: string, spec: ServiceSpec): string[] {
+function aliasesOf({ specs }: Context, service: string, spec: ServiceSpec): string[] {
   const own = Object.values(spec.networks ?? {}).flatMap(({ aliases = [] }) => aliases);
   const linked = [...specs.values()].flatMap(({ links = [] }) =>
     links.flatMap((link) => {
@@ -115,16 +132,22 @@ function aliasesOf({ specs, names }: Context, service: string, spec: ServiceSpec
     }),
   );
   const all = [...own, ...linked, ...(spec.container_name === undefined ? [] : [spec.container_name])];
-  const taken = [...names.values()];
-  return [...new Set(all)].filter((alias) => !taken.includes(alias.toLowerCase()));
+  return [...new Set(all)];
 }
 
-function exposedPortsOf(service: string, spec: ServiceSpec, names: readonly string[], words: string): ExposedPort[] {
+function exposedPortsOf(
+  service: string,
+  spec: ServiceSpec,
+  names: readonly string[],
+  words: string,
+  routed: readonly number[],
+): ExposedPort[] {
   const exposedPorts = new Map<string, ExposedPort>();
   const add = (port: number, protocol: ExposedPort["protocol"] = "tcp") => {
     if (port > 0 && port <= 65535) exposedPorts.set(`${protocol} ${port}`, { port, protocol });
   };
   for (const { target, protocol } of spec.ports ?? []) add(target, protocol);
+  for (const port of routed) add(port);
   for (const text of spec.expose ?? []) {
     const [ports = "", protocol] = text.split("/");
     for (const port of range(ports, `services.${service}.expose`)) add(port, protocol === "udp" ? "udp" : "tcp");
@@ -134,8 +157,6 @@ function exposedPortsOf(service: string, spec: ServiceSpec, names: readonly stri
     for (const [, port] of words.matchAll(pattern)) add(Number(port));
   }
   const image = spec.image?.replace(/^.*\//, "").replace(/[:@].*$/, "") ?? "";
-  // Nothing else tells of a port: then its name alone leads to all of them.
-  if (exposedPorts.size > 0)
-    for (const [pattern, ports] of usual) if (pattern.test(image)) for (const port of ports) add(port);
+  for (const [pattern, ports] of usual) if (pattern.test(image)) for (const port of ports) add(port);
   return [...exposedPorts.values()].sort((a, b) => a.port - b.port);
 }

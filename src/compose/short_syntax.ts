@@ -17,11 +17,16 @@ export function longForm(service: Tree, where: string, resolve: (path: string) =
   for (const key of ["depends_on", "networks"]) change(key, names);
   for (const key of ["command", "entrypoint"])
     change(key, (value) => (typeof value === "string" ? shellSplit(value) : value));
-  for (const key of ["dns", "dns_search", "tmpfs", "profiles"]) change(key, (value) => [value].flat());
+  for (const key of ["dns", "dns_opt", "dns_search", "tmpfs", "profiles"]) change(key, (value) => [value].flat());
   change("ports", (value, at) => list(value, at).flatMap((one) => port(one, at)));
   change("volumes", (value, at) => list(value, at).map((one) => volume(one, at, resolve)));
   for (const key of ["secrets", "configs"])
     change(key, (value, at) => list(value, at).map((one) => (typeof one === "string" ? { source: one } : one)));
+  change("devices", (value, at) => list(value, at).map(device));
+  change("deploy", (value, at) =>
+    isRecord(value) && value.labels ? { ...value, labels: pairs("=")(value.labels, `${at}.labels`) } : value,
+  );
+  change("label_file", (value) => [value].flat().map((path) => resolve(String(path))));
   change("env_file", (value) =>
     [value].flat().map((one) => {
       const entry = isRecord(one) ? one : { path: one };
@@ -66,6 +71,14 @@ function hosts(value: unknown, where: string): Tree {
       return [name, address];
     }),
   );
+}
+
+/** "/dev/ttyUSB0:/dev/zigbee:rw". The target and the permissions are optional. */
+function device(value: unknown): unknown {
+  if (typeof value !== "string") return value;
+  const [source = "", ...rest] = value.split(":");
+  const permissions = /^[rwm]{1,3}$/.test(rest.at(-1) ?? "") ? rest.pop() : undefined;
+  return { source, target: rest[0] ?? source, ...(permissions === undefined ? {} : { permissions }) };
 }
 
 /** ["a"] is { a: {} }. */
@@ -119,5 +132,13 @@ function volume(value: unknown, where: string, resolve: (path: string) => string
   if (second === undefined) return { type: "volume", target: first };
   const readOnly = mode.split(",").includes("ro") ? { read_only: true } : {};
   const isPath = /^[./~]/.test(first);
-  return { type: isPath ? "bind" : "volume", source: isPath ? resolve(first) : first, target: second, ...readOnly };
+  const propagation = mode.split(",").find((option) => /^r?(shared|slave)$/.test(option));
+  return {
+    type: isPath ? "bind" : "volume",
+    source: isPath ? resolve(first) : first,
+    target: second,
+    ...readOnly,
+    ...(mode.split(",").includes("nocopy") ? { volume: { nocopy: true } } : {}),
+    ...(propagation === undefined ? {} : { bind: { propagation } }),
+  };
 }

@@ -37,3 +37,10 @@ export function cpuQuantity(text: string | number, where: string): string {
   if (!(amount > 0)) throw new ComposeError(`${where}: "${text}" is not a number of CPUs such as 0.5`);
   return Number.isInteger(amount) ? String(amount) : `${Math.round(amount * 1000)}m`;
 }
+
+/** Converts "1.5m" to a number of bytes. */
+export function byteCount(text: string | number, where: string): number {
+  const quantity = bytes(text, where);
+  const power = ["Ki", "Mi", "Gi", "Ti"].indexOf(quantity.slice(-2)) + 1;
+  return Math.ceil(Number.parseFloat(quantity) * 1024 ** power);
+}

@@ -12,22 +12,16 @@ export const unsupportedKeys: Readonly<Record<string, string>> = {
   cgroup_parent: "the node assigns cgroups to containers",
   cpu_count: "use cpus",
   cpu_percent: "use cpus",
-  cpu_period: "use cpus",
-  cpu_quota: "use cpus",
   cpu_rt_period: "containers cannot use real-time scheduling",
   cpu_rt_runtime: "containers cannot use real-time scheduling",
   cpu_shares: "use deploy.resources.reservations.cpus",
   cpuset: "containers cannot be pinned to CPUs",
   credential_spec: "it applies only to Windows",
   develop: "it is for local development; rebuild the image instead",
-  device_cgroup_rules: "a container gets devices only with privileged: true",
-  devices: "a container gets devices only with privileged: true",
-  dns_opt: "set dnsConfig in the Deployment",
-  domainname: "pods use the cluster domain",
+  device_cgroup_rules: "list the devices under devices",
   external_links: "reach Services in other namespaces as NAME.NAMESPACE",
   gpus: "install a device plugin, and add its resource to the container's limits",
   isolation: "it applies only to Windows",
-  label_file: "use labels",
   logging: "the node stores container logs; read them with wherry logs",
   mac_address: "the node assigns each pod's MAC address",
   mem_swappiness: "the host's setting applies",
@@ -35,21 +29,16 @@ export const unsupportedKeys: Readonly<Record<string, string>> = {
   models: "run the model as a separate service",
   oom_kill_disable: "a container that exceeds its memory limit is killed",
   oom_score_adj: "the score is derived from the memory reservation",
-  pids_limit: "the node applies the same PID limit to every pod",
   platform: "the node's platform is used",
   post_start: "set lifecycle.postStart in the Deployment",
   pre_start: "add an init container to the Deployment",
   pre_stop: "set lifecycle.preStop in the Deployment",
   provider: "run it as a service",
   pull_refresh_after: "use pull_policy: always to pull at every start",
-  runtime: "use a RuntimeClass",
-  stop_signal: "containers are stopped with the STOPSIGNAL of their image",
   storage_opt: "set an ephemeral-storage limit in the Deployment",
   ulimits: "the default ulimits of the node's Docker apply",
   use_api_socket: "mount /var/run/docker.sock if the container needs it",
-  userns_mode: "set hostUsers in the Deployment",
   uts: "each pod has its own hostname",
-  volumes_from: "list the same volumes in both services",
 };
 
 const oneNetwork = "all pods use the cluster network and get their IP addresses from it";
@@ -63,22 +52,15 @@ const below: readonly (readonly [RegExp, string])[] = [
   ],
   [/^(configs|secrets)\.(uid|gid)$/, owner],
   [/^depends_on\.restart$/, "a service is not restarted with its dependencies; use wherry rollout restart"],
-  [/^deploy\.labels$/, "Swarm labels are not read; for a hostname and TLS, use wherry expose --host"],
   [/^deploy\.placement\./, "set affinity and topologySpreadConstraints in the Deployment"],
-  [/^deploy\.resources\.\w+\.pids$/, "the node applies the same PID limit to every pod"],
   [/^deploy\.resources\./, "install a device plugin, and add its resource to the container's limits"],
   [/^deploy\.restart_policy\./, "a container that exits is restarted with a back-off of up to five minutes"],
   [/^deploy\.rollback_config$/, "there is no automatic rollback; use wherry rollout undo"],
-  [
-    /^deploy\.update_config$/,
-    "an old pod stops when its replacement is ready or, if it has a volume, before its replacement starts",
-  ],
+  [/^deploy\.update_config\./, "only order is used"],
   [/^networks\./, oneNetwork],
   [/^ports\.(name|app_protocol)$/, "ports are named after their numbers"],
-  [/^volumes\.bind$/, "the directory is mounted unchanged, and is created if it is missing"],
+  [/^volumes\.bind\./, "the directory is mounted unchanged"],
   [/^volumes\.consistency$/, "it applies only to Docker Desktop"],
-  [/^volumes\.tmpfs\.mode$/, "the tmpfs is writable by all users"],
-  [/^volumes\.volume\.nocopy$/, "files from the image are never copied into a volume"],
 ];
 
 const unknown = "the key is unknown";
@@ -107,8 +89,7 @@ const sections = {
   ],
   configs: [ofFiles, "it becomes a plain ConfigMap"],
   secrets: [ofFiles, "it becomes a plain Secret"],
-  // That nothing is kept apart is said once, for all of them.
-  networks: [["name", "internal"], oneNetwork],
+  networks: [["name", "internal", "external"], oneNetwork],
 } as const;
 
 /** The same beside the services. */
@@ -125,6 +106,12 @@ export function ignoredProjectKeyNotes(project: Project): string[] {
     ...(["volumes", "configs", "secrets", "networks"] as const).flatMap((part) =>
       Object.entries(project[part]).flatMap(([name, entry]) => of(part, name, entry)),
     ),
+    ...Object.entries(project.networks)
+      .filter(([, { external }]) => Boolean(external) && external !== "false")
+      .map(
+        ([name]) =>
+          `networks.${name} connects to other projects in this cluster, but not to plain Docker containers. Reach a service in another namespace as NAME.NAMESPACE`,
+      ),
     ...project.otherKeys.map((key) => `${key} is not supported and is ignored: ${unsupportedKeys[key] ?? unknown}`),
   ];
 }

@@ -1,26 +1,18 @@
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
+import { type ContainerSettings, tmpfsOption } from "../kinds/core/pod/compose_settings.ts";
 import { isRecord } from "../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { Context } from "./context.ts";
-import { filesToKind, filesToObject } from "./files_as_objects.ts";
+import { slowDigest } from "./environment.ts";
+import { type FileVolume, filesToKind, filesToObject } from "./files_as_objects.ts";
 import { objectName } from "./names.ts";
 import type { FileSpec, ServiceSpec, VolumeSpec } from "./service_spec.ts";
 import type { Tree } from "./short_syntax.ts";
 import { storageClassOf } from "./storage_class.ts";
-import { bytes } from "./units.ts";
+import { byteCount, bytes } from "./units.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
-
-export interface PodVolumes {
-  readonly volumes: readonly Fields[];
-  readonly mounts: readonly Fields[];
-  readonly digests: readonly string[];
-  /** The node whose directories the pod mounts. The pod must run there. */
-  readonly node: string | undefined;
-  /** One pod at a time may have it. */
-  readonly isSingle: boolean;
-}
 
 /** Parts of the machine itself, which are the same on each. */
 const hostPaths =
@@ -28,38 +20,128 @@ const hostPaths =
 /** Claims of folders take what they need; another storage class wants a size. */
 const claimSize = "10Gi";
 
-export async function podVolumes(context: Context, service: string, spec: ServiceSpec): Promise<PodVolumes> {
-  const found = new Collected();
-  const name = context.names.get(service) ?? service;
-  for (const volume of spec.volumes ?? []) await mount(context, found, { service, name }, volume);
-  for (const path of spec.tmpfs ?? []) {
-    const [target = "", options = ""] = path.split(":");
-    const size = /size=(\w+)/.exec(options)?.[1];
-    found.add({ emptyDir: memory(size, service) }, { mountPath: target });
-  }
-  if (spec.shm_size !== undefined) found.add({ emptyDir: memory(spec.shm_size, service) }, { mountPath: "/dev/shm" });
-  for (const kind of ["configs", "secrets"] as const)
-    for (const file of spec[kind] ?? []) await mountFile(context, found, { service, kind }, file);
-  return found;
+/** The volumes of one pod, which all of its containers add to. */
+export class PodVolumes {
+  readonly volumes: Fields[] = [];
+  readonly digests: string[] = [];
+  /** The node whose files the pod mounts. The pod must run there. */
+  node: string | undefined;
+  /** Only one pod at a time may use them. */
+  isSingle = false;
 }
 
-class Collected implements PodVolumes {
-  readonly volumes: Fields[] = [];
+/** The mounts of one container. */
+class Collected {
+  readonly pod: PodVolumes;
   readonly mounts: Fields[] = [];
-  readonly digests: string[] = [];
-  node: string | undefined;
-  isSingle = false;
+  readonly fill: string[] = [];
+  readonly tmpfs: Record<string, string[]> = {};
+  readonly devices: Record<string, string> = {};
+  /** The service is meant to run on more than one node, so a mere file must not tie it to this one. */
+  isMobile = false;
 
-  next = () => `v${this.volumes.length}`;
+  constructor(pod: PodVolumes) {
+    this.pod = pod;
+  }
+
+  next = () => `v${this.pod.volumes.length}`;
 
   add(source: Fields, mountOf: Fields): void {
-    const same = this.volumes.find(
-      (one) => JSON.stringify({ ...one, name: "" }) === JSON.stringify({ name: "", ...source }),
+    const same = this.pod.volumes.find(
+      (one) => !source.emptyDir && JSON.stringify({ ...one, name: "" }) === JSON.stringify({ name: "", ...source }),
     );
     const name = same === undefined ? this.next() : String(same.name);
-    if (same === undefined) this.volumes.push({ name, ...source });
+    if (same === undefined) this.pod.volumes.push({ name, ...source });
     this.mounts.push({ name, ...mountOf });
   }
+
+  async addCopy({ volume, subPath, digest }: FileVolume, mountPath: string): Promise<void> {
+    this.pod.volumes.push(volume);
+    this.mounts.push({ name: volume.name, mountPath, ...(subPath === undefined ? {} : { subPath }), readOnly: true });
+    this.pod.digests.push(volume.secret === undefined ? digest : await slowDigest(digest, mountPath));
+  }
+}
+
+/** Adds the service's volumes to `pod`. */
+export async function mountsOf(
+  context: Context,
+  pod: PodVolumes,
+  service: string,
+  spec: ServiceSpec,
+): Promise<{ readonly mounts: readonly Fields[]; readonly settings: ContainerSettings }> {
+  const found = new Collected(pod);
+  const volumes = volumesOf(context, service, []);
+  const hasClass = ({ source = "" }: VolumeSpec) => {
+    const options = context.project.volumes[source]?.driver_opts;
+    return isRecord(options) && options.class !== undefined;
+  };
+  const { deploy, scale } = spec;
+  found.isMobile =
+    deploy?.mode === "global" ||
+    deploy?.placement !== undefined ||
+    (deploy?.replicas ?? scale ?? 1) > 1 ||
+    volumes.some(({ volume }) => hasClass(volume));
+  for (const { from, volume } of volumes)
+    await mount(context, found, { service: from, name: context.names.get(from) ?? from }, volume);
+  for (const entry of spec.tmpfs ?? []) {
+    const [target = "", options = ""] = entry.split(":");
+    mountTmpfs(context, found, service, target, options.split(",").filter(Boolean));
+  }
+  if (spec.shm_size !== undefined) found.add({ emptyDir: memory(spec.shm_size, service) }, { mountPath: "/dev/shm" });
+  for (const { source, target = source, permissions } of spec.devices ?? []) {
+    if (!source.startsWith("/")) {
+      context.note(`services.${service}.devices: ${source} is not supported and is ignored: give the device's path`);
+      continue;
+    }
+    // A hostPath without a type would create a directory in place of a device that is unplugged.
+    const isDirectory = /^\/dev\/(dri|snd|dvb|input|net|vfio|bus\/usb(\/\d+)?)\/?$/.test(source);
+    const isBlock =
+      /^\/dev\/(disk\/|mapper\/(?!control)|(sd|vd|xvd|hd)[a-z]|(sr|md|loop|mmcblk|nbd|dm-)\d|nvme\d+n)/.test(source);
+    const type = isDirectory ? "Directory" : isBlock ? "BlockDevice" : "CharDevice";
+    found.add({ hostPath: { path: source, type } }, { mountPath: target });
+    found.devices[target] = permissions;
+    pod.node ??= deploy?.mode === "global" || deploy?.placement ? undefined : await context.directories.node();
+  }
+  for (const kind of ["configs", "secrets"] as const)
+    for (const file of spec[kind] ?? []) await mountFile(context, found, { service, kind }, file);
+  const { mounts, fill, tmpfs, devices } = found;
+  const settings = Object.entries({ fill, tmpfs, devices }).filter(([, value]) => Object.keys(value).length > 0);
+  return { mounts, settings: Object.fromEntries(settings) };
+}
+
+/** The service's volumes and those of its `volumes_from`, each with the service that declares it. */
+function volumesOf(context: Context, service: string, path: readonly string[]): { from: string; volume: VolumeSpec }[] {
+  const { volumes = [], volumes_from: others = [] } = context.specs.get(service) ?? {};
+  const where = `services.${service}.volumes_from`;
+  const inherited = others.flatMap((entry) => {
+    const [other = "", mode] = entry.replace(/^service:/, "").split(":");
+    if (other === "container") {
+      context.reject(`${where}: ${entry} is not part of the project, so its data would be missing. List its volumes`);
+      return [];
+    }
+    if (!context.specs.has(other)) throw new ComposeError(`${where}: there is no service ${other}`);
+    if (path.includes(other)) throw new ComposeError(`${where} forms a cycle: ${[...path, other].join(", ")}`);
+    const shared = volumesOf(context, other, [...path, service]);
+    if (shared.length === 0)
+      context.reject(
+        `${where}: ${other} lists no volumes, and those of its image cannot be shared. List them in ${other}`,
+      );
+    else context.note(`${where} shares the volumes that ${other} lists, but not other VOLUMEs of its image`);
+    return shared.map(({ from, volume }) => ({
+      from,
+      volume: mode === "ro" ? { ...volume, read_only: true } : volume,
+    }));
+  });
+  const all = [...inherited, ...volumes.map((volume) => ({ from: service, volume }))];
+  return [...new Map(all.map((one) => [one.volume.target, one])).values()];
+}
+
+function mountTmpfs(context: Context, found: Collected, service: string, target: string, options: readonly string[]) {
+  for (const option of options.filter((one) => !tmpfsOption.test(one)))
+    context.note(`services.${service}.tmpfs: the option ${option} is not supported and is ignored`);
+  const size = options.map((option) => /^size=(\d+[kmg]?)$/i.exec(option)?.[1]).find(Boolean);
+  found.add({ emptyDir: memory(size, service) }, { mountPath: target });
+  found.tmpfs[target] = options.filter((option) => tmpfsOption.test(option));
 }
 
 const memory = (size: string | undefined, service: string): Fields => ({
@@ -79,15 +161,25 @@ async function mount(
   volume: VolumeSpec,
 ): Promise<void> {
   const { type, source, target, read_only: readOnly, volume: inner } = volume;
+  const { service } = serviceNames;
   const mountOf = { mountPath: target, ...(readOnly === true ? { readOnly } : {}) };
-  if (type === "tmpfs") return found.add({ emptyDir: memory(volume.tmpfs?.size, serviceNames.service) }, mountOf);
-  if (type === "bind") return bind(context, found, serviceNames, volume, mountOf);
+  if (type === "tmpfs") {
+    const { size, mode } = volume.tmpfs ?? {};
+    return mountTmpfs(context, found, service, target, [
+      ...(size === undefined ? [] : [`size=${byteCount(size, `services.${service}`)}`]),
+      ...(mode === undefined ? [] : [`mode=${mode.toString(8)}`]),
+      ...(readOnly === true ? ["ro"] : []),
+    ]);
+  }
+  if (type === "bind")
+    return bind(context, found, serviceNames, volume, { ...mountOf, ...propagationOf(context, service, volume) });
+  if (inner?.nocopy !== true && inner?.subpath === undefined) found.fill.push(target);
   const subPath = inner?.subpath === undefined ? {} : { subPath: inner.subpath };
   if (source === undefined) {
     // Without a name it still outlives its container.
     const claim = objectName(`${serviceNames.name}${target}`);
     claimOf(context, claim, undefined);
-    found.isSingle = true;
+    found.pod.isSingle = true;
     return found.add({ persistentVolumeClaim: { claimName: claim } }, mountOf);
   }
   const described = context.project.volumes[source];
@@ -99,14 +191,28 @@ async function mount(
   const direct = ofDriver(options);
   if (direct !== undefined) return found.add(direct, { ...mountOf, ...subPath });
   const unread = Object.keys(options).filter((key) => !["size", "class", "failover"].includes(key));
+  const instead = "the service would get an empty local volume instead";
   if (unread.length > 0)
-    context.note(
-      `volumes.${source}.driver_opts (${unread.join(", ")}) are ignored, because only NFS and bind options are supported: the volume becomes an empty PersistentVolumeClaim`,
+    context.reject(
+      `volumes.${source}.driver_opts (${unread.join(", ")}): only NFS and bind options are supported, so ${instead}. Mount the storage on the host and bind-mount it, or remove the options`,
+    );
+  else if (!["local", "default"].includes(String(described.driver ?? "local")))
+    context.reject(
+      `volumes.${source}.driver: ${String(described.driver)} is not supported, so ${instead}. Use a CSI driver with driver_opts.class, or remove the key`,
     );
   const claim = objectName(String(described.name ?? source));
   if (described.external !== true) claimOf(context, claim, options.size, storageClassOf(source, options));
-  found.isSingle = true;
+  found.pod.isSingle = true;
   found.add({ persistentVolumeClaim: { claimName: claim } }, { ...mountOf, ...subPath });
+}
+
+function propagationOf({ specs, note }: Context, service: string, { bind, target }: VolumeSpec): Fields {
+  const mode = bind?.propagation ?? "";
+  if (!/shared|slave/.test(mode)) return {};
+  if (mode.endsWith("shared") && specs.get(service)?.privileged === true) return { mountPropagation: "Bidirectional" };
+  if (mode.endsWith("shared"))
+    note(`services.${service}.volumes: mounts below ${target} reach the host only with privileged: true`);
+  return { mountPropagation: "HostToContainer" };
 }
 
 /** The options of Docker's own driver are those of mount: a share, or a folder of the machine. */
@@ -136,44 +242,50 @@ function claimOf({ add, labels }: Context, name: string, size: unknown, storageC
 }
 
 /**
- * A path of this machine. What belongs to every machine is taken from the pod's own. A file is carried along. A folder stays where it is when this
- * machine is a node; from another machine its files are carried along while they are few, and an empty one becomes a claim.
+ * On a node, files and directories are mounted where they are. From another host they are copied if they are small,
+ * and an empty directory becomes a claim.
  */
 async function bind(
   context: Context,
   found: Collected,
   { service, name }: ServiceNames,
-  { source = "", target, read_only: readOnly }: VolumeSpec,
+  { source = "", target, read_only: readOnly, bind: options }: VolumeSpec,
   mountOf: Fields,
 ): Promise<void> {
+  const where = `services.${service}.volumes: ${source}`;
+  if (source.endsWith("/docker.sock"))
+    context.note(
+      `${where} shows the node's containers, but without the names, labels and networks that Compose gives them`,
+    );
   if (hostPaths.test(source)) return found.add({ hostPath: { path: source } }, mountOf);
   const node = await context.directories.node();
   const local = await context.directories.read(source);
   const files = local?.files === "large" ? undefined : local?.files;
-  // A file that is no text and may be written to is a program's data, as a database in one file is.
-  const isData = node !== undefined && readOnly !== true && files?.some((one) => one.bytes.includes(0)) === true;
-  if (local?.kind === "file" && files !== undefined && !isData) {
-    const copied = filesToObject(context, copiedName(context, source), found.next(), files);
-    found.volumes.push(copied.volume);
-    found.mounts.push({ name: copied.volume.name, mountPath: target, subPath: copied.subPath, readOnly: true });
-    found.digests.push(copied.digest);
-    return;
+  if (files?.some(({ bytes: content }) => Buffer.from(content).includes("127.0.0.11")))
+    context.note(
+      `${where} refers to Docker's DNS server 127.0.0.11, which pods do not have. Use the server in the pod's /etc/resolv.conf, and names such as SERVICE.NAMESPACE.svc.cluster.local`,
+    );
+  const isFile = local?.kind === "file";
+  if (local === undefined && options?.create_host_path === false) context.reject(`${where} does not exist`);
+  // A writable file that is not text is a program's data, such as an SQLite database.
+  const isData = readOnly !== true && files?.some((one) => one.bytes.includes(0)) === true;
+  const mustStay = !isFile || files === undefined || isData || !found.isMobile;
+  if (node !== undefined && mustStay) {
+    found.pod.node = node;
+    found.pod.isSingle ||= readOnly !== true;
+    // An editor replaces the file, and the container would go on seeing the old one. A writable file changes by itself.
+    const content = isFile && readOnly === true ? files?.[0]?.bytes : undefined;
+    if (content !== undefined) found.pod.digests.push(await slowDigest(content, target));
+    return found.add({ hostPath: { path: source, type: isFile ? "File" : "DirectoryOrCreate" } }, mountOf);
   }
-  if (node !== undefined) {
-    found.node = node;
-    found.isSingle ||= readOnly !== true;
-    const type = local?.kind === "file" ? "File" : "DirectoryOrCreate";
-    return found.add({ hostPath: { path: source, type } }, mountOf);
-  }
-  const where = `services.${service}.volumes: ${source}`;
   if (files !== undefined && files.length > 0) {
-    const copied = filesToObject(context, copiedName(context, source), found.next(), files);
-    found.volumes.push(copied.volume);
-    found.mounts.push({ name: copied.volume.name, mountPath: target, readOnly: true });
-    found.digests.push(copied.digest);
     if (readOnly !== true)
       context.note(`${where} is copied to the cluster with its current content, and is mounted read-only`);
-    return;
+    if (files.some(({ mode }) => (mode & 0o004) === 0))
+      context.note(
+        `${where} is copied to the cluster, so it is owned by root and readable by all users of the container`,
+      );
+    return found.addCopy(filesToObject(context, copiedName(context, source), found.next(), files), target);
   }
   if (local?.kind === "file")
     return context.note(`${where} is too large to copy to the cluster, and is not mounted: add it to the image`);
@@ -181,7 +293,7 @@ async function bind(
     context.note(`${where} is too large to copy to the cluster, so its volume starts empty: fill it with wherry cp`);
   const claim = objectName(`${name}${target}`);
   claimOf(context, claim, undefined);
-  found.isSingle = true;
+  found.pod.isSingle = true;
   found.add({ persistentVolumeClaim: { claimName: claim } }, mountOf);
 }
 
@@ -213,10 +325,11 @@ async function mountFile(
   }
   const content = await contentOf(context, described, where);
   const files = [{ path: "", mode: mode ?? 0o444, bytes: content }];
-  const copied = filesToKind(context, { name, volumeName: found.next(), isSecret }, files);
-  found.volumes.push(copied.volume);
-  found.mounts.push({ name: copied.volume.name, mountPath, subPath: copied.subPath, readOnly: true });
-  found.digests.push(copied.digest);
+  if (mode !== undefined && (mode & 0o004) === 0)
+    context.note(
+      `services.${service}.${kind}.mode: the file is owned by root and readable by all users of the container`,
+    );
+  await found.addCopy(filesToKind(context, { name, volumeName: found.next(), isSecret }, files), mountPath);
 }
 
 async function contentOf({ project, directories }: Context, described: Tree, where: string): Promise<Uint8Array> {

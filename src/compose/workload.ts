@@ -1,80 +1,153 @@
-import { isRecord } from "../lib/record.ts";
-import { containerOf, fieldIfSet } from "./container.ts";
-import { type ComposedObject, type Context, dependsOnAnnotation, filesAnnotation } from "./context.ts";
+import {
+  type ComposeSettings,
+  type ContainerSettings,
+  composeSettingsAnnotation,
+} from "../kinds/core/pod/compose_settings.ts";
+import { containerOf, fieldIfSet, settingsOf } from "./container.ts";
+import { type ComposedObject, type Context, dependsOnAnnotation, filesAnnotation, selectorOf } from "./context.ts";
+import { Environment, hasCredential } from "./environment.ts";
+import { networkLabels } from "./networks.ts";
+import { membersOf, ownerOf } from "./pod_groups.ts";
+import { podSettings } from "./pod_settings.ts";
+import { hasHostIp, portsOf } from "./ports.ts";
 import type { ProjectFiles } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
-import { seconds } from "./units.ts";
-import { podVolumes } from "./volumes.ts";
+import { mountsOf, PodVolumes } from "./volumes.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** The labels that select a service's pods. */
-export function selectorOf(context: Context, service: string): Readonly<Record<string, string>> {
-  return { ...context.labels, "app.kubernetes.io/name": context.names.get(service) ?? service };
+export interface Workload {
+  readonly object: ComposedObject;
+  /** The text in which its services may refer to the ports of others. */
+  readonly words: string;
 }
 
-/** A Deployment; a Job for a service that runs to completion; a DaemonSet for one that runs on every node. */
+/**
+ * A Deployment; a Job for a service that runs to completion; a DaemonSet for one that runs on every node. It includes
+ * the services that share the network of `service`.
+ */
 export async function workloadOf(
   context: Context,
   files: ProjectFiles,
   service: string,
   spec: ServiceSpec,
-): Promise<ComposedObject> {
-  const volumes = await podVolumes(context, service, spec);
-  const container = await containerOf(context, files, service, spec, volumes.mounts);
+): Promise<Workload> {
+  const name = context.names.get(service) ?? service;
+  const members = membersOf(context.specs, service);
+  const isJob = members.length === 1 && runsToCompletion(context, service, spec);
+  const volumes = new PodVolumes();
+  const { onHost } = portsOf(context, service, spec);
+  // The node starts containers in order, but waits for the health of a sidecar only.
+  const isSidecar = members.some(([, own]) => own.depends_on?.[service]?.condition === "service_healthy");
+  const containers: Fields[] = [];
+  const settings: ComposeSettings["containers"] = {};
+  const words: string[] = [];
+  for (const [member, own] of members) {
+    const isOwner = member === service;
+    const environment = await Environment.read(context, files, member, own);
+    const { mounts, settings: ofMounts } = await mountsOf(context, volumes, member, own);
+    const parts = { environment, mounts, hostPorts: isOwner ? onHost : [], gatesStart: isOwner && isSidecar };
+    containers.push(await containerOf(context, member, own, parts));
+    settings[context.names.get(member) ?? member] = {
+      ...settingsOf(member, own),
+      ...ofMounts,
+      ...(isJob ? {} : exitPolicy(context, member, own)),
+      ...(own.init === true && members.length > 1 ? { init: true } : {}),
+    };
+    words.push(environment.text, ...(own.entrypoint ?? []), ...(own.command ?? []));
+  }
   const labels = selectorOf(context, service);
-  const needs = Object.entries(spec.depends_on ?? {})
-    .filter(([other]) => context.names.has(other))
-    .map(([other, { condition }]) => [context.names.get(other), condition]);
+  const needs = dependenciesOf(context, service, members);
   const metadata = {
-    name: context.names.get(service) ?? service,
+    name,
     labels,
-    ...(needs.length > 0 ? { annotations: { [dependsOnAnnotation]: JSON.stringify(Object.fromEntries(needs)) } } : {}),
+    ...(needs.size > 0 ? { annotations: { [dependsOnAnnotation]: JSON.stringify(Object.fromEntries(needs)) } } : {}),
   };
-  const isJob = runsToCompletion(context, service, spec);
+  const { fields, hosts } = podSettings(context, service, members);
+  const texts = Object.entries({ ...textsOf(spec.labels), ...textsOf(spec.annotations) });
   const annotations = {
-    ...textsOf(spec.labels),
-    ...textsOf(spec.annotations),
+    ...Object.fromEntries(texts.filter(([, value]) => !hasCredential(context, value))),
+    ...(members.length > 1 ? { "kubectl.kubernetes.io/default-container": name } : {}),
     ...(volumes.digests.length > 0 ? { [filesAnnotation]: volumes.digests.join("-") } : {}),
+    [composeSettingsAnnotation]: JSON.stringify({ containers: settings, ...hosts } satisfies ComposeSettings),
   };
-  const node = volumes.node === undefined ? {} : { "kubernetes.io/hostname": volumes.node };
-  const nodeSelector = { ...node, ...placement(context, service, spec) };
+  const isPlaced = spec.deploy?.mode === "global" || spec.deploy?.placement !== undefined;
+  // An address in `ports` is one of the host on which the file is applied.
+  const node = volumes.node ?? (onHost.some(hasHostIp) && !isPlaced ? await context.directories.node() : undefined);
+  if (node === undefined && onHost.some(hasHostIp))
+    context.note(`services.${service}.ports: a port with a host IP is published on the node that runs the pod`);
+  const nodeSelector = { ...fieldIfSet("kubernetes.io/hostname", node), ...placement(context, service, spec) };
   const template = {
-    metadata: { labels, ...(Object.keys(annotations).length > 0 ? { annotations } : {}) },
+    metadata: { labels: { ...labels, ...networkLabels(context, service, spec) }, annotations },
     spec: {
       ...(isJob ? { restartPolicy: spec.restart?.startsWith("on-failure") ? "OnFailure" : "Never" } : {}),
-      // Else a service "db" gives every container DB_PORT=tcp://..., which programs take for their own setting.
+      // Otherwise a service "db" gives every container DB_PORT=tcp://..., which programs take for their own setting.
       enableServiceLinks: false,
-      // Its place is in /run/secrets, where the file's secrets are; and no program of a compose file expects it.
+      // It would be mounted in /run/secrets, where the file's secrets are.
       automountServiceAccountToken: false,
-      ...podSettings(context, service, spec),
+      ...fields,
       ...(Object.keys(nodeSelector).length > 0 ? { nodeSelector } : {}),
-      containers: [container],
+      ...(isSidecar ? { initContainers: [{ ...containers[0], restartPolicy: "Always" }] } : {}),
+      containers: containers.slice(isSidecar ? 1 : 0),
       ...fieldIfSet("volumes", volumes.volumes),
     },
   };
+  const workload = (apiVersion: string, kind: string, own: Fields): Workload => ({
+    object: { apiVersion, kind, metadata, spec: { ...own, template } },
+    words: words.join("\n"),
+  });
+  const replicas = spec.deploy?.replicas ?? spec.scale ?? 1;
   if (isJob) {
-    const tries = Number(
-      /^on-failure:(\d+)$/.exec(spec.restart ?? "")?.[1] ?? (spec.restart?.startsWith("on-failure") ? 6 : 0),
-    );
-    return { apiVersion: "batch/v1", kind: "Job", metadata, spec: { backoffLimit: tries, template } };
+    const tries = /^on-failure(?::(\d+))?$/.exec(spec.restart ?? "");
+    const copies = replicas === 1 ? {} : { completions: replicas, parallelism: replicas };
+    return workload("batch/v1", "Job", { backoffLimit: tries === null ? 0 : Number(tries[1] ?? 6), ...copies });
   }
   const selector = { matchLabels: labels };
-  if (spec.deploy?.mode === "global")
-    return { apiVersion: "apps/v1", kind: "DaemonSet", metadata, spec: { selector, template } };
-  // Two at once would write to one volume, or want one port of the machine.
-  const isSingle = volumes.isSingle || spec.ports?.some(({ mode }) => mode === "host") || spec.network_mode === "host";
-  return {
-    apiVersion: "apps/v1",
-    kind: "Deployment",
-    metadata,
-    spec: {
-      replicas: spec.deploy?.replicas ?? spec.scale ?? 1,
-      selector,
-      ...(isSingle ? { strategy: { type: "Recreate" } } : {}),
-      template,
-    },
-  };
+  if (spec.deploy?.mode === "global") return workload("apps/v1", "DaemonSet", { selector });
+  // Two pods at once would write to one volume, or need the same port of the host.
+  const isExclusive = volumes.isSingle || onHost.length > 0 || spec.network_mode === "host";
+  // Compose stops a container before it starts its replacement, whether or not that becomes healthy.
+  const order = spec.deploy?.update_config?.order ?? (replicas > 1 ? "start-first" : "stop-first");
+  if (isExclusive && spec.deploy?.update_config?.order === "start-first")
+    context.note(
+      `services.${service}.deploy.update_config: the old pod stops first, because it has a volume or a host port`,
+    );
+  const strategy = isExclusive || order === "stop-first" ? { strategy: { type: "Recreate" } } : {};
+  return workload("apps/v1", "Deployment", { replicas, selector, ...strategy });
+}
+
+/** The conditions of other workloads, by their names. */
+function dependenciesOf(context: Context, owner: string, members: readonly [string, ServiceSpec][]) {
+  const { specs, names, reject, note } = context;
+  const needs = new Map<string | undefined, string>();
+  for (const [member, { depends_on: all = {} }] of members)
+    for (const [other, { condition }] of Object.entries(all).filter(([name]) => specs.has(name))) {
+      const theirs = ownerOf(specs, other);
+      const where = `services.${member}.depends_on.${other}`;
+      if (condition === "service_completed_successfully" && membersOf(specs, theirs).length > 1)
+        reject(
+          `${where}: a service that shares a network cannot be waited for until it completes. Give it its own network`,
+        );
+      else if (theirs === owner && other !== owner && condition === "service_healthy")
+        note(`${where}: both run in the pod of ${owner}, so they start together`);
+      const isStricter = condition !== "service_started" || !needs.has(names.get(theirs));
+      if (theirs !== owner && isStricter) needs.set(names.get(theirs), condition);
+    }
+  return needs;
+}
+
+/** What happens when a container of a Deployment or a DaemonSet exits. */
+function exitPolicy(context: Context, service: string, spec: ServiceSpec): Pick<ContainerSettings, "staysExited"> {
+  const policy =
+    spec.deploy?.restart_policy === undefined ? spec.restart : (spec.deploy.restart_policy.condition ?? "any");
+  const where = `services.${service}.restart`;
+  if (runsToCompletion(context, service, spec)) return { staysExited: "always" };
+  if (spec.deploy?.mode === "global" || (policy && !policy.startsWith("on-failure"))) return {};
+  if (!policy)
+    context.note(`${where} is not set: unlike with Compose, the service is restarted if it fails or the node reboots`);
+  else if (policy.includes(":"))
+    context.note(`${where}: the service is restarted after every failure, without a limit`);
+  return { staysExited: "on-success" };
 }
 
 /** Docker's labels may have any name; those that an annotation cannot have are nobody's here. */
@@ -86,7 +159,7 @@ function textsOf(labels: Readonly<Record<string, string | null>> | undefined): R
 }
 
 /** True if another service waits for it to complete, or if it specifies that it is never restarted. */
-export function runsToCompletion({ specs }: Context, service: string, { restart, deploy }: ServiceSpec): boolean {
+function runsToCompletion({ specs }: Context, service: string, { restart, deploy }: ServiceSpec): boolean {
   if (deploy?.mode?.endsWith("-job") === true || deploy?.restart_policy?.condition === "none") return true;
   if (restart === "no" || restart === "false") return true;
   return [...specs.values()].some(
@@ -107,49 +180,4 @@ function placement({ note }: Context, service: string, { deploy }: ServiceSpec):
       );
   }
   return selector;
-}
-
-function podSettings({ note }: Context, service: string, spec: ServiceSpec): Fields {
-  const { network_mode: mode, extra_hosts: hosts = {}, dns, dns_search: search } = spec;
-  if (mode !== undefined && !["host", "bridge", "default"].includes(mode))
-    note(
-      `services.${service}.network_mode: ${mode} is not supported and is ignored: ${mode.startsWith("service:") ? "put both containers into one Deployment" : "every pod uses the cluster network"}`,
-    );
-  const aliases = Object.entries(hosts).flatMap(([name, ip]) => {
-    if (ip !== null && /^[\d.]+$|:/.test(ip)) return [{ ip, hostnames: [name] }];
-    note(
-      `services.${service}.extra_hosts: ${name} is ignored because ${ip} is not an IP address: specify the host's IP address`,
-    );
-    return [];
-  });
-  const sysctls = Object.entries(spec.sysctls ?? {}).map(([name, value]) => ({ name, value: value ?? "" }));
-  const groups = (spec.group_add ?? []).filter((group) => /^\d+$/.test(group)).map(Number);
-  const security = { ...fieldIfSet("sysctls", sysctls), ...fieldIfSet("supplementalGroups", groups) };
-  const hostname =
-    spec.hostname === undefined ? undefined : spec.hostname.split(".")[0]?.toLowerCase().replaceAll("_", "-");
-  return {
-    ...fieldIfSet("hostname", hostname),
-    ...fieldIfSet("hostAliases", aliases),
-    ...(dns === undefined && search === undefined
-      ? {}
-      : { dnsConfig: { ...fieldIfSet("nameservers", dns), ...fieldIfSet("searches", search) } }),
-    ...(mode === "host" ? { hostNetwork: true, dnsPolicy: "ClusterFirstWithHostNet" } : {}),
-    ...(spec.pid === "host" ? { hostPID: true } : {}),
-    ...(spec.ipc === "host" ? { hostIPC: true } : {}),
-    ...(spec.init === true ? { shareProcessNamespace: true } : {}),
-    ...fieldIfSet(
-      "terminationGracePeriodSeconds",
-      seconds(spec.stop_grace_period, `services.${service}.stop_grace_period`),
-    ),
-    ...(Object.keys(security).length > 0 ? { securityContext: security } : {}),
-  };
-}
-
-/**
- * The text in which a service may refer to another service's port. The image is excluded, because its tag would look
- * like a port.
- */
-export function searchableTextOf(object: ComposedObject): string {
-  const pod = isRecord(object.spec) && isRecord(object.spec.template) ? object.spec.template.spec : undefined;
-  return isRecord(pod) ? JSON.stringify(pod.containers, (key, value) => (key === "image" ? undefined : value)) : "";
 }

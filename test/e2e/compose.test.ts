@@ -70,7 +70,7 @@ test("files are laid over each other, variables come as they were written, and a
   expect(variables.filter((one) => one.startsWith("APP_"))).toEqual([]);
   expect(await podsOf("-n layers")).not.toContain("tools");
   const out = await operator.run(`${applying.layers} --profile tools`, inProject("layers"));
-  expect(changesIn(out).join()).toMatch(/^([\w.]+\/tools(-published)? created,?){3}$/);
+  expect(changesIn(out).join()).toMatch(/^([\w.]+\/tools(-published|-networks)? created,?){4}$/);
   await operator.until(page(8085), "HOSTNAME=tools-");
 });
 
@@ -86,12 +86,12 @@ test("what changed changes, and nothing else: a file, a variable, an image that 
   const others = () => podsOf("-A -l 'app.kubernetes.io/name in (db,migrate,front,my-api,tools)'");
   const before = await others();
   const site = await operator.run(`sed -i s/first/second/ nginx.conf; ${applying.site}`, inProject("site"));
-  expect(changesIn(site)).toEqual([
-    expect.stringMatching(/^configmap.* configured$/),
-    "deployment.apps/web configured",
-  ]);
+  expect(changesIn(site)).toEqual(["deployment.apps/web configured"]);
   const layers = await operator.run(`GREETING=night ${applying.layers} --profile tools`, inProject("layers"));
-  expect(changesIn(layers)).toEqual(["deployment.apps/app configured"]);
+  expect(changesIn(layers)).toEqual([
+    expect.stringMatching(/^secret\/app-env-\w+ created$/),
+    "deployment.apps/app configured",
+  ]);
   await operator.run(`WORD=two ${applying.built}`, inProject("built"));
   await operator.until(page(8081, "edition"), "second");
   await operator.until(page(8084), "GREETING=night");
@@ -131,7 +131,10 @@ test("data under an image's VOLUME starts with the image's files, survives a cha
   const applyStep = (step: number) => `STEP=${step} wherry apply -f compose.yaml`;
   await operator.run(`docker build --quiet --tag stateful:1 . && ${applyStep(1)}`, { cwd });
   await operator.until("wherry logs deployment/data", /^image 1\n$/);
-  expect(await operator.try(applyStep(2), { cwd })).toMatchObject({ code: 0, stderr: "" });
+  expect(await operator.try(applyStep(2), { cwd })).toMatchObject({
+    code: 0,
+    stderr: expect.not.stringContaining("no longer"),
+  });
   await operator.until("wherry logs deployment/data", /^image 1 2\n$/);
   await operator.run("wherry delete -f compose.yaml --volumes", { cwd });
   await operator.until("docker volume ls --quiet --filter name=stateful", /^$/);

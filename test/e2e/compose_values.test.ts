@@ -39,10 +39,15 @@ const Config = z.object({
   name: z.string(),
   services: z.object({ app: z.object({ environment: z.record(z.string(), z.string().nullable()).default({}) }) }),
 });
+const Variable = z.object({
+  name: z.string(),
+  value: z.string().optional(),
+  valueFrom: z.object({ secretKeyRef: z.object({ key: z.string() }) }).optional(),
+});
 const Pod = z.object({
   template: z.object({
     spec: z.object({
-      containers: z.tuple([z.object({ env: z.array(z.object({ name: z.string(), value: z.string() })).default([]) })]),
+      containers: z.tuple([z.object({ env: z.array(Variable).default([]) })]),
     }),
   }),
 });
@@ -70,7 +75,10 @@ async function byWherry(given: Files): Promise<Outcome> {
     const project = await readProject([source], { environment: shell, profiles: [], files });
     const { objects, project: name } = await composedObjects(project, { files, directories: folders });
     const [{ env }] = Pod.parse(objects.find(({ kind }) => kind === "Deployment")?.spec).template.spec.containers;
-    return { name, environment: Object.fromEntries(env.map((each) => [each.name, unescaped(each.value)])) };
+    const data = z.record(z.string(), z.string()).parse(objects.find(({ kind }) => kind === "Secret")?.data ?? {});
+    const textOf = ({ value = "", valueFrom }: z.infer<typeof Variable>) =>
+      valueFrom ? Buffer.from(data[valueFrom.secretKeyRef.key] ?? "", "base64").toString() : unescaped(value);
+    return { name, environment: Object.fromEntries(env.map((each) => [each.name, textOf(each)])) };
   } catch (error) {
     if (error instanceof ComposeError) return "rejected";
     throw error;

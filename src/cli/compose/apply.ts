@@ -1,31 +1,37 @@
-import { dependsOnAnnotation, projectLabel } from "../../compose/context.ts";
+import { dependsOnAnnotation, environmentLabel, projectLabel } from "../../compose/context.ts";
 import type { Composed } from "../../compose/objects.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
+import { dnsAliasesOf } from "../../kinds/core/service/annotations.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { ingressKind } from "../../kinds/networking/ingress.ts";
+import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { resourcePath } from "../client/api_connection.ts";
 import { type AnyObject, findObject, readAnyList, readList, shortName } from "../client/object.ts";
-import { waitForDeletion, waitForObject } from "../client/wait_for_object.ts";
+import { waitForObject } from "../client/wait_for_object.ts";
 import { readLines } from "../client/watch.ts";
 import { ExitError, UsageError } from "../errors.ts";
 import type { DryRun } from "../flags.ts";
 import type { PushResult } from "../images/push_image.ts";
-import { deleteObject } from "../objects/delete.ts";
 import type { Manifest } from "../objects/manifests.ts";
 import { podSpecOf } from "../objects/pod_owner.ts";
 import type { SelectedObject } from "../objects/selection.ts";
 import { buildImages } from "./build.ts";
 import type { ComposeOptions } from "./files.ts";
 import { isUsedImageVolume, withStrategyKept } from "./image_volumes.ts";
+import { awaitOutcome, isCompleted, isWorkload, reportOutcomes, workloadOutcome } from "./outcome.ts";
+import { checkImageVolumes, removeAndWait, removeSuperseded, removeUnused } from "./superseded.ts";
 
 /** The extra steps of `apply` for a Compose file. Does nothing if all files are ordinary manifests. */
 export class ComposeApply {
@@ -37,6 +43,7 @@ export class ComposeApply {
   /** Maps each skipped service to the failed Job that it depends on. */
   readonly #failed = new Map<string, string>();
   #composed: Composed | undefined;
+  #manifests: readonly Manifest[] = [];
   #isLate = false;
 
   constructor(
@@ -60,7 +67,13 @@ export class ComposeApply {
     // Other files want a cluster, whatever is done with them.
     if (composed === undefined) return void (await this.#cli.session());
     for (const note of composed.notes) await this.#cli.warn(`note: ${note}`);
-    if (this.#dryRun !== "client") await checkOwners(this.#cli, manifests, composed.project);
+    this.#manifests = manifests.filter((manifest) => this.has(manifest));
+    if (this.#dryRun !== "client") {
+      await checkNamespace(this.#cli, manifests);
+      await checkOwners(this.#cli, manifests, composed.project);
+      await checkImageVolumes(this.#cli, this.#manifests, composed.project);
+      await warnAboutSharedNames(this.#cli, this.#manifests, composed.project);
+    }
     if (this.#dryRun !== "none") return;
     if (this.#builds) this.#built = await buildImages(this.#cli, composed.builds);
     else
@@ -81,7 +94,7 @@ export class ComposeApply {
     if (!this.has(manifest) || this.#dryRun !== "none") return applyOne(manifest);
     const wanted = await withStrategyKept(this.#cli, manifest);
     const apply = () => applyOne(wanted);
-    const needs = await waitForDependencies(this.#cli, manifest, this.#failed);
+    const needs = await waitForDependencies(this.#cli, manifest, this.#manifests, this.#failed);
     if (needs === "late") this.#isLate = true;
     else if (needs !== "met") {
       this.#failed.set(manifest.name, needs.failed);
@@ -89,21 +102,35 @@ export class ComposeApply {
         `${manifest.name} was not applied because ${needs.failed} failed. For details, run: wherry why ${needs.failed} -n ${manifest.namespace}`,
       );
     }
-    const built = this.#built.get(podSpecOf(manifest.object)?.containers[0]?.image ?? "");
-    const isStale = built !== undefined && (built.isNew || (await hasOtherImage(this.#cli, manifest, built.id)));
+    const { containers = [], initContainers = [] } = podSpecOf(manifest.object) ?? {};
+    let isStale = false;
+    for (const { name, image = "" } of [...initContainers, ...containers]) {
+      const built = this.#built.get(image);
+      isStale ||= built !== undefined && (built.isNew || (await hasOtherImage(this.#cli, manifest, name, built.id)));
+    }
+    await removeSuperseded(this.#cli, manifest);
     await removeStaleJob(this.#cli, manifest, isStale);
     const applied = await apply().catch(async (error: unknown) => {
       if (await removeImmutableJob(this.#cli, manifest, error)) return apply();
       throw error;
     });
     if (applied.word !== "created" && isStale) await restart(this.#cli, manifest);
+    else if (
+      applied.word === "unchanged" &&
+      manifest.kind === deploymentKind &&
+      (await isCompleted(this.#cli, manifest))
+    )
+      await this.#cli.warn(
+        `note: ${manifest.name} has completed and is not run again. To run it, use: wherry rollout restart deployment/${manifest.name} -n ${manifest.namespace}`,
+      );
     return applied;
   }
 
   async end(manifests: readonly Manifest[]): Promise<void> {
-    if (this.#composed !== undefined && this.#dryRun === "none")
-      await warnAboutOrphans(this.#cli, manifests, this.#composed);
-    if (this.#isLate) throw new ExitError(1);
+    if (this.#composed === undefined || this.#dryRun !== "none") return;
+    await removeUnused(this.#cli, manifests, this.#composed.project);
+    await warnAboutOrphans(this.#cli, manifests, this.#composed);
+    if (!(await reportOutcomes(this.#cli, this.#manifests)) || this.#isLate) throw new ExitError(1);
   }
 }
 
@@ -111,7 +138,12 @@ export class ComposeApply {
  * Whether a pod runs another image than `id`. If the build ran in a node's own Docker, only the pods still record the
  * previous image.
  */
-async function hasOtherImage(cli: Cli, { namespace, object }: Manifest, id: string): Promise<boolean> {
+async function hasOtherImage(
+  cli: Cli,
+  { namespace, object }: Manifest,
+  container: string,
+  id: string,
+): Promise<boolean> {
   const { api } = await cli.session();
   const labelSelector = Object.entries(object.metadata?.labels ?? {})
     .map((pair) => pair.join("="))
@@ -119,7 +151,8 @@ async function hasOtherImage(cli: Cli, { namespace, object }: Manifest, id: stri
   const pods = await readList(api, podKind, namespace, { labelSelector });
   return pods
     .filter(({ metadata }) => metadata.deletionTimestamp === undefined)
-    .some(({ status }) => status.containerStatuses?.some(({ imageID }) => imageID && !imageID.endsWith(id)));
+    .flatMap(({ status }) => [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])])
+    .some(({ name, imageID }) => name === container && imageID && !imageID.endsWith(id));
 }
 
 /** Restarts the pods after a rebuild. The image name is unchanged, so applying the object does not restart them. */
@@ -136,6 +169,33 @@ async function restart(cli: Cli, { kind, namespace, name }: Manifest): Promise<v
 }
 
 const labelOf = (object: AnyObject | undefined) => object?.metadata?.labels?.[projectLabel];
+
+async function checkNamespace(cli: Cli, manifests: readonly Manifest[]): Promise<void> {
+  const { api, namespace } = await cli.session();
+  if (namespace === "default" || manifests.some(({ kind, name }) => kind === namespaceKind && name === namespace))
+    return;
+  // A user may have rights in a namespace without the right to read it.
+  const isMissing = await api
+    .json({ method: "GET", path: resourcePath(namespaceKind, undefined, namespace) })
+    .then(() => false, isNotFound);
+  if (isMissing)
+    throw new Error(
+      `the namespace ${namespace} does not exist, so nothing was changed. Create it with: wherry create namespace ${namespace}`,
+    );
+}
+
+/** DNS names are shared by all projects in a namespace. */
+async function warnAboutSharedNames(cli: Cli, manifests: readonly Manifest[], project: string): Promise<void> {
+  const { api, namespace } = await cli.session();
+  const namesOf = ({ metadata }: AnyObject) => [metadata?.name, ...dnsAliasesOf({ metadata: metadata ?? {} })];
+  const ours = new Set(manifests.flatMap(({ kind, object }) => (kind === serviceKind ? namesOf(object) : [])));
+  const { items } = await readAnyList(api, serviceKind, namespace, { labelSelector: `${projectLabel}!=${project}` });
+  for (const other of items.filter((service) => labelOf(service) !== project))
+    for (const name of namesOf(other).filter((one) => ours.has(one)))
+      await cli.warn(
+        `note: the name ${name} also resolves to the Service ${other.metadata?.name}, which is not part of the project. Apply the project in a separate namespace`,
+      );
+}
 
 /**
  * Compose gives each project its own network, but here projects can share a namespace. Rejects before anything is
@@ -172,6 +232,7 @@ const [dependencyTimeoutMs, hintDelayMs] = [5 * 60_000, 20_000];
 async function waitForDependencies(
   cli: Cli,
   { object, namespace }: Manifest,
+  all: readonly Manifest[],
   leftOut: ReadonlyMap<string, string>,
 ): Promise<"met" | "late" | { readonly failed: string }> {
   const text = object.metadata?.annotations?.[dependsOnAnnotation];
@@ -182,22 +243,36 @@ async function waitForDependencies(
     let failed = leftOut.get(name);
     if (failed !== undefined) return { failed };
     const isEnd = condition === "service_completed_successfully";
-    if (!isEnd && condition !== "service_healthy") continue;
-    const kind = isEnd ? jobKind : deploymentKind;
+    const needed = all.find((one) => one.name === name && isWorkload(one));
+    if (needed === undefined) continue;
+    const { kind } = needed;
     let isAnnounced = false;
     const hint = cli.env.clock.schedule(hintDelayMs, () => {
-      if (isAnnounced) void cli.warn(`still waiting for ${name}. For details, run: wherry why ${name} -n ${namespace}`);
+      void cli.warn(`still waiting for ${name}. For details, run: wherry why ${name} -n ${namespace}`);
     });
-    const isMet = await waitForObject(cli, { kind, namespace, name }, dependencyTimeoutMs, async (present) => {
+    const untilMs = cli.env.clock.monotonicMs() + dependencyTimeoutMs;
+    const start = await awaitOutcome(cli, () => workloadOutcome(cli, needed), untilMs);
+    if (typeof start !== "string") {
+      hint.cancel();
+      await cli.warn(`error: ${name}: ${start.problem}`);
+      return { failed: name };
+    }
+    const leftMs = Math.max(1000, untilMs - cli.env.clock.monotonicMs());
+    const isMet = await waitForObject(cli, { kind, namespace, name }, leftMs, async (present) => {
       const status = isRecord(present?.status) ? present.status : {};
-      // A Job or a DaemonSet in its place is not waited for.
-      if (present === undefined) return true;
-      if (isEnd && hasFailed(present)) failed = name;
+      // A dependency that shares a pod with a later service does not exist yet.
+      if (present === undefined || condition === "service_started") return true;
+      if (hasFailed(present)) failed = name;
       if (failed !== undefined) return true;
       // Pods of the version before do not count.
       const isSeen = status.observedGeneration === present.metadata?.generation;
-      const ready = Math.min(Number(status.availableReplicas ?? 0), Number(status.updatedReplicas ?? 0));
-      if (isEnd ? Number(status.succeeded ?? 0) > 0 : isSeen && ready > 0) return true;
+      const { availableReplicas, numberAvailable, updatedReplicas, updatedNumberScheduled } = status;
+      const ready = Math.min(
+        Number(availableReplicas ?? numberAvailable ?? 0),
+        Number(updatedReplicas ?? updatedNumberScheduled ?? 0),
+      );
+      const isJobMet = Number(status.succeeded ?? 0) > 0 || (!isEnd && Number(status.ready ?? 0) > 0);
+      if (kind === jobKind ? isJobMet : isSeen && ready > 0) return true;
       if (!isAnnounced) await cli.warn(`waiting for ${name}, which ${object.metadata?.name} depends on`);
       isAnnounced = true;
       return false;
@@ -227,12 +302,7 @@ async function removeStaleJob(cli: Cli, manifest: Manifest, isStale: boolean): P
   if (kind !== jobKind) return;
   const { api } = await cli.session();
   const present = await findObject(api, resourcePath(kind, namespace, name));
-  if (present !== undefined && (isStale || hasFailed(present))) await removeJob(cli, manifest);
-}
-
-async function removeJob(cli: Cli, manifest: Manifest): Promise<void> {
-  const uid = await deleteObject(cli, manifest, { grace: -1, cascade: "foreground", dryRun: "none" });
-  await waitForDeletion(cli, manifest, uid, dependencyTimeoutMs);
+  if (present !== undefined && (isStale || hasFailed(present))) await removeAndWait(cli, manifest);
 }
 
 /**
@@ -241,7 +311,7 @@ async function removeJob(cli: Cli, manifest: Manifest): Promise<void> {
 async function removeImmutableJob(cli: Cli, manifest: Manifest, error: unknown): Promise<boolean> {
   if (manifest.kind !== jobKind || labelOf(manifest.object) === undefined) return false;
   if (!(error instanceof Error && error.message.includes("field is immutable"))) return false;
-  await removeJob(cli, manifest);
+  await removeAndWait(cli, manifest);
   return true;
 }
 
@@ -250,7 +320,9 @@ const projectKinds: readonly AnyKind[] = [
   deploymentKind,
   daemonSetKind,
   jobKind,
+  ingressKind,
   serviceKind,
+  networkPolicyKind,
   configMapKind,
   secretKind,
   persistentVolumeClaimKind,
@@ -282,6 +354,7 @@ export async function composeObjectsToDelete(
     ({ kind, name }) => !objects.some((object) => object.kind === kind.kind && object.metadata.name === name),
   );
   const all = [...(await projectObjects(cli, project)), ...ofOthers];
+  if (all.length === 0) await checkOtherNamespaces(cli, project);
   const claims = all.filter((one) => one.kind === persistentVolumeClaimKind && !ofOthers.includes(one));
   if (claims.length === 0 || volumes === true) return all;
   const names = claims.map(({ name }) => name).join(", ");
@@ -297,11 +370,29 @@ export async function composeObjectsToDelete(
   return all.filter((one) => !claims.includes(one));
 }
 
+/** Rejects if the project runs in another namespace, because the user most likely meant that one. */
+async function checkOtherNamespaces(cli: Cli, project: string): Promise<void> {
+  const { api, namespace } = await cli.session();
+  if (cli.flags.namespace !== undefined) return;
+  const pods = await readList(api, podKind, undefined, { labelSelector: `${projectLabel}=${project}` }).catch(() => []);
+  const other = pods.find(({ metadata }) => metadata.namespace !== namespace)?.metadata.namespace;
+  if (other !== undefined)
+    throw new Error(
+      `the project ${project} is not in the namespace ${namespace}, but in ${other}. To delete it, add -n ${other}`,
+    );
+}
+
 /** Warns about objects that were removed from the file. They are not deleted, because they may hold data. */
 async function warnAboutOrphans(cli: Cli, manifests: readonly Manifest[], { project }: Composed): Promise<void> {
   const { namespace } = await cli.session();
   const isLeft = ({ kind, name }: SelectedObject) => !manifests.some((one) => one.kind === kind && one.name === name);
-  const names = (await projectObjects(cli, project, (object) => !isUsedImageVolume(object, manifests)))
+  const names = (
+    await projectObjects(
+      cli,
+      project,
+      (object) => !isUsedImageVolume(object, manifests) && object.metadata?.labels?.[environmentLabel] === undefined,
+    )
+  )
     .filter(isLeft)
     .map(({ kind, name }) => shortName(kind, name));
   if (names.length > 0)

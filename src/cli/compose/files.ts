@@ -17,6 +17,8 @@ import { absolutePath } from "../path.ts";
 /** Options for the commands that support Compose files. */
 export interface ComposeOptions {
   readonly profiles: readonly string[];
+  /** The objects are not applied, so differences from Compose do not matter. */
+  readonly isLenient?: boolean;
   /** Called with the project after it is read. */
   readonly onRead?: (composed: Composed) => void;
 }
@@ -24,7 +26,7 @@ export interface ComposeOptions {
 export async function readComposeObjects(
   cli: Cli,
   sources: readonly { readonly path: string; readonly text: string }[],
-  { profiles, onRead }: ComposeOptions,
+  { profiles, onRead, isLenient }: ComposeOptions,
 ): Promise<readonly AnyObject[]> {
   const { environment, workingDirectory } = cli.env;
   const whole = sources.map(
@@ -49,7 +51,7 @@ export async function readComposeObjects(
       const note = `the project was applied as ${formerName} and keeps that name, although .env names it ${name}`;
       project = { ...project, notes: [note, ...project.notes] };
     }
-    const composed = await composedObjects(project, { files, directories: localDirectories(cli) });
+    const composed = await composedObjects(project, { files, directories: localDirectories(cli) }, { isLenient });
     onRead?.(composed);
     return composed.objects;
   } catch (error) {

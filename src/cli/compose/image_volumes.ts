@@ -16,10 +16,12 @@ export function isUsedImageVolume(claim: AnyObject, manifests: readonly Manifest
   const record = imageVolumeOf(claim);
   if (record === undefined) return false;
   return manifests.some(({ name, object }) => {
-    const container = name === record.service ? podSpecOf(object)?.containers[0] : undefined;
+    const { containers = [], initContainers = [] } = (name === record.service && podSpecOf(object)) || {};
+    const [, service = record.service, path] = /^(?:([^/:]+):)?(.*)$/.exec(record.path) ?? [];
+    const container = [...initContainers, ...containers].find((one) => one.name === service);
     return (
       container !== undefined &&
-      !container.volumeMounts?.some(({ mountPath }) => mountPath.replace(/\/+$/, "") === record.path)
+      !container.volumeMounts?.some(({ mountPath }) => mountPath.replace(/\/+$/, "") === path)
     );
   });
 }

@@ -5,8 +5,8 @@ import { type Answer, wherry } from "../../cluster.test_support.ts";
 const text = `
 name: shop
 services:
-  web: {image: "shop:1", depends_on: {db: {condition: service_healthy}}, logging: {driver: syslog}}
-  db: {image: "db:1", volumes: ["data:/data"]}
+  web: {image: "shop:1", restart: always, depends_on: {db: {condition: service_healthy}}, logging: {driver: syslog}}
+  db: {image: "db:1", restart: always, volumes: ["data:/data"]}
 volumes: {data: }
 `;
 const files = { "/home/me/compose.yaml": text };
@@ -42,7 +42,9 @@ test("apply -f compose.yaml shows ordinary objects without a cluster, and says w
   const { items } = parse(out) as { items: { kind: string; metadata: { name: string } }[] };
   expect(items.map(({ kind, metadata }) => `${kind}/${metadata.name}`)).toEqual([
     "PersistentVolumeClaim/data",
+    "NetworkPolicy/db-networks",
     "Service/db",
+    "NetworkPolicy/web-networks",
     "Service/web",
     "Deployment/db",
     "Deployment/web",
@@ -145,7 +147,7 @@ test("folders of a server stay on it: it is known by what its start is called, a
 test("a compose file may have hundreds of aliases, and one that is laid over it no services", async () => {
   const services = Array.from({ length: 150 }, (_, at) => `  s${at}: *all`).join("\n");
   const many = {
-    "/home/me/a.yaml": `x-env: &env {A: b}\nx-all: &all {image: a, environment: *env, volumes: ["data:/data"]}\nservices:\n${services}\n`,
+    "/home/me/a.yaml": `x-env: &env {A: b}\nx-all: &all {image: a, restart: always, environment: *env, volumes: ["data:/data"]}\nservices:\n${services}\n`,
     "/home/me/b.yaml": "volumes:\n  data:\n",
   };
   const argv = ["apply", "-f", "a.yaml", "-f", "b.yaml", "--dry-run=client", "-o", "yaml"];
@@ -183,4 +185,18 @@ test("a service with image volumes keeps the strategy Recreate when its named vo
   expect(patch?.body).toHaveProperty("spec.template");
   expect(patch?.body).not.toHaveProperty("spec.strategy");
   expect(err).toContain("still exist. To delete them, run: wherry delete persistentvolumeclaim/data -n default");
+});
+
+test("apply reports a missing namespace once, and changes nothing", async () => {
+  const { answer, stored } = cluster();
+  const { code, err } = await wherry(["apply", "-n", "new", "-f", "compose.yaml"], { files, answer });
+  expect([code, err.match(/does not exist/g)?.length, stored.size]).toEqual([1, 1, 0]);
+});
+
+test("delete without -n names the namespace in which the project runs", async () => {
+  const answer: Answer = ({ path }) => ({
+    items: path.startsWith("/api/v1/pods") ? [{ metadata: { name: "db-1", namespace: "shop" } }] : [],
+  });
+  const { code, err } = await wherry(["delete", "-f", "compose.yaml"], { files, answer });
+  expect([code, err]).toEqual([1, expect.stringContaining("To delete it, add -n shop")]);
 });

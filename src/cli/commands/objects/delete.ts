@@ -69,6 +69,7 @@ export function define(cli: Cli) {
       let composed: Composed | undefined;
       const compose: ComposeOptions = {
         profiles: ["*"],
+        isLenient: true,
         onRead: (read) => {
           composed = read;
         },

@@ -1,0 +1,147 @@
+/** Checks what the cluster does with an applied project: whether its ports are free and its pods are accepted. */
+import { projectLabel } from "../../compose/context.ts";
+import { sleep } from "../../env/clock.ts";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
+import { eventKind } from "../../kinds/core/event.ts";
+import { hasCompleted } from "../../kinds/core/pod/compose_settings.ts";
+import { type Pod, podKind } from "../../kinds/core/pod.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isRecord } from "../../lib/record.ts";
+import type { Cli } from "../cli.ts";
+import { resourcePath } from "../client/api_connection.ts";
+import { findObject, readList, readObject } from "../client/object.ts";
+import type { Manifest } from "../objects/manifests.ts";
+import { podSpecOf } from "../objects/pod_owner.ts";
+
+/** "pending": too early to tell. `mayPass` marks a problem that often resolves itself within seconds. */
+export type Outcome = "ok" | "pending" | { readonly problem: string; readonly mayPass?: boolean };
+
+const pollMs = 500;
+const [transientMs, timeoutMs] = [15_000, 60_000];
+const revisionAnnotation = "deployment.kubernetes.io/revision";
+const failedStarts = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName|CreateContainer(Config)?Error)$/;
+
+export const isWorkload = ({ kind }: Pick<Manifest, "kind">) => ["Deployment", "DaemonSet", "Job"].includes(kind.kind);
+
+/** The pods of the workload's current version, or the outcome if there are none to look at. */
+async function currentPods(cli: Cli, manifest: Manifest): Promise<readonly Observed<Pod>[] | Outcome> {
+  const { kind, namespace, name } = manifest;
+  const { api } = await cli.session();
+  const present = await findObject(api, resourcePath(kind, namespace, name));
+  const [spec, status] = [present?.spec, present?.status].map((part) => (isRecord(part) ? part : {}));
+  if (present?.metadata?.uid === undefined || spec?.replicas === 0 || spec?.completions === 0) return "ok";
+  if (spec?.paused === true || status?.succeeded || status?.desiredNumberScheduled === 0) return "ok";
+  const labelSelector = `${projectLabel}=${present.metadata.labels?.[projectLabel]},app.kubernetes.io/name=${name}`;
+  let owner = present.metadata.uid;
+  if (kind === deploymentKind) {
+    if (status?.observedGeneration !== present.metadata.generation) return "pending";
+    const revision = present.metadata.annotations?.[revisionAnnotation];
+    const sets = await readList(api, replicaSetKind, namespace, { labelSelector });
+    const current = sets.find(
+      ({ metadata }) =>
+        metadata.ownerReferences?.[0]?.uid === owner && metadata.annotations?.[revisionAnnotation] === revision,
+    );
+    if (current === undefined || Number(status?.updatedReplicas ?? 0) > current.status.replicas) return "pending";
+    const failure = current.status.conditions?.find(({ type }) => type === "ReplicaFailure");
+    if (failure !== undefined) return { problem: failure.message ?? "its pods cannot be created", mayPass: true };
+    owner = current.metadata.uid;
+  }
+  const pods = (await readList(api, podKind, namespace, { labelSelector })).filter(
+    ({ metadata }) => metadata.ownerReferences?.[0]?.uid === owner && metadata.deletionTimestamp === undefined,
+  );
+  return pods.length === 0 ? "pending" : pods;
+}
+
+const statusesOf = ({ status }: Observed<Pod>) => [
+  ...(status.initContainerStatuses ?? []),
+  ...(status.containerStatuses ?? []),
+];
+
+/** Whether the workload's containers have started, as `docker compose up -d` waits for. */
+export async function workloadOutcome(cli: Cli, manifest: Manifest): Promise<Outcome> {
+  const pods = await currentPods(cli, manifest);
+  if (typeof pods === "string" || "problem" in pods) return pods;
+  const isRejected = ({ status }: Observed<Pod>) => status.message?.startsWith("Pod was rejected") === true;
+  const live = pods.filter((pod) => !isRejected(pod));
+  if (live.length === 0) return { problem: pods.at(-1)?.status.message ?? "" };
+  for (const pod of live) {
+    const unplaced = pod.status.conditions?.find(({ reason }) => reason === "Unschedulable")?.message;
+    if (unplaced !== undefined) return { problem: `its pod cannot be scheduled: ${unplaced}`, mayPass: true };
+    for (const { state, lastState } of statusesOf(pod)) {
+      const { reason = "", message = reason } = state?.waiting ?? {};
+      if (failedStarts.test(reason)) return { problem: message, mayPass: reason.startsWith("Create") };
+      const exit = state?.running ? undefined : (state?.terminated ?? lastState?.terminated);
+      if (/^(StartError|ContainerCannotRun)$/.test(exit?.reason ?? "")) return { problem: exit?.message ?? "" };
+    }
+  }
+  const hasStarted = (pod: Observed<Pod>) =>
+    statusesOf(pod).length > 0 &&
+    statusesOf(pod).every(({ state, lastState }) => !state?.waiting || lastState?.terminated);
+  if (!live.some(hasStarted)) return "pending";
+  const hasHostPorts = podSpecOf(manifest.object)?.containers.some(({ ports }) =>
+    ports?.some(({ hostPort }) => hostPort),
+  );
+  return hasHostPorts ? hostPortOutcome(cli, manifest, live) : "ok";
+}
+
+/** Only the node knows whether a process has a host port, and it reports that in an event. */
+async function hostPortOutcome(cli: Cli, { namespace }: Manifest, pods: readonly Observed<Pod>[]): Promise<Outcome> {
+  const { api } = await cli.session();
+  await sleep(cli.env.clock, 2 * pollMs);
+  const events = await readList(api, eventKind, namespace, { fieldSelector: "reason=HostPortConflict" });
+  const conflict = events.find(({ involvedObject }) =>
+    pods.some(({ metadata }) => metadata.uid === involvedObject.uid),
+  );
+  if (conflict === undefined) return "ok";
+  return { problem: `${conflict.message}. After you free the port, delete the pod ${conflict.involvedObject.name}` };
+}
+
+async function portsOutcome(cli: Cli, { namespace, name }: Manifest): Promise<Outcome> {
+  const { api } = await cli.session();
+  const { spec, status } = await readObject(api, serviceKind, namespace, name);
+  const problem = status.conditions?.find((one) => one.type === "AddressAssigned" && one.status === "False");
+  const ports = spec.ports?.map(({ port }) => port).join(", ");
+  if (problem !== undefined) return { problem: `cannot publish ${ports}: ${problem.message}`, mayPass: true };
+  return status.loadBalancer?.ingress?.length ? "ok" : "pending";
+}
+
+/** Polls until the outcome is known. A problem that may pass is reported only after it has lasted. */
+export async function awaitOutcome(cli: Cli, check: () => Promise<Outcome>, untilMs: number): Promise<Outcome> {
+  const { clock } = cli.env;
+  let problemSinceMs: number | undefined;
+  for (let round = 1; ; round++) {
+    const outcome = await check();
+    const nowMs = clock.monotonicMs();
+    problemSinceMs = typeof outcome === "string" ? undefined : (problemSinceMs ?? nowMs);
+    const mustWait = typeof outcome === "string" ? outcome === "pending" : outcome.mayPass === true;
+    if (!mustWait || nowMs >= untilMs || nowMs - (problemSinceMs ?? nowMs) >= transientMs) return outcome;
+    await sleep(clock, Math.min(round * 100, 2 * pollMs));
+  }
+}
+
+/** Prints what went wrong, and what is still undecided after a minute. Resolves to false if something went wrong. */
+export async function reportOutcomes(cli: Cli, manifests: readonly Manifest[]): Promise<boolean> {
+  const untilMs = cli.env.clock.monotonicMs() + timeoutMs;
+  const isPublished = ({ object }: Manifest) => isRecord(object.spec) && object.spec.type === "LoadBalancer";
+  const watched = manifests.filter((manifest) => isWorkload(manifest) || isPublished(manifest));
+  const outcomes = await Promise.all(
+    watched.map((one) =>
+      awaitOutcome(cli, () => (isWorkload(one) ? workloadOutcome : portsOutcome)(cli, one), untilMs),
+    ),
+  );
+  for (const [at, { name, namespace }] of watched.entries()) {
+    const outcome = outcomes[at] ?? "ok";
+    const hint = `For details, run: wherry why ${name.replace(/-published$/, "")} -n ${namespace}`;
+    if (outcome === "pending") await cli.warn(`note: ${name} has not started yet. ${hint}`);
+    else if (outcome !== "ok") await cli.warn(`error: ${name}: ${outcome.problem.replace(/\.\s*$/, "")}. ${hint}`);
+  }
+  return outcomes.every((outcome) => typeof outcome === "string");
+}
+
+/** Whether the workload has run and exited with 0, so that applying it unchanged starts nothing. */
+export async function isCompleted(cli: Cli, manifest: Manifest): Promise<boolean> {
+  const pods = await currentPods(cli, manifest);
+  return typeof pods !== "string" && !("problem" in pods) && pods.every(hasCompleted);
+}

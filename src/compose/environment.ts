@@ -1,0 +1,107 @@
+/** A service's environment. Values from `.env`, `env_file` and the shell go into a Secret, not into the workload. */
+import { scrypt } from "node:crypto";
+import { ComposeError } from "./compose_error.ts";
+import { type Context, environmentLabel } from "./context.ts";
+import { parseEnvFile, parseRawEnvFile } from "./env_file.ts";
+import { lookUp } from "./interpolation.ts";
+import type { ProjectFiles } from "./project.ts";
+import type { ServiceSpec } from "./service_spec.ts";
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** Kubernetes expands $(NAME), and reads "$$" as "$". Compose's own variables are already substituted. */
+export const literal = (text: string) => text.replaceAll(/\$(?=[$(])/g, () => "$$");
+
+export const hasCredential = ({ project }: Context, text: string) =>
+  project.credentials?.some((value) => text.includes(value)) === true;
+
+/**
+ * A digest that is safe to show to users who cannot read its input. It is slow to compute, so that it is of little use
+ * for guessing a password.
+ */
+export function slowDigest(input: string | Uint8Array, salt: string): Promise<string> {
+  return new Promise((resolve, reject) => {
+    scrypt(input, salt, 5, { N: 2 ** 12 }, (error, digest) =>
+      error ? reject(error) : resolve(digest.toString("hex")),
+    );
+  });
+}
+
+export class Environment {
+  readonly #context: Context;
+  readonly #service: string;
+  readonly #values = new Map<string, { readonly value: string; readonly isSecret: boolean }>();
+  #hiddenCount = 0;
+
+  private constructor(context: Context, service: string) {
+    this.#context = context;
+    this.#service = service;
+  }
+
+  static async read(context: Context, files: ProjectFiles, service: string, spec: ServiceSpec): Promise<Environment> {
+    const { project, note } = context;
+    const own = Object.entries(spec.environment ?? {}).map(
+      ([name, value]) => [name, value ?? lookUp(project.environment, name)] as const,
+    );
+    const outer = { ...Object.fromEntries(own.filter(([, value]) => value !== undefined)), ...project.environment };
+    const unset = (variable: string) => note(`the variable ${variable} is not set, so an empty string is used`);
+    let earlier: Record<string, string> = {};
+    for (const { path, required, format } of spec.env_file ?? []) {
+      const text = await files.readText(path);
+      if (text === undefined && required) throw new ComposeError(`env_file ${path} does not exist`);
+      const parse = format === "raw" ? parseRawEnvFile : parseEnvFile;
+      earlier = { ...earlier, ...parse(text ?? "", path, outer, { earlier, unset }) };
+    }
+    const environment = new Environment(context, service);
+    // A name that has no value in `environment` or in the shell is unset, even if an env_file has it.
+    for (const [name, value] of Object.entries({ ...earlier, ...Object.fromEntries(own) })) {
+      if (value === undefined) continue;
+      const isInFile = typeof spec.environment?.[name] === "string";
+      const isSubstituted = project.substituted?.has(value) || project.substituted?.has(`${name}=${value}`);
+      environment.#values.set(name, { value, isSecret: !isInFile || isSubstituted === true });
+    }
+    return environment;
+  }
+
+  /** The values, which may refer to the ports of other services. */
+  get text(): string {
+    return [...this.#values.values()].map(({ value }) => value).join("\n");
+  }
+
+  /** Keeps `value` in the Secret, and returns the name of the variable that holds it. */
+  hide(value: string): string {
+    const name = `WHERRY_SECRET_${++this.#hiddenCount}`;
+    this.#values.set(name, { value, isSecret: true });
+    return name;
+  }
+
+  /** An argument for the container's spec. One that contains a credential refers to the Secret. */
+  argument(word: string): string {
+    return hasCredential(this.#context, word) ? `$(${this.hide(word)})` : literal(word);
+  }
+
+  /**
+   * Adds the Secret to the project, and returns the container's `env`. The Secret is named after its contents, so a
+   * changed value replaces the pods, and a rollback brings the old values back.
+   */
+  async finish(): Promise<Fields[]> {
+    const { add, labels, names, project } = this.#context;
+    const owner = names.get(this.#service) ?? this.#service;
+    const entries = [...this.#values].map(([name, entry], at) => ({
+      ...entry,
+      name,
+      key: /^[A-Za-z_][\w.-]{0,200}$/.test(name) ? name : `${at}`,
+    }));
+    const secrets = entries.filter(({ isSecret }) => isSecret);
+    const data = Object.fromEntries(secrets.map(({ key, value }) => [key, Buffer.from(value).toString("base64")]));
+    const digest = secrets.length === 0 ? "" : await slowDigest(JSON.stringify(data), `${project.name}/${owner}`);
+    const secretName = `${owner}-env-${digest}`;
+    if (secrets.length > 0) {
+      const metadata = { name: secretName, labels: { ...labels, [environmentLabel]: owner } };
+      add({ apiVersion: "v1", kind: "Secret", metadata, type: "Opaque", data });
+    }
+    return entries.map(({ name, key, value, isSecret }) =>
+      isSecret ? { name, valueFrom: { secretKeyRef: { name: secretName, key } } } : { name, value: literal(value) },
+    );
+  }
+}

@@ -1,0 +1,21 @@
+/** Services with `network_mode: service:NAME` run in the pod of that service. */
+import { ComposeError } from "./compose_error.ts";
+import type { ServiceSpec } from "./service_spec.ts";
+
+type Specs = ReadonlyMap<string, ServiceSpec>;
+
+/** The service whose network, and therefore whose pod, `service` uses. That is usually the service itself. */
+export function ownerOf(specs: Specs, service: string, path: readonly string[] = []): string {
+  const other = /^service:(.*)$/.exec(specs.get(service)?.network_mode ?? "")?.[1];
+  if (other === undefined) return service;
+  const where = `services.${service}.network_mode`;
+  if (!specs.has(other)) throw new ComposeError(`${where}: there is no service ${other}`);
+  if (path.includes(service)) throw new ComposeError(`${where} forms a cycle: ${[...path, service].join(", ")}`);
+  return ownerOf(specs, other, [...path, service]);
+}
+
+/** The services in the pod of `owner`, starting with the owner. */
+export function membersOf(specs: Specs, owner: string): [string, ServiceSpec][] {
+  const all = [...specs].filter(([service]) => ownerOf(specs, service) === owner);
+  return [...all.filter(([service]) => service === owner), ...all.filter(([service]) => service !== owner)];
+}

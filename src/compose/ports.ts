@@ -1,0 +1,45 @@
+/** Decides how each entry of `ports` is published. */
+import type { Context } from "./context.ts";
+import { isCutOff } from "./networks.ts";
+import type { PortSpec, ServiceSpec } from "./service_spec.ts";
+
+export interface Ports {
+  /** Through a LoadBalancer Service. */
+  readonly balanced: readonly PortSpec[];
+  /** Through host ports, on the pod's node only. */
+  readonly onHost: readonly PortSpec[];
+}
+
+export const isLoopback = ({ host_ip: ip = "" }: PortSpec) => ip.startsWith("127.");
+export const hasHostIp = ({ host_ip: ip = "" }: PortSpec) => !["", "0.0.0.0", "::"].includes(ip);
+
+export function portsOf(context: Context, service: string, spec: ServiceSpec): Ports {
+  const { ports = [] } = spec;
+  const note = (text: string) => context.note(`services.${service}.ports: ${text}`);
+  const none = { balanced: [], onHost: [] };
+  if (ports.length === 0) return none;
+  if (spec.network_mode === "host") {
+    note("they are ignored with network_mode: host, as in Docker");
+    return none;
+  }
+  if (isCutOff(context, service, spec)) {
+    note("they are not published, as in Docker, because the service has no network that is not internal");
+    return none;
+  }
+  const wanted = ports.filter((port) => {
+    const { published, target, host_ip: ip = "" } = port;
+    const isIpv6 = hasHostIp(port) && ip.includes(":");
+    if (published === undefined || published === 0)
+      note(`${target} is reachable only from other services. To publish it on the servers, use "${target}:${target}"`);
+    else if (isIpv6) note(`${published} is not published on ${ip}, because only IPv4 addresses are supported`);
+    return Boolean(published) && !isIpv6;
+  });
+  // A port that is listed for both IPv4 and IPv6 is published once.
+  const keyOf = (port: PortSpec) => `${port.protocol} ${port.published} ${hasHostIp(port) ? port.host_ip : ""}`;
+  const unique = [...new Map(wanted.map((port) => [keyOf(port), port])).values()];
+  const onHost = unique.filter((port) => port.mode === "host" || hasHostIp(port));
+  const balanced = unique.filter((port) => !onHost.includes(port));
+  if (balanced.length > 0)
+    note("they are published on the servers' IPv4 addresses, but not on localhost, and hide the client's address");
+  return { balanced, onHost };
+}

@@ -1,0 +1,160 @@
+/** Turns the routing labels of Traefik and caddy-docker-proxy into Ingresses. */
+import { type TlsMode, tlsAnnotation } from "../kinds/networking/tls_annotation.ts";
+import type { ComposedObject, Context } from "./context.ts";
+import { objectName } from "./names.ts";
+import { ownerOf } from "./pod_groups.ts";
+import type { ServiceSpec } from "./service_spec.ts";
+
+type Labels = ReadonlyMap<string, string>;
+
+export interface Route {
+  readonly hosts: readonly string[];
+  readonly path: string;
+  readonly port: number | undefined;
+  readonly tls: TlsMode | undefined;
+  /** Why it cannot become an Ingress. */
+  readonly obstacle: string | undefined;
+}
+
+const isHost = (host: string) =>
+  /^(\*\.)?[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/.test(host) && !/^[\d.]+$/.test(host);
+const listOf = (text = "") => text.split(/[\s,]+/).filter((word) => word !== "");
+
+/** Traefik reads its keys in any case. */
+function labelsOf({ labels, deploy }: ServiceSpec): Labels {
+  return new Map(
+    Object.entries({ ...deploy?.labels, ...labels }).map(([key, value]) => [key.toLowerCase(), value ?? ""]),
+  );
+}
+
+function traefikRoutes(labels: Labels, all: readonly Labels[]): Route[] {
+  if (labels.get("traefik.enable") === "false") return [];
+  const keys = [...labels.keys()];
+  const routers = keys.flatMap((key) => /^traefik\.http\.routers\.([^.]+)\.rule$/.exec(key)?.[1] ?? []);
+  const services = new Set(keys.flatMap((key) => /^traefik\.http\.services\.([^.]+)\./.exec(key)?.[1] ?? []));
+  /** The ingress proxy redirects to HTTPS by itself, and compression changes no behaviour. */
+  const isHarmless = (middleware: string) => {
+    const prefix = `traefik.http.middlewares.${middleware.replace(/@docker$/, "")}.`;
+    const own = all.flatMap((each) => [...each.keys()].filter((key) => key.startsWith(prefix)));
+    return own.length > 0 && own.every((key) => /^(compress|redirectscheme)\b/.test(key.slice(prefix.length)));
+  };
+  const routes = routers.map((router): Route => {
+    const option = (name: string) => labels.get(`traefik.http.routers.${router}.${name}`);
+    const rule = option("rule") ?? "";
+    const [, hostPart = "", path = "/"] =
+      /^\s*(Host\([^()]*\)(?:\s*\|\|\s*Host\([^()]*\))*)\s*$/.exec(rule) ??
+      /^\s*(Host\([^()]*\))\s*&&\s*PathPrefix\([`"](\/[\w./~-]*)[`"]\)\s*$/.exec(rule) ??
+      [];
+    const hosts = [...hostPart.matchAll(/[`"]([^`"]*)[`"]/g)].map(([, host = ""]) => host.toLowerCase());
+    const named = option("service")?.toLowerCase();
+    const backend = (name: string) =>
+      labels.get(`traefik.http.services.${named ?? [...services][0]}.loadbalancer.${name}`);
+    const entryPoints = listOf(option("entrypoints"));
+    const isSecure = option("tls") === "true" || entryPoints.some((name) => /^(websecure|https)$/.test(name));
+    const middleware = listOf(option("middlewares")?.toLowerCase()).find((name) => !isHarmless(name));
+    const entryPoint = entryPoints.find((name) => !/^(web|websecure|https?)$/.test(name));
+    const obstacles = [
+      (hosts.length === 0 || !hosts.every(isHost)) && `the rule of the router ${router} is not supported`,
+      middleware !== undefined && `the middleware ${middleware} is not supported, and it may restrict access`,
+      entryPoint !== undefined && `the entry point ${entryPoint} may not be public`,
+      option("tls.options") !== undefined && "tls.options is not supported, and it may require client certificates",
+      named !== undefined && !services.has(named) && `the Traefik service ${named} is defined elsewhere`,
+      (backend("server.scheme") ?? "http") !== "http" && "the backend does not use plain HTTP",
+    ];
+    const tls = option("tls.certresolver") ? "auto" : isSecure ? "internal" : undefined;
+    const port = Number(backend("server.port")) || undefined;
+    return { hosts, path, port, tls, obstacle: obstacles.find((text) => text !== false) };
+  });
+  const other = keys.find((key) => /^traefik\.(tcp|udp)\.routers\.|^traefik\.(.+\.)?frontend\./.test(key));
+  const isDefault = routes.length === 0 && labels.get("traefik.enable") === "true";
+  if (other === undefined && !isDefault) return routes;
+  const obstacle = other === undefined ? "no router has a rule" : `${other} is not supported`;
+  return [...routes, { hosts: [], path: "/", port: undefined, tls: undefined, obstacle }];
+}
+
+function caddyRoutes(labels: Labels): Route[] {
+  return [...labels].flatMap(([site, addresses]): Route[] => {
+    if (!/^caddy(_\d+)?$/.test(site)) return [];
+    const hosts = listOf(addresses.toLowerCase()).map((address) => address.replace(/^https?:\/\//, ""));
+    const upstream = /^\{\{\s*upstreams(?:\s+http)?(?:\s+(\d+))?\s*\}\}$/.exec(
+      labels.get(`${site}.reverse_proxy`) ?? "",
+    );
+    const issuer = labels.get(`${site}.tls`);
+    const other = [...labels.keys()].find(
+      (key) => key.startsWith(`${site}.`) && !/^(reverse_proxy|encode|tls)$/.test(key.slice(site.length + 1)),
+    );
+    const obstacles = [
+      other !== undefined && `${other} is not supported, and it may restrict access`,
+      (hosts.length === 0 || !hosts.every(isHost)) && `the address of ${site} is not a hostname`,
+      upstream === null && `${site}.reverse_proxy is not {{upstreams PORT}}`,
+    ];
+    const tls = addresses.startsWith("http://") ? undefined : issuer === "internal" ? "internal" : "auto";
+    return [
+      { hosts, path: "/", port: Number(upstream?.[1] ?? 80), tls, obstacle: obstacles.find((text) => text !== false) },
+    ];
+  });
+}
+
+/** The service's routes that become Ingresses. A note reports each of the others. */
+export function routesOf({ specs, names, note }: Context, service: string, spec: ServiceSpec): Route[] {
+  const labels = labelsOf(spec);
+  const all = [...traefikRoutes(labels, [...specs.values()].map(labelsOf)), ...caddyRoutes(labels)];
+  const [proxy] =
+    [...specs].find(([, { ports }]) => ports?.some(({ published }) => published === 80 || published === 443)) ?? [];
+  const declared = new Set([
+    ...(spec.ports ?? []).map(({ target }) => target),
+    ...(spec.expose ?? []).map((text) => Number.parseInt(text, 10)),
+  ]);
+  const usual = /^(.*\/)?(nginx|httpd|caddy|whoami|wordpress|nextcloud)([:@]|$)/.test(spec.image ?? "")
+    ? 80
+    : undefined;
+  const routes = all.map((route) => {
+    const port = route.port ?? (declared.size > 0 ? Math.min(...declared) : usual);
+    const taken =
+      proxy && `the service ${proxy} publishes port 80 or 443, and it cannot see the labels of pods. Remove it`;
+    return { ...route, port, obstacle: route.obstacle ?? taken ?? (port ? undefined : "no port is given") };
+  });
+  // Another route to the same host would bypass the restriction of one that is left out.
+  const blocked = routes.filter(({ obstacle }) => obstacle !== undefined);
+  if (blocked.length === 0) return routes;
+  const name = names.get(ownerOf(specs, service));
+  for (const { hosts, port, tls, obstacle } of blocked)
+    note(
+      `services.${service}.labels: no Ingress is created, because ${obstacle}. To publish the service without these labels' options, run: wherry expose deployment ${name} --name ${name}-http --port ${port ?? "PORT"} --host ${hosts[0] ?? "HOSTNAME"}${tls ? ` --tls ${tls}` : ""}`,
+    );
+  return [];
+}
+
+/** One Ingress for each TLS mode. A host that also has a route with TLS is redirected to that. */
+export function ingressesOf(
+  { labels }: Context,
+  service: string,
+  backend: string,
+  routes: readonly Route[],
+): ComposedObject[] {
+  const entries = routes.flatMap(({ hosts, ...route }) => hosts.map((host) => ({ ...route, host })));
+  const modeOf = (host: string) =>
+    (["auto", "internal"] as const).find((tls) => entries.some((one) => one.host === host && one.tls === tls));
+  const unique = [...new Map(entries.map((entry) => [`${entry.host} ${entry.path}`, entry])).values()];
+  return [...Map.groupBy(unique, ({ host }) => modeOf(host))].map(([tls, own], at) => ({
+    apiVersion: "networking.k8s.io/v1",
+    kind: "Ingress",
+    metadata: {
+      name: `${objectName(service)}-routes${at === 0 ? "" : `-${tls ?? "http"}`}`,
+      labels,
+      ...(tls === undefined ? {} : { annotations: { [tlsAnnotation]: tls } }),
+    },
+    spec: {
+      rules: [...Map.groupBy(own, ({ host }) => host)].map(([host, paths]) => ({
+        host,
+        http: {
+          paths: paths.map(({ path, port }) => ({
+            path,
+            pathType: "Prefix",
+            backend: { service: { name: backend, port: { number: port } } },
+          })),
+        },
+      })),
+    },
+  }));
+}
