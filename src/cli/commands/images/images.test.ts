@@ -210,6 +210,7 @@ test("apply --build builds a compose file's images, brings them to the nodes, an
   const answer: Answer = ({ method, path, body }) => {
     if (path.startsWith("/api/v1/nodes")) return { items: [{ metadata: { name: "n1" }, status: {} }] };
     if (method === "PATCH") return body;
+    if (/\/(jobs|daemonsets)\/web$/.test(path)) return undefined;
     const metadata = { name: "web", labels: { "compose.wherry.io/project": "shop" } };
     return path.endsWith("/deployments/web") ? { metadata } : { metadata, items: [] };
   };
