@@ -45,7 +45,7 @@ test("five projects are applied, and what has no meaning is named", async () => 
   const results = await Promise.all(projects.map((project) => operator.try(applying[project], inProject(project))));
   for (const result of results) expect(result).toMatchObject({ code: 0 });
   expect(results[1]?.stdout).toMatch(/db created\njob.batch\/migrate created\ndeployment.apps\/web created\n$/);
-  expect(results[2]?.stderr).toContain("note: services.my_api.deploy.update_config is not supported and is ignored: ");
+  expect(results[2]?.stderr).toContain("note: services.my_api.deploy.update_config.parallelism is not supported");
 });
 
 test("a site has the folder and the file of this machine", async () => {
