@@ -53,8 +53,8 @@ export interface Reservation {
 
 /** What a plugin is made with. Informers that it asks for are there, with their first list, before the first pod is looked at. */
 export interface PluginHost extends ControlContext {
-  /** Something changed that this plugin refused pods for: those of them that `concerns` holds for are tried again. */
-  retry(concerns?: (pod: ObservedPod) => boolean): void;
+  /** Retries the pods that this plugin rejected and that match `concerns`. `atOnce` skips their backoff. */
+  retry(concerns?: (pod: ObservedPod) => boolean, options?: { readonly atOnce?: boolean }): void;
 }
 
 export type PluginFactory = (host: PluginHost) => SchedulerPlugin;

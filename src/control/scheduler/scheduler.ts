@@ -61,11 +61,11 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
 
   const make = (makePlugin: PluginFactory): SchedulerPlugin => {
     let name = "";
-    const retry = (concerns: (pod: ObservedPod) => boolean = () => true) =>
+    const retry = (concerns: (pod: ObservedPod) => boolean = () => true, { atOnce = false } = {}) =>
       queue.wake((key, refusedBy) => {
         const pod = refusedBy.has(name) ? pods.byKey(key) : undefined;
         return pod !== undefined && concerns(pod);
-      });
+      }, atOnce);
     const plugin = makePlugin({ ...context, retry });
     name = plugin.name;
     return plugin;

@@ -56,7 +56,9 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
     update: (volume, old) => {
       if (isRelocating(old) && !isRelocating(volume)) host.retry(usesClaims);
       const recordOf = ({ metadata }: StoredVolume) => metadata.annotations?.[replicaAnnotation];
-      if (volume.status.phase !== old.status.phase || recordOf(volume) !== recordOf(old)) host.retry(usesClaims);
+      if (volume.status.phase === old.status.phase && recordOf(volume) === recordOf(old)) return;
+      // A pod was rejected at each step of a takeover. The backoff from those attempts would prolong the outage.
+      host.retry(usesClaims, { atOnce: isReplicaUsable(volume) && !isReplicaUsable(old) });
     },
   });
   classes.on({ add: () => host.retry(usesClaims), update: () => host.retry(usesClaims) });
@@ -185,6 +187,11 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
 /** A replicated volume has no node affinity: its record names the node. */
 function whyReplicaIsUnusable(volume: StoredVolume, node: Observed<Node>): string | undefined {
   return isReplicated(volume) ? whyNotMountable(replicaRecordOf(volume), node.metadata.name) : undefined;
+}
+
+function isReplicaUsable(volume: StoredVolume): boolean {
+  const record = replicaRecordOf(volume);
+  return record !== undefined && whyNotMountable(record, record.holder) === undefined;
 }
 
 function reaches(volume: StoredVolume, node: Observed<Node>): boolean {

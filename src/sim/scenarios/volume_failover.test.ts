@@ -242,6 +242,20 @@ test("a store that names a former holder starts no pod until a person chooses", 
     expect([record().epoch, ledger.losses]).toEqual([3, []]);
   }));
 
+test("after a slow switchover, the pod is scheduled without a backoff", () =>
+  run(byHand, async ({ holder, standby, third, cordon, evict, record, until, wait }) => {
+    const clone = standby.pool.clone.bind(standby.pool);
+    spyOn(standby.pool, "clone").mockImplementation(async (...args) => {
+      await wait(1500);
+      return clone(...args);
+    });
+    await cordon(holder, true);
+    await evict();
+    await until("taken over", () => record().holder === standby.name && record().state !== "Promoting");
+    const pod = () => third.client.get(podKind, { namespace: ledgerNamespace, name: "ledger-0" });
+    expect(await until("scheduled", async () => (await pod()).spec.nodeName === standby.name)).toBeLessThan(300);
+  }));
+
 test("a power cut of either node at each step of a drain loses nothing", () =>
   run(byHand, async ({ ledger, nodes, cordon, evict, record, until, wait }) => {
     const named = (name: string | undefined) => nodes.find((node) => node.name === name) as SimulatedNode;
