@@ -14,7 +14,8 @@ import { dockerError, statusOf } from "../errors.ts";
 import { Created, type Summary } from "../responses.ts";
 import { unpackExport } from "./unpack.ts";
 
-const timeoutMs = 60_000;
+/** As long as for a container's start: on a slow host, Docker is busy with the other pods' sandboxes meanwhile. */
+const timeoutMs = 180_000;
 const unpackTimeoutMs = 3_600_000;
 const copyTimeoutMs = 30 * 60_000;
 const maxFileBytes = 4 * 2 ** 20;
@@ -24,7 +25,11 @@ const maxCachedImages = 128;
 export interface DockerAccountsOptions {
   readonly connection: {
     request(method: string, path: string, call: { body: unknown; timeoutMs: number }): Promise<unknown>;
-    stream(method: string, path: string, call: { query?: { path: string }; signal: AbortSignal }): Promise<Readable>;
+    stream(
+      method: string,
+      path: string,
+      call: { query?: { path: string }; signal: AbortSignal; timeoutMs?: number },
+    ): Promise<Readable>;
   };
   readonly clock: Clock;
   readonly clusterUid: string;
@@ -141,7 +146,7 @@ export class DockerAccounts {
   /** "" if the image has no such file. */
   async #file(id: string, path: string, signal: AbortSignal, links = 0): Promise<string> {
     const archive = await this.#options.connection
-      .stream("GET", `/containers/${id}/archive`, { query: { path }, signal })
+      .stream("GET", `/containers/${id}/archive`, { query: { path }, signal, timeoutMs })
       .catch((error: unknown) => {
         if (statusOf(error) === 404 && !/no such container: \w+\s*$/i.test(String(error))) return undefined;
         throw error;
