@@ -1,6 +1,7 @@
 /** Reads the health of all apps and the disk forecast, for `wherry status` and `wherry doctor`. */
 
 import { type ClusterApp, clusterApps } from "../../diagnosis/apps.ts";
+import type { ProbeCache } from "../../diagnosis/closed_ports.ts";
 import type { HealthState } from "../../diagnosis/diagnosis.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { diskForecastFindings } from "../../diagnosis/forecast_findings.ts";
@@ -22,7 +23,7 @@ import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { readList } from "../client/object.ts";
 import { printable } from "../output/table.ts";
-import { findClosedPorts, type ProbeCache, readCertificateChecks } from "../why/route_checks.ts";
+import { findClosedPorts, readCertificateChecks } from "../why/route_checks.ts";
 
 export interface AppsReport {
   readonly apps: readonly ClusterApp[];

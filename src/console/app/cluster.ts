@@ -24,6 +24,7 @@ import type { ApiFailure } from "./api.ts";
 import { useLive, usePolled } from "./hooks.ts";
 import { type App, appsOf, type ClusterObjects } from "./model/apps.ts";
 import { pathOf } from "./model/paths.ts";
+import { useClosedPorts } from "./port_probes.ts";
 
 export interface Cluster {
   readonly objects: ClusterObjects;
@@ -58,7 +59,11 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
   const events = usePolled<List<Observed<Event>>>(selected("events", ingressEventSelector), certificatePollMs);
   const secrets = usePolled<List<Named>>(selected("secrets", tlsSecretSelector), certificatePollMs, metadataList);
   // Without the events, a certificate that has just failed could not be told from one that is being ordered.
+  const hasRoutes = [pods, services, ingresses].every(({ loaded, failure }) => loaded || failure !== undefined);
+  const routes = { pods: pods.items, services: services.items, ingresses: ingresses.items };
+  const closedPorts = useClosedPorts(routes, hasRoutes, nowMs);
   const checks = {
+    closedPorts,
     events: events.value?.items,
     tlsSecrets: events.value && secrets.value && (secrets.value.items ?? []),
   };
@@ -76,14 +81,15 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
   };
   const apps = useMemo(
     () => appsOf(objects, nowMs, checks),
-    [...Object.values(objects), nowMs, events.value, secrets.value],
+    [...Object.values(objects), nowMs, events.value, secrets.value, closedPorts],
   );
   return {
     objects,
     apps,
     checks,
     isChecked:
-      [jobs, cronJobs, services, ingresses].every(({ loaded, failure }) => loaded || failure !== undefined) &&
+      closedPorts !== undefined &&
+      [jobs, cronJobs].every(({ loaded, failure }) => loaded || failure !== undefined) &&
       (!needsCertificates || [events, secrets].every(({ value, failure }) => (value ?? failure) !== undefined)),
     loaded: needed.every(({ loaded, failure }) => loaded || failure !== undefined),
     failure: needed.find(({ failure }) => failure !== undefined)?.failure,

@@ -1,5 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { backupProblem } from "../../../backup/backup_problem.ts";
+import type { ProbeCache } from "../../../diagnosis/closed_ports.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -23,7 +24,6 @@ import { alertsLine } from "../../status/alerts.ts";
 import { appCounts, appStatus, findingLines, readApps, readDiskFindings } from "../../status/apps.ts";
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
 import { readVolumesReport, volumeLines, volumeProblemsOf } from "../../status/volumes.ts";
-import type { ProbeCache } from "../../why/route_checks.ts";
 
 export function define(cli: Cli) {
   return statusCommand(cli, new Map());

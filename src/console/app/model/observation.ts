@@ -9,6 +9,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 import type { App } from "./apps.ts";
 
 export interface RelatedObjects extends Pick<Observation, "tlsSecrets"> {
+  readonly closedPorts?: Observation["closedPorts"] | undefined;
   readonly events: readonly Observed<Event>[];
   /** Of the last days. */
   readonly past: readonly Observed<Event>[];
@@ -36,7 +37,7 @@ export function subjectOf(app: App): Pick<Observation, "subject" | "workload"> {
 
 export function observationOf(
   app: App,
-  { events, past, nodes, claims, volumes, tlsSecrets }: RelatedObjects,
+  { events, past, nodes, claims, volumes, tlsSecrets, closedPorts = [] }: RelatedObjects,
   nowMs: number,
 ): Observation {
   const mounted = new Set(
@@ -58,7 +59,7 @@ export function observationOf(
     storageClasses: [],
     settings: [],
     lastLogLines: [],
-    closedPorts: [],
+    closedPorts: closedPorts.filter(({ namespace }) => namespace === app.namespace),
     usage: [],
   };
 }

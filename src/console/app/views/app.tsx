@@ -66,6 +66,7 @@ export function AppView({ cluster, nowMs, namespace, word, name }: AppViewProps)
     claims: claims.items,
     volumes: volumes.items,
     tlsSecrets: cluster.checks.tlsSecrets,
+    closedPorts: cluster.checks.closedPorts,
   };
   return (
     <>

@@ -65,7 +65,7 @@ export function Home({ cluster, members, nowMs }: HomeProps) {
   // If a list of workloads is missing, apps would seem to have no pods.
   const hasApps = cluster.failure === undefined;
   const findings = [
-    ...(hasApps && cluster.isChecked ? healthFindings(cluster.apps, cluster.objects, nowMs) : []),
+    ...(hasApps ? healthFindings(cluster.apps, cluster.objects, nowMs) : []),
     ...clusterFindings(facts).filter((finding) => !hasApps || !isPodFinding(finding)),
     ...(forecast ? forecastFindings(forecast) : []),
   ].sort((a, b) => severities.indexOf(a.severity) - severities.indexOf(b.severity));

@@ -1,0 +1,50 @@
+/** Finds closed target ports from the browser, in the same way as the CLI. */
+import { useEffect, useState } from "preact/hooks";
+import { type ProbeCache, probeTargetPorts, type Routes } from "../../diagnosis/closed_ports.ts";
+import type { Named, PodPort } from "../../diagnosis/observation.ts";
+import { pathOf } from "./model/paths.ts";
+
+const connectTimeoutMs = 3000;
+/** A closed port refuses the connection at once. */
+const refusalTimeoutMs = 500;
+const errorChannel = 1;
+
+function isPortClosed({ namespace, name }: Named["metadata"], port: number): Promise<boolean> {
+  const path = `${pathOf("v1", "pods", namespace, name)}/portforward?ports=${port}`;
+  const socket = new WebSocket(`wss://${location.host}${path}`, "v4.channel.k8s.io");
+  socket.binaryType = "arraybuffer";
+  return new Promise((resolve) => {
+    let errorText = "";
+    const finish = () => {
+      clearTimeout(timer);
+      socket.close();
+      resolve(errorText.includes("connection refused"));
+    };
+    let timer = setTimeout(finish, connectTimeoutMs);
+    socket.onopen = () => {
+      clearTimeout(timer);
+      timer = setTimeout(finish, refusalTimeoutMs);
+    };
+    socket.onmessage = ({ data }: MessageEvent<ArrayBuffer>) => {
+      const bytes = new Uint8Array(data);
+      if (bytes[0] === errorChannel) errorText += new TextDecoder().decode(bytes.subarray(1));
+    };
+    socket.onclose = finish;
+  });
+}
+
+const cache: ProbeCache = new Map();
+const roundMs = 10_000;
+
+/** Undefined until the first check has finished. Results are cached, so most rounds make no connection. */
+export function useClosedPorts(routes: Routes, isLoaded: boolean, nowMs: number): readonly PodPort[] | undefined {
+  const [closed, setClosed] = useState<readonly PodPort[]>();
+  const round = Math.floor(nowMs / roundMs);
+  useEffect(() => {
+    if (!isLoaded || (document.hidden && closed !== undefined)) return;
+    void probeTargetPorts(routes, { isPortClosed, monotonicMs: () => performance.now(), cache }).then((found) =>
+      setClosed((before) => (JSON.stringify(before) === JSON.stringify(found) ? before : found)),
+    );
+  }, [isLoaded, round, routes.services, routes.ingresses]);
+  return closed;
+}
