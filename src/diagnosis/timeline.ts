@@ -104,7 +104,7 @@ function nodeSteps({ nodes, pods, subject }: Observation): Step[] {
   return concerned.flatMap(({ metadata: { name }, status }) =>
     (status.conditions ?? []).flatMap(({ type, status: value, lastTransitionTime }) => {
       const atMs = timeMs(lastTransitionTime);
-      const bad = type === "Ready" ? value !== "True" : value === "True";
+      const bad = type === "Ready" ? value !== "True" : value === "True" && type !== "IngressReady";
       if (atMs === undefined || !bad) return [];
       return [{ atMs, text: `the node ${name} became ${type === "Ready" ? "not ready" : type}`, count: 1 }];
     }),
