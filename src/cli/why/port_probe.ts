@@ -3,8 +3,12 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
 import { portProtocols } from "../streams/port_stream.ts";
 
-/** A closed port refuses the connection at once, so a port that has not refused it within this time is open. */
-const timeoutMs = 500;
+/**
+ * The node retries a refused connection from a helper process inside the pod, which can take seconds on a busy host.
+ * An open port rarely costs this much, because most servers close a connection that the client has half-closed.
+ */
+const timeoutMs = 3000;
+const [halfClosing] = portProtocols;
 const errors = 1;
 
 /** True if nothing listens on a port of a pod. Connects and disconnects without sending data. */
@@ -17,6 +21,7 @@ export async function isPortClosed(
   const connection = await api.webSocket(path, [["ports", String(port)]], portProtocols);
   const timer = clock.schedule(timeoutMs, () => connection.close(1000));
   try {
+    if (connection.protocol === halfClosing) await connection.send(Uint8Array.of(255, 0)).catch(() => undefined);
     let errorText = "";
     for await (const message of connection.messages)
       if (message[0] === errors) errorText += new TextDecoder().decode(message.subarray(1));

@@ -4,14 +4,13 @@ import { type ProbeCache, probeTargetPorts, type Routes } from "../../diagnosis/
 import type { Named, PodPort } from "../../diagnosis/observation.ts";
 import { pathOf } from "./model/paths.ts";
 
-const connectTimeoutMs = 3000;
-/** A closed port refuses the connection at once. */
-const refusalTimeoutMs = 500;
+/** The node needs a moment to confirm a refusal. Most open ports respond sooner, by closing the connection. */
+const timeoutMs = 3000;
 const errorChannel = 1;
 
 function isPortClosed({ namespace, name }: Named["metadata"], port: number): Promise<boolean> {
   const path = `${pathOf("v1", "pods", namespace, name)}/portforward?ports=${port}`;
-  const socket = new WebSocket(`wss://${location.host}${path}`, "v4.channel.k8s.io");
+  const socket = new WebSocket(`wss://${location.host}${path}`, "v5.channel.k8s.io");
   socket.binaryType = "arraybuffer";
   return new Promise((resolve) => {
     let errorText = "";
@@ -20,11 +19,9 @@ function isPortClosed({ namespace, name }: Named["metadata"], port: number): Pro
       socket.close();
       resolve(errorText.includes("connection refused"));
     };
-    let timer = setTimeout(finish, connectTimeoutMs);
-    socket.onopen = () => {
-      clearTimeout(timer);
-      timer = setTimeout(finish, refusalTimeoutMs);
-    };
+    const timer = setTimeout(finish, timeoutMs);
+    // Half-closes the data channel.
+    socket.onopen = () => socket.send(Uint8Array.of(255, 0));
     socket.onmessage = ({ data }: MessageEvent<ArrayBuffer>) => {
       const bytes = new Uint8Array(data);
       if (bytes[0] === errorChannel) errorText += new TextDecoder().decode(bytes.subarray(1));

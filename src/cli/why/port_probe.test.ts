@@ -1,0 +1,28 @@
+import { expect, test } from "bun:test";
+import type { Clock } from "../../env/clock.ts";
+import type { ApiConnection } from "../client/api_connection.ts";
+import { isPortClosed } from "./port_probe.ts";
+
+const clock: Clock = { now: () => 0, monotonicMs: () => 0, schedule: () => ({ cancel: () => undefined }) };
+
+/** A pod that responds only once the client has half-closed the connection. */
+function probe(errorText: string): Promise<boolean> {
+  const halfClosed = Promise.withResolvers<void>();
+  async function* messages() {
+    await halfClosed.promise;
+    if (errorText !== "") yield Uint8Array.of(1, ...new TextEncoder().encode(errorText));
+  }
+  const send = async (frame: Uint8Array) => {
+    if (frame.join() === "255,0") halfClosed.resolve();
+  };
+  const connection = { protocol: "v5.channel.k8s.io", messages: messages(), send, close: () => undefined };
+  // Sound: the probe uses nothing else.
+  const api = { webSocket: async () => connection } as unknown as ApiConnection;
+  return isPortClosed({ api, clock }, { namespace: "shop", name: "web" }, 80);
+}
+
+test("a probe half-closes its connection, and reports only a refusal as a closed port", async () => {
+  expect(await probe("")).toBe(false);
+  expect(await probe("error forwarding port 80 to pod: timed out")).toBe(false);
+  expect(await probe("error forwarding port 80 to pod: connection refused")).toBe(true);
+});
