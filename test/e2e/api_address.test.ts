@@ -76,7 +76,7 @@ async function failOver(name: string, fault: (host: number) => unknown): Promise
   await eventually("another holder", async () => (await holders()).some((host) => host !== before));
   const movedMs = performance.now() - startedMs;
   await applied;
-  expect(await onlyHolder()).not.toBe(before);
+  await eventually("the former holder to release it", async () => (await onlyHolder()) !== before);
   await eventually("the API", async () => (await wherry(client, "-s", url, "get", "ns", "default")).code === 0);
   console.log(`${name}: the address moved after ${Math.round(movedMs)} ms`);
   // The aim is 2 s. The margin is for a busy host, and is still below the address's lifetime in the kernel.

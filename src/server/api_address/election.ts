@@ -50,7 +50,9 @@ function shouldHold(state: ElectionState): boolean {
   const { rank, servers, unconfirmedMs, conflicts } = state;
   if (!state.isEligible || unconfirmedMs > unconfirmedLimitMs) return false;
   if (!state.isHolding) return state.isOnNetwork && state.silentMs >= takeAfterMs + rank * tickMs;
-  return conflicts === 0 || (unconfirmedMs < doubtMs && conflicts < 2 * (servers - rank));
+  // No two servers have the same limit, so one of them keeps the address, even if an election leaves both in doubt.
+  const byRank = 2 * (servers - 1 - rank);
+  return conflicts <= (unconfirmedMs < doubtMs ? byRank + 2 * servers - 1 : byRank);
 }
 
 /** Repeats a check at a limited rate, without waiting for it, and records when the last successful one began. */
