@@ -13,6 +13,6 @@ export function builtInReplicatedClass(name: string): StorageClass | undefined {
     reclaimPolicy: "Delete",
     volumeBindingMode: "WaitForFirstConsumer",
     allowVolumeExpansion: true,
-    ...(name === failoverClassName ? { parameters: { failoverAfter: "60s" } } : {}),
+    ...(name === failoverClassName ? { parameters: { failoverAfter: "30s" } } : {}),
   };
 }
