@@ -16,7 +16,7 @@ const complete = async (...words: string[]) =>
 describe("completion", () => {
   test("of commands, their subcommands and their flags", async () => {
     expect(await complete("unc")).toEqual(["uncordon"]);
-    expect(await complete("u")).toEqual(["uncordon", "undelete", "uninstall", "up"]);
+    expect(await complete("u")).toEqual(["uncordon", "undelete", "uninstall", "up", "upgrade"]);
     expect(await complete("set", "")).toEqual(["env", "image", "resources", "serviceaccount", "subject"]);
     expect(await complete("get", "--sel")).toEqual(["--selector"]);
     expect(await complete("get", "--name")).toEqual(["--namespace"]);
