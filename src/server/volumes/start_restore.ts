@@ -13,8 +13,10 @@ import {
   encodeClusterPlan,
   readClusterPlan,
 } from "../../volumes/restore/cluster_plan.ts";
+import { completeClusterRestore } from "../../volumes/restore/cluster_restore.ts";
 import type { Target } from "../../volumes/restore/operations.ts";
 import { serveRestore } from "../../volumes/restore/serve.ts";
+import { applyTakeover, planTakeover } from "../../volumes/restore/takeover.ts";
 import type { Trash } from "../../volumes/trash/trash.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Config } from "../process/config.ts";
@@ -53,8 +55,6 @@ export async function resumeClusterRestore(
   const { disk, clock } = env;
   const path = `${dataDir}/${clusterPlanFile}`;
   if (!(await disk.exists(path))) return;
-  const { applyTakeover, planTakeover } = await import("../../volumes/restore/takeover.ts");
-  const { completeClusterRestore } = await import("../../volumes/restore/cluster_restore.ts");
   const log = env.log.with({ area: "restore" });
   const save = (plan: ClusterPlan) => disk.writeFileAtomic(path, encodeClusterPlan(plan), { mode: 0o600 });
   const plan = await readClusterPlan(disk, path);
