@@ -17,7 +17,12 @@ import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { CSIStorageCapacity } from "../../kinds/storage/csi_storage_capacity.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { deletableHostPath } from "../../kinds/storage/local_path.ts";
-import { isReplicated, replicaAnnotation, replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import {
+  isReplicated,
+  type ReplicaRecord,
+  replicaAnnotation,
+  replicaRecordOf,
+} from "../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import type { AgentRegistry } from "./registry.ts";
@@ -156,9 +161,10 @@ function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): 
     return isOurs && old.status.phase !== "Bound" ? undefined : "can only delete unbound volumes on its own disk";
   }
   const [before, after] = [replicaRecordOf(old), replicaRecordOf(volume)];
-  // Any node that has a copy can report a conflict, which only stops pods from starting.
-  const isReport = after?.state === "Conflict" && after.holder === before?.holder && after.standby === before.standby;
-  if (!isOn(agent, old) && !isReport) return "can only change the volumes on its own disk";
+  if (!isOn(agent, old) && !isConflictReport(before, after)) return "can only change the volumes on its own disk";
+  // The leader executes a request without checking who wrote it.
+  if (after?.requested !== undefined && !equalJson(after.requested, before?.requested))
+    return "cannot request a promotion or a move";
   // The holder completes a switchover. Only the leader chooses a standby, which receives the data and may get the pods.
   const isKnown = (node: string | undefined) =>
     node === undefined || node === before?.holder || node === before?.standby;
@@ -174,6 +180,14 @@ function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): 
     return "cannot change the hold on a volume";
   const isSame = equalJson({ ...volume.spec, capacity: null }, { ...old.spec, capacity: null });
   return isSame ? undefined : "can only change the capacity and the metadata of a volume";
+}
+
+/** Any node that has a copy can report a conflict, which only stops pods from starting. */
+function isConflictReport(before: ReplicaRecord | undefined, after: ReplicaRecord | undefined): boolean {
+  if (before === undefined || after?.state !== "Conflict") return false;
+  const protectedPart = ({ epoch, holder, standby, armed, promotion }: ReplicaRecord) =>
+    JSON.stringify([epoch, holder, standby, armed, promotion]);
+  return protectedPart(before) === protectedPart(after);
 }
 
 /** Whether the volume's data is on the node, and no other node can mount it. */

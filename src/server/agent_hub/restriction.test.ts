@@ -1,0 +1,83 @@
+import { describe, expect, test } from "bun:test";
+import type { AdmissionRequest } from "../../api/admission/admission.ts";
+import { agentsGroup } from "../../api/rbac/node_authorizer.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { firstReplicaRecord, replicaAnnotation, replicatedDriver } from "../../kinds/storage/replicated.ts";
+import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
+import { AgentRestriction, type AgentRestrictionOptions } from "./restriction.ts";
+
+const restriction = new AgentRestriction({} as AgentRestrictionOptions);
+const identity = { name: "system:node:worker", groups: ["system:nodes", agentsGroup] };
+
+/** "allowed", or the error's message. */
+async function update(old: object, object: object): Promise<string> {
+  const request = { kind: persistentVolumeKind, operation: "UPDATE", name: "pv", identity, old, object };
+  const result = restriction.validate(request as unknown as AdmissionRequest);
+  expect(result).toBeDefined();
+  return Promise.resolve(result).then(() => "allowed", String);
+}
+
+function replicated(holder: string, changes: object = {}) {
+  const record = { ...firstReplicaRecord(holder, 0), standby: "n2", state: "Protected", armed: true, ...changes };
+  return {
+    metadata: { name: "pv", annotations: { [replicaAnnotation]: JSON.stringify(record) } },
+    spec: { csi: { driver: replicatedDriver, volumeHandle: "pv" } },
+    status: { phase: "Bound" },
+  };
+}
+
+function local(node: string, spec: object = {}, annotations: object = {}) {
+  const nodeSelectorTerms = [{ matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: [node] }] }];
+  return {
+    metadata: { name: "pv", annotations },
+    spec: { local: { path: "/data/pv" }, nodeAffinity: { required: { nodeSelectorTerms } }, ...spec },
+    status: { phase: "Bound" },
+  };
+}
+
+const requests = [
+  { requested: { node: "worker", action: "promote" } },
+  { requested: { node: "n3", action: "switchover" } },
+];
+
+describe("on another node's replicated volume, an agent", () => {
+  const conflict = { state: "Conflict", reason: "the epochs differ", sequence: 2 };
+
+  test("can report a conflict", async () => {
+    expect(await update(replicated("n1"), replicated("n1", conflict))).toBe("allowed");
+  });
+
+  test.each([
+    ...requests,
+    { holder: "worker" },
+    { standby: "worker" },
+    { epoch: 9 },
+    { armed: false },
+    { promotion: { from: "n1", at: "2100-01-01T00:00:00Z", kind: "chosen" } },
+    { state: "Fencing" },
+  ])("cannot add %j to the report", async (change) => {
+    expect(await update(replicated("n1"), replicated("n1", { ...conflict, ...change }))).toContain('agent "worker"');
+  });
+});
+
+describe("on the replicated volume that it holds, an agent", () => {
+  test("can change the state, and keep or clear a request", async () => {
+    const [request] = requests;
+    const old = replicated("worker", request);
+    expect(await update(old, replicated("worker", { ...request, armed: false }))).toBe("allowed");
+    expect(await update(old, replicated("worker", { state: "Behind" }))).toBe("allowed");
+  });
+
+  test.each([...requests, { standby: "n3" }, { holder: "n3" }])("cannot set %j", async (change) => {
+    expect(await update(replicated("worker"), replicated("worker", change))).toContain("cannot");
+  });
+});
+
+test("an agent can resize its local volume, but cannot hold, move or redirect it", async () => {
+  const old = local("worker");
+  expect(await update(old, local("worker", { capacity: { storage: "2Gi" } }))).toBe("allowed");
+  expect(await update(old, local("worker", {}, { [holdAnnotation]: "{}" }))).toContain("cannot change the hold");
+  expect(await update(old, local("n1"))).toContain("can only change the capacity");
+  expect(await update(old, local("worker", { local: { path: "/" } }))).toContain("can only change the capacity");
+  expect(await update(local("n1"), local("worker"))).toContain("on its own disk");
+});
