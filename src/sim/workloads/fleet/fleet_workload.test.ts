@@ -39,11 +39,11 @@ test("the servers of a simulation that is over leave the memory", async () => {
   expect(clocks.filter((clock) => clock.deref() === undefined)).not.toEqual([]);
 });
 
-test("who removes pods by force breaks what was promised, which the checks notice", async () => {
-  // Not in every run does somebody hit a workload that has too few pods.
+test("the checks notice if pods are force-deleted in spite of their budget", async () => {
+  // About every second run of this size removes a pod from a workload that has none to spare.
   let outcome: unknown;
   for (let seed = 1; !(outcome instanceof Violation) && seed <= 20; seed++)
-    outcome = await run(seed, { workloads: 6, minutes: 0.5, forces: true }).catch((error: Error) => error.cause);
+    outcome = await run(seed, { workloads: 18, minutes: 1.5, forces: true }).catch((error: Error) => error.cause);
   expect(outcome).toMatchObject({ kind: "correctness" });
 });
 
