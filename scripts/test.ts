@@ -133,8 +133,8 @@ async function endToEnd(): Promise<void> {
   }
   if (!(await step("build", ["./scripts/build.sh"]))) return;
   const results = new Map<TestFile, Outcome>();
-  const inOrder = async (lane: readonly TestFile[]) => {
-    for (const file of lane) {
+  const drain = async (queue: TestFile[] = []) => {
+    for (let file = queue.shift(); file !== undefined; file = queue.shift()) {
       log(`starting ${file.path}`);
       results.set(file, await runFiles([file]));
     }
@@ -146,7 +146,9 @@ async function endToEnd(): Promise<void> {
     if (path.endsWith("/packages.test.ts")) return "packages";
     return isIsolated ? "isolated" : "host";
   };
-  await Promise.all([...Map.groupBy(filesOf("e2e"), laneOf).values()].map(inOrder));
+  const { host, isolated, packages } = Object.groupBy(filesOf("e2e"), laneOf);
+  // The isolated files take the longest, so the host's lane shares them once it has finished.
+  await Promise.all([drain(host).then(() => drain(isolated)), drain(isolated), drain(packages)]);
   const retriable = [...results].filter(([file, { failed }]) => failed.length > 0 && file.mayRetry);
   for (const [index, [file, { failed }]] of retriable.slice(0, maxRetries).entries()) {
     log(`retry ${index + 1} of at most ${maxRetries}: ${file.path}`);
