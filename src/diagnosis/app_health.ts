@@ -2,6 +2,7 @@
 import type { Job } from "../kinds/batch/job.ts";
 import { podSummary } from "../kinds/core/pod/columns.ts";
 import type { Pod } from "../kinds/core/pod.ts";
+import { servesUnready } from "../kinds/core/service/annotations.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { timeMs } from "../kinds/meta/timestamp.ts";
 import { closedRouteCauses } from "./closed_routes.ts";
@@ -20,7 +21,6 @@ import {
   watchfulMs,
 } from "./pod_view.ts";
 import type { Problem, Reachability } from "./reachability.ts";
-import { servesUnready } from "./routing.ts";
 import { serviceProblems } from "./service_causes.ts";
 
 export interface HealthInput extends Reachability {

@@ -1,5 +1,7 @@
 /** Which Services and Ingresses route to an app. All arguments are of one namespace. */
+
 import type { Pod } from "../kinds/core/pod.ts";
+import { hasAllPorts } from "../kinds/core/service/annotations.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
@@ -57,10 +59,6 @@ export function isRouted(service: Observed<Service>, port: ServicePort, ingresse
 export function expectedPorts(service: Observed<Service>, ingresses: readonly Observed<Ingress>[]): ServicePort[] {
   const { ports = [], type = "ClusterIP" } = service.spec;
   // A Compose service is reachable on every port. The listed ones come from its image, and need not be in use.
-  const isAdvisory = type === "ClusterIP" && service.metadata.annotations?.["wherry.io/all-ports"] === "true";
+  const isAdvisory = type === "ClusterIP" && hasAllPorts(service);
   return ports.filter((port) => !isAdvisory || isRouted(service, port, ingresses));
 }
-
-/** Whether the Service sends traffic to pods that are not ready, as that of a Compose service does. */
-export const servesUnready = ({ metadata }: Observed<Service>) =>
-  metadata.annotations?.["wherry.io/serve-unready"] === "true";

@@ -12,7 +12,7 @@ import { isRecord } from "../../lib/record.ts";
 
 export interface OfflineCacheOptions extends Pick<Env, "disk" | "log"> {
   readonly directory: string;
-  /** Entries are void under another one. It must change when the host restarts, and when the agent joins anew. */
+  /** Entries of another epoch are ignored. It must change when the host restarts, and when the agent rejoins. */
   readonly epoch: string;
 }
 

@@ -1,4 +1,5 @@
 /** A node's side of a move: it serves the data as the source, and stages and verifies it as the target. */
+
 import type { Client } from "../../client/client.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -12,6 +13,7 @@ import { KeyedMutex } from "../../node/csi/keyed_mutex.ts";
 import type { PodFiles } from "../../node/host.ts";
 import type { StorageDirectories } from "../../node/local_path/storage_directories.ts";
 import type { NodeCaller, OperationContext, OperationHandlers } from "../operations/operation.ts";
+import { parentOf } from "../paths.ts";
 import type { Trash } from "../trash/trash.ts";
 import type { Baseline, Bytes, DirectoryCopies } from "./directory_copies.ts";
 import { moveRecordOf } from "./move_record.ts";
@@ -54,7 +56,6 @@ const reportEveryMs = 500;
 const abandonAfterMs = 3_600_000;
 
 const refusal = (message: string) => new StatusError(409, "MoveRefused", message);
-const parentOf = (path: string) => path.slice(0, path.lastIndexOf("/"));
 const stagingOf = (path: string, volumeName: string) => `${parentOf(path)}/${stagingPrefix}${volumeName}`;
 
 export class NodeMoves {

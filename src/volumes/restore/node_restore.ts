@@ -1,4 +1,5 @@
 /** The node's side of a restore: writes a snapshot beside a volume, and then renames it into place. */
+
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
@@ -8,6 +9,7 @@ import { formatBytes } from "../../lib/byte_size.ts";
 import type { StorageDirectories } from "../../node/local_path/storage_directories.ts";
 import type { Restic, ResticRepository } from "../backup/restic.ts";
 import type { OperationContext } from "../operations/operation.ts";
+import { parentOf } from "../paths.ts";
 import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
 import type { Trash } from "../trash/trash.ts";
 import type { RestoreFiles } from "./files.ts";
@@ -39,7 +41,6 @@ interface Stage {
 }
 
 const progressEveryMs = 1000;
-const parentOf = (path: string) => path.slice(0, path.lastIndexOf("/"));
 const refused = (message: string) => new StatusError(409, "RestoreFailed", message);
 
 export class NodeRestore {

@@ -1,4 +1,5 @@
 /** The trash for the Docker volumes behind the VOLUME paths of Compose services (node/image_volumes). */
+
 import type { Disk } from "../../env/disk.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -6,10 +7,10 @@ import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { DockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
 import type { StorageDirectories } from "../../node/local_path/storage_directories.ts";
+import { parentOf } from "../paths.ts";
 import type { Trash } from "./trash.ts";
 
 const storage = "docker-volume";
-const parentOf = (path: string) => path.slice(0, path.lastIndexOf("/"));
 
 interface Options {
   readonly trash: Trash;

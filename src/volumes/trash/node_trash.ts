@@ -1,4 +1,5 @@
 /** The trash of this node. DESIGN.md describes its layout on disk and the order of its writes. */
+
 import { z } from "zod";
 import { type Clock, sleep } from "../../env/clock.ts";
 import type { Disk } from "../../env/disk.ts";
@@ -11,6 +12,7 @@ import { conditionOf, isMet } from "../../node/eviction/pressure.ts";
 import type { Threshold } from "../../node/eviction/thresholds.ts";
 import type { StorageDirectories } from "../../node/local_path/storage_directories.ts";
 import type { DiskStats } from "../../node/metrics/disk_stats.ts";
+import { parentOf } from "../paths.ts";
 import { Expiry } from "./expiry.ts";
 import { type Trash, TrashEntry, type TrashItem, type TrashStorage } from "./trash.ts";
 
@@ -39,7 +41,6 @@ const checkEveryMs = 60_000;
 /** Applies even if eviction is turned off. */
 const lastResort: Threshold = { signal: "nodefs.available", least: { percent: 1 }, graceMs: 0 };
 
-const parentOf = (path: string) => path.slice(0, path.lastIndexOf("/"));
 const nameOf = (path: string) => path.slice(path.lastIndexOf("/") + 1);
 const recordOf = ({ path }: TrashEntry) => `${path}.json`;
 const purgingPathOf = ({ path }: TrashEntry) => `${path}.purging`;

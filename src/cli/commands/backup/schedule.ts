@@ -75,7 +75,7 @@ export function define(cli: Cli) {
         for (const [unit, count] of Object.entries(policy))
           if (count < 0) throw new UsageError(`invalid --keep-${unit} ${count}: it must not be negative`);
         const s3 = isBucket(to) ? await s3AccessOf(cli) : undefined;
-        // Now rather than at three in the morning. A folder is the servers'.
+        // Check a bucket now, before the first backup. A directory is on the servers, so the CLI cannot check it.
         if (isBucket(to)) await (await openDestination(cli, to)).list();
         const encryption = await readEncryptionKey(cli, flags);
         const set = rfc3339(cli.env.clock.now());
