@@ -24,33 +24,58 @@ export interface BenchNode {
 }
 
 /** `installedDocker`: use the installed Docker, even if it cannot share shims. */
-export async function withBothNodes(
+export async function withWherryNode(
   installedDocker: boolean,
-  work: (wherry: BenchNode, kubernetes: BenchNode) => Promise<void>,
+  work: (wherry: BenchNode) => Promise<void>,
 ): Promise<void> {
   const versionOf = async (dockerd: string) => /\d+\.\d+/.exec(await must(dockerd, ["--version"]))?.[0] ?? "";
   const isNewEnough = Number.parseInt(await versionOf("dockerd"), 10) >= 24;
   const dockerFrom = installedDocker || isNewEnough ? undefined : await newerDocker();
-  const bin = await kubernetesBin();
-  const ours = await DockerInNamespace.create(`wbenchw${process.pid.toString(36)}`);
-  const theirs = await DockerInNamespace.create(`wbenchk${process.pid.toString(36)}`);
-  const kubernetes = new KubernetesNode(theirs, bin);
+  const host = await DockerInNamespace.create(`wbenchw${process.pid.toString(36)}`);
   let containerd: Awaited<ReturnType<typeof startContainerd>> | undefined;
   try {
-    for (const host of [ours, theirs]) await installPrograms(host, containerdPrograms);
-    await installPrograms(ours, ["dockerd"], dockerFrom);
-    const [dockerd, wherry] = [join(ours.directory, "bin", "dockerd"), join(ours.directory, "bin", "wherry")];
+    await installPrograms(host, containerdPrograms);
+    await installPrograms(host, ["dockerd"], dockerFrom);
+    const [dockerd, wherry] = [join(host.directory, "bin", "dockerd"), wherryPath(host)];
     copyFileSync(executable, wherry);
-    containerd = await startContainerd(ours);
-    await ours.startEngine([dockerd, "--containerd", containerd.socket]);
-    await ours.importImage(image);
-    await ours.startNode({ program: [wherry] });
-    await kubernetes.start(image);
-    await work(
-      { title: `Wherry on Docker ${await versionOf(dockerd)}`, host: ours },
-      { title: `Kubernetes ${kubernetesVersion} on containerd`, host: theirs },
-    );
+    containerd = await startContainerd(host);
+    await host.startEngine([dockerd, "--containerd", containerd.socket]);
+    await host.importImage(image);
+    await host.startNode({ program: [wherry] });
+    await work({ title: `Wherry on Docker ${await versionOf(dockerd)}`, host });
   } finally {
-    await Promise.all([ours.destroy(() => containerd?.stop()), theirs.destroy(() => kubernetes.stop())]);
+    await host.destroy(() => containerd?.stop());
   }
+}
+
+export async function withBothNodes(
+  installedDocker: boolean,
+  work: (wherry: BenchNode, kubernetes: BenchNode) => Promise<void>,
+): Promise<void> {
+  const bin = await kubernetesBin();
+  await withWherryNode(installedDocker, async (wherry) => {
+    const host = await DockerInNamespace.create(`wbenchk${process.pid.toString(36)}`);
+    const kubernetes = new KubernetesNode(host, bin);
+    try {
+      await installPrograms(host, containerdPrograms);
+      await kubernetes.start(image);
+      await work(wherry, { title: `Kubernetes ${kubernetesVersion} on containerd`, host });
+    } finally {
+      await host.destroy(() => kubernetes.stop());
+    }
+  });
+}
+
+export const wherryPath = (host: DockerInNamespace): string => join(host.directory, "bin", "wherry");
+
+/** Runs a load generator of this directory beside a node, and resolves with the JSON that it prints. */
+export async function runClient(
+  host: DockerInNamespace,
+  script: string,
+  args: readonly string[],
+  timeoutMs: number,
+): Promise<unknown> {
+  const client = [join(import.meta.dirname, script), join(host.directory, "data", "kubeconfig.yaml"), ...args];
+  const command = [`--net=/var/run/netns/${host.name}`, process.execPath, ...client];
+  return JSON.parse(await must("nsenter", command, { timeoutMs }));
 }

@@ -2,25 +2,11 @@
  * Creates pods all at once, and prints a JSON array of the milliseconds until a watch showed each one Ready:
  * `bun start_client.ts KUBECONFIG IMAGE PODS`. It runs in the node's network namespace.
  */
-import { readFileSync } from "node:fs";
-import { parse } from "yaml";
-import { z } from "zod";
-import { Client } from "../../src/client/client.ts";
-import { httpTransport } from "../../src/client/http_transport.ts";
-import { clusterHttpClient } from "../../src/env/real/http/client.ts";
 import { podKind } from "../../src/kinds/core/pod.ts";
+import { clientOf } from "./client.ts";
 
-const Kubeconfig = z.object({
-  clusters: z.tuple([z.object({ cluster: z.object({ server: z.string() }) })]),
-  users: z.tuple([z.object({ user: z.object({ token: z.string() }) })]),
-});
-const [path = "", image = "", count = ""] = process.argv.slice(2);
-const { clusters, users } = Kubeconfig.parse(parse(readFileSync(path, "utf8")));
-const connection = { server: clusters[0].cluster.server, token: users[0].user.token };
-// The namespace contains nothing but the benchmark's own server.
-const client = new Client(
-  httpTransport({ http: clusterHttpClient(), ...connection, tls: { insecureSkipVerify: true } }),
-);
+const [kubeconfig = "", image = "", count = ""] = process.argv.slice(2);
+const client = clientOf(kubeconfig);
 const namespace = "default";
 const pods = Number(count);
 

@@ -1,11 +1,10 @@
 /** Pods that are created all at once, on Wherry and on Kubernetes in turn. */
-import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
-import { eventually, must } from "../../test/e2e/support/command.ts";
+import { eventually } from "../../test/e2e/support/command.ts";
 import type { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
 import { hostCpuSeconds, type Measurement, median, print } from "../stats.ts";
-import { image, withBothNodes } from "./nodes.ts";
+import { image, runClient, withBothNodes } from "./nodes.ts";
 
 export interface PodStartsOptions {
   readonly pods: number;
@@ -25,10 +24,8 @@ const timeoutMs = 300_000;
 const cleanupMs = 2000;
 
 async function startAndDelete(host: DockerInNamespace, pods: number): Promise<Round> {
-  const client = [join(import.meta.dirname, "start_client.ts"), join(host.directory, "data", "kubeconfig.yaml")];
-  const command = [`--net=/var/run/netns/${host.name}`, process.execPath, ...client, image, String(pods)];
   const cpuBefore = hostCpuSeconds();
-  const times = z.array(z.number()).parse(JSON.parse(await must("nsenter", command, { timeoutMs })));
+  const times = z.array(z.number()).parse(await runClient(host, "start_client.ts", [image, String(pods)], timeoutMs));
   const cpuMsPerPod = ((hostCpuSeconds() - cpuBefore) * 1000) / pods;
   await host.kubectl(["delete", "--raw", "/api/v1/namespaces/default/pods"]);
   const areGone = async () => {
