@@ -4,6 +4,7 @@ import { imageOf } from "./container.ts";
 import { type ComposedObject, type Context, type LocalDirectories, projectLabel } from "./context.ts";
 import { parseEnvFile } from "./env_file.ts";
 import { objectName, objectNames } from "./names.ts";
+import { projectNamespace } from "./namespace.ts";
 import { ownerOf } from "./pod_groups.ts";
 import type { Project, ProjectFiles } from "./project.ts";
 import { readService, type ServiceSpec } from "./service_spec.ts";
@@ -13,6 +14,8 @@ import { type Workload, workloadOf } from "./workload.ts";
 
 export interface Composed {
   readonly project: string;
+  /** The namespace that the project gets if it has one of its own. The objects do not name a namespace. */
+  readonly ownNamespace: string;
   /** In the order in which to apply them: a service's dependencies come before it. */
   readonly objects: readonly ComposedObject[];
   /** What has no meaning here, and why; what to know besides. */
@@ -62,6 +65,7 @@ export async function composedObjects(
     );
   return {
     project: objectName(project.name),
+    ownNamespace: projectNamespace(project.name),
     objects: [...beside.values(), ...network, ...workloads.map(([, , { object }]) => object)],
     notes: grouped([...notes]),
     builds: [...specs].flatMap(([service, spec]) =>

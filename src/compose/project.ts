@@ -22,6 +22,10 @@ export interface ProjectOptions {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly profiles: readonly string[];
   readonly files: ProjectFiles;
+  /** `--project-directory`, absolute (default: the directory of the first file). */
+  readonly directory?: string | undefined;
+  /** `--env-file`, absolute. They are read in place of .env, and later ones override earlier ones. */
+  readonly envFiles?: readonly string[] | undefined;
 }
 
 /** All files merged, in the long syntax, without the services of inactive profiles. */
@@ -54,14 +58,20 @@ const parts = ["services", "volumes", "configs", "secrets", "networks"] as const
 export async function readProject(sources: readonly Source[], options: ProjectOptions): Promise<Project> {
   const [first] = sources;
   if (first === undefined) throw new ComposeError("no Compose file was given");
-  const directory = directoryOf(first.path);
-  const dotEnv = await options.files.readText(`${directory}/.env`);
+  const directory = options.directory ?? directoryOf(first.path);
   const notes = new Set<string>();
   const unset = (variable: string) => void notes.add(`the variable ${variable} is not set, so an empty string is used`);
   const rewritten = (where: string, { source, text }: YamlNumber) =>
     void notes.add(`${where}: YAML reads ${source} as the number ${text}; quote it to keep it as written`);
   const shell = withoutUndefined(options.environment);
-  const given = { ...parseEnvFile(dotEnv ?? "", `${directory}/.env`, shell, { unset }), ...shell };
+  const dotEnv: Record<string, string> = {};
+  for (const path of options.envFiles ?? [`${directory}/.env`]) {
+    const text = await options.files.readText(path);
+    if (text === undefined && options.envFiles !== undefined)
+      throw new ComposeError(`the environment file ${path} does not exist`);
+    Object.assign(dotEnv, parseEnvFile(text ?? "", path, shell, { earlier: dotEnv, unset }));
+  }
+  const given = { ...dotEnv, ...shell };
   const nameInFile = await nameIn(sources, { values: given, unset });
   const name = given.COMPOSE_PROJECT_NAME || nameInFile || directory.slice(directory.lastIndexOf("/") + 1);
   const environment: Readonly<Record<string, string>> = { ...given, COMPOSE_PROJECT_NAME: name };

@@ -1,0 +1,26 @@
+import { expect, test } from "bun:test";
+import { objectName } from "./names.ts";
+import { namespaceProject, normalisedProjectName, projectNamespace, projectNamespaceObject } from "./namespace.ts";
+
+test.each([
+  ["shop", "shop"],
+  ["my_app", "my-app"],
+  ["2048", "s2048"],
+  ["default", "compose-default"],
+  ["kube_system", "compose-kube-system"],
+  ["wherry-system", "compose-wherry-system"],
+  [`kube-${"a".repeat(70)}`, `compose-kube-${"a".repeat(50)}`],
+])("the project %s gets the namespace %s, also by the value of its label", (project, namespace) => {
+  expect(projectNamespace(project)).toBe(namespace);
+  expect(projectNamespace(objectName(project))).toBe(namespace);
+});
+
+test("a namespace records its project, so that two projects with one namespace name can be told apart", () => {
+  expect(namespaceProject(projectNamespaceObject("my_app").metadata)).toBe("my_app");
+  expect(namespaceProject(projectNamespaceObject("my-app").metadata)).toBe("my-app");
+  expect(namespaceProject({ labels: { team: "shop" } })).toBeUndefined();
+});
+
+test("a directory's name is normalised as Compose does it", () => {
+  expect(["My.App", "_shop 2", "a_b-c", "é"].map(normalisedProjectName)).toEqual(["myapp", "shop2", "a_b-c", ""]);
+});
