@@ -30,6 +30,9 @@ interface Call {
 
 const accepted = { 101: true, 200: true, 201: true, 204: true, 304: true };
 
+/** The timeout of a create or start, which is slow on an overloaded host. */
+export const slowRequestMs = 180_000;
+
 /** Sends requests to Docker, with timeouts. They reject with dockerode's errors, which ../errors.ts converts. */
 export class DockerConnection {
   readonly #host: string;

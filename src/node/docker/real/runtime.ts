@@ -1,7 +1,6 @@
 /** Implements ContainerRuntime on Docker Engine 20.10 to 29, through dockerode. */
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
-import { Readable } from "node:stream";
 import type { z } from "zod";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
@@ -26,22 +25,17 @@ import {
   type SandboxConfig,
 } from "../../container/runtime.ts";
 import { capabilitiesMissing } from "../capabilities.ts";
-import { dockerError, pullError, statusOf } from "../errors.ts";
-import { pauseArchive, pauseImage } from "../pause_image.ts";
+import { dockerError, statusOf } from "../errors.ts";
 import { containerBody, type DockerLimits, limitsBody, type SandboxNamespaces, sandboxBody } from "../requests.ts";
 import {
   Created,
   DockerEvent,
-  ImageSummaries,
   Info,
   Inspected,
-  InspectedImage,
   inspectedFrom,
   isSandbox,
   observedContainer,
-  observedImage,
   observedSandbox,
-  Progress,
   Summaries,
   type Summary,
 } from "../responses.ts";
@@ -49,11 +43,13 @@ import { runtimeHandlers } from "../runtime_handlers.ts";
 import { confines, seLinuxUnsupportedMessage } from "../selinux.ts";
 import { sharedShimOf, shimGroup, withShimGroup } from "../shim_groups.ts";
 import { jsonLines } from "../streams.ts";
-import { DockerConnection } from "./connection.ts";
+import { DockerConnection, slowRequestMs } from "./connection.ts";
 import { hostDevices } from "./host_devices.ts";
 import { DockerAccounts } from "./image_accounts.ts";
+import { DockerImages } from "./images.ts";
 import { limitAllPods, limitPod, type PodsLimits, podCgroup, removePodCgroup } from "./pod_cgroups.ts";
 import { DockerProcesses } from "./processes.ts";
+import { workingSetOf } from "./working_set.ts";
 
 export interface DockerOptions {
   /** "unix:///var/run/docker.sock" or "tcp://127.0.0.1:2375". */
@@ -65,12 +61,7 @@ export interface DockerOptions {
   readonly log: Log;
 }
 
-/** A create or start on a machine that is short of everything. */
-const longMs = 180_000;
-/** The Engine answers when it has all of an image, which may come over a slow line. */
-const loadingMs = 3_600_000;
-
-/** What a list waits for one container that is perhaps being started. */
+/** How long a list waits for the inspection of a container that may be starting. */
 const createdMs = 2000;
 
 class DockerRuntime implements ContainerRuntime {
@@ -78,17 +69,18 @@ class DockerRuntime implements ContainerRuntime {
   readonly #connection: DockerConnection;
   readonly #processes: DockerProcesses;
   readonly #accounts: DockerAccounts;
+  readonly #images: DockerImages;
   #limits: DockerLimits | undefined;
   #driver: RuntimeVersion["cgroupDriver"] | undefined;
   /** Identifies the build of containerd, as Docker last reported it. */
   #containerd: string | undefined;
   #podsLimited: Promise<boolean> | undefined;
-  /** A container's states follow each other once, so what was inspected in one state stays true. */
+  /** Inspections by container and state. A container enters each state only once, so they stay valid. */
   readonly #inspected = new Map<string, Inspected>();
-  /** Containers of which the Engine was asked, and did not tell in time. */
+  /** Containers whose inspection has timed out and is still in flight. */
   readonly #unanswered = new Set<string>();
   readonly #namespaces = new Map<string, SandboxNamespaces>();
-  /** Containers that were made here and never told to start: the list alone says all that there is to know. */
+  /** Containers that this process created and has not started. They need no inspection. */
   readonly #unstarted = new Set<string>();
   /** Containers whose start is in flight. Docker would make an inspection, and so every pod's list, wait for it. */
   readonly #starting = new Set<string>();
@@ -97,6 +89,7 @@ class DockerRuntime implements ContainerRuntime {
     const { dockerHost, clock } = options;
     this.#options = options;
     this.#connection = new DockerConnection(dockerHost, clock);
+    this.#images = new DockerImages(this.#connection);
     const remove = (id: string) => this.removeContainer(id);
     this.#accounts = new DockerAccounts({ ...options, connection: this.#connection, remove });
     this.#processes = new DockerProcesses({
@@ -157,7 +150,7 @@ class DockerRuntime implements ContainerRuntime {
       id = await create();
     } catch (error) {
       if (!(error instanceof RuntimeError) || error.code !== "ImageNotFound") throw error;
-      await this.#loadPauseImage();
+      await this.#images.loadPause();
       id = await create();
     }
     this.#namespaces.set(id, {
@@ -206,7 +199,7 @@ class DockerRuntime implements ContainerRuntime {
     return isPlain ? limits : { ...limits, knowsMissingCapabilities, devices: await hostDevices() };
   }
 
-  /** Ours stand for the Engine's: it runs on this machine, as root, where such limits matter (in a container, a small VM). */
+  /** Docker runs as root on this host, so it is assumed to have the same limits as this process. */
   async #dockerLimits(): Promise<DockerLimits> {
     if (this.#limits) return this.#limits;
     let lowestOomScore = -1000;
@@ -223,17 +216,9 @@ class DockerRuntime implements ContainerRuntime {
     return this.#limits;
   }
 
-  async #loadPauseImage(): Promise<void> {
-    try {
-      await this.#load([Buffer.from(pauseArchive(await this.#connection.architecture()))], { timeoutMs: longMs });
-    } catch (error) {
-      throw dockerError(`load the image ${pauseImage}`, error);
-    }
-  }
-
   /**
-   * `place`: labels that say where it stands. One of ours of that name that stands elsewhere is left over from a try that came to
-   * nothing: it is replaced.
+   * If this cluster already has a container of that name, it is reused if it has `expectedLabels`. Otherwise it is left
+   * over from a failed attempt, and is replaced.
    */
   async #create(
     name: string,
@@ -241,7 +226,7 @@ class DockerRuntime implements ContainerRuntime {
     expectedLabels: Readonly<Record<string, string | undefined>>,
   ): Promise<string> {
     const create = async () => {
-      const call = { query: { name }, body, timeoutMs: longMs };
+      const call = { query: { name }, body, timeoutMs: slowRequestMs };
       const { Id: id } = Created.parse(await this.#connection.request("POST", "/containers/create", call));
       this.#unstarted.add(id);
       return id;
@@ -301,10 +286,10 @@ class DockerRuntime implements ContainerRuntime {
   async #kill(id: string): Promise<void> {
     try {
       await this.#connection.request("POST", `/containers/${id}/kill`, { query: { signal: "SIGKILL" } });
-      // Killed is not yet ended: only after `wait` are its namespaces gone.
+      // The container's namespaces are gone only after `wait` returns.
       await this.#connection.request("POST", `/containers/${id}/wait`, {
         query: { condition: "not-running" },
-        timeoutMs: longMs,
+        timeoutMs: slowRequestMs,
       });
     } catch (error) {
       const status = statusOf(error);
@@ -398,7 +383,7 @@ class DockerRuntime implements ContainerRuntime {
     this.#unstarted.delete(containerId);
     this.#starting.add(containerId);
     try {
-      await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: longMs });
+      await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: slowRequestMs });
     } catch (error) {
       // containerd may have been upgraded, and may be unable to use the shims of the version before.
       this.#containerd = undefined;
@@ -414,7 +399,7 @@ class DockerRuntime implements ContainerRuntime {
     try {
       await this.#connection.request("POST", `/containers/${containerId}/stop`, {
         query: { t: graceSeconds },
-        timeoutMs: graceSeconds * 1000 + longMs,
+        timeoutMs: graceSeconds * 1000 + slowRequestMs,
       });
     } catch (error) {
       if (statusOf(error) !== 404) throw dockerError(`stop the container ${containerId}`, error);
@@ -426,7 +411,7 @@ class DockerRuntime implements ContainerRuntime {
     try {
       await this.#connection.request("DELETE", `/containers/${containerId}`, {
         query: { force: true, v: true },
-        timeoutMs: longMs,
+        timeoutMs: slowRequestMs,
       });
     } catch (error) {
       const status = statusOf(error);
@@ -440,7 +425,7 @@ class DockerRuntime implements ContainerRuntime {
     const action = `update the resources of the container ${containerId}`;
     const limit = resources.memoryLimitBytes;
     try {
-      // With cgroups of version 2 the kernel would take the limit, and end who is above it.
+      // With cgroups v2, the kernel would accept the limit and kill the container.
       const inUse = limit === undefined ? 0 : await this.#memoryInUse(containerId);
       if (limit !== undefined && inUse > limit)
         throw new RuntimeError(
@@ -454,24 +439,14 @@ class DockerRuntime implements ContainerRuntime {
     }
   }
 
-  /**
-   * Without files that the kernel can let go at once; 0 where it cannot be seen. From the machine itself, because the Engine's
-   * statistics are empty for a container in a network that we wired.
-   */
+  /** 0 if it cannot be read. Docker's own statistics are empty for a container whose network Wherry has set up. */
   async #memoryInUse(containerId: string): Promise<number> {
     const pid = (await this.#inspect(containerId))?.State.Pid ?? 0;
     if (pid === 0 || !this.#options.dockerHost.startsWith("unix:")) return 0;
-    try {
-      const groups = await readFile(`/proc/${pid}/cgroup`, "utf8");
-      const first = /^\d+:memory:(.*)$/m.exec(groups)?.[1];
-      const directory = first === undefined ? (/^0::(.*)$/m.exec(groups)?.[1] ?? "") : `/memory${first}`;
-      const read = (file: string) => readFile(`/sys/fs/cgroup${directory}/${file}`, "utf8");
-      const used = Number(await read(first === undefined ? "memory.current" : "memory.usage_in_bytes"));
-      return used - Number(/^inactive_file (\d+)$/m.exec(await read("memory.stat"))?.[1] ?? 0);
-    } catch (error) {
+    return workingSetOf(pid).catch((error: unknown) => {
       this.#options.log.debug("cannot read a container's memory usage", { error: describeError(error) });
       return 0;
-    }
+    });
   }
 
   async #summaries(filter: readonly string[]): Promise<z.infer<typeof Summaries>> {
@@ -510,9 +485,8 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   /**
-   * The Engine says nothing of a container while it starts it; that takes seconds on a slow machine, and can hang (a mount of a server
-   * that is away). No other pod's list waits for that: of one that keeps us waiting it has what the summary tells. It is never left out:
-   * what is missing was removed, and another takes its place.
+   * Docker blocks the inspection of a container while it starts, which can hang, for example on an NFS mount. So that
+   * other pods do not wait, the summary is used after a timeout. Omitting the container would get it replaced.
    */
   #inspectCreated(summary: Summary): Promise<Inspected | undefined> {
     const { Id: id } = summary;
@@ -540,13 +514,13 @@ class DockerRuntime implements ContainerRuntime {
       try {
         const filters = { type: ["container"], label: [`${labels.cluster}=${clusterUid}`] };
         const stream = await this.#connection.stream("GET", "/events", { query: { filters }, signal });
-        // Whatever happened while nobody listened: the consumer lists.
+        // Events may have been missed, so make the consumer list again.
         yield { type: "other", podUid: "" };
         delayMs = 100;
         for await (const value of jsonLines(stream)) {
           const event = DockerEvent.parse(value);
           const type = types[event.Action ?? event.status ?? ""];
-          // Of an exec or an oom nothing follows for the kubelet: `die` comes too.
+          // The kubelet needs no `exec` or `oom` events: `die` follows an `oom`.
           if (type !== undefined) {
             const { ID: containerId, Attributes } = event.Actor ?? {};
             yield { type, podUid: Attributes?.[labels.podUid] ?? "", ...(containerId ? { containerId } : {}) };
@@ -560,14 +534,8 @@ class DockerRuntime implements ContainerRuntime {
     }
   }
 
-  async imageStatus(image: string): Promise<ObservedImage | undefined> {
-    try {
-      const inspected = InspectedImage.parse(await this.#connection.request("GET", `/images/${image}/json`));
-      return observedImage(inspected, this.#connection.reportsOrigins);
-    } catch (error) {
-      if (statusOf(error) === 404) return undefined;
-      throw dockerError(`inspect the image ${image}`, error);
-    }
+  imageStatus(image: string): Promise<ObservedImage | undefined> {
+    return this.#images.status(image);
   }
 
   imageAccounts(imageId: string): Promise<ImageAccounts> {
@@ -578,80 +546,24 @@ class DockerRuntime implements ContainerRuntime {
     return this.#accounts.unpack(imageId, directory, signal);
   }
 
-  async pullImage(image: string, signal?: AbortSignal, login?: RegistryCredentials): Promise<void> {
-    // Without a tag the Engine would pull every tag.
-    const digest = image.indexOf("@");
-    const colon = image.lastIndexOf(":");
-    const tagged = digest < 0 && colon > image.lastIndexOf("/");
-    const query =
-      digest >= 0
-        ? { fromImage: image }
-        : { fromImage: tagged ? image.slice(0, colon) : image, tag: tagged ? image.slice(colon + 1) : "latest" };
-    try {
-      const stream = await this.#connection.stream("POST", "/images/create", {
-        query,
-        timeoutMs: longMs,
-        ...(signal ? { signal } : {}),
-        ...(login ? { login } : {}),
-      });
-      for await (const line of jsonLines(stream)) {
-        const { error } = Progress.parse(line);
-        if (error !== undefined) throw pullError(image, error);
-      }
-    } catch (error) {
-      if (error instanceof RuntimeError) throw error;
-      if (statusOf(error) === undefined) throw dockerError(`pull the image "${image}"`, error);
-      throw pullError(image, dockerError("", error).message.replace(/^Cannot : /, ""), error);
-    }
+  pullImage(image: string, signal?: AbortSignal, login?: RegistryCredentials): Promise<void> {
+    return this.#images.pull(image, signal, login);
   }
 
-  async saveImage(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
-    try {
-      return await this.#connection.stream("GET", `/images/${tag}/get`, { signal, timeoutMs: longMs });
-    } catch (error) {
-      throw dockerError(`save the image ${tag}`, error);
-    }
+  saveImage(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
+    return this.#images.save(tag, signal);
   }
 
-  async loadImage(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
-    try {
-      await this.#load(archive, { signal, timeoutMs: loadingMs });
-    } catch (error) {
-      throw dockerError("load the image", error);
-    }
+  loadImage(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+    return this.#images.load(archive, signal);
   }
 
-  /** An archive that breaks off ends the call: the Engine would wait for the rest. */
-  async #load(
-    archive: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
-    limits: { readonly timeoutMs: number; readonly signal?: AbortSignal },
-  ): Promise<void> {
-    const file = Readable.from(archive, { objectMode: false });
-    const broken = new Promise<never>((_, reject) => file.once("error", reject));
-    const loading = this.#connection.stream("POST", "/images/load", { file, query: { quiet: true }, ...limits });
-    for await (const line of jsonLines(await Promise.race([loading, broken]))) {
-      const { error } = Progress.parse(line);
-      if (error !== undefined) throw new Error(error);
-    }
+  listImages(): Promise<readonly ObservedImage[]> {
+    return this.#images.list();
   }
 
-  async listImages(): Promise<readonly ObservedImage[]> {
-    try {
-      const images = ImageSummaries.parse(await this.#connection.request("GET", "/images/json"));
-      return images.map((image) => observedImage(image, false));
-    } catch (error) {
-      throw dockerError("list the images", error);
-    }
-  }
-
-  async removeImage(imageId: string): Promise<boolean> {
-    try {
-      await this.#connection.request("DELETE", `/images/${imageId}`);
-    } catch (error) {
-      if (statusOf(error) === 409) return false;
-      if (statusOf(error) !== 404) throw dockerError(`remove the image ${imageId}`, error);
-    }
-    return true;
+  removeImage(imageId: string): Promise<boolean> {
+    return this.#images.remove(imageId);
   }
 
   logs(containerId: string, options: RuntimeLogOptions, signal: AbortSignal): Promise<AsyncIterable<LogChunk>> {

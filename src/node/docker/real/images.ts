@@ -1,0 +1,115 @@
+/** Pulls, loads, saves, lists and removes Docker's images. */
+import { Readable } from "node:stream";
+import { type ObservedImage, type RegistryCredentials, RuntimeError } from "../../container/runtime.ts";
+import { dockerError, pullError, statusOf } from "../errors.ts";
+import { pauseArchive, pauseImage } from "../pause_image.ts";
+import { ImageSummaries, InspectedImage, observedImage, Progress } from "../responses.ts";
+import { jsonLines } from "../streams.ts";
+import { type DockerConnection, slowRequestMs } from "./connection.ts";
+
+/** Docker responds only when it has the whole image, which may come over a slow link. */
+const loadingMs = 3_600_000;
+
+export class DockerImages {
+  readonly #connection: DockerConnection;
+
+  constructor(connection: DockerConnection) {
+    this.#connection = connection;
+  }
+
+  async status(image: string): Promise<ObservedImage | undefined> {
+    try {
+      const inspected = InspectedImage.parse(await this.#connection.request("GET", `/images/${image}/json`));
+      return observedImage(inspected, this.#connection.reportsOrigins);
+    } catch (error) {
+      if (statusOf(error) === 404) return undefined;
+      throw dockerError(`inspect the image ${image}`, error);
+    }
+  }
+
+  async pull(image: string, signal?: AbortSignal, login?: RegistryCredentials): Promise<void> {
+    // Without a tag Docker would pull every tag.
+    const digest = image.indexOf("@");
+    const colon = image.lastIndexOf(":");
+    const tagged = digest < 0 && colon > image.lastIndexOf("/");
+    const query =
+      digest >= 0
+        ? { fromImage: image }
+        : { fromImage: tagged ? image.slice(0, colon) : image, tag: tagged ? image.slice(colon + 1) : "latest" };
+    try {
+      const stream = await this.#connection.stream("POST", "/images/create", {
+        query,
+        timeoutMs: slowRequestMs,
+        ...(signal ? { signal } : {}),
+        ...(login ? { login } : {}),
+      });
+      for await (const line of jsonLines(stream)) {
+        const { error } = Progress.parse(line);
+        if (error !== undefined) throw pullError(image, error);
+      }
+    } catch (error) {
+      if (error instanceof RuntimeError) throw error;
+      if (statusOf(error) === undefined) throw dockerError(`pull the image "${image}"`, error);
+      throw pullError(image, dockerError("", error).message.replace(/^Cannot : /, ""), error);
+    }
+  }
+
+  async save(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
+    try {
+      return await this.#connection.stream("GET", `/images/${tag}/get`, { signal, timeoutMs: slowRequestMs });
+    } catch (error) {
+      throw dockerError(`save the image ${tag}`, error);
+    }
+  }
+
+  async load(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+    try {
+      await this.#upload(archive, { signal, timeoutMs: loadingMs });
+    } catch (error) {
+      throw dockerError("load the image", error);
+    }
+  }
+
+  /** Rejects as soon as the archive fails, because Docker would keep waiting for the rest. */
+  async #upload(
+    archive: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+    limits: { readonly timeoutMs: number; readonly signal?: AbortSignal },
+  ): Promise<void> {
+    const file = Readable.from(archive, { objectMode: false });
+    const broken = new Promise<never>((_, reject) => file.once("error", reject));
+    const loading = this.#connection.stream("POST", "/images/load", { file, query: { quiet: true }, ...limits });
+    for await (const line of jsonLines(await Promise.race([loading, broken]))) {
+      const { error } = Progress.parse(line);
+      if (error !== undefined) throw new Error(error);
+    }
+  }
+
+  async list(): Promise<readonly ObservedImage[]> {
+    try {
+      const images = ImageSummaries.parse(await this.#connection.request("GET", "/images/json"));
+      return images.map((image) => observedImage(image, false));
+    } catch (error) {
+      throw dockerError("list the images", error);
+    }
+  }
+
+  async remove(imageId: string): Promise<boolean> {
+    try {
+      await this.#connection.request("DELETE", `/images/${imageId}`);
+    } catch (error) {
+      if (statusOf(error) === 409) return false;
+      if (statusOf(error) !== 404) throw dockerError(`remove the image ${imageId}`, error);
+    }
+    return true;
+  }
+
+  async loadPause(): Promise<void> {
+    try {
+      await this.#upload([Buffer.from(pauseArchive(await this.#connection.architecture()))], {
+        timeoutMs: slowRequestMs,
+      });
+    } catch (error) {
+      throw dockerError(`load the image ${pauseImage}`, error);
+    }
+  }
+}
