@@ -25,9 +25,22 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   history: ["kinds", "env"],
   alerts: ["diagnosis", "kinds", "env"],
   compose: ["kinds"],
+  deploy: ["client", "compose", "kinds", "env"],
   upgrade: ["client", "kinds", "env"],
   volumes: ["backup", "client", "node", "kinds", "env"],
-  cli: ["client", "kinds", "env", "backup", "diagnosis", "compose", "alerts", "ingress", "volumes", "upgrade"],
+  cli: [
+    "client",
+    "kinds",
+    "env",
+    "backup",
+    "diagnosis",
+    "compose",
+    "deploy",
+    "alerts",
+    "ingress",
+    "volumes",
+    "upgrade",
+  ],
   console: ["client", "kinds", "env", "diagnosis", "backup"],
 };
 const pureModules = ["lib", "raft", "kinds", "cel"];

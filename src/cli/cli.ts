@@ -1,3 +1,4 @@
+import type { ApiConnection } from "../client/rest/api_connection.ts";
 import type { Clock } from "../env/clock.ts";
 import type { CommandRunner } from "../env/command_runner.ts";
 import type { DiffTool } from "../env/diff_tool.ts";
@@ -13,7 +14,6 @@ import type { Terminal } from "../env/terminal.ts";
 import type { KindRegistry } from "../kinds/registry.ts";
 import type { Restic } from "../volumes/backup/restic.ts";
 import type { RestoreFiles } from "../volumes/restore/files.ts";
-import type { ApiConnection } from "./client/api_connection.ts";
 
 /** All I/O that a command can do. main.ts passes the real implementations, and tests pass fakes. */
 export interface CliEnv {

@@ -1,3 +1,4 @@
+import { ConnectionFailed } from "../client/rest/errors.ts";
 import { describeError } from "../env/log.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 
@@ -14,18 +15,6 @@ export class ExitError extends Error {
   constructor(code: number) {
     super(`exit with ${code}`);
     this.code = code;
-  }
-}
-
-/** No answer from the server at all. */
-export class ConnectionFailed extends Error {
-  override readonly name = "ConnectionFailed";
-}
-
-/** The time of --request-timeout was over before the answer was whole. */
-export class RequestTimedOut extends ConnectionFailed {
-  constructor(server: string, timeoutMs: number) {
-    super(`error: the server ${server} did not finish responding within ${timeoutMs / 1000}s (--request-timeout)`);
   }
 }
 

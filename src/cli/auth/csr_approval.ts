@@ -1,4 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { anyObject, readObject } from "../../client/rest/object.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import {
   type CertificateSigningRequest,
@@ -7,8 +9,6 @@ import {
 import type { Observed } from "../../kinds/kind.ts";
 import { isConflict } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
-import { resourcePath } from "../client/api_connection.ts";
-import { anyObject, readObject } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import { collect, outputOption } from "../flags.ts";
 import { selectObjects } from "../objects/selection.ts";

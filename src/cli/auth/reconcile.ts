@@ -1,4 +1,6 @@
 /** Computes the result and the report of `auth reconcile` for a role or binding. Pure; the messages are kubectl's. */
+
+import type { AnyMeta, AnyObject } from "../../client/rest/object.ts";
 import { checkMessage } from "../../kinds/machinery/check.ts";
 import { ClusterRole } from "../../kinds/rbac/cluster_role.ts";
 import { ClusterRoleBinding } from "../../kinds/rbac/cluster_role_binding.ts";
@@ -6,7 +8,6 @@ import { missingGrants, type Rule, ruleOfGrant } from "../../kinds/rbac/grants.t
 import type { PolicyRule } from "../../kinds/rbac/policy_rule.ts";
 import type { Subject } from "../../kinds/rbac/subject.ts";
 import { equalJson } from "../../lib/json/fields.ts";
-import type { AnyMeta, AnyObject } from "../client/object.ts";
 
 const autoupdate = "rbac.authorization.kubernetes.io/autoupdate";
 

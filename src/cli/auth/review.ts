@@ -1,6 +1,6 @@
+import { resourcePath } from "../../client/rest/api_connection.ts";
 import type { Kind, KubeObject } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
-import { resourcePath } from "../client/api_connection.ts";
 
 /** Submits a review object, such as a SelfSubjectAccessReview. The result is in the response's status. */
 export async function submitReview<T extends KubeObject>(

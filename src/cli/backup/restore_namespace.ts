@@ -7,12 +7,12 @@ import {
   restorableObjects,
   withoutAllocatedAddresses,
 } from "../../backup/restored_objects.ts";
+import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
+import { findObject } from "../../client/rest/object.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { isAlreadyExists, StatusError } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
-import { findObject } from "../client/object.ts";
 import { ExitError, formatError } from "../errors.ts";
 import type { DataRestore } from "./restore_data.ts";
 import { readVolumeState, VolumeRestore } from "./restore_volumes.ts";

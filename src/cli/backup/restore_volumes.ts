@@ -1,5 +1,7 @@
 /** The volumes of a namespace that is being restored: reserves the surviving ones, and reports on the others. */
 import type { AnyRecord } from "../../backup/restored_objects.ts";
+import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
+import { readList, readObject } from "../../client/rest/object.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -9,8 +11,6 @@ import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
-import { readList, readObject } from "../client/object.ts";
 import { waitForObject } from "../client/wait_for_object.ts";
 import { formatError } from "../errors.ts";
 import { type Claim, type ClaimPlan, locationOf, planRestoredClaim, type Volume } from "./restored_claims.ts";

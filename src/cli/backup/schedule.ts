@@ -1,9 +1,9 @@
 import { type BackupSchedule, BackupState, readSchedule, scheduleKey, scheduleObject } from "../../backup/schedule.ts";
+import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
+import { findObject } from "../../client/rest/object.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isRecord } from "../../lib/record.ts";
-import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
-import { findObject } from "../client/object.ts";
 
 const pathOf = (kind: typeof secretKind | typeof configMapKind) =>
   resourcePath(kind, scheduleObject.namespace, scheduleObject.name);

@@ -1,7 +1,7 @@
+import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { splice, wantsUpgrade, withoutHopByHop } from "../../env/hop_by_hop.ts";
 import type { HttpHandler, ProtocolSwitch } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
-import type { ApiConnection } from "./api_connection.ts";
 
 /** Access rules for the local API proxy, which forwards requests with the kubeconfig's credentials. */
 export interface ApiProxyRules {

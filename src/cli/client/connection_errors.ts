@@ -1,7 +1,8 @@
 /** Translates the network and TLS errors of Bun, Deno and undici into messages with a cause and a next step. */
+
+import { ConnectionFailed } from "../../client/rest/errors.ts";
 import { describeError } from "../../env/log.ts";
 import { isRecord } from "../../lib/record.ts";
-import { ConnectionFailed } from "../errors.ts";
 import type { ClusterAccess } from "../kubeconfig/parse.ts";
 
 /** Matched in order against the codes and messages of an error and its causes. */

@@ -1,7 +1,7 @@
+import { discover } from "../../client/rest/discovery.ts";
 import { type AnyKind, apiVersionOf, connectVerbs } from "../../kinds/kind.ts";
 import { message } from "../../kinds/schema.ts";
 import type { Cli } from "../cli.ts";
-import { discover } from "./discovery.ts";
 
 /** The CLI has no schema for custom resources: the server validates them and supplies the columns. */
 const unknownFields = message("custom", {});

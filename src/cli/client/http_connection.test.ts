@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
+import { watchEvents } from "../../client/rest/watch.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { HttpClient } from "../../env/http.ts";
 import { splitHeaderValues } from "../../env/http.ts";
 import type { Impersonation } from "../cli.ts";
 import { httpConnection } from "./http_connection.ts";
-import { watchEvents } from "./watch.ts";
 
 /** A manual clock that advances only when `pass` is called. */
 function handClock() {

@@ -1,3 +1,5 @@
+import type { ApiConnection, ApiRequest, Query } from "../../client/rest/api_connection.ts";
+import { RequestTimedOut } from "../../client/rest/errors.ts";
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import {
   bodyChunks,
@@ -11,9 +13,7 @@ import {
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { parseJson, stringifyJson } from "../../lib/json/text.ts";
 import type { Impersonation } from "../cli.ts";
-import { RequestTimedOut } from "../errors.ts";
 import type { ClusterAccess } from "../kubeconfig/parse.ts";
-import type { ApiConnection, ApiRequest, Query } from "./api_connection.ts";
 import { connectionFailure, connectionLost, notAnApiServer } from "./connection_errors.ts";
 
 export interface HttpConnectionOptions {

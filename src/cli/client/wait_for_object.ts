@@ -1,10 +1,10 @@
+import { query, resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, findObject } from "../../client/rest/object.ts";
+import { watchEvents } from "../../client/rest/watch.ts";
 import { sleep } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
 import type { SelectedObject } from "../objects/selection.ts";
-import { query, resourcePath } from "./api_connection.ts";
-import { type AnyObject, anyObject, findObject } from "./object.ts";
-import { watchEvents } from "./watch.ts";
 
 /**
  * Calls `seen` with the current object (undefined if it does not exist) and after each change, until `seen` returns

@@ -1,3 +1,6 @@
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, findObject, readAnyList, readList, shortName } from "../../client/rest/object.ts";
+import { readLines } from "../../client/rest/watch.ts";
 import { dependsOnAnnotation, environmentLabel, projectLabel } from "../../compose/context.ts";
 import type { Composed } from "../../compose/objects.ts";
 import { rfc3339 } from "../../env/clock.ts";
@@ -17,10 +20,7 @@ import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import { resourcePath } from "../client/api_connection.ts";
-import { type AnyObject, findObject, readAnyList, readList, shortName } from "../client/object.ts";
 import { waitForObject } from "../client/wait_for_object.ts";
-import { readLines } from "../client/watch.ts";
 import { ExitError, UsageError } from "../errors.ts";
 import type { DryRun } from "../flags.ts";
 import type { PushResult } from "../images/push_image.ts";

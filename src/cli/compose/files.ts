@@ -1,3 +1,4 @@
+import { type AnyObject, readAnyList, readList } from "../../client/rest/object.ts";
 import { ComposeError } from "../../compose/compose_error.ts";
 import { type LocalDirectories, type LocalFile, projectLabel } from "../../compose/context.ts";
 import { objectName } from "../../compose/names.ts";
@@ -10,7 +11,6 @@ import { jobKind } from "../../kinds/batch/job.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Cli } from "../cli.ts";
-import { type AnyObject, readAnyList, readList } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
 

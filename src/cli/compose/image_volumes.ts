@@ -1,11 +1,12 @@
 /** What `apply` needs to know about the volumes that nodes keep for images' VOLUME paths (node/image_volumes). */
+
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, findObject, readAnyList } from "../../client/rest/object.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { composeProjectLabel, imageVolumeKey, imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import { resourcePath } from "../client/api_connection.ts";
-import { type AnyObject, findObject, readAnyList } from "../client/object.ts";
 import type { Manifest } from "../objects/manifests.ts";
 import { podSpecOf } from "../objects/pod_owner.ts";
 

@@ -1,4 +1,7 @@
 /** Checks what the cluster does with an applied project: whether its ports are free and its pods are accepted. */
+
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { findObject, readList, readObject } from "../../client/rest/object.ts";
 import { projectLabel } from "../../compose/context.ts";
 import { sleep } from "../../env/clock.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
@@ -10,8 +13,6 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import { resourcePath } from "../client/api_connection.ts";
-import { findObject, readList, readObject } from "../client/object.ts";
 import type { Manifest } from "../objects/manifests.ts";
 import { podSpecOf } from "../objects/pod_owner.ts";
 

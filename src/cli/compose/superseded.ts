@@ -1,4 +1,7 @@
 /** Removes what an earlier version of the file, or an earlier release, created in another form. */
+
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, findObject, readAnyList, shortName } from "../../client/rest/object.ts";
 import { environmentLabel, projectLabel } from "../../compose/context.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
@@ -14,8 +17,6 @@ import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import { resourcePath } from "../client/api_connection.ts";
-import { type AnyObject, findObject, readAnyList, shortName } from "../client/object.ts";
 import { waitForDeletion } from "../client/wait_for_object.ts";
 import { UsageError } from "../errors.ts";
 import { deleteObject } from "../objects/delete.ts";

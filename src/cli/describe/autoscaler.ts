@@ -1,3 +1,4 @@
+import { readObject } from "../../client/rest/object.ts";
 import type {
   HPAScalingRules,
   MetricSpec,
@@ -7,7 +8,6 @@ import type {
 } from "../../kinds/autoscaling/autoscaler.ts";
 import { horizontalPodAutoscalerKind } from "../../kinds/autoscaling/horizontal_pod_autoscaler.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, formatRfc1123, pairLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";

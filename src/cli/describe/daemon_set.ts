@@ -1,6 +1,6 @@
+import { readObject } from "../../client/rest/object.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { labelsText, selectorString } from "../../kinds/meta/label_selector.ts";
-import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import { podStatusesLine } from "./owned_pods.ts";

@@ -1,8 +1,8 @@
+import { readObject } from "../../client/rest/object.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import type { ReplicaSet } from "../../kinds/apps/replica_set.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { selectorString } from "../../kinds/meta/label_selector.ts";
-import { readObject } from "../client/object.ts";
 import { revisionAnnotation, revisionsOf } from "../rollout/workload.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, formatRfc1123, pairLines } from "./lines.ts";

@@ -1,6 +1,6 @@
+import { readObject } from "../../client/rest/object.ts";
 import { endpointsKind } from "../../kinds/core/endpoints.ts";
 import { endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
-import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";

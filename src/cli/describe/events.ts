@@ -1,9 +1,9 @@
+import type { ApiConnection } from "../../client/rest/api_connection.ts";
+import { readList } from "../../client/rest/object.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { ageOf } from "../../lib/duration.ts";
-import type { ApiConnection } from "../client/api_connection.ts";
-import { readList } from "../client/object.ts";
 
 interface About {
   readonly kind: string;

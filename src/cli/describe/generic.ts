@@ -1,6 +1,6 @@
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { anyObject } from "../../client/rest/object.ts";
 import { isRecord } from "../../lib/record.ts";
-import { resourcePath } from "../client/api_connection.ts";
-import { anyObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";

@@ -1,8 +1,8 @@
+import { readObject } from "../../client/rest/object.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { type IngressBackend, ingressKind } from "../../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import { endpointsOf } from "./service.ts";

@@ -1,8 +1,8 @@
+import { readObject } from "../../client/rest/object.ts";
 import { cronJobKind } from "../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
 import { selectorString } from "../../kinds/meta/label_selector.ts";
 import { humanDuration } from "../../lib/duration.ts";
-import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, controlledBy, formatRfc1123, pairLines } from "./lines.ts";
 import { podTemplateLines } from "./pod_template.ts";

@@ -1,6 +1,6 @@
+import { readObject } from "../../client/rest/object.ts";
 import { type LimitRange, limitRangeKind } from "../../kinds/core/limit_range.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { readObject } from "../client/object.ts";
 import type { DescribeTarget } from "./target.ts";
 
 export async function describeLimitRange({ api, namespace, name }: DescribeTarget): Promise<string[]> {

@@ -1,8 +1,8 @@
+import { readList, readObject } from "../../client/rest/object.ts";
 import { limitRangeKind } from "../../kinds/core/limit_range.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { type ResourceQuota, resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { readList, readObject } from "../client/object.ts";
 import { limitLines, limitTitles } from "./limit_range.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import { quotaUsageLines } from "./quota.ts";

@@ -1,3 +1,5 @@
+import type { ApiConnection } from "../../client/rest/api_connection.ts";
+import { readList, readObject } from "../../client/rest/object.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
@@ -5,8 +7,6 @@ import type { Observed } from "../../kinds/kind.ts";
 import { formatQuantity, parseQuantity, type Quantity } from "../../kinds/machinery/quantity.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { ageOf } from "../../lib/duration.ts";
-import type { ApiConnection } from "../client/api_connection.ts";
-import { readList, readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, formatRfc1123, pairLines } from "./lines.ts";
 import { percentOf, podAmount, sumOf } from "./pod_resources.ts";

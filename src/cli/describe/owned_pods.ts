@@ -1,5 +1,5 @@
+import { readList } from "../../client/rest/object.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { readList } from "../client/object.ts";
 import type { DescribeTarget } from "./target.ts";
 
 /** Counts a controller's pods by phase. */

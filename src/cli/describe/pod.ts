@@ -1,8 +1,8 @@
+import { type AnyMeta, readObject } from "../../client/rest/object.ts";
 import type { Container } from "../../kinds/core/pod/container.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { type AnyMeta, readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, controlledBy, formatRfc1123, pairLines } from "./lines.ts";
 import { commandLines, imageLines, schedulingLines, settingLines, volumeLines } from "./pod_template.ts";

@@ -1,10 +1,10 @@
+import type { AnyMeta } from "../../client/rest/object.ts";
 import type { Container, Probe } from "../../kinds/core/pod/container.ts";
 import type { PodSpec, PodTemplateSpec } from "../../kinds/core/pod/spec.ts";
 import type { Volume } from "../../kinds/core/pod/volume.ts";
 import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isRecord } from "../../lib/record.ts";
-import type { AnyMeta } from "../client/object.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 
 type ReadonlyContainer = DeepReadonly<Container>;

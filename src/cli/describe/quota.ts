@@ -1,6 +1,6 @@
+import { readObject } from "../../client/rest/object.ts";
 import { type ResourceQuota, resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { readObject } from "../client/object.ts";
 import type { DescribeTarget } from "./target.ts";
 
 export async function describeQuota({ api, namespace, name }: DescribeTarget): Promise<string[]> {

@@ -1,6 +1,6 @@
+import { readObject } from "../../client/rest/object.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { selectorString } from "../../kinds/meta/label_selector.ts";
-import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, controlledBy, pairLines } from "./lines.ts";
 import { podStatusesLine } from "./owned_pods.ts";

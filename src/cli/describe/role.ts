@@ -1,9 +1,9 @@
+import { readObject } from "../../client/rest/object.ts";
 import { clusterRoleKind } from "../../kinds/rbac/cluster_role.ts";
 import { clusterRoleBindingKind } from "../../kinds/rbac/cluster_role_binding.ts";
 import { roleKind } from "../../kinds/rbac/role.ts";
 import { roleBindingKind } from "../../kinds/rbac/role_binding.ts";
 import { ruleHeaders, ruleRows } from "../auth/rules_table.ts";
-import { readObject } from "../client/object.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";
 

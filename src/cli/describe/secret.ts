@@ -1,5 +1,5 @@
+import { readObject } from "../../client/rest/object.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
-import { readObject } from "../client/object.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";
 

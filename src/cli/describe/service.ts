@@ -1,8 +1,8 @@
+import type { ApiConnection } from "../../client/rest/api_connection.ts";
+import { readList, readObject } from "../../client/rest/object.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import { selectorString } from "../../kinds/meta/label_selector.ts";
-import type { ApiConnection } from "../client/api_connection.ts";
-import { readList, readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";

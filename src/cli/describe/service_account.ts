@@ -1,5 +1,5 @@
+import { readObject } from "../../client/rest/object.ts";
 import { serviceAccountKind } from "../../kinds/core/service_account.ts";
-import { readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, pairLines } from "./lines.ts";
 import type { DescribeTarget } from "./target.ts";

@@ -1,5 +1,5 @@
+import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
-import type { ApiConnection } from "../client/api_connection.ts";
 
 /** Describes one object as lines of tab-separated cells. Rejects with StatusError. */
 export type Describer = (subject: DescribeTarget) => Promise<string[]>;

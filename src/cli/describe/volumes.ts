@@ -1,3 +1,5 @@
+import type { ApiConnection } from "../../client/rest/api_connection.ts";
+import { type AnyMeta, readList, readObject } from "../../client/rest/object.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import {
   accessModesText,
@@ -16,8 +18,6 @@ import { csiStorageCapacityKind } from "../../kinds/storage/csi_storage_capacity
 import { localPathLocation } from "../../kinds/storage/local_path.ts";
 import { isDefaultClass, storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { ageOf } from "../../lib/duration.ts";
-import type { ApiConnection } from "../client/api_connection.ts";
-import { type AnyMeta, readList, readObject } from "../client/object.ts";
 import { eventLines } from "./events.ts";
 import { annotationLines, formatRfc1123, pairLines } from "./lines.ts";
 import { volumeTypeDescriptions } from "./pod_template.ts";

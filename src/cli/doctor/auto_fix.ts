@@ -1,6 +1,6 @@
+import { readLines } from "../../client/rest/watch.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import type { Cli } from "../cli.ts";
-import { readLines } from "../client/watch.ts";
 import { UsageError } from "../errors.ts";
 
 /** Runs the automatic fixes, asking for confirmation of each. Resolves to the findings that remain. */

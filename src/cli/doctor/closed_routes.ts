@@ -1,3 +1,5 @@
+import type { ApiConnection } from "../../client/rest/api_connection.ts";
+import { readList, readObject } from "../../client/rest/object.ts";
 import type { ClosedRoute } from "../../diagnosis/observation.ts";
 import { closedReason } from "../../ingress/annotations/closing.ts";
 import { type IngressObjects, ingressRoutes } from "../../ingress/ingress_routes.ts";
@@ -11,8 +13,6 @@ import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import type { Cli } from "../cli.ts";
-import type { ApiConnection } from "../client/api_connection.ts";
-import { readList, readObject } from "../client/object.ts";
 
 /**
  * Computes the routes as the nodes do, because the events about closed routes expire. Returns nothing if the user may

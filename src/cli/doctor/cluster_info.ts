@@ -1,4 +1,5 @@
 import { backupProblem } from "../../backup/backup_problem.ts";
+import { readList } from "../../client/rest/object.ts";
 import { clusterCaName, isRenewedAutomatically } from "../../diagnosis/certificate_findings.ts";
 import { type CertificateView, type ClusterSnapshot, mountFailureSelector } from "../../diagnosis/cluster_findings.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
@@ -11,7 +12,6 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { findBackupState } from "../backup/schedule.ts";
 import type { Cli } from "../cli.ts";
-import { readList } from "../client/object.ts";
 import { readMembers } from "../status/members.ts";
 import { readLastKnownVolumes, readNodeStorage } from "./volume_info.ts";
 

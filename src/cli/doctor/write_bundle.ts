@@ -1,3 +1,4 @@
+import { readList } from "../../client/rest/object.ts";
 import type { ClusterSnapshot } from "../../diagnosis/cluster_findings.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { lastSeenMs, statusesOf } from "../../diagnosis/pod_view.ts";
@@ -5,7 +6,6 @@ import { rfc3339 } from "../../env/clock.ts";
 import type { HostDiagnostics } from "../../env/host_inspector.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import type { Cli } from "../cli.ts";
-import { readList } from "../client/object.ts";
 
 interface Found {
   readonly findings: readonly Finding[];

@@ -1,7 +1,7 @@
+import { readList } from "../../client/rest/object.ts";
 import type { RunningCommand } from "../../env/command_runner.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import type { Cli } from "../cli.ts";
-import { readList } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import { sshTarget } from "../kubeconfig/connect.ts";
 import { readOutput, runOverSsh, shellQuote } from "../ssh.ts";

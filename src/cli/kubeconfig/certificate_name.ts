@@ -1,8 +1,9 @@
 /** Adds the name by which `wherry connect` reached a cluster to the certificates of its servers. */
+
+import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { tlsSanConfigMap } from "../../kinds/core/tls_san.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
 
 export async function addCertificateName(api: ApiConnection, host: string): Promise<void> {
   const { namespace, name } = tlsSanConfigMap;

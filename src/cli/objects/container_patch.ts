@@ -1,8 +1,8 @@
+import type { AnyObject } from "../../client/rest/object.ts";
+import { threeWayPatch } from "../../deploy/patch/three_way_patch.ts";
 import type { Container } from "../../kinds/core/pod/container.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { threeWayPatch } from "../apply/three_way_patch.ts";
-import type { AnyObject } from "../client/object.ts";
 import type { Change } from "./patch_each.ts";
 import { podSpecOf } from "./pod_owner.ts";
 

@@ -1,8 +1,8 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { query, resourcePath } from "../../client/rest/api_connection.ts";
+import { anyObject, quotedName, shortName } from "../../client/rest/object.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import { query, resourcePath } from "../client/api_connection.ts";
-import { anyObject, quotedName, shortName } from "../client/object.ts";
 import type { DryRun } from "../flags.ts";
 import type { SelectedObject } from "./selection.ts";
 

@@ -1,3 +1,5 @@
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import type { Container, EnvVar } from "../../kinds/core/pod/container.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
@@ -6,8 +8,6 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import { resourcePath } from "../client/api_connection.ts";
-import { type AnyObject, anyObject } from "../client/object.ts";
 
 /** A variable's value cannot be resolved. The message is kubectl's. */
 export class UnresolvedVariableError extends Error {}

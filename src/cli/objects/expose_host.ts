@@ -1,3 +1,5 @@
+import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, findObject, readList, readObject } from "../../client/rest/object.ts";
 import { command } from "../../diagnosis/command_text.ts";
 import { lastSeenMs } from "../../diagnosis/pod_view.ts";
 import { backendsOf } from "../../diagnosis/routing.ts";
@@ -10,8 +12,6 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import { internalCaConfigMap, type TlsMode, tlsAnnotation } from "../../kinds/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
-import { type ApiConnection, query, resourcePath } from "../client/api_connection.ts";
-import { type AnyObject, anyObject, findObject, readList, readObject } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import { printChange } from "../output/formats.ts";
 import { type CreateFlags, createObject } from "./create.ts";

@@ -1,3 +1,4 @@
+import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { jsonPatch } from "../../kinds/machinery/patch/json_patch.ts";
 import { mergePatch } from "../../kinds/machinery/patch/merge_patch.ts";
@@ -5,7 +6,6 @@ import { PatchError } from "../../kinds/machinery/patch/patch_error.ts";
 import { strategicMerge } from "../../kinds/machinery/patch/strategic_merge.ts";
 import { copyJson } from "../../lib/json/fields.ts";
 import { isRecord } from "../../lib/record.ts";
-import { type AnyObject, anyObject } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 
 /** Applies a patch as the server would, but without defaulting or validation. */

@@ -1,25 +1,15 @@
+import { type AnyObject, anyObject } from "../../client/rest/object.ts";
+import type { Manifest } from "../../deploy/manifest.ts";
 import { DiskError } from "../../env/disk.ts";
-import type { AnyKind } from "../../kinds/kind.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
 import { yamlDocuments } from "../../lib/yaml/documents.ts";
 import type { Cli } from "../cli.ts";
-import { type AnyObject, anyObject } from "../client/object.ts";
 import type { ComposeOptions } from "../compose/files.ts";
 import { ExitError, formatError, UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
 
-export interface Manifest {
-  /** The file's path, or "STDIN". */
-  readonly source: string;
-  readonly kind: AnyKind;
-  readonly object: AnyObject;
-  /** As it was before it was told its namespace. */
-  readonly given: AnyObject;
-  readonly name: string;
-  /** Undefined for a cluster-scoped kind. */
-  readonly namespace: string | undefined;
-}
+export type { Manifest };
 
 const decoder = new TextDecoder("utf-8", { fatal: true });
 

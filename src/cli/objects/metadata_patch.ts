@@ -1,4 +1,4 @@
-import type { AnyObject } from "../client/object.ts";
+import type { AnyObject } from "../../client/rest/object.ts";
 import { UsageError } from "../errors.ts";
 import type { Change } from "./patch_each.ts";
 

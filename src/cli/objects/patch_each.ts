@@ -1,7 +1,7 @@
+import { query, resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
-import { query, resourcePath } from "../client/api_connection.ts";
-import { type AnyObject, anyObject } from "../client/object.ts";
 import { ExitError, formatError, UsageError } from "../errors.ts";
 import type { DryRun } from "../flags.ts";
 import { printChange } from "../output/formats.ts";

@@ -1,3 +1,5 @@
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, readList, readObject } from "../../client/rest/object.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import { podKind } from "../../kinds/core/pod.ts";
@@ -7,8 +9,6 @@ import type { LabelSelector } from "../../kinds/meta/meta.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { Session } from "../cli.ts";
-import { resourcePath } from "../client/api_connection.ts";
-import { type AnyObject, anyObject, readList, readObject } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import { parsePodOwner } from "./resource_args.ts";
 

@@ -1,6 +1,6 @@
+import { readAnyList } from "../../client/rest/object.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
-import { readAnyList } from "../client/object.ts";
 import type { ComposeOptions } from "../compose/files.ts";
 import { UsageError } from "../errors.ts";
 import { readManifests } from "./manifests.ts";

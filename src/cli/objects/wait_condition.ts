@@ -1,6 +1,6 @@
+import type { AnyObject } from "../../client/rest/object.ts";
 import { jsonPathList } from "../../lib/jsonpath.ts";
 import { isRecord } from "../../lib/record.ts";
-import type { AnyObject } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 
 /** The condition of `wait --for`: creation, deletion, a status condition or a JSONPath value. */

@@ -1,8 +1,8 @@
+import { type AnyObject, shortName, withoutManagedFields } from "../../client/rest/object.ts";
 import { goJson } from "../../lib/json/go_json.ts";
 import { jsonPath, jsonPathList, jsonPathValues } from "../../lib/jsonpath.ts";
 import { goYaml } from "../../lib/yaml/go_yaml.ts";
 import type { Cli } from "../cli.ts";
-import { type AnyObject, shortName, withoutManagedFields } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
 import { readNamedFile } from "../read_file.ts";

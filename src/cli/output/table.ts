@@ -1,7 +1,7 @@
 import { z } from "zod";
+import { type AnyMeta, type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { stringifyJson } from "../../lib/json/text.ts";
 import { isRecord } from "../../lib/record.ts";
-import { type AnyMeta, type AnyObject, anyObject } from "../client/object.ts";
 import { alignTabs, tableStops } from "./tab_writer.ts";
 
 /** A meta.k8s.io/v1 Table: the server supplies the columns and the cells. */

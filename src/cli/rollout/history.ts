@@ -1,3 +1,5 @@
+import { readList } from "../../client/rest/object.ts";
+import { lastAppliedAnnotation } from "../../deploy/patch/last_applied.ts";
 import { controllerRevisionKind } from "../../kinds/apps/controller_revision.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
 import type { ReplicaSet } from "../../kinds/apps/replica_set.ts";
@@ -5,9 +7,7 @@ import type { PodTemplateSpec } from "../../kinds/core/pod/spec.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { selectorString } from "../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { lastAppliedAnnotation } from "../apply/last_applied.ts";
 import type { Session } from "../cli.ts";
-import { readList } from "../client/object.ts";
 import { changeCauseAnnotation, revisionAnnotation, revisionsOf, type Workload } from "./workload.ts";
 
 /** A revision of a workload's pod template that it can be rolled back to. */

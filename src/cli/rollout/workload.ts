@@ -1,3 +1,4 @@
+import { readList, readObject } from "../../client/rest/object.ts";
 import { type DaemonSet, daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { type Deployment, deploymentKind } from "../../kinds/apps/deployment.ts";
 import { type ReplicaSet, replicaSetKind } from "../../kinds/apps/replica_set.ts";
@@ -5,7 +6,6 @@ import { type StatefulSet, statefulSetKind } from "../../kinds/apps/stateful_set
 import type { Observed } from "../../kinds/kind.ts";
 import { selectorString } from "../../kinds/meta/label_selector.ts";
 import type { Cli, Session } from "../cli.ts";
-import { readList, readObject } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import { parseOne } from "../objects/resource_args.ts";
 

@@ -1,11 +1,11 @@
 /** The agents of a cluster, as a server sees them, and the agent on this host. */
 import { z } from "zod";
+import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { agentStateFile } from "../../kinds/core/agent_state.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import type { Cli } from "../cli.ts";
-import type { ApiConnection } from "../client/api_connection.ts";
 
 const Agent = z.object({ name: z.string(), servers: z.array(z.string()), ingress: z.boolean(), joinedAt: z.string() });
 export type Agent = z.infer<typeof Agent>;

@@ -1,9 +1,9 @@
 import { readReport } from "../../alerts/report.ts";
 import { alertsObject } from "../../alerts/settings.ts";
+import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
+import { findObject } from "../../client/rest/object.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { isRecord } from "../../lib/record.ts";
-import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
-import { findObject } from "../client/object.ts";
 
 const path = resourcePath(configMapKind, alertsObject.namespace, alertsObject.name);
 

@@ -1,5 +1,6 @@
 /** Reads the health of all apps and the disk forecast, for `wherry status` and `wherry doctor`. */
 
+import { readList } from "../../client/rest/object.ts";
 import { type ClusterApp, clusterApps } from "../../diagnosis/apps.ts";
 import type { ProbeCache } from "../../diagnosis/closed_ports.ts";
 import type { HealthState } from "../../diagnosis/diagnosis.ts";
@@ -21,7 +22,6 @@ import { type Forecast, legacyForecastPath } from "../../kinds/metrics/forecast.
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import { readList } from "../client/object.ts";
 import { printable } from "../output/table.ts";
 import { findClosedPorts, readCertificateChecks } from "../why/route_checks.ts";
 

@@ -1,3 +1,5 @@
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { anyObject, readList } from "../../client/rest/object.ts";
 import { isDone, isPodFailing, lastSeenMs } from "../../diagnosis/pod_view.ts";
 import { sleep } from "../../env/clock.ts";
 import { eventKind } from "../../kinds/core/event.ts";
@@ -6,8 +8,6 @@ import { podSummary } from "../../kinds/core/pod/columns.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { ageOf } from "../../lib/duration.ts";
 import type { Cli } from "../cli.ts";
-import { resourcePath } from "../client/api_connection.ts";
-import { anyObject, readList } from "../client/object.ts";
 import { ExitError, formatError, UsageError } from "../errors.ts";
 import { alignTabs, tableStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";

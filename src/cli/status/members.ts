@@ -1,6 +1,6 @@
 import { z } from "zod";
+import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { ageOf } from "../../lib/duration.ts";
-import type { ApiConnection } from "../client/api_connection.ts";
 
 const Members = z.object({
   members: z.array(

@@ -1,3 +1,5 @@
+import { query, resourcePath } from "../../client/rest/api_connection.ts";
+import { readObject } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";
 import type { ContainerState } from "../../kinds/core/pod/status.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
@@ -5,8 +7,6 @@ import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { Cli } from "../cli.ts";
-import { query, resourcePath } from "../client/api_connection.ts";
-import { readObject } from "../client/object.ts";
 import { channelProtocols, type StreamOptions, streamContainer, streamQuery } from "./container_stream.ts";
 
 export interface AttachTarget {

@@ -1,8 +1,8 @@
+import type { Query } from "../../client/rest/api_connection.ts";
 import type { WebSocketClientConnection } from "../../env/http.ts";
 import type { Terminal } from "../../env/terminal.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { isRecord } from "../../lib/record.ts";
-import type { Query } from "../client/api_connection.ts";
 
 /** The only supported subprotocol, because no other can half-close standard input. */
 export const channelProtocols = ["v5.channel.k8s.io"];

@@ -1,6 +1,6 @@
+import { resourcePath } from "../../client/rest/api_connection.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { Cli } from "../cli.ts";
-import { resourcePath } from "../client/api_connection.ts";
 import { ExitError } from "../errors.ts";
 import { chooseContainer, findPod } from "../objects/pod_owner.ts";
 import { channelProtocols, streamContainer, streamQuery } from "./container_stream.ts";

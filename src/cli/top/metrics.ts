@@ -1,9 +1,9 @@
 import { z } from "zod";
+import { type Query, query } from "../../client/rest/api_connection.ts";
 import { type Quantities, quantitiesOf, zero } from "../../kinds/machinery/quantities.ts";
 import { compareQuantities, integerValue, milliValue } from "../../kinds/machinery/quantity.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
-import { type Query, query } from "../client/api_connection.ts";
 import { alignTabs, tableStops } from "../output/tab_writer.ts";
 
 const Usage = z.record(z.string(), z.string()).transform((texts): Quantities => quantitiesOf(texts));

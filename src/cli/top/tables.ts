@@ -1,11 +1,11 @@
 /** The tables of `wherry top`: current or past usage. */
 import { Option } from "@commander-js/extra-typings";
+import { readList } from "../../client/rest/object.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { addAll, type Quantities, quantitiesOf, zero } from "../../kinds/machinery/quantities.ts";
 import { milliValue } from "../../kinds/machinery/quantity.ts";
 import type { Cli } from "../cli.ts";
-import { readList } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import { cpuText, memoryText, readMetrics, type SortBy, sortByUsage, usageTable } from "./metrics.ts";
 import { historyCells, historyHeaders, readUsageHistory, sortHistory } from "./usage_history.ts";

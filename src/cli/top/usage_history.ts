@@ -1,9 +1,10 @@
 /** Past resource usage. Each node retains 24 hours of it and is queried separately. */
+
+import { query, resourcePath } from "../../client/rest/api_connection.ts";
+import { readList } from "../../client/rest/object.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { type PastUsage, UsageHistoryReport, usageHistoryPath } from "../../kinds/metrics/usage_report.ts";
 import type { Cli } from "../cli.ts";
-import { query, resourcePath } from "../client/api_connection.ts";
-import { readList } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import { durationMs } from "../flags.ts";
 import type { SortBy } from "./metrics.ts";

@@ -1,9 +1,9 @@
 /** Shared by `wherry volume promote` and `wherry volume copies`. */
 import type { Client } from "../../client/client.ts";
+import { readLines } from "../../client/rest/watch.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
-import { readLines } from "../client/watch.ts";
 import { UsageError } from "../errors.ts";
 
 /** Accepts a claim in the current namespace, or a PersistentVolume, which need not exist any more. */

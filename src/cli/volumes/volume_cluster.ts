@@ -1,10 +1,10 @@
 /** Gives a command the typed client and the node caller that the code in `volumes/` works with. */
 import { Client } from "../../client/client.ts";
+import { connectionTransport } from "../../client/rest/connection_transport.ts";
 import { nodeOperationPath } from "../../kinds/storage/node_operations.ts";
 import { nodeCaller } from "../../volumes/operations/caller.ts";
 import type { VolumeCluster } from "../../volumes/operations/cluster.ts";
 import type { Cli } from "../cli.ts";
-import { connectionTransport } from "../client/connection_transport.ts";
 
 export async function volumeCluster(cli: Cli): Promise<VolumeCluster> {
   const { api } = await cli.session();

@@ -1,3 +1,6 @@
+import { query, resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, findObject, readAnyList, readList } from "../../client/rest/object.ts";
+import { readLines } from "../../client/rest/watch.ts";
 import type { LastLogLines, Observation, Setting, WorkloadView } from "../../diagnosis/observation.ts";
 import { isPodFailing, lastTermination, statusesOf } from "../../diagnosis/pod_view.ts";
 import { ingressesTo, servicesOfApp } from "../../diagnosis/routing.ts";
@@ -22,10 +25,7 @@ import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import type { Cli, Session } from "../cli.ts";
-import { query, resourcePath } from "../client/api_connection.ts";
 import { readEventHistory } from "../client/event_history.ts";
-import { type AnyObject, findObject, readAnyList, readList } from "../client/object.ts";
-import { readLines } from "../client/watch.ts";
 import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { selectorOf } from "../objects/pod_owner.ts";
 import { readMetrics } from "../top/metrics.ts";

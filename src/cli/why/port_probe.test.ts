@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
+import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import type { Clock } from "../../env/clock.ts";
-import type { ApiConnection } from "../client/api_connection.ts";
 import { isPortClosed } from "./port_probe.ts";
 
 const clock: Clock = { now: () => 0, monotonicMs: () => 0, schedule: () => ({ cancel: () => undefined }) };

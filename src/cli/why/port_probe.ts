@@ -1,6 +1,6 @@
+import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
 import type { Clock } from "../../env/clock.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { type ApiConnection, resourcePath } from "../client/api_connection.ts";
 import { portProtocols } from "../streams/port_stream.ts";
 
 /**

@@ -1,5 +1,7 @@
 /** Reads the parts of an app's reachability that its Services and Ingresses do not show. */
 
+import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
+import { readList } from "../../client/rest/object.ts";
 import { type ProbeCache, probeTargetPorts, type Routes } from "../../diagnosis/closed_ports.ts";
 import {
   ingressEventSelector,
@@ -15,8 +17,6 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import { type ApiConnection, query, resourcePath } from "../client/api_connection.ts";
-import { readList } from "../client/object.ts";
 import { isPortClosed } from "./port_probe.ts";
 
 /** Reads only the metadata of Secrets. Omits what the user may not read. */

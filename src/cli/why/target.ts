@@ -1,3 +1,5 @@
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, findObject, readAnyList } from "../../client/rest/object.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
@@ -11,8 +13,6 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
-import { resourcePath } from "../client/api_connection.ts";
-import { type AnyObject, findObject, readAnyList } from "../client/object.ts";
 import { UsageError } from "../errors.ts";
 import { parseOne } from "../objects/resource_args.ts";
 

@@ -1,3 +1,4 @@
+import type { AnyObject } from "../../client/rest/object.ts";
 import type { Revision, WorkloadView } from "../../diagnosis/observation.ts";
 import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
@@ -8,7 +9,6 @@ import { timeMs } from "../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import type { AnyObject } from "../client/object.ts";
 import { rolloutHistory } from "../rollout/history.ts";
 import type { Workload } from "../rollout/workload.ts";
 

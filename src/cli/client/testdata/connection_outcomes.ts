@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import { createServer as createHttpsServer } from "node:https";
 import { createServer, type Server, type Socket } from "node:net";
+import { watchEvents } from "../../../client/rest/watch.ts";
 import type { ClientTls } from "../../../env/http.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { realHttpClient } from "../../../env/real/http/client.ts";
@@ -11,7 +12,6 @@ import { realPki } from "../../../env/real/pki/pki.ts";
 import { realRandom } from "../../../env/real/random.ts";
 import { formatError } from "../../errors.ts";
 import { httpConnection } from "../http_connection.ts";
-import { watchEvents } from "../watch.ts";
 
 const pki = realPki(realClock, realRandom);
 const [ca, otherCa] = [await pki.createCa("ca", 30), await pki.createCa("other", 30)];

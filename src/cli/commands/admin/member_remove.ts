@@ -1,9 +1,9 @@
 import { Command } from "@commander-js/extra-typings";
+import { readList } from "../../../client/rest/object.ts";
 import { localVolumes } from "../../../diagnosis/local_volumes.ts";
 import { describeError } from "../../../env/log.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import type { Cli } from "../../cli.ts";
-import { readList } from "../../client/object.ts";
 import { printable } from "../../output/table.ts";
 import { readAgents } from "../../status/agents.ts";
 import { readMembers } from "../../status/members.ts";

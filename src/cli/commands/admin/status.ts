@@ -1,5 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { backupProblem } from "../../../backup/backup_problem.ts";
+import { readList } from "../../../client/rest/object.ts";
 import type { ProbeCache } from "../../../diagnosis/closed_ports.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
@@ -14,7 +15,6 @@ import { isRecord } from "../../../lib/record.ts";
 import { versionInKubelet } from "../../../lib/version.ts";
 import { findBackupState } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
-import { readList } from "../../client/object.ts";
 import { readClosedRoutes } from "../../doctor/closed_routes.ts";
 import { readLastKnownVolumes, readNodeStorage } from "../../doctor/volume_info.ts";
 import { ExitError } from "../../errors.ts";

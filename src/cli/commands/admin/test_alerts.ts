@@ -1,12 +1,12 @@
 import { Command } from "@commander-js/extra-typings";
 import { testAlertAnnotation } from "../../../alerts/report.ts";
 import { alertsObject, readSettings } from "../../../alerts/settings.ts";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { findObject } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
-import { resourcePath } from "../../client/api_connection.ts";
-import { findObject } from "../../client/object.ts";
 import { ExitError } from "../../errors.ts";
 import { findAlertReport } from "../../status/alerts.ts";
 

@@ -1,4 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { readList } from "../../../client/rest/object.ts";
 import {
   bootstrapTokenNamespace,
   bootstrapTokenType,
@@ -8,7 +9,6 @@ import {
 } from "../../../kinds/core/bootstrap_token.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import type { Cli } from "../../cli.ts";
-import { readList } from "../../client/object.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";
 import { printable } from "../../output/table.ts";
 

@@ -1,9 +1,9 @@
 import { Command } from "@commander-js/extra-typings";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { bootstrapTokenName, bootstrapTokenNamespace, parseJoinToken } from "../../../kinds/core/bootstrap_token.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
-import { resourcePath } from "../../client/api_connection.ts";
 import { UsageError } from "../../errors.ts";
 
 export function define(cli: Cli) {

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
+import { readLines } from "../../../client/rest/watch.ts";
 import type { Cli } from "../../cli.ts";
-import { readLines } from "../../client/watch.ts";
 import { UsageError } from "../../errors.ts";
 import { absolutePath } from "../../path.ts";
 

@@ -1,11 +1,11 @@
 import { Command } from "@commander-js/extra-typings";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
 import { namespaceKind } from "../../../kinds/core/namespace.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { isAlreadyExists, isConflict, isForbidden } from "../../../kinds/meta/status_error.ts";
 import { type Reconciliation, type Removals, reconcile } from "../../auth/reconcile.ts";
 import type { Cli } from "../../cli.ts";
-import { resourcePath } from "../../client/api_connection.ts";
-import { type AnyObject, anyObject, findObject } from "../../client/object.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { collect, dryRunOption, kustomizeOption, outputOption } from "../../flags.ts";
 import { type Manifest, readManifestsAndErrors } from "../../objects/manifests.ts";

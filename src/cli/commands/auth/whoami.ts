@@ -1,8 +1,8 @@
 import { Command } from "@commander-js/extra-typings";
+import { anyObject } from "../../../client/rest/object.ts";
 import { type SelfSubjectReview, selfSubjectReviewKind } from "../../../kinds/authentication/self_subject_review.ts";
 import { submitReview } from "../../auth/review.ts";
 import type { Cli } from "../../cli.ts";
-import { anyObject } from "../../client/object.ts";
 import { outputOption } from "../../flags.ts";
 import { outputFormat } from "../../output/formats.ts";
 import { alignTabs, tableStops } from "../../output/tab_writer.ts";

@@ -3,6 +3,7 @@ import { BackupError } from "../../../backup/backup_error.ts";
 import { backupProblem } from "../../../backup/backup_problem.ts";
 import { describeRetention, retentionFields } from "../../../backup/retention.ts";
 import { type BackupSchedule, scheduleIdOf, stateOfSchedule } from "../../../backup/schedule.ts";
+import type { ApiConnection } from "../../../client/rest/api_connection.ts";
 import { rfc3339 } from "../../../env/clock.ts";
 import { uuid } from "../../../env/random.ts";
 import { scheduleProblem } from "../../../kinds/batch/cron_schedule.ts";
@@ -19,7 +20,6 @@ import {
 } from "../../backup/schedule.ts";
 import { memoryLimitOption } from "../../backup/volume_data.ts";
 import type { Cli } from "../../cli.ts";
-import type { ApiConnection } from "../../client/api_connection.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, parseInteger } from "../../flags.ts";
 

@@ -1,7 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { type DiscoveredGroup, type DiscoveredResource, discover } from "../../../client/rest/discovery.ts";
 import { apiVersionOf } from "../../../kinds/kind.ts";
 import type { Cli } from "../../cli.ts";
-import { type DiscoveredGroup, type DiscoveredResource, discover } from "../../client/discovery.ts";
 import { commaSeparated } from "../../flags.ts";
 import { outputFormat } from "../../output/formats.ts";
 import { alignTabs, tableStops } from "../../output/tab_writer.ts";

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
+import { discover } from "../../../client/rest/discovery.ts";
 import { apiVersionOf } from "../../../kinds/kind.ts";
 import type { Cli } from "../../cli.ts";
-import { discover } from "../../client/discovery.ts";
 
 export function define(cli: Cli) {
   return new Command()

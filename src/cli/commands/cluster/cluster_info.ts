@@ -1,9 +1,9 @@
 import { Command } from "@commander-js/extra-typings";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { readList } from "../../../client/rest/object.ts";
 import { type Service, serviceKind } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Cli } from "../../cli.ts";
-import { resourcePath } from "../../client/api_connection.ts";
-import { readList } from "../../client/object.ts";
 
 export function define(cli: Cli) {
   return new Command()

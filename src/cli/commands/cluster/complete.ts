@@ -1,10 +1,10 @@
 import { Command } from "@commander-js/extra-typings";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { listItems } from "../../../client/rest/object.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
 import type { Cli } from "../../cli.ts";
-import { resourcePath } from "../../client/api_connection.ts";
-import { listItems } from "../../client/object.ts";
 import type { CommandEntry } from "../../command_table/entry.ts";
 import { commandTable } from "../../command_table.ts";
 import { globalBooleanFlags, globalValueFlags } from "../../global_flags.ts";

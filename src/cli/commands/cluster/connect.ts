@@ -1,10 +1,10 @@
 import { Command } from "@commander-js/extra-typings";
+import type { ApiConnection } from "../../../client/rest/api_connection.ts";
 import { sleep } from "../../../env/clock.ts";
 import { describeError } from "../../../env/log.ts";
 import { isCertificateName } from "../../../kinds/core/tls_san.ts";
 import { goYaml } from "../../../lib/yaml/go_yaml.ts";
 import type { Cli } from "../../cli.ts";
-import type { ApiConnection } from "../../client/api_connection.ts";
 import { httpConnection } from "../../client/http_connection.ts";
 import { UsageError } from "../../errors.ts";
 import { addCertificateName } from "../../kubeconfig/certificate_name.ts";

@@ -1,8 +1,8 @@
 import { Command } from "@commander-js/extra-typings";
+import { readObject } from "../../../client/rest/object.ts";
 import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
 import type { Cli } from "../../cli.ts";
-import { readObject } from "../../client/object.ts";
 import { UsageError } from "../../errors.ts";
 import { dryRunOption, outputOption } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";

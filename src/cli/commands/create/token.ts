@@ -1,9 +1,9 @@
 import { Command } from "@commander-js/extra-typings";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { anyObject } from "../../../client/rest/object.ts";
 import { serviceAccountKind } from "../../../kinds/core/service_account.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
-import { resourcePath } from "../../client/api_connection.ts";
-import { anyObject } from "../../client/object.ts";
 import { collect, durationMs, outputOption } from "../../flags.ts";
 import { outputFormat } from "../../output/formats.ts";
 

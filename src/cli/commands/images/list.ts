@@ -1,11 +1,11 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { z } from "zod";
+import { readList } from "../../../client/rest/object.ts";
 import { abortAfter } from "../../../env/clock.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { megabytes } from "../../../lib/byte_size.ts";
 import type { Cli } from "../../cli.ts";
-import { readList } from "../../client/object.ts";
 import { sameImage } from "../../images/references.ts";
 import { alignTabs, tableStops } from "../../output/tab_writer.ts";
 

@@ -1,5 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { z } from "zod";
+import { readAnyList } from "../../../client/rest/object.ts";
+import { readLines } from "../../../client/rest/watch.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
@@ -10,8 +12,6 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { megabytes } from "../../../lib/byte_size.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
-import { readAnyList } from "../../client/object.ts";
-import { readLines } from "../../client/watch.ts";
 import { UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 import { type DockerHost, nodeDockerHosts } from "../../images/docker_hosts.ts";

@@ -1,4 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { readList } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
@@ -6,8 +8,6 @@ import type { Observed } from "../../../kinds/kind.ts";
 import { isNamespaceTerminating, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { durationText } from "../../../kinds/meta/timestamp.ts";
 import type { Cli } from "../../cli.ts";
-import { resourcePath } from "../../client/api_connection.ts";
-import { readList } from "../../client/object.ts";
 import { waitForDeletion } from "../../client/wait_for_object.ts";
 import { ExitError, formatError } from "../../errors.ts";
 import { dryRunOption, durationMs, parseInteger, selectorOption } from "../../flags.ts";

@@ -1,11 +1,11 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { query, resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
+import { serverSideApply } from "../../../deploy/patch/apply_on_server.ts";
+import { lastApplied, lastAppliedAnnotation, withLastApplied } from "../../../deploy/patch/last_applied.ts";
+import { patchType, threeWayPatch } from "../../../deploy/patch/three_way_patch.ts";
 import { isConflict } from "../../../kinds/meta/status_error.ts";
-import { serverSideApply } from "../../apply/apply_on_server.ts";
-import { lastApplied, lastAppliedAnnotation, withLastApplied } from "../../apply/last_applied.ts";
-import { patchType, threeWayPatch } from "../../apply/three_way_patch.ts";
 import type { Cli } from "../../cli.ts";
-import { query, resourcePath } from "../../client/api_connection.ts";
-import { type AnyObject, anyObject, findObject } from "../../client/object.ts";
 import { ComposeApply } from "../../compose/apply.ts";
 import { formatError, UsageError } from "../../errors.ts";
 import { collect, type DryRun, dryRunOption, kustomizeOption, outputOption, validateOption } from "../../flags.ts";

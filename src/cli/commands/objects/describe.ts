@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
+import { readAnyList } from "../../../client/rest/object.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
-import { readAnyList } from "../../client/object.ts";
 import { describerOf } from "../../describe/describer.ts";
 import { ExitError, formatError } from "../../errors.ts";
 import { allNamespacesOption, collect, selectorOption } from "../../flags.ts";

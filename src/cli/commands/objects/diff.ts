@@ -1,13 +1,13 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { type ApiConnection, query, resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, findObject, withoutManagedFields } from "../../../client/rest/object.ts";
+import { serverSideApply } from "../../../deploy/patch/apply_on_server.ts";
+import { lastApplied, lastAppliedAnnotation, withoutLastApplied } from "../../../deploy/patch/last_applied.ts";
+import { patchType, threeWayPatch } from "../../../deploy/patch/three_way_patch.ts";
 import { secretKind } from "../../../kinds/core/secret.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { goYaml } from "../../../lib/yaml/go_yaml.ts";
-import { serverSideApply } from "../../apply/apply_on_server.ts";
-import { lastApplied, lastAppliedAnnotation, withoutLastApplied } from "../../apply/last_applied.ts";
-import { patchType, threeWayPatch } from "../../apply/three_way_patch.ts";
 import type { Cli } from "../../cli.ts";
-import { type ApiConnection, query, resourcePath } from "../../client/api_connection.ts";
-import { type AnyObject, anyObject, findObject, withoutManagedFields } from "../../client/object.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { collect, kustomizeOption } from "../../flags.ts";
 import { type Manifest, readManifests } from "../../objects/manifests.ts";

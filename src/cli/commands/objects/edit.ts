@@ -1,13 +1,13 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { query, resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, withoutManagedFields } from "../../../client/rest/object.ts";
+import { patchType, threeWayPatch } from "../../../deploy/patch/three_way_patch.ts";
 import { sameValue } from "../../../kinds/machinery/equality.ts";
 import { qualifiedResource, StatusError } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { yamlDocuments } from "../../../lib/yaml/documents.ts";
 import { goYaml } from "../../../lib/yaml/go_yaml.ts";
-import { patchType, threeWayPatch } from "../../apply/three_way_patch.ts";
 import type { Cli } from "../../cli.ts";
-import { query, resourcePath } from "../../client/api_connection.ts";
-import { type AnyObject, anyObject, withoutManagedFields } from "../../client/object.ts";
 import { ExitError } from "../../errors.ts";
 import { collect, validateOption } from "../../flags.ts";
 import { type SelectedObject, selectObjects } from "../../objects/selection.ts";

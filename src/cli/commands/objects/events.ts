@@ -1,12 +1,12 @@
 import { Command } from "@commander-js/extra-typings";
+import { query, resourcePath } from "../../../client/rest/api_connection.ts";
+import { readAnyList, shortName } from "../../../client/rest/object.ts";
+import { watchEvents } from "../../../client/rest/watch.ts";
 import { eventKind } from "../../../kinds/core/event.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Cli } from "../../cli.ts";
-import { query, resourcePath } from "../../client/api_connection.ts";
 import { readEventHistory } from "../../client/event_history.ts";
-import { readAnyList, shortName } from "../../client/object.ts";
-import { watchEvents } from "../../client/watch.ts";
 import { eventAge, lastSeen } from "../../describe/events.ts";
 import { UsageError } from "../../errors.ts";
 import { allNamespacesOption, collect, durationMs, outputOption } from "../../flags.ts";

@@ -1,13 +1,13 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { type ApiRequest, query, resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, readAnyList, shortName } from "../../../client/rest/object.ts";
+import { watchEvents } from "../../../client/rest/watch.ts";
 import type { AnyKind } from "../../../kinds/kind.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import { ageOf } from "../../../lib/duration.ts";
 import { compareScalars } from "../../../lib/json/text.ts";
 import { jsonPathValues } from "../../../lib/jsonpath.ts";
 import type { Cli, Session } from "../../cli.ts";
-import { type ApiRequest, query, resourcePath } from "../../client/api_connection.ts";
-import { type AnyObject, anyObject, readAnyList, shortName } from "../../client/object.ts";
-import { watchEvents } from "../../client/watch.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import {
   allNamespacesOption,

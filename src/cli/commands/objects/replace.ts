@@ -1,9 +1,9 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { query, resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject } from "../../../client/rest/object.ts";
+import { updateLastApplied, withLastApplied } from "../../../deploy/patch/last_applied.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
-import { updateLastApplied, withLastApplied } from "../../apply/last_applied.ts";
 import type { Cli } from "../../cli.ts";
-import { query, resourcePath } from "../../client/api_connection.ts";
-import { type AnyObject, anyObject } from "../../client/object.ts";
 import { waitForDeletion } from "../../client/wait_for_object.ts";
 import { UsageError } from "../../errors.ts";
 import {

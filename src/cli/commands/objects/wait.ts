@@ -1,8 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import type { AnyObject } from "../../../client/rest/object.ts";
 import { sleep } from "../../../env/clock.ts";
 import { notFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
-import type { AnyObject } from "../../client/object.ts";
 import { waitForObject } from "../../client/wait_for_object.ts";
 import { ExitError, formatError } from "../../errors.ts";
 import {

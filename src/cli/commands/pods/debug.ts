@@ -1,10 +1,10 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { anyObject, readObject } from "../../../client/rest/object.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { type Pod, podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Cli } from "../../cli.ts";
-import { resourcePath } from "../../client/api_connection.ts";
-import { anyObject, readObject } from "../../client/object.ts";
 import { UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 import { parseEnvVar } from "../../key_value_args.ts";

@@ -1,11 +1,11 @@
 import { Command } from "@commander-js/extra-typings";
+import { type ApiRequest, query, resourcePath } from "../../../client/rest/api_connection.ts";
+import { readList, readObject } from "../../../client/rest/object.ts";
+import { readLines } from "../../../client/rest/watch.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Cli } from "../../cli.ts";
-import { type ApiRequest, query, resourcePath } from "../../client/api_connection.ts";
-import { readList, readObject } from "../../client/object.ts";
-import { readLines } from "../../client/watch.ts";
 import { UsageError } from "../../errors.ts";
 import { durationMs, parseInteger, selectorOption } from "../../flags.ts";
 import { chooseContainer, isPod, podsOf } from "../../objects/pod_owner.ts";

@@ -1,12 +1,12 @@
 import { Command } from "@commander-js/extra-typings";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { readObject } from "../../../client/rest/object.ts";
 import type { RawConnection } from "../../../env/http.ts";
 import { describeError } from "../../../env/log.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
-import { resourcePath } from "../../client/api_connection.ts";
-import { readObject } from "../../client/object.ts";
 import { UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 import { findPod } from "../../objects/pod_owner.ts";

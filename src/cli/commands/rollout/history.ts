@@ -1,6 +1,6 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { shortName } from "../../../client/rest/object.ts";
 import type { Cli } from "../../cli.ts";
-import { shortName } from "../../client/object.ts";
 import { podTemplateLines } from "../../describe/pod_template.ts";
 import { parseInteger } from "../../flags.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";

@@ -1,8 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { query, resourcePath } from "../../../client/rest/api_connection.ts";
+import { anyObject } from "../../../client/rest/object.ts";
 import { goJson } from "../../../lib/json/go_json.ts";
 import type { Cli } from "../../cli.ts";
-import { query, resourcePath } from "../../client/api_connection.ts";
-import { anyObject } from "../../client/object.ts";
 import { podTemplateLines } from "../../describe/pod_template.ts";
 import { dryRunOption, outputOption, parseInteger } from "../../flags.ts";
 import { printChange } from "../../output/formats.ts";

@@ -1,10 +1,10 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { anyObject } from "../../../client/rest/object.ts";
 import type { EnvVar } from "../../../kinds/core/pod/container.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
-import { resourcePath } from "../../client/api_connection.ts";
-import { anyObject } from "../../client/object.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, selectorOption } from "../../flags.ts";
 import { containersPatch, selectContainers } from "../../objects/container_patch.ts";

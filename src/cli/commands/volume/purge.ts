@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
+import { readLines } from "../../../client/rest/watch.ts";
 import { listDeletions, purgeDeletion } from "../../../volumes/trash/deletions.ts";
 import type { Cli } from "../../cli.ts";
-import { readLines } from "../../client/watch.ts";
 import { UsageError } from "../../errors.ts";
 import { parseSubject, trashTable, warnOfUnreachable } from "../../volumes/trash_table.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";

@@ -1,8 +1,8 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { horizontalPodAutoscalerKind } from "../../../kinds/autoscaling/horizontal_pod_autoscaler.ts";
 import { tryParseQuantity } from "../../../kinds/machinery/quantity.ts";
 import type { Cli } from "../../cli.ts";
-import { resourcePath } from "../../client/api_connection.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, parseInteger } from "../../flags.ts";
 import { createObject } from "../../objects/create.ts";

@@ -1,10 +1,10 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { firstDifference } from "../../../kinds/machinery/equality.ts";
 import { tlsModes } from "../../../kinds/networking/tls_annotation.ts";
 import type { Cli } from "../../cli.ts";
-import { resourcePath } from "../../client/api_connection.ts";
-import { type AnyObject, anyObject, findObject } from "../../client/object.ts";
 import { UsageError } from "../../errors.ts";
 import { dryRunOption, outputOption, parseInteger } from "../../flags.ts";
 import { parseLabels } from "../../key_value_args.ts";

@@ -1,10 +1,10 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { query, resourcePath } from "../../../client/rest/api_connection.ts";
 import type { Pod } from "../../../kinds/core/pod.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import type { Cli } from "../../cli.ts";
-import { query, resourcePath } from "../../client/api_connection.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, parseInteger } from "../../flags.ts";
 import { parseEnvVar, parseLabels } from "../../key_value_args.ts";

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
+import { query, resourcePath } from "../../../client/rest/api_connection.ts";
+import { anyObject } from "../../../client/rest/object.ts";
 import type { Cli } from "../../cli.ts";
-import { query, resourcePath } from "../../client/api_connection.ts";
-import { anyObject } from "../../client/object.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, parseInteger, selectorOption } from "../../flags.ts";
 import { selectObjects } from "../../objects/selection.ts";

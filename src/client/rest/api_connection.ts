@@ -1,17 +1,21 @@
 import type { RelayedRequest, RelayedResponse, WebSocketClientConnection } from "../../env/http.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 
-/** API access that commands need beyond the typed client: Tables, streams, WebSockets and arbitrary paths. */
-export interface ApiConnection {
-  /** One request, one JSON answer. Rejects with StatusError, or ConnectionFailed when there is no answer. */
+/** Untyped API access: any kind, any path, Tables and streams. */
+export interface RestClient {
+  /** Sends one request and parses the JSON response. Rejects with StatusError, or with ConnectionFailed. */
   json(request: ApiRequest, signal?: AbortSignal): Promise<unknown>;
-  /** The answer's bytes as they come: logs, watches. Rejects as `json` does. */
+  /** The response's bytes as they arrive, for logs and watches. Rejects as `json` does. */
   stream(request: ApiRequest, signal?: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
-  /** Hands a request on as it is, with our credentials in place of its own. Rejects with a text that says why there is no answer. */
-  relay(request: RelayedApiRequest): Promise<RelayedResponse>;
-  webSocket(path: string, query: Query, protocols: readonly string[]): Promise<WebSocketClientConnection>;
   /** "https://127.0.0.1:6443". */
   readonly server: string;
+}
+
+/** The CLI's connection, which can also proxy requests and open WebSockets. */
+export interface ApiConnection extends RestClient {
+  /** Forwards a request with our credentials in place of its own. Rejects with the reason if there is no response. */
+  relay(request: RelayedApiRequest): Promise<RelayedResponse>;
+  webSocket(path: string, query: Query, protocols: readonly string[]): Promise<WebSocketClientConnection>;
 }
 
 export type Query = readonly (readonly [name: string, value: string])[];

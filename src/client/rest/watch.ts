@@ -1,8 +1,8 @@
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { parseJson } from "../../lib/json/text.ts";
 import { isRecord } from "../../lib/record.ts";
-import { RequestTimedOut } from "../errors.ts";
-import type { ApiConnection, ApiRequest } from "./api_connection.ts";
+import type { ApiRequest, RestClient } from "./api_connection.ts";
+import { RequestTimedOut } from "./errors.ts";
 
 export interface WatchedEvent {
   readonly type: "ADDED" | "MODIFIED" | "DELETED" | "BOOKMARK";
@@ -23,7 +23,7 @@ export async function* readLines(stream: AsyncIterable<Uint8Array>): AsyncGenera
 
 /** Ends when the server, `signal` or --request-timeout ends the watch. Throws the StatusError of an ERROR event. */
 export async function* watchEvents(
-  api: ApiConnection,
+  api: RestClient,
   request: ApiRequest,
   signal?: AbortSignal,
 ): AsyncGenerator<WatchedEvent> {
@@ -38,7 +38,7 @@ export async function* watchEvents(
   }
 }
 
-function parseEvent({ server }: ApiConnection, line: string): unknown {
+function parseEvent({ server }: RestClient, line: string): unknown {
   try {
     return parseJson(line);
   } catch {

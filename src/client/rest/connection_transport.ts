@@ -1,11 +1,12 @@
-/** Lets the typed client use the command line's connection, with its credentials, impersonation and timeouts. */
-import { methods, pathOf } from "../../client/http_transport.ts";
-import type { Transport, TransportEvent } from "../../client/transport.ts";
+/** Lets the typed client use a RestClient, with its credentials, impersonation and timeouts. */
+
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { parseJson } from "../../lib/json/text.ts";
-import type { ApiConnection } from "./api_connection.ts";
+import { methods, pathOf } from "../http_transport.ts";
+import type { Transport, TransportEvent } from "../transport.ts";
+import type { RestClient } from "./api_connection.ts";
 
-export function connectionTransport(api: ApiConnection): Transport {
+export function connectionTransport(api: RestClient): Transport {
   return {
     send: (call, signal) =>
       api.json(

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { ApiConnection } from "./api_connection.ts";
+import type { RestClient } from "./api_connection.ts";
 
 const Resource = z.object({
   resource: z.string(),
@@ -29,7 +29,7 @@ const Group = z.object({
 export type DiscoveredGroup = z.infer<typeof Group>;
 
 /** apidiscovery.k8s.io/v2, of the core group (/api) or of all others (/apis). */
-export async function discover(api: ApiConnection, path: "/api" | "/apis"): Promise<DiscoveredGroup[]> {
+export async function discover(api: RestClient, path: "/api" | "/apis"): Promise<DiscoveredGroup[]> {
   const accept = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
   return z.object({ items: z.array(Group) }).parse(await api.json({ method: "GET", path, accept })).items;
 }

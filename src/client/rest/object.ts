@@ -1,7 +1,7 @@
 import type { AnyKind, Kind, KubeObject, Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
-import { type ApiConnection, type ApiRequest, query, resourcePath } from "./api_connection.ts";
+import { type ApiRequest, query, type RestClient, resourcePath } from "./api_connection.ts";
 
 /** An object of any kind as JSON, from a file or from the server. */
 export interface AnyObject {
@@ -34,7 +34,7 @@ export function listItems(list: unknown): readonly AnyObject[] {
 }
 
 /** What is there, undefined: nothing. */
-export function findObject(api: ApiConnection, path: string, signal?: AbortSignal): Promise<AnyObject | undefined> {
+export function findObject(api: RestClient, path: string, signal?: AbortSignal): Promise<AnyObject | undefined> {
   return api.json({ method: "GET", path }, signal).then(anyObject, (error: unknown) => {
     if (isNotFound(error)) return undefined;
     throw error;
@@ -43,7 +43,7 @@ export function findObject(api: ApiConnection, path: string, signal?: AbortSigna
 
 /** An object of a kind whose fields are known. */
 export async function readObject<T extends KubeObject>(
-  api: ApiConnection,
+  api: RestClient,
   kind: Kind<T>,
   namespace: string | undefined,
   name: string,
@@ -54,7 +54,7 @@ export async function readObject<T extends KubeObject>(
 }
 
 export async function readList<T extends KubeObject>(
-  api: ApiConnection,
+  api: RestClient,
   kind: Kind<T>,
   namespace: string | undefined,
   select: { readonly labelSelector?: string | undefined; readonly fieldSelector?: string | undefined } = {},
@@ -66,7 +66,7 @@ export async function readList<T extends KubeObject>(
 
 /** All pages of a list. */
 async function readItems(
-  api: ApiConnection,
+  api: RestClient,
   request: ApiRequest,
 ): Promise<{ readonly items: readonly AnyObject[]; readonly resourceVersion: string }> {
   const items: AnyObject[] = [];
@@ -83,7 +83,7 @@ async function readItems(
 }
 
 export async function readAnyList(
-  api: ApiConnection,
+  api: RestClient,
   kind: AnyKind,
   namespace: string | undefined,
   select: { readonly labelSelector?: string | undefined; readonly fieldSelector?: string | undefined },

@@ -1,6 +1,6 @@
-import { type ApiConnection, query, resourcePath } from "../client/api_connection.ts";
-import { type AnyObject, anyObject } from "../client/object.ts";
-import type { Manifest } from "../objects/manifests.ts";
+import { query, type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject } from "../../client/rest/object.ts";
+import type { Manifest } from "../manifest.ts";
 
 interface ServerSideOptions {
   readonly manager: string | undefined;
@@ -13,7 +13,7 @@ interface ServerSideOptions {
 
 /** Server-side apply (KEP-555): the server merges the object and records which manager owns each field. */
 export async function serverSideApply(
-  api: ApiConnection,
+  api: RestClient,
   { kind, namespace, name, object }: Manifest,
   { manager = "kubectl", fieldValidation, force, isDry }: ServerSideOptions,
 ): Promise<AnyObject> {

@@ -1,7 +1,7 @@
+import type { AnyObject } from "../../client/rest/object.ts";
 import { goJson } from "../../lib/json/go_json.ts";
 import { parseJson } from "../../lib/json/text.ts";
 import { isRecord } from "../../lib/record.ts";
-import type { AnyObject } from "../client/object.ts";
 
 export const lastAppliedAnnotation = "kubectl.kubernetes.io/last-applied-configuration";
 
