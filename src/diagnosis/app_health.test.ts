@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { type ClusterObjects, clusterApps } from "./apps.ts";
 import { diagnose } from "./diagnose.ts";
 import type { HealthState } from "./diagnosis.ts";
-import { healthFindings } from "./health_findings.ts";
+import { healthFindings, unreachableFindings } from "./health_findings.ts";
 import type { RouteChecks } from "./reachability.ts";
 
 const nowMs = Date.parse("2026-11-23T03:00:00Z");
@@ -197,6 +197,18 @@ describe("the findings and the diagnosis agree about an app with", () => {
       });
       expect([health, healthy, causes[0]?.id as string | undefined]).toEqual([state, cause === undefined, cause]);
     });
+});
+
+test("an app alerts as unreachable only if its pods are ready, because other alerts cover the rest", () => {
+  const alerts = (given: object) => unreachableFindings(cluster(given).apps).map(({ id, severity }) => [id, severity]);
+  const wrongPort = { ingresses: [ingress({}, 81)] };
+  const failedRenewal = { ingresses: withTls, events: [event("CertificateFailed", 1)], tlsSecrets: issued };
+  expect(alerts({})).toEqual([]);
+  expect(alerts(wrongPort)).toEqual([["AppUnreachable", "high"]]);
+  expect(alerts({ ingresses: withTls, tlsSecrets: [] })).toEqual([["AppUnreachable", "high"]]);
+  expect(alerts(failedRenewal)).toEqual([["AppUnreachable", "medium"]]);
+  expect(alerts({ ...wrongPort, pods: [crashing] })).toEqual([]);
+  expect(alerts({ ...wrongPort, deployments: deployment(0), pods: [] })).toEqual([]);
 });
 
 test("a Service with an app's name that selects another app is not held against it", () => {

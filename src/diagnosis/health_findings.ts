@@ -14,6 +14,14 @@ export function healthFindings(
   return [...apps.flatMap(appFindings), ...strayServiceFindings(apps, objects, nowMs)];
 }
 
+/** For alerts, which count ready pods separately: the apps that clients cannot reach although all pods are ready. */
+export function unreachableFindings(apps: readonly ClusterApp[]): Finding[] {
+  return apps
+    .filter(({ status: { ready, wanted, unreachable } }) => wanted > 0 && ready >= wanted && unreachable.length > 0)
+    .flatMap(appFindings)
+    .map((finding) => ({ ...finding, id: "AppUnreachable" }));
+}
+
 /** A finding about single pods, which the finding about their app repeats. */
 export const isPodFinding = ({ id }: Finding) => id === "PodFails" || id === "PodsFail";
 

@@ -33,6 +33,7 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { readNodeHealth } from "../../volumes/health/node_health.ts";
 import type { NodeCaller } from "../../volumes/operations/operation.ts";
+import { reachabilityFindings } from "./reachability_findings.ts";
 
 export interface FindingSources extends Pick<Env, "clock" | "pki"> {
   readonly client: Client;
@@ -100,6 +101,7 @@ export async function alertFindings(sources: FindingSources): Promise<Finding[]>
   return [
     ...clusterFindings(facts).filter(({ id }) => id !== "PodFails" && id !== "PodsFail"),
     ...applicationFindings(applications),
+    ...(await reachabilityFindings(client, applications, clock.now())),
     ...disks.flat(),
   ];
 }

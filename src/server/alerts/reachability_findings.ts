@@ -1,0 +1,25 @@
+/** Reads what alerts need to tell whether clients can reach the apps. */
+import type { Client } from "../../client/client.ts";
+import type { Applications } from "../../diagnosis/application_findings.ts";
+import { clusterApps } from "../../diagnosis/apps.ts";
+import type { Finding } from "../../diagnosis/finding.ts";
+import { unreachableFindings } from "../../diagnosis/health_findings.ts";
+import { ingressEventSelector, tlsSecretSelector } from "../../diagnosis/ingress_causes.ts";
+import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
+import { eventKind } from "../../kinds/core/event.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
+import { ingressKind } from "../../kinds/networking/ingress.ts";
+
+export async function reachabilityFindings(client: Client, workloads: Applications, nowMs: number): Promise<Finding[]> {
+  const [replicaSets, services, ingresses, events, tlsSecrets] = await Promise.all([
+    client.list(replicaSetKind),
+    client.list(serviceKind),
+    client.list(ingressKind),
+    client.list(eventKind, { fieldSelector: ingressEventSelector }),
+    client.list(secretKind, { fieldSelector: tlsSecretSelector }),
+  ]);
+  const routes = { services: services.items, ingresses: ingresses.items };
+  const objects = { ...workloads, ...routes, replicaSets: replicaSets.items, cronJobs: [] };
+  return unreachableFindings(clusterApps(objects, nowMs, { events: events.items, tlsSecrets: tlsSecrets.items }));
+}
