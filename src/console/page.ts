@@ -18,10 +18,8 @@ export interface PageOptions {
   readonly style: string;
 }
 
-/** What is seen until the application draws the same with more in it. */
-const frame = `<header><b>${strings.product}</b><nav>${Object.entries(strings.views)
-  .map(([name, title]) => `<a href="#/${name}">${title}</a>`)
-  .join("")}</nav></header><main><p class="verdict">${strings.home.wait}</p></main>`;
+/** Displayed until the app has loaded. */
+const frame = `<header class="sidebar"><b class="brand">${strings.product}</b></header><main><p class="loading">${strings.home.wait}</p></main>`;
 
 /** What a browser gets before the application. */
 export const page = ({ nonce, issuerHost, hasSession, parts, style }: PageOptions) => `<!doctype html>

@@ -4,10 +4,24 @@ import { ageOf } from "../../lib/duration.ts";
 import type { ApiFailure } from "./api.ts";
 import type { AppHealth } from "./model/apps.ts";
 import { strings } from "./strings.ts";
+import { Badge, Icon, type Tone } from "./ui/index.ts";
 
-/** Shows health as text as well as colour. */
+const healthStyles = {
+  good: { tone: "good", icon: "good" },
+  starting: { tone: "warning", icon: "clock" },
+  bad: { tone: "bad", icon: "bad" },
+  idle: { tone: "neutral", icon: "pause" },
+} as const;
+
+/** Shows health as an icon and text as well as colour. */
 export function Health({ health }: { readonly health: AppHealth }) {
-  return <span class={`health ${health}`}>{strings.health[health]}</span>;
+  const { tone, icon } = healthStyles[health];
+  return (
+    <Badge tone={tone}>
+      <Icon name={icon} />
+      {strings.health[health]}
+    </Badge>
+  );
 }
 
 export function Age({ since, nowMs }: { readonly since: string; readonly nowMs: number }) {
@@ -24,7 +38,7 @@ export function Failure({ failure }: { readonly failure: ApiFailure | undefined 
   );
 }
 
-/** A command that does the same on a terminal. */
+/** The equivalent command for a terminal, with a copy button. */
 export function Command({ line }: { readonly line: string }) {
   const [copied, setCopied] = useState(false);
   useEffect(() => {
@@ -36,25 +50,42 @@ export function Command({ line }: { readonly line: string }) {
   return (
     <span class="command">
       <code>{line}</code>
-      <button type="button" class="quiet" onClick={copy}>
-        {copied ? strings.copied : strings.copy}
+      <button type="button" class="quiet" aria-label={copied ? strings.copied : strings.copy} onClick={copy}>
+        <Icon name={copied ? "check" : "copy"} />
       </button>
     </span>
   );
 }
 
-export function Card({ title, children }: { readonly title: string; readonly children: ComponentChildren }) {
+interface CardProps {
+  readonly title: string;
+  /** Buttons or links beside the title. */
+  readonly actions?: ComponentChildren;
+  readonly children: ComponentChildren;
+}
+
+export function Card({ title, actions, children }: CardProps) {
   return (
     <section class="card">
-      <h2>{title}</h2>
+      <div class="card-header">
+        <h2>{title}</h2>
+        {actions && <div class="buttons">{actions}</div>}
+      </div>
       {children}
     </section>
   );
 }
 
-export function Stat({ name, children }: { readonly name: string; readonly children: ComponentChildren }) {
+interface StatProps {
+  readonly name: string;
+  readonly tone?: Tone | undefined;
+  readonly children: ComponentChildren;
+}
+
+/** One tile in a `<dl class="facts">`. */
+export function Stat({ name, tone, children }: StatProps) {
   return (
-    <div class="fact">
+    <div class={tone ? `fact tone-${tone}` : "fact"}>
       <dt>{name}</dt>
       <dd>{children}</dd>
     </div>
@@ -94,7 +125,7 @@ export function Search({ name, value, set }: SearchProps) {
   );
 }
 
-/** The first of a long list, and a button that shows more of it. */
+/** The first items of a long list, and a button that shows more. */
 export function useFirst<T>(all: readonly T[], atFirst: number): readonly [readonly T[], ComponentChildren] {
   const [count, setCount] = useState(atFirst);
   const more = all.length > count && (

@@ -3,7 +3,7 @@ const count = (number: number, thing: string) => `${number} ${thing}${number ===
 
 export const strings = {
   product: "Wherry",
-  views: { home: "Overview", apps: "Apps", browse: "All objects", servers: "Servers" },
+  deploy: "Deploy",
   signIn: {
     title: "Sign in",
     hint: "Run `wherry console` on a server to get a sign-in link, or enter a token, such as one from `wherry create token NAME`.",
@@ -70,7 +70,9 @@ export const strings = {
     filter: "Filter by name, image or address",
   },
   app: {
-    gone: "This app does not exist. It may have been deleted.",
+    gone: "This app does not exist",
+    goneHint: "It may have been deleted, or the namespace filter may hide it.",
+    all: "Apps",
     pod: "Pod",
     shell: "Shell",
     actions: "Actions",
@@ -203,8 +205,9 @@ export const strings = {
     all: "Show all",
   },
   namespace: "Namespace",
-  everyNamespace: "all",
+  everyNamespace: "All namespaces",
   forbidden: "You do not have permission to view this in all namespaces. Enter a namespace that you can access.",
+  typeToConfirm: (text: string) => `Type ${text} to confirm`,
   copy: "Copy",
   copied: "Copied",
   renewed: "This part of the console cannot be loaded. If the server was upgraded, reload the page.",

@@ -1,0 +1,124 @@
+/** The navigation, the namespace filter and the cluster-wide alerts around the current page. */
+import { useEffect, useState } from "preact/hooks";
+import { call } from "./api.ts";
+import { useCluster } from "./cluster.ts";
+import { Failure } from "./components.tsx";
+import { linkTo, useNow, usePolled, useRoute } from "./hooks.ts";
+import type { Members } from "./model/members.ts";
+import { anyState } from "./model/paths.ts";
+import { homeRoute, type Route, routes } from "./routes.tsx";
+import { strings } from "./strings.ts";
+import { Icon, Notice } from "./ui/index.ts";
+
+export function Frame({ user }: { readonly user: string }) {
+  const [name, ...rest] = useRoute();
+  const route = routes.find((one) => one.name === name) ?? homeRoute;
+  const [namespace, setNamespace] = useState<string>();
+  const nowMs = useNow();
+  const cluster = useCluster(namespace, nowMs);
+  const members = usePolled<Members>("/wherry/v1/members", 5000);
+  useEffect(() => void scrollTo(0, 0), [route, rest.slice(0, 3).join("/")]);
+  const isUnreachable = members.failure?.status === 0 || cluster.failure?.status === 0;
+  const needsNamespace = cluster.failure?.status === 403 && namespace === undefined;
+  const signOut = () => call("/console/session", { method: "DELETE" }).then(() => location.reload());
+  return (
+    <>
+      <header class="sidebar">
+        <b class="brand">
+          <Icon name="boat" />
+          <span>{strings.product}</span>
+        </b>
+        {routes.some((one) => one.name === "deploy") && (
+          <a class="button primary deploy-button" href={linkTo("deploy")}>
+            <Icon name="plus" />
+            {strings.deploy}
+          </a>
+        )}
+        <Navigation current={route} failing={cluster.apps.filter(({ health }) => health === "bad").length} />
+        <NamespaceFilter namespace={namespace} setNamespace={setNamespace} />
+        <div class="account">
+          <span title={user}>{user}</span>
+          <button type="button" class="quiet" aria-label={strings.signIn.out} onClick={signOut}>
+            <Icon name="signOut" />
+          </button>
+        </div>
+      </header>
+      <main>
+        {members.value?.hasQuorum === false && <Notice tone="bad">{strings.noQuorum}</Notice>}
+        {needsNamespace && <Notice tone="info">{strings.forbidden}</Notice>}
+        {isUnreachable && <Unreachable members={members.value} />}
+        {!isUnreachable && !needsNamespace && <Failure failure={cluster.failure} />}
+        <route.View rest={rest} namespace={namespace} cluster={cluster} members={members} nowMs={nowMs} />
+      </main>
+    </>
+  );
+}
+
+function Navigation({ current, failing }: { readonly current: Route; readonly failing: number }) {
+  const highlighted = typeof current.nav === "string" ? current.nav : current.name;
+  return (
+    <nav>
+      {routes.map(
+        ({ name, nav }) =>
+          typeof nav === "object" &&
+          name !== "deploy" && (
+            <a key={name} href={linkTo(name)} aria-current={name === highlighted ? "page" : undefined}>
+              <Icon name={nav.icon} />
+              {nav.title}
+              {name === "apps" && failing > 0 && (
+                <span class="count" aria-hidden="true">
+                  {failing}
+                </span>
+              )}
+            </a>
+          ),
+      )}
+    </nav>
+  );
+}
+
+interface NamespaceFilterProps {
+  readonly namespace: string | undefined;
+  readonly setNamespace: (namespace: string | undefined) => void;
+}
+
+/** A text input, because a user may have access to a namespace without the permission to list namespaces. */
+function NamespaceFilter({ namespace, setNamespace }: NamespaceFilterProps) {
+  const names = usePolled<{ readonly items: readonly { readonly metadata: { readonly name: string } }[] }>(
+    anyState("/api/v1/namespaces"),
+    15_000,
+  );
+  return (
+    <label class="namespace">
+      <span>{strings.namespace}</span>
+      <input
+        list="namespaces"
+        placeholder={strings.everyNamespace}
+        defaultValue={namespace ?? ""}
+        onChange={({ currentTarget }) => setNamespace(currentTarget.value.trim() || undefined)}
+      />
+      <datalist id="namespaces">
+        {names.value?.items.map(({ metadata: { name } }) => (
+          <option key={name} value={name} />
+        ))}
+      </datalist>
+    </label>
+  );
+}
+
+/** Links to the consoles of the other servers. */
+function Unreachable({ members }: { readonly members: Members | undefined }) {
+  const others = (members?.members ?? []).flatMap(({ name, clientUrls: [url = ""] = [] }) =>
+    url.startsWith("https://") && url !== location.origin ? [{ name, url }] : [],
+  );
+  return (
+    <p class="failure elsewhere" role="alert">
+      {strings.offline} {others.length > 0 && strings.elsewhere}
+      {others.map(({ name, url }) => (
+        <a key={name} href={`${url}/console/`}>
+          {name}
+        </a>
+      ))}
+    </p>
+  );
+}

@@ -1,0 +1,55 @@
+/** The console's pages and its navigation. All pages except the overview and the app list are loaded on first use. */
+import type { ComponentType } from "preact";
+import { lazyView } from "./lazy.tsx";
+import type { IconName } from "./ui/icon.tsx";
+import type { ViewProps } from "./view_props.ts";
+import { Apps } from "./views/apps.tsx";
+import { Home } from "./views/home.tsx";
+
+export interface Route {
+  /** The first part of the URL: "servers" for #/servers/add. */
+  readonly name: string;
+  readonly View: ComponentType<ViewProps>;
+  /** The route's navigation entry, or the name of the route whose entry is highlighted instead. */
+  readonly nav?: { readonly title: string; readonly icon: IconName } | string;
+}
+
+const AppPage = lazyView(async () => (await import("./views/app/app_page.tsx")).AppPage);
+const Shell = lazyView(async () => (await import("./views/terminal.tsx")).TerminalView);
+const Browse = lazyView(async () => (await import("./views/browse.tsx")).Browse);
+const ObjectView = lazyView(async () => (await import("./views/object.tsx")).ObjectView);
+
+export const homeRoute: Route = { name: "home", nav: { title: "Overview", icon: "home" }, View: Home };
+
+/** In the order of the navigation. The route "deploy" is shown as the Deploy button. */
+export const routes: readonly Route[] = [
+  homeRoute,
+  { name: "apps", nav: { title: "Apps", icon: "apps" }, View: Apps },
+  { name: "app", nav: "apps", View: (props) => <AppPage key={props.rest.slice(0, 3).join("/")} {...props} /> },
+  {
+    name: "shell",
+    nav: "apps",
+    View: ({ rest: [namespace = "", pod = "", container = ""] }) => (
+      <Shell key={`${namespace}/${pod}/${container}`} namespace={namespace} pod={pod} container={container} />
+    ),
+  },
+  {
+    name: "servers",
+    nav: { title: "Servers", icon: "server" },
+    View: lazyView<ViewProps>(async () => (await import("./views/servers.tsx")).Servers),
+  },
+  {
+    name: "browse",
+    nav: { title: "Objects", icon: "objects" },
+    View: ({ rest: [group, plural], namespace, nowMs }) => (
+      <Browse namespace={namespace} group={group || "v1"} plural={plural || "pods"} nowMs={nowMs} />
+    ),
+  },
+  {
+    name: "object",
+    nav: "browse",
+    View: ({ rest, rest: [group = "", plural = "", namespace = "", name = ""] }) => (
+      <ObjectView key={rest.join("/")} group={group} plural={plural} namespace={namespace} name={name} />
+    ),
+  },
+];

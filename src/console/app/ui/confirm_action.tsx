@@ -1,0 +1,73 @@
+import { type ComponentChildren, render } from "preact";
+import { useState } from "preact/hooks";
+import { strings } from "../strings.ts";
+import { Field } from "./field.tsx";
+
+export interface Confirmation {
+  readonly title: string;
+  /** The consequences. */
+  readonly text: ComponentChildren;
+  /** The label of the confirming button. */
+  readonly verb: string;
+  /** If set, the button is disabled until the user has typed this text. */
+  readonly typeToConfirm?: string | undefined;
+  /** The style of the confirming button (default: "danger"). */
+  readonly button?: "danger" | "primary";
+}
+
+/** Opens a modal dialog. Resolves to false if the user cancels, presses Escape or navigates to another page. */
+export function confirmAction(confirmation: Confirmation): Promise<boolean> {
+  const dialog = document.body.appendChild(document.createElement("dialog"));
+  const cancel = () => dialog.close();
+  dialog.ariaLabel = confirmation.title;
+  render(<Question {...confirmation} close={(result) => dialog.close(result)} />, dialog);
+  addEventListener("hashchange", cancel);
+  dialog.showModal();
+  return new Promise((resolve) => {
+    dialog.onclose = () => {
+      removeEventListener("hashchange", cancel);
+      render(null, dialog);
+      dialog.remove();
+      resolve(dialog.returnValue === "confirmed");
+    };
+  });
+}
+
+interface QuestionProps extends Confirmation {
+  readonly close: (result: "confirmed" | "cancelled") => void;
+}
+
+/** The input or else Cancel comes first and gets the focus, so a stray Enter confirms nothing. */
+function Question({ title, text, verb, typeToConfirm, button = "danger", close }: QuestionProps) {
+  const [typed, setTyped] = useState("");
+  const isAllowed = typeToConfirm === undefined || typed.trim() === typeToConfirm;
+  const submit = (event: SubmitEvent) => {
+    event.preventDefault();
+    if (isAllowed) close("confirmed");
+  };
+  return (
+    <form onSubmit={submit}>
+      <h2>{title}</h2>
+      <div class="consequences">{text}</div>
+      {typeToConfirm !== undefined && (
+        <Field label={strings.typeToConfirm(typeToConfirm)}>
+          <input
+            autocomplete="off"
+            autocapitalize="off"
+            spellcheck={false}
+            value={typed}
+            onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+          />
+        </Field>
+      )}
+      <div class="buttons">
+        <button type="button" onClick={() => close("cancelled")}>
+          {strings.browse.cancel}
+        </button>
+        <button type="submit" class={button} disabled={!isAllowed}>
+          {verb}
+        </button>
+      </div>
+    </form>
+  );
+}

@@ -1,0 +1,41 @@
+import { type ComponentChildren, cloneElement, isValidElement } from "preact";
+import { useId } from "preact/hooks";
+
+interface FieldProps {
+  readonly label: string;
+  readonly hint?: ComponentChildren;
+  readonly error?: string | undefined;
+  /** Usually one input, select or textarea. Any other content is wrapped in the label. */
+  readonly children: ComponentChildren;
+}
+
+const controls: readonly unknown[] = ["input", "select", "textarea"];
+
+export function Field({ label, hint, error, children }: FieldProps) {
+  const id = useId();
+  const notesId = `${id}-notes`;
+  return (
+    <div class="field">
+      {isValidElement(children) && controls.includes(children.type) ? (
+        <>
+          <label for={id}>{label}</label>
+          {cloneElement(children, { id, "aria-describedby": notesId, "aria-invalid": error ? true : undefined })}
+        </>
+      ) : (
+        // biome-ignore lint/a11y/noLabelWithoutControl: the control is among the children
+        <label>
+          {label}
+          {children}
+        </label>
+      )}
+      <div id={notesId}>
+        {error && (
+          <small class="error" role="alert">
+            {error}
+          </small>
+        )}
+        {hint && <small>{hint}</small>}
+      </div>
+    </div>
+  );
+}

@@ -1,0 +1,9 @@
+export { Badge, type Tone } from "./badge.tsx";
+export { confirmAction } from "./confirm_action.tsx";
+export { Empty } from "./empty.tsx";
+export { Field } from "./field.tsx";
+export { Icon, type IconName } from "./icon.tsx";
+export { Notice } from "./notice.tsx";
+export { PageHeader } from "./page_header.tsx";
+export { type Tab, Tabs } from "./tabs.tsx";
+export { useAction } from "./use_action.ts";

@@ -1,0 +1,33 @@
+import { useRef, useState } from "preact/hooks";
+import { ApiFailure } from "../api.ts";
+
+export interface RunningAction {
+  /** Never rejects: resolves to true on success. A call is ignored while an earlier one is in progress. */
+  readonly run: (action: () => Promise<unknown>) => Promise<boolean>;
+  readonly isBusy: boolean;
+  /** The last run's error, for `<Failure>`. */
+  readonly failure: ApiFailure | undefined;
+}
+
+/** The state of a button or form that changes something. */
+export function useAction(): RunningAction {
+  const [state, setState] = useState<Omit<RunningAction, "run">>({ isBusy: false, failure: undefined });
+  const isRunning = useRef(false);
+  const run = async (action: () => Promise<unknown>) => {
+    if (isRunning.current) return false;
+    isRunning.current = true;
+    setState({ isBusy: true, failure: undefined });
+    let failure: ApiFailure | undefined;
+    try {
+      await action();
+    } catch (error) {
+      // Status 0 would be displayed as an unreachable server.
+      failure =
+        error instanceof ApiFailure ? error : new ApiFailure(400, error instanceof Error ? error.message : `${error}`);
+    }
+    isRunning.current = false;
+    setState({ isBusy: false, failure });
+    return failure === undefined;
+  };
+  return { ...state, run };
+}

@@ -1,0 +1,87 @@
+import { useMemo } from "preact/hooks";
+import { diagnose } from "../../../../diagnosis/diagnose.ts";
+import type { ControllerRevision } from "../../../../kinds/apps/controller_revision.ts";
+import { historyPath } from "../../../../kinds/core/event_history.ts";
+import type { Event } from "../../../../kinds/core/event_versions.ts";
+import type { Node } from "../../../../kinds/core/node.ts";
+import type { PersistentVolume } from "../../../../kinds/core/persistent_volume.ts";
+import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_volume_claim.ts";
+import type { Observed } from "../../../../kinds/kind.ts";
+import { Health } from "../../components.tsx";
+import { linkTo, useLive, usePolled } from "../../hooks.ts";
+import { observationOf } from "../../model/observation.ts";
+import { pathOf } from "../../model/paths.ts";
+import { recordedRevisionsOf, revisionsOf } from "../../model/revisions.ts";
+import { strings } from "../../strings.ts";
+import { Empty, PageHeader, Tabs } from "../../ui/index.ts";
+import type { ViewProps } from "../../view_props.ts";
+import { eventsOf } from "../history.tsx";
+import { appTabs, overviewTab } from "./tabs.ts";
+import { Why } from "./why.tsx";
+
+export function AppPage({ cluster, nowMs, rest: [namespace = "", word = "", name = "", tabName] }: ViewProps) {
+  const events = useLive<Observed<Event>>(pathOf("v1", "events", namespace));
+  const nodes = useLive<Observed<Node>>(pathOf("v1", "nodes", undefined));
+  const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", namespace));
+  const volumes = useLive<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined));
+  const history = usePolled<{ readonly items: readonly Observed<Event>[] }>(
+    `${historyPath}?namespace=${encodeURIComponent(namespace)}`,
+    30_000,
+  );
+  const isRecorded = word === "statefulset" || word === "daemonset";
+  const recorded = useLive<Observed<ControllerRevision>>(
+    isRecorded ? pathOf("apps/v1", "controllerrevisions", namespace) : undefined,
+  );
+  const app = cluster.apps.find((one) => one.namespace === namespace && one.word === word && one.name === name);
+  const { replicaSets } = cluster.objects;
+  const uid = app?.uid ?? "";
+  const revisions = useMemo(
+    () => (isRecorded ? recordedRevisionsOf(recorded.items, uid) : revisionsOf(replicaSets, uid)),
+    [recorded.items, replicaSets, uid],
+  );
+  const past = history.value?.items ?? [];
+  const own = useMemo(() => (app ? eventsOf(app, events.items, past) : []), [uid, events.items, history.value]);
+  if (app === undefined && !cluster.loaded) return <p class="loading">{strings.home.wait}</p>;
+  if (app === undefined)
+    return (
+      <Empty icon="search" title={strings.app.gone}>
+        <p>{strings.app.goneHint}</p>
+        <a class="button" href={linkTo("apps")}>
+          {strings.app.all}
+        </a>
+      </Empty>
+    );
+  const related = {
+    events: events.items,
+    past,
+    nodes: nodes.items,
+    claims: claims.items,
+    volumes: volumes.items,
+    tlsSecrets: cluster.checks.tlsSecrets,
+    closedPorts: cluster.checks.closedPorts,
+  };
+  const tabs = appTabs.filter(({ appliesTo }) => appliesTo?.(app) ?? true);
+  const tab = tabs.find((one) => one.name === tabName) ?? overviewTab;
+  return (
+    <>
+      <PageHeader
+        back={{ title: strings.app.all, href: linkTo("apps") }}
+        title={
+          <>
+            {app.name} <Health health={app.health} />
+          </>
+        }
+        subtitle={strings.app.summary(app.word, app.namespace, app.images, app.ready, app.wanted)}
+      />
+      <Tabs
+        tabs={tabs.map((one) => ({
+          title: one.title,
+          href: linkTo("app", namespace, word, name, ...(one === overviewTab ? [] : [one.name])),
+          isCurrent: one === tab,
+        }))}
+      />
+      {app.health === "bad" && tab === overviewTab && <Why diagnosis={diagnose(observationOf(app, related, nowMs))} />}
+      <tab.View app={app} cluster={cluster} nowMs={nowMs} events={own} revisions={revisions} claims={claims.items} />
+    </>
+  );
+}
