@@ -5,6 +5,7 @@ import type { AppFiles } from "./app_files.ts";
 import type { CookieKeyOptions } from "./encrypted_cookie.ts";
 import { callbackPath, type Issuer, OidcSignIn } from "./oidc_sign_in.ts";
 import { page, pageHeaders } from "./page.ts";
+import { isConsolePath, isSameOrigin, messageResponse, ownHeader, pathOf } from "./requests.ts";
 import { ServedFiles, textResponse } from "./served_files.ts";
 import { fitsBrowsers, type SessionCookie, sessionCookie } from "./session_cookie.ts";
 import { SignInCodes } from "./sign_in_codes.ts";
@@ -15,14 +16,14 @@ export interface ConsoleOptions extends CookieKeyOptions {
   readonly isKnown: (token: string) => Promise<boolean>;
   /** Where this server is reached: "192.0.2.11:6443". Codes are good there only. */
   readonly address: string;
+  /** The console's hostname, if it has one with a valid certificate. */
+  readonly publicHost?: () => Promise<string | undefined>;
   /** Where people may sign in besides. */
   readonly issuer?: Issuer | undefined;
   /** Rejects with what keeps the page from being made. */
   readonly app: () => Promise<AppFiles>;
 }
 
-/** Only a script of this very server can set it: no form, link or picture of another site. */
-const ownHeader = "x-wherry-console";
 const longestBody = 64 * 1024;
 
 const SignIn = z.union([
@@ -43,28 +44,15 @@ export function withConsole(options: ConsoleOptions): HttpHandler {
   return {
     fetch(request, peer) {
       const path = pathOf(request.url);
-      if (path === "/console" || path.startsWith("/console/")) return routes.answer(request, path, peer);
+      if (isConsolePath(path)) return routes.answer(request, path, peer);
       if (request.headers.has("cookie")) signed(request, request.headers.has(ownHeader));
       return api.fetch(request, peer);
     },
     upgrade(request, peer) {
-      if (request.headers.has("cookie")) signed(request, isFromHere(request));
+      if (request.headers.has("cookie")) signed(request, isSameOrigin(request));
       return api.upgrade(request, peer);
     },
   };
-}
-
-/** Without making a URL of each request. */
-function pathOf(url: string): string {
-  const start = url.indexOf("/", url.indexOf("://") + 3);
-  const end = url.search(/[?#]/);
-  return start === -1 ? "/" : url.slice(start, end === -1 ? undefined : end);
-}
-
-/** Whether the page that asks is of the address that it asks. */
-function isFromHere({ headers, url }: Request): boolean {
-  const origin = headers.get("origin");
-  return origin !== null && URL.parse(origin)?.host === (headers.get("host") ?? new URL(url).host);
 }
 
 class ConsoleRoutes {
@@ -133,11 +121,16 @@ class ConsoleRoutes {
         "The console needs a token, and this kubeconfig has none. Create one with `wherry create token NAME`.",
       );
     if (!(await this.#options.isKnown(token))) return messageResponse(401, "The cluster rejected this token.");
-    return Response.json({ code: this.#codes.make(token), address: this.#options.address });
+    const { address, publicHost } = this.#options;
+    const host = await publicHost?.();
+    const code = this.#codes.make(token);
+    // The page passes the suffix on to the proxy, which then chooses this server.
+    const link = host && `https://${host}/console/#code=${code}_${address.replace(/:\d+$/, "").replaceAll(".", "_")}`;
+    return Response.json({ code, address, link });
   }
 
   async #signIn(request: Request): Promise<Response> {
-    if (!isFromHere(request))
+    if (!isSameOrigin(request))
       return messageResponse(403, "Cross-origin sign-in is not allowed. Sign in on the console's page.");
     const text = await request.text();
     const asked = SignIn.safeParse(text.length > longestBody ? undefined : jsonOf(text));
@@ -161,10 +154,6 @@ class ConsoleRoutes {
 }
 
 const missing = (path: string) => messageResponse(404, `Not found in the console: ${path}`);
-
-function messageResponse(status: number, message: string, headers: Readonly<Record<string, string>> = {}): Response {
-  return Response.json({ message }, { status, headers: { ...headers, "cache-control": "no-store" } });
-}
 
 function jsonOf(text: string): unknown {
   try {

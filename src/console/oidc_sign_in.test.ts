@@ -14,7 +14,8 @@ const cookiesOf = (answer: Response) =>
     .map((cookie) => cookie.split(";")[0])
     .join("; ");
 
-function setUp(discovery: object = {}) {
+/** `accepts` is the method and the credentials that the issuer requires. */
+function setUp(discovery: object = {}, client?: { readonly secret: string; readonly accepts: string }) {
   const keyOptions = { caKeyPem: "key", clock: new VirtualClock(), random: new SeededRandom(1) };
   const session = sessionCookie(keyOptions);
   const issuer = { claims: {} as object | undefined, redeemed: [] as URLSearchParams[], warnings: [] as unknown[] };
@@ -27,6 +28,7 @@ function setUp(discovery: object = {}) {
     issuer: {
       issuerUrl,
       clientId: "wherry",
+      clientSecret: client?.secret,
       usernameClaim: "email",
       groupsClaim: "groups",
       log: { warn: (_: string, fields: unknown) => issuer.warnings.push(fields) } as unknown as Log,
@@ -34,7 +36,12 @@ function setUp(discovery: object = {}) {
         fetch: async (url, init) => {
           if (url !== endpoints.token_endpoint) return Response.json({ issuer: issuerUrl, ...endpoints, ...discovery });
           issuer.redeemed.push(new URLSearchParams(String(init?.body)));
-          if (issuer.claims === undefined) return Response.json({ error: "invalid_client" }, { status: 401 });
+          const header = new Headers(init?.headers).get("authorization");
+          const sent =
+            header === null ? `post ${issuer.redeemed.at(-1)?.get("client_secret")}` : `basic ${atob(header.slice(6))}`;
+          if (client !== undefined && sent !== client.accepts)
+            return Response.json({ error: "invalid_client", request: [header, init?.body] }, { status: 401 });
+          if (issuer.claims === undefined) return Response.json({ error: "invalid_grant" }, { status: 400 });
           return Response.json({ id_token: tokenOf({ nonce, ...issuer.claims }) });
         },
       },
@@ -105,5 +112,36 @@ test.each([{ issuer: "https://other.example.com" }, { authorization_endpoint: "h
     const { begin, issuer } = setUp(discovery);
     expect((await begin()).location).toBe("/console/#failed=unreachable");
     expect(issuer.warnings.length).toBe(1);
+  },
+);
+
+const both = ["client_secret_post", "client_secret_basic"];
+
+test.each([
+  [undefined, "basic wherry:s%3A%2B+%C3%A9", 1],
+  [both, "basic wherry:s%3A%2B+%C3%A9", 1],
+  [["client_secret_post"], "post s:+ é", 1],
+  [both, "post s:+ é", 2],
+])(
+  "with the methods %j, an issuer that requires %j gets the secret and the PKCE verifier",
+  async (methods, accepts, requests) => {
+    const { begin, issuer } = setUp({ token_endpoint_auth_methods_supported: methods }, { secret: "s:+ é", accepts });
+    const { location, finish } = await begin();
+    expect(location).not.toContain("secret");
+    expect((await finish()).headers.get("location")).toBe("/console/");
+    expect(issuer.redeemed.map((form) => form.has("code_verifier"))).toEqual(Array(requests).fill(true));
+  },
+);
+
+test.each([[both], [["private_key_jwt"]]])(
+  "a secret that fails with the methods %j is reported, but not logged",
+  async (methods) => {
+    const { begin, issuer } = setUp(
+      { token_endpoint_auth_methods_supported: methods },
+      { secret: "hunter2", accepts: "" },
+    );
+    expect((await (await begin()).finish()).headers.get("location")).toBe("/console/#failed=client");
+    expect(issuer.warnings.length).toBeGreaterThan(0);
+    expect(JSON.stringify(issuer.warnings)).not.toMatch(new RegExp(`hunter2|${btoa("wherry:hunter2")}`));
   },
 );

@@ -1,17 +1,20 @@
 /**
- * OpenID Connect sign-in: the authorization code flow (OpenID Connect Core 1.0, 3.1) for a public client, with PKCE
- * (RFC 7636). The server redeems the code, so scripts never see a token.
+ * OpenID Connect sign-in: the authorization code flow (OpenID Connect Core 1.0, 3.1) with PKCE (RFC 7636), for a public
+ * or a confidential client. The server redeems the code, so scripts never see a token or the client secret.
  */
 import { createHash } from "node:crypto";
 import { z } from "zod";
 import type { ClientInit, HttpClient } from "../env/http.ts";
 import { describeError, type Log } from "../env/log.ts";
+import { clientCredentials, withoutSecret } from "./client_credentials.ts";
 import { type CookieKeyOptions, EncryptedCookie } from "./encrypted_cookie.ts";
 import { fitsBrowsers, type SessionCookie } from "./session_cookie.ts";
 
 export interface Issuer {
   readonly issuerUrl: string;
   readonly clientId: string;
+  /** Absent for a public client. */
+  readonly clientSecret?: string | undefined;
   readonly usernameClaim: string;
   readonly groupsClaim?: string | undefined;
   /** PEM of the issuer's authority; absent: the system's. */
@@ -27,7 +30,7 @@ export interface OidcOptions extends CookieKeyOptions {
 }
 
 /** The page has words for each: nothing that stands in an address is shown as it is. */
-export type OidcFailure = "unreachable" | "stale" | "denied" | "refused" | "unknown" | "long";
+export type OidcFailure = "unreachable" | "stale" | "denied" | "client" | "refused" | "unknown" | "long";
 
 export const callbackPath = "/console/oidc/callback";
 
@@ -37,6 +40,7 @@ const Discovery = z.object({
   authorization_endpoint: https,
   token_endpoint: https,
   scopes_supported: z.array(z.string()).default([]),
+  token_endpoint_auth_methods_supported: z.array(z.string()).default(["client_secret_basic"]),
 });
 const Tokens = z.object({ id_token: z.string() });
 const Claims = z.object({ nonce: z.string() });
@@ -84,7 +88,7 @@ export class OidcSignIn {
 
   /** The issuer has sent it back. */
   async finish(request: Request): Promise<Response> {
-    const { issuer, session, isKnown } = this.#options;
+    const { session, isKnown } = this.#options;
     const query = new URL(request.url).searchParams;
     const attempt = this.#attempt.read(request);
     if (attempt === undefined || query.get("state") !== attempt.state) return failed("stale");
@@ -93,19 +97,39 @@ export class OidcSignIn {
     if (code === null) return failed("denied", ended);
     const discovery = await this.#discover();
     if (discovery === undefined) return failed("unreachable", ended);
-    const body = new URLSearchParams({
+    const tokens = await this.#redeem(discovery, {
       grant_type: "authorization_code",
       code,
-      client_id: issuer.clientId,
       redirect_uri: attempt.redirectUri,
       code_verifier: attempt.verifier,
-    }).toString();
-    const headers = { "content-type": "application/x-www-form-urlencoded" };
-    const token = (await this.#ask(discovery.token_endpoint, Tokens, { method: "POST", headers, body }))?.id_token;
-    if (token === undefined) return failed("refused", ended);
+    });
+    if (typeof tokens === "string") return failed(tokens, ended);
+    const token = tokens.id_token;
     if (nonceOf(token) !== attempt.nonce || !(await isKnown(token))) return failed("unknown", ended);
     const cookie = session.make({ token });
     return fitsBrowsers(cookie) ? sentTo("/console/", cookie, ended) : failed("long", ended);
+  }
+
+  /** An issuer may list both methods but accept only the registered one. A rejected client does not use up the code. */
+  async #redeem(discovery: z.infer<typeof Discovery>, grant: Readonly<Record<string, string>>) {
+    const { issuer } = this.#options;
+    const methods = discovery.token_endpoint_auth_methods_supported;
+    const candidates = clientCredentials(issuer, methods);
+    if (candidates.length === 0)
+      issuer.log.warn("the OIDC issuer supports neither client_secret_basic nor client_secret_post", {
+        methods: methods.join(", "),
+      });
+    for (const { headers, fields } of candidates) {
+      const tokens = await this.#request(discovery.token_endpoint, Tokens, {
+        method: "POST",
+        headers: { "content-type": "application/x-www-form-urlencoded", ...headers },
+        body: new URLSearchParams({ ...grant, ...fields }).toString(),
+        // A redirect would send the secret to another URL.
+        ...(issuer.clientSecret === undefined ? {} : { redirect: "manual" }),
+      });
+      if (tokens !== "client") return tokens;
+    }
+    return "client";
   }
 
   async #discover(): Promise<z.infer<typeof Discovery> | undefined> {
@@ -117,23 +141,33 @@ export class OidcSignIn {
         "the discovery document's issuer does not match --oidc-issuer-url",
       );
       const url = `${issuer.issuerUrl.replace(/\/$/, "")}/.well-known/openid-configuration`;
-      this.#discovery = { atMs, found: this.#ask(url, own) };
+      this.#discovery = {
+        atMs,
+        found: this.#request(url, own).then((found) => (typeof found === "string" ? undefined : found)),
+      };
     }
     return this.#discovery.found;
   }
 
-  /** undefined: the log says why not. */
-  async #ask<T>(url: string, form: z.ZodType<T>, init: ClientInit = {}): Promise<T | undefined> {
-    const { httpClient, caPem, log } = this.#options.issuer;
+  /** Logs the cause of a failure. */
+  async #request<T extends object>(
+    url: string,
+    form: z.ZodType<T>,
+    init: ClientInit = {},
+  ): Promise<T | "client" | "refused"> {
+    const { issuer } = this.#options;
+    const { httpClient, caPem, log } = issuer;
+    let isClientRejected = false;
     try {
       const tls = caPem === undefined ? {} : { caPem };
-      const answer = await httpClient.fetch(url, { ...init, tls, isOutside: true, limits });
-      const text = await answer.text();
-      if (!answer.ok) throw new Error(`HTTP status ${answer.status}: ${text.slice(0, 300)}`);
-      return form.parse(JSON.parse(text));
+      const response = await httpClient.fetch(url, { ...init, tls, isOutside: true, limits });
+      const text = await response.text();
+      if (response.ok) return form.parse(JSON.parse(text));
+      isClientRejected = response.status === 401 || /"(invalid|unauthorized)_client"/.test(text);
+      throw new Error(`HTTP status ${response.status}: ${withoutSecret(text, issuer).slice(0, 300)}`);
     } catch (error) {
       log.warn("console sign-in through the OIDC issuer failed", { url, error: describeError(error) });
-      return undefined;
+      return isClientRejected ? "client" : "refused";
     }
   }
 }

@@ -3,6 +3,8 @@
 /** The client's identity, as far as the transport knows it. */
 export interface Peer {
   readonly address: string;
+  /** The client's address as a proxy reported it. It is not verified, so use it only for logs. */
+  readonly forwardedFor?: string;
   /** Subject of a client certificate that OUR authority signed; absent otherwise. Never an unverified one. */
   readonly certificate?: {
     readonly commonName: string;

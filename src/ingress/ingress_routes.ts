@@ -1,10 +1,12 @@
 import type { ConfigMap } from "../kinds/core/config_map.ts";
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { consoleHosts } from "../kinds/networking/console_ingress.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { IngressClass } from "../kinds/networking/ingress_class.ts";
 import { certificateHosts } from "./annotations/certificate_hosts.ts";
 import { closedHosts } from "./annotations/closed_hosts.ts";
+import { reportReservedHosts, withConsoleHosts, withSignInRoutes } from "./console_routes.ts";
 import type { HostRoute } from "./hosts.ts";
 import type { HttpCertificate, HttpFilter, HttpHost } from "./http_state.ts";
 import { HostCertificates } from "./ingress_certificates.ts";
@@ -13,7 +15,7 @@ import { challengePath, challengeSecret, challengesIn, tlsModeOf } from "./manag
 import type { Report } from "./report.ts";
 import { Canaries } from "./rules/canaries.ts";
 import { listenerHosts } from "./rules/listener_table.ts";
-import { parseIngress } from "./rules/parsed_ingress.ts";
+import { type ParsedIngress, parseIngress } from "./rules/parsed_ingress.ts";
 import type { ServiceObjects } from "./service_backends.ts";
 
 export interface IngressObjects extends ServiceObjects {
@@ -38,6 +40,8 @@ export interface IngressRoutes {
   readonly plain: readonly HttpHost[];
   readonly secure: readonly HttpHost[];
   readonly certificates: readonly HttpCertificate[];
+  /** The console's hostnames. */
+  readonly reservedHosts: readonly string[];
   readonly findings: readonly IngressFinding[];
 }
 
@@ -53,7 +57,11 @@ export function ingressRoutes(objects: IngressObjects, nowMs: number): IngressRo
       findings.set(`${namespace}/${name} ${reason} ${message}`, { ingress, type, reason, message });
   };
   const certificates = new HostCertificates(nowMs);
-  for (const ingress of served) {
+  const ofConsole = served.filter((ingress) => consoleHosts(ingress).length > 0);
+  const others = served.filter((ingress) => !ofConsole.includes(ingress));
+  const reservedHosts = ofConsole.flatMap(consoleHosts);
+  for (const ingress of others) reportReservedHosts(ingress, reservedHosts, reporter(ingress));
+  for (const ingress of [...ofConsole, ...others]) {
     const { namespace = "" } = ingress.metadata;
     certificates.add(ingress, (name) => objects.secret(namespace, name), reporter(ingress));
     if (servingOf(ingress) === "adopted")
@@ -63,21 +71,37 @@ export function ingressRoutes(objects: IngressObjects, nowMs: number): IngressRo
       );
   }
 
-  const parsed = served.map((ingress) => parseIngress({ ingress, objects, report: reporter(ingress) }));
-  const mains = parsed.filter(({ settings }) => settings.canary === undefined);
-  const canaries = new Canaries(parsed);
   const challenges = served.some((ingress) => tlsModeOf(ingress) === "auto") ? challengeRoutes(objects) : [];
-  const closeHosts = closedHosts(served, reporter);
-  const withClientCertificates = certificateHosts(served, objects, reporter);
   const hasCertificate = (host: string) => certificates.has(host);
-  const hostsOf = (isSecure: boolean) =>
-    withClientCertificates(
-      closeHosts(listenerHosts(mains, challenges, { isSecure, hasCertificate, canaries })),
-      isSecure,
-    );
-  const [plain, secure] = [hostsOf(false), hostsOf(true)];
-  canaries.reportUnused();
-  return { served, plain, secure, certificates: certificates.list(), findings: [...findings.values()] };
+  const tablesOf = (ingresses: readonly Observed<Ingress>[], overrides: Partial<ParsedIngress> = {}) => {
+    const parsed = ingresses.map((ingress) => ({
+      ...parseIngress({ ingress, objects, report: reporter(ingress) }),
+      ...overrides,
+    }));
+    const mains = parsed.filter(({ settings }) => settings.canary === undefined);
+    const canaries = new Canaries(parsed);
+    const closeHosts = closedHosts(ingresses, reporter);
+    const withClientCertificates = certificateHosts(ingresses, objects, reporter);
+    const hostsOf = (isSecure: boolean) =>
+      withClientCertificates(
+        closeHosts(listenerHosts(mains, challenges, { isSecure, hasCertificate, canaries })),
+        isSecure,
+      );
+    const tables = { plain: hostsOf(false), secure: hostsOf(true) };
+    canaries.reportUnused();
+    return tables;
+  };
+  const shared = tablesOf(others);
+  // Translated alone, so that no other Ingress can add a path, a canary or a host-wide annotation to it.
+  const own = tablesOf(ofConsole, { schemes: { http: false, https: true } });
+  return {
+    served,
+    plain: withConsoleHosts(shared.plain, reservedHosts, own.plain),
+    secure: withConsoleHosts(shared.secure, reservedHosts, own.secure.map(withSignInRoutes)),
+    certificates: certificates.list(),
+    reservedHosts,
+    findings: [...findings.values()],
+  };
 }
 
 function olderFirst({ metadata: a }: Observed<Ingress>, { metadata: b }: Observed<Ingress>): number {

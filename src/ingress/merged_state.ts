@@ -1,3 +1,4 @@
+import { withConsoleHosts } from "./console_routes.ts";
 import type { GatewayRoutes } from "./gateway/gateway_routes.ts";
 import { compareRoutes } from "./hosts.ts";
 import type { HttpHost, HttpListener, HttpRoute, HttpState } from "./http_state.ts";
@@ -8,7 +9,12 @@ import type { IngressRoutes } from "./ingress_routes.ts";
  * Gateway uses them.
  */
 export function mergedState(
-  { plain, secure, certificates }: Pick<IngressRoutes, "plain" | "secure" | "certificates">,
+  {
+    plain,
+    secure,
+    certificates,
+    reservedHosts = [],
+  }: Pick<IngressRoutes, "plain" | "secure" | "certificates"> & Partial<IngressRoutes>,
   gateways: Pick<GatewayRoutes, "listeners" | "certificates">,
   hasIngresses: boolean,
 ): HttpState {
@@ -19,7 +25,12 @@ export function mergedState(
   }
   for (const listener of gateways.listeners) {
     const before = listeners.get(listener.port);
-    listeners.set(listener.port, before ? { ...before, hosts: merged(before.hosts, listener.hosts) } : listener);
+    const hosts = before ? merged(before.hosts, listener.hosts) : listener.hosts;
+    // On every port, because a browser sends the console's cookie to all ports of its host.
+    listeners.set(listener.port, {
+      ...(before ?? listener),
+      hosts: withConsoleHosts(hosts, reservedHosts, before?.hosts ?? []),
+    });
   }
   return {
     listeners: [...listeners.values()].sort((a, b) => a.port - b.port),

@@ -38,7 +38,7 @@ export class Audit {
       verb: attributes.verb,
       user: userOf(caller),
       ...(caller === attributes.identity ? {} : { impersonatedUser: userOf(attributes.identity) }),
-      sourceIPs: [ctx.peer.address],
+      sourceIPs: [ctx.peer.forwardedFor ?? [], ctx.peer.address].flat(),
       userAgent: request.headers.get("user-agent") ?? undefined,
       objectRef: "path" in attributes ? undefined : referenceOf(attributes, ctx),
       requestReceivedTimestamp: rfc3339Micro(clock.now()),

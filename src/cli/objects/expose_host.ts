@@ -9,6 +9,13 @@ import type { Event } from "../../kinds/core/event_versions.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import {
+  hostIngress,
+  type NamedPort,
+  obviousHttpPort,
+  serviceBackend,
+  tcpPortsOf,
+} from "../../kinds/networking/host_ingress.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import { internalCaConfigMap, type TlsMode, tlsAnnotation } from "../../kinds/networking/tls_annotation.ts";
 import type { Cli } from "../cli.ts";
@@ -33,23 +40,16 @@ export interface HostFlags extends CreateFlags {
   readonly tls?: TlsMode | undefined;
 }
 
-interface Port {
-  readonly port: number;
-  readonly name?: string | undefined;
-  readonly protocol?: string | undefined;
-}
-
-/** Where browsers are led: never by a guess, which might put a database's port or that of metrics on the internet. */
-export function httpPort(owner: string, ports: readonly Port[], wanted: number | undefined): number {
-  const tcp = ports.filter(({ protocol = "TCP" }) => protocol === "TCP");
+/** The port that an Ingress routes to. Throws UsageError if the user must choose. */
+export function httpPort(owner: string, ports: readonly NamedPort[], wanted: number | undefined): number {
+  const tcp = tcpPortsOf(ports);
   const listed = tcp.map(({ port }) => port).join(", ");
   if (tcp.length === 0) throw new UsageError(`${owner} has no TCP port, so an Ingress cannot route to it`);
   if (wanted !== undefined) {
     if (tcp.some(({ port }) => port === wanted)) return wanted;
     throw new UsageError(`${owner} has no TCP port ${wanted}: set --port to one of ${listed}`);
   }
-  const found =
-    tcp.length === 1 ? tcp[0] : (tcp.find(({ name }) => name === "http") ?? tcp.find(({ port }) => port === 80));
+  const found = obviousHttpPort(tcp);
   if (found === undefined)
     throw new UsageError(`${owner} has several ports (${listed}): choose the HTTP port with --port`);
   return found.port;
@@ -59,17 +59,12 @@ export function httpPort(owner: string, ports: readonly Port[], wanted: number |
 export async function exposeHost(cli: Cli, service: AnyObject, host: string, flags: HostFlags): Promise<void> {
   const name = service.metadata?.name ?? "";
   // Sound: a Service's ports are as published.
-  const ports = (service.spec as { readonly ports?: readonly Port[] } | undefined)?.ports ?? [];
+  const ports = (service.spec as { readonly ports?: readonly NamedPort[] } | undefined)?.ports ?? [];
   const number = httpPort(`Service ${name}`, ports, flags.port);
-  const backend = { service: { name, port: { number } } };
-  const annotations = flags.tls === undefined ? {} : { annotations: { [tlsAnnotation]: flags.tls } };
   const created = createObject(
     cli,
     ingressKind,
-    {
-      metadata: { name, ...annotations },
-      spec: { rules: [{ host, http: { paths: [{ path: "/", pathType: "Prefix", backend }] } }] },
-    },
+    hostIngress(name, host, serviceBackend(name, number), flags.tls),
     flags,
     { word: "exposed", fieldManager: "kubectl-expose" },
   );
@@ -83,11 +78,10 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
   if (flags.tls === undefined || isNews === undefined || (flags.dryRun ?? "none") !== "none") return;
   const words = await firstCertificateEvent(cli, ingress, isNews);
   await cli.warn(words ?? `The certificate has not been issued yet: see wherry describe ingress ${name}`);
-  if (flags.tls === "internal")
-    await cli.warn(
-      `To trust the certificate, install the cluster's CA in your browser or system. Print the CA with: wherry get configmap ${internalCaConfigMap.name} -n ${internalCaConfigMap.namespace} -o jsonpath='{.data.ca\\.crt}'`,
-    );
+  if (flags.tls === "internal") await cli.warn(trustInternalCa);
 }
+
+export const trustInternalCa = `To trust the certificate, install the cluster's CA in your browser or system. Print the CA with: wherry get configmap ${internalCaConfigMap.name} -n ${internalCaConfigMap.namespace} -o jsonpath='{.data.ca\\.crt}'`;
 
 type EventFilter = (event: Observed<Event>) => boolean;
 const anyEvent: EventFilter = () => true;

@@ -16,8 +16,9 @@ export const strings = {
         "The server cannot reach the OIDC issuer. For the cause, check the server's log: journalctl -u wherry",
       stale: "This sign-in was started in another browser, or more than ten minutes ago. Sign in again.",
       denied: "The OIDC issuer denied access.",
-      refused:
-        "The OIDC issuer returned no token. Register this cluster with the issuer as a public client (without a client secret). The server's log has details.",
+      client:
+        "The OIDC issuer rejected this cluster's client ID or client secret. Check --oidc-client-id and --oidc-client-secret-file on every server.",
+      refused: "The OIDC issuer returned no token. For the cause, check the server's log: journalctl -u wherry",
       unknown:
         "The cluster rejected the OIDC issuer's token. Compare the token's claims with the --oidc-* flags of `wherry up`.",
       long: "The OIDC issuer's token is too long for a browser cookie. Configure the issuer to include fewer groups.",

@@ -3,6 +3,7 @@ import { certificateIn, matchesHost, type ServedCertificate } from "../../ingres
 import { tlsModeOf, tlsOf, tlsRetryAnnotation } from "../../ingress/managed_tls.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { consoleHosts, isConsoleIngress } from "../../kinds/networking/console_ingress.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import { type TlsMode, tlsAnnotation } from "../../kinds/networking/tls_annotation.ts";
 
@@ -19,14 +20,17 @@ export interface CertificateSpec {
 /** By "namespace/secret". */
 export function certificateSpecs(ingresses: readonly Observed<Ingress>[]): Map<string, CertificateSpec> {
   const specs = new Map<string, CertificateSpec>();
+  const reserved = ingresses.flatMap(consoleHosts);
   for (const ingress of ingresses) {
+    // No other namespace may get a key for the console's hostname.
+    const isAllowed = (host: string) => isConsoleIngress(ingress) || !reserved.includes(host);
     const mode = tlsModeOf(ingress);
     const { namespace = "" } = ingress.metadata;
     if (mode === undefined) continue;
     for (const { hosts = [], secretName = "" } of tlsOf(ingress)) {
       const key = `${namespace}/${secretName}`;
       const before = specs.get(key);
-      const all = new Set([...(before?.hosts ?? []), ...hosts.map((host) => host.toLowerCase())]);
+      const all = new Set([...(before?.hosts ?? []), ...hosts.map((host) => host.toLowerCase()).filter(isAllowed)]);
       specs.set(key, {
         namespace,
         secretName,

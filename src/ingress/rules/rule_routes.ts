@@ -1,10 +1,12 @@
 /** What the routes of one rule do on one listener. Filters are in the order of nginx's phases. */
+import { consoleBackend, consoleHosts } from "../../kinds/networking/console_ingress.ts";
 import { type BalancingSettings, balancingOf } from "../annotations/balancing.ts";
 import { closed } from "../annotations/closing.ts";
 import { redirectFilter } from "../annotations/redirects.ts";
 import { headerFilters, rewriteFilter } from "../annotations/rewrites.ts";
 import { traefikBackend } from "../annotations/traefik_services.ts";
 import { connectionOf } from "../annotations/upstream.ts";
+import { apiServerBackend } from "../console_routes.ts";
 import type { HttpBackend, HttpFilter, HttpRoute } from "../http_state.ts";
 import { challengePath } from "../managed_tls.ts";
 import { findServicePort } from "../service_backends.ts";
@@ -93,11 +95,13 @@ function canaryBackends(main: ParsedIngress, rule: Rule, listener: ListenerConte
 /** `owner` names the Service. `main` sets the protocol, and differs from `owner` for a canary. */
 function backendOf(
   owner: ParsedIngress,
-  { backend: { service, resource }, variables }: Rule,
+  { host, backend: { service, resource }, variables }: Rule,
   main: ParsedIngress,
   balancing: BalancingSettings,
   { isSecure }: ListenerContext,
 ): HttpBackend {
+  if (resource?.kind === consoleBackend.kind && consoleHosts(owner.ingress).includes(host))
+    return apiServerBackend(owner);
   const { namespace } = variables;
   const shared = {
     weight: 1,

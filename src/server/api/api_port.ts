@@ -19,6 +19,8 @@ import type { VolumeService } from "../../api/volume_service.ts";
 import type { ControllerMetrics } from "../../client/controller_meters.ts";
 import type { AppFiles } from "../../console/app_files.ts";
 import { withConsole } from "../../console/console.ts";
+import { withPublicHost } from "../../console/public_host.ts";
+import { sessionCookie } from "../../console/session_cookie.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
@@ -30,6 +32,7 @@ import { exposition } from "../../lib/prometheus_text.ts";
 import type { UpgradeService } from "../../upgrade/status.ts";
 import type { AgentFront } from "../agent_hub/agent_hub.ts";
 import { clusterStats } from "../console/cluster_stats.ts";
+import { readConsoleHost } from "../console/console_host.ts";
 import { externalEtcdClusterService } from "../datastore/external_etcd.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import { createClusterService, type Datastore } from "../members/membership.ts";
@@ -37,7 +40,7 @@ import type { Config } from "../process/config.ts";
 import { volumeMetricsText } from "../volumes/volume_metrics.ts";
 import { readAddedNames, saveAddedNames, watchAddedNames } from "./added_names.ts";
 import type { ApiServer } from "./api_server.ts";
-import { oidcSettings } from "./authentication.ts";
+import { oidcSettings, readOidcClientSecret } from "./authentication.ts";
 import { clusterTraffic } from "./cluster_traffic.ts";
 import { healthChecks } from "./health_checks.ts";
 import type { RequestFilters } from "./request_filters.ts";
@@ -134,6 +137,8 @@ export async function serveApi(
   });
   const { consoleApp } = env;
   const oidc = await oidcSettings(config.oidc, disk);
+  const clientSecret = await readOidcClientSecret(config, disk);
+  const cookieKey = { caKeyPem: authority.privateKeyPem, clock, random };
   const served =
     consoleApp === undefined
       ? handler
@@ -141,11 +146,10 @@ export async function serveApi(
           api: handler,
           app: consoleApp,
           address: `${config.nodeIp}:${config.httpsListenPort}`,
-          issuer: oidc && { ...oidc, httpClient: env.httpClient, log: log.with({ area: "console" }) },
-          caKeyPem: authority.privateKeyPem,
+          issuer: oidc && { ...oidc, clientSecret, httpClient: env.httpClient, log: log.with({ area: "console" }) },
+          publicHost: () => readConsoleHost(api.admin, clock.now()).catch(() => undefined),
           isKnown: async (token) => (await core.authentication.tokens.identityOf(token)) !== undefined,
-          clock,
-          random,
+          ...cookieKey,
         });
   const listening = await env.http.listen(
     {
@@ -154,7 +158,7 @@ export async function serveApi(
       port: config.httpsListenPort,
       tls: { ...certificate, clientCaPem: authority.certificatePem },
     },
-    options.agents.handler(served),
+    withPublicHost(options.agents.handler(served), sessionCookie(cookieKey)),
   );
   lifecycle.first("https", () => listening.close(1000));
   lifecycle.run(

@@ -52,6 +52,18 @@ export async function oidcSettings(oidc: Config["oidc"], disk: Disk): Promise<Oi
   return { ...settings, caPem };
 }
 
+/** Rejects with ConfigError if the file is unreadable or empty. */
+export async function readOidcClientSecret(
+  { oidcClientSecret: source }: Config,
+  disk: Disk,
+): Promise<string | undefined> {
+  if (source === undefined || "value" in source) return source?.value;
+  const secret = (await readText(disk, source.file, "oidc-client-secret-file")).trim();
+  if (secret === "")
+    throw new ConfigError(`${source.file} (--oidc-client-secret-file) is empty: write the client secret to it`);
+  return secret;
+}
+
 async function oidcUsers(oidc: Config["oidc"], { disk, httpClient, clock, log }: Env): Promise<TokenVerifier[]> {
   const settings = await oidcSettings(oidc, disk);
   return settings ? [new OidcUsers({ settings, httpClient, clock, log: log.with({ area: "api" }) })] : [];

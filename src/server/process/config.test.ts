@@ -161,6 +161,14 @@ describe("readConfig", () => {
     const flags = ["--oidc-issuer-url=https://id.example.com", "--oidc-client-id=wherry", "--oidc-groups-claim=groups"];
     expect(read(flags).oidc).toMatchObject({ usernameClaim: "sub", groupsClaim: "groups", groupsPrefix: "" });
     expect(read([]).oidc).toBeUndefined();
+    const [file, variable] = ["--oidc-client-secret-file=/etc/secret", { WHERRY_OIDC_CLIENT_SECRET: "hunter2" }];
+    expect(read([...flags, file]).oidcClientSecret).toEqual({ file: "/etc/secret" });
+    expect(read(flags, variable).oidcClientSecret).toEqual({ value: "hunter2" });
+    expect(() => read([...flags, file], variable)).toThrow("set only one of them");
+    expect(() => read([], variable)).toThrow("WHERRY_OIDC_CLIENT_SECRET requires --oidc-issuer-url");
+    expect(() => read([...flags, "--oidc-client-secret=hunter2"])).toThrow(
+      /^unknown setting --oidc-client-secret(?!.*hunter2)/s,
+    );
     expect(() => read(flags.slice(0, 1))).toThrow("--oidc-issuer-url requires --oidc-client-id");
     expect(() => read(["--oidc-issuer-url=http://id.example.com", "--oidc-client-id=a"])).toThrow(
       "must be an https URL",

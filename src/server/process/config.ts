@@ -177,6 +177,12 @@ export const upCommand: ServerCommand = {
           value: "ID",
           help: "Client ID of this cluster at the issuer, which must be the tokens' audience",
         },
+        {
+          name: "oidc-client-secret-file",
+          value: "FILE",
+          help: "File with the client secret for the console's sign-in, read at startup; or set the secret itself in WHERRY_OIDC_CLIENT_SECRET",
+          defaultDescription: "a public client",
+        },
         { name: "oidc-username-claim", value: "CLAIM", help: "Claim to use as the username", default: "sub" },
         {
           name: "oidc-username-prefix",
@@ -341,6 +347,7 @@ const Settings = z.strictObject({
   "token-auth-file": absolutePath.optional(),
   "oidc-issuer-url": z.url({ protocol: /^https$/, error: "must be an https URL" }).optional(),
   "oidc-client-id": z.string().min(1).optional(),
+  "oidc-client-secret-file": absolutePath.optional(),
   "oidc-username-claim": z.string().min(1).default("sub"),
   "oidc-username-prefix": z.string().optional(),
   "oidc-groups-claim": z.string().min(1).optional(),
@@ -410,6 +417,8 @@ export interface Config extends AddressSettings, NetworkSettings {
   readonly tokenAuthFile: string | undefined;
   /** People who sign in elsewhere: see api/authentication/oidc_users.ts. */
   readonly oidc: (Omit<OidcSettings, "caPem"> & { readonly caFile: string | undefined }) | undefined;
+  /** For the console's sign-in. Absent for a public client. */
+  readonly oidcClientSecret?: { readonly file: string } | { readonly value: string } | undefined;
   /** Encrypted in the store. */
   readonly encryptResources: readonly { readonly group: string; readonly plural: string }[];
   /** Who certifies the hosts of Ingresses that ask for it. */
@@ -459,6 +468,22 @@ function oidcOf(values: z.infer<typeof Settings>, sourceOf: (name: string) => st
   };
 }
 
+/** The secret has no flag, because every user of the host can read a process's arguments. */
+function oidcClientSecretOf(
+  values: z.infer<typeof Settings>,
+  { WHERRY_OIDC_CLIENT_SECRET: value }: SettingSources["environment"],
+  sourceOf: (name: string) => string,
+): Config["oidcClientSecret"] {
+  const file = values["oidc-client-secret-file"];
+  const secret = file !== undefined ? { file } : value ? { value } : undefined;
+  const source = file === undefined ? "WHERRY_OIDC_CLIENT_SECRET" : sourceOf("oidc-client-secret-file");
+  if (file !== undefined && value)
+    throw new ConfigError(`${source} cannot be used with WHERRY_OIDC_CLIENT_SECRET: set only one of them`);
+  if (secret !== undefined && values["oidc-client-id"] === undefined)
+    throw new ConfigError(`${source} requires --oidc-issuer-url and --oidc-client-id`);
+  return secret;
+}
+
 /**
  * A flag wins over a variable, a variable over the file, the file over the default. Throws ConfigError, and NoAddressYet when all is right but
  * the machine's network is not there.
@@ -495,6 +520,7 @@ export function readConfig(sources: ConfigSources): Config {
   const networks = networkSettingsOf(values, sourceOf);
   const addresses = addressSettingsOf(values, networks, sourceOf);
   const oidc = oidcOf(values, sourceOf);
+  const oidcClientSecret = oidcClientSecretOf(values, sources.environment, sourceOf);
   const acme = acmeSettingsOf(values, sourceOf);
   const node = nodeSettingsOf(values);
   // Last: a mistake is told at once, not when the network has come.
@@ -531,6 +557,7 @@ export function readConfig(sources: ConfigSources): Config {
     }),
     tokenAuthFile: values["token-auth-file"],
     oidc,
+    oidcClientSecret,
     acme,
     audit:
       values["audit-policy-file"] === undefined

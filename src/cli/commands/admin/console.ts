@@ -1,17 +1,37 @@
-import { Command } from "@commander-js/extra-typings";
+import { Command, Option } from "@commander-js/extra-typings";
 import { z } from "zod";
 import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
+import { durationMs } from "../../flags.ts";
+import { publishConsole, unpublishConsole } from "../../objects/console_host.ts";
 
-const Given = z.object({ code: z.string(), address: z.string() });
+/** `link` is under the console's hostname, if it has one. */
+const Given = z.object({ code: z.string(), address: z.string(), link: z.string().optional() });
 
 export function define(cli: Cli) {
   return new Command()
     .description("Print a link that signs you in to the web console. The link works once and expires after two minutes")
-    .addHelpText("after", "\nExample:\n  wherry console")
-    .action(async () => {
+    .option("--host <name>", "Serve the console at https://NAME, and wait for its certificate")
+    .option(
+      "--tls <issuer>",
+      "With --host: auto (a public CA), internal (the cluster's CA), or the name of a TLS Secret in kube-system (default: auto)",
+    )
+    .option("--timeout <duration>", "With --host, the time to wait for the certificate (default: 2m)", durationMs)
+    .addOption(new Option("--remove-host", "Stop serving the console under a hostname").conflicts(["host", "direct"]))
+    .option("--direct", "Print a link to the server's own address, even if the console has a hostname")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  wherry console\n  wherry console --host console.example.com\n  wherry console --remove-host",
+    )
+    .action(async ({ host, tls, timeout, removeHost, direct }) => {
+      if (host === undefined && (tls !== undefined || timeout !== undefined))
+        throw new UsageError(`${tls === undefined ? "--timeout" : "--tls"} needs --host`);
+      if (removeHost) return unpublishConsole(cli);
+      if (host !== undefined) await publishConsole(cli, host, tls ?? "auto", timeout ?? 120_000);
       const { api } = await cli.session();
-      const { code, address } = Given.parse(await api.json({ method: "POST", path: "/console/code" }));
-      // On a server the kubeconfig says 127.0.0.1, where no other machine's browser finds it.
+      const { code, address, link } = Given.parse(await api.json({ method: "POST", path: "/console/code" }));
+      if (link !== undefined && !direct) return cli.print(link);
+      // On a server, the kubeconfig has 127.0.0.1, which a browser on another host cannot use.
       const isLocal = URL.parse(api.server)?.hostname === "127.0.0.1";
       await cli.print(`${isLocal ? `https://${address}` : api.server}/console/#code=${code}`);
     });

@@ -1,4 +1,5 @@
 import { useState } from "preact/hooks";
+import { consoleServerParameter } from "../../../kinds/networking/console_ingress.ts";
 import type { OidcFailure } from "../../oidc_sign_in.ts";
 import { ApiFailure, call, withRetries } from "../api.ts";
 import { Failure } from "../components.tsx";
@@ -60,5 +61,8 @@ const page = crypto.randomUUID();
 
 /** By a token, or by the code of a link. Rejects with ApiFailure. */
 export async function signIn(by: { readonly token: string } | { readonly code: string }): Promise<void> {
-  await call("/console/session", { method: "POST", body: JSON.stringify({ ...by, page }) });
+  // Under the console's hostname, a code ends with the address of the server that created it: "CODE_192_0_2_11".
+  const [code, ...server] = "code" in by ? by.code.split("_") : [];
+  const query = server.length === 0 ? "" : `?${consoleServerParameter}=${server.join(".")}`;
+  await call(`/console/session${query}`, { method: "POST", body: JSON.stringify({ ...by, code, page }) });
 }

@@ -1,0 +1,143 @@
+/** `wherry console --host` and `--remove-host`. console/DESIGN.md describes what the hostname exposes. */
+
+import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
+import { readList, readObject } from "../../client/rest/object.ts";
+import { lastSeenMs } from "../../diagnosis/pod_view.ts";
+import { sleep } from "../../env/clock.ts";
+import { certificateIn, matchesHost } from "../../ingress/certificates.ts";
+import { ownClassName } from "../../ingress/ingress_classes.ts";
+import { tlsRetryAnnotation } from "../../ingress/managed_tls.ts";
+import { eventKind } from "../../kinds/core/event.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { consoleBackend, consoleHosts, consoleIngress } from "../../kinds/networking/console_ingress.ts";
+import { type HostTls, hostIngress, hostnameProblem } from "../../kinds/networking/host_ingress.ts";
+import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
+import { tlsAnnotation, tlsModes } from "../../kinds/networking/tls_annotation.ts";
+import type { Cli } from "../cli.ts";
+import { UsageError } from "../errors.ts";
+import { trustInternalCa } from "./expose_host.ts";
+
+const { namespace, name } = consoleIngress;
+const managedSecret = `${name}-tls`;
+
+/** Resolves when the proxy serves the host with its certificate. A rejected input changes nothing. */
+export async function publishConsole(cli: Cli, given: string, issuer: string, timeoutMs: number): Promise<void> {
+  const host = given.toLowerCase();
+  const problem = hostnameProblem(host);
+  if (problem !== undefined) throw new UsageError(`--host ${JSON.stringify(given)} ${problem}`);
+  if (issuer === "") throw new UsageError("--tls must be auto, internal or the name of a TLS Secret");
+  const tls: HostTls = tlsModes.find((mode) => mode === issuer) ?? { secretName: issuer };
+  const { api } = await cli.session();
+  const nowMs = cli.env.clock.now();
+  const existing = await findConsoleIngress(api);
+  await checkHostIsFree(api, host);
+  const secretProblem = await certificateProblem(api, host, tls, nowMs);
+  if (typeof tls === "object" && secretProblem !== undefined)
+    throw new Error(`cannot use --tls ${issuer}: Secret ${namespace}/${issuer} ${secretProblem}`);
+
+  const { metadata, spec } = hostIngress(name, host, { resource: consoleBackend }, tls);
+  const request = { query: query({ fieldManager: "wherry-console" }) };
+  if (existing === undefined) {
+    const body = { metadata, spec: { ...spec, ingressClassName: ownClassName } };
+    await api.json({ ...request, method: "POST", path: resourcePath(ingressKind, namespace), body });
+  } else {
+    // A patch keeps the user's annotations, such as an allowlist. Repeating the command retries a failed order.
+    const retry = tls === "auto" && secretProblem !== undefined ? { [tlsRetryAnnotation]: `${nowMs}` } : {};
+    const annotations = { [tlsAnnotation]: null, ...metadata.annotations, ...retry };
+    await api.json({
+      ...request,
+      method: "PATCH",
+      path: resourcePath(ingressKind, namespace, name),
+      contentType: "application/merge-patch+json",
+      body: { metadata: { annotations }, spec: { tls: null, ...spec } },
+    });
+  }
+  const addresses = await waitUntilServed(cli, host, tls, timeoutMs);
+  await cli.warn(`The console is served at https://${host}. The name must resolve to ${addresses.join(" or ")}.`);
+  if (tls === "internal") await cli.warn(trustInternalCa);
+}
+
+export async function unpublishConsole(cli: Cli): Promise<void> {
+  const { api } = await cli.session();
+  const existing = await findConsoleIngress(api);
+  if (existing === undefined) return cli.print("The console has no hostname.");
+  await api.json({ method: "DELETE", path: resourcePath(ingressKind, namespace, name) });
+  const secret = await find(api, secretKind, managedSecret);
+  if (secret?.metadata.labels?.[tlsAnnotation] !== undefined)
+    await api.json({ method: "DELETE", path: resourcePath(secretKind, namespace, managedSecret) });
+  await cli.print(`The console is no longer served at https://${consoleHosts(existing)[0]}.`);
+}
+
+function find<T extends KubeObject>(api: ApiConnection, kind: Kind<T>, objectName: string) {
+  return readObject(api, kind, namespace, objectName).catch((error: unknown) => {
+    if (isNotFound(error)) return undefined;
+    throw error;
+  });
+}
+
+async function findConsoleIngress(api: ApiConnection): Promise<Observed<Ingress> | undefined> {
+  const ingress = await find(api, ingressKind, name);
+  if (ingress === undefined || consoleHosts(ingress).length > 0) return ingress;
+  throw new Error(`the Ingress ${namespace}/${name} does not route to the console. Rename or delete it first`);
+}
+
+async function checkHostIsFree(api: ApiConnection, host: string): Promise<void> {
+  const ingresses = await readList(api, ingressKind, undefined);
+  if (ingresses.some((ingress) => consoleHosts(ingress).includes(host))) return;
+  const other = ingresses.find(({ spec }) => spec.rules?.some((rule) => rule.host === host))?.metadata;
+  if (other !== undefined)
+    throw new Error(
+      `${host} is a host of the Ingress ${other.namespace}/${other.name}, and the console cannot share a host. Choose another name, or remove the host from that Ingress`,
+    );
+}
+
+/** Completes the sentence "Secret NAME ...". Undefined if the Secret has the requested certificate. */
+async function certificateProblem(api: ApiConnection, host: string, tls: HostTls, nowMs: number) {
+  const secretName = typeof tls === "object" ? tls.secretName : managedSecret;
+  const secret = await find(api, secretKind, secretName);
+  if (secret === undefined)
+    return `does not exist. Use auto or internal, or create it with: wherry create secret tls ${secretName} -n ${namespace} --cert FILE --key FILE`;
+  const certificate = certificateIn(secret);
+  if ("problem" in certificate) return certificate.problem;
+  if (!matchesHost(certificate.names, host))
+    return `has a certificate for ${certificate.names.join(", ") || "no name"}, not for ${host}`;
+  if (certificate.notAfterMs < nowMs) return "has an expired certificate";
+  return typeof tls === "string" && secret.metadata.labels?.[tlsAnnotation] !== tls ? "is from another CA" : undefined;
+}
+
+/** Prints each warning as it occurs. Resolves with the addresses of the nodes that serve the host. */
+async function waitUntilServed(cli: Cli, host: string, tls: HostTls, timeoutMs: number): Promise<string[]> {
+  const { api } = await cli.session();
+  const { clock } = cli.env;
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  const printed = new Set<string>();
+  for (let round = 0; ; round++) {
+    const { metadata, status } = await readObject(api, ingressKind, namespace, name);
+    const addresses = status?.loadBalancer?.ingress?.flatMap(({ ip }) => ip ?? []) ?? [];
+    const hasCertificate = (await certificateProblem(api, host, tls, clock.now())) === undefined;
+    if (hasCertificate && addresses.length > 0) return addresses;
+    // Events of an earlier attempt would be misleading if this attempt succeeds at once.
+    const isLast = clock.monotonicMs() >= deadlineMs;
+    if (round >= 3 || isLast) {
+      const events = await readList(api, eventKind, namespace, { fieldSelector: `involvedObject.uid=${metadata.uid}` });
+      const [last] = events.filter(({ type }) => type === "Warning").sort((a, b) => lastSeenMs(b) - lastSeenMs(a));
+      if (isLast) {
+        const what = addresses.length === 0 ? `no node serves ${host}` : `the certificate for ${host} was not issued`;
+        const cause =
+          last?.message ??
+          (addresses.length === 0
+            ? "check that ports 80 and 443 are free and that the ingress proxy is not disabled"
+            : `check that the name resolves to ${addresses.join(" or ")} and that port 80 is reachable`);
+        throw new Error(
+          `${what} within ${timeoutMs / 1000}s: ${cause}\nWherry keeps trying. To retry now, repeat this command. To undo it, run: wherry console --remove-host`,
+        );
+      }
+      const line = last === undefined ? `Waiting for the certificate for ${host}...` : `Waiting: ${last.message}`;
+      if (!printed.has(line)) await cli.warn(line);
+      printed.add(line);
+    }
+    await sleep(clock, 1000);
+  }
+}

@@ -1,0 +1,36 @@
+/** How the console authenticates to an OIDC issuer's token endpoint (RFC 6749, 2.3.1). Pure. */
+
+interface OAuthClient {
+  readonly clientId: string;
+  readonly clientSecret?: string | undefined;
+}
+
+interface Credentials {
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly fields?: Readonly<Record<string, string>>;
+}
+
+const formEncoded = (text: string) => new URLSearchParams({ _: text }).toString().slice(2);
+const basic = (id: string, secret: string) => btoa(`${formEncoded(id)}:${formEncoded(secret)}`);
+
+/** In the order in which to try them. Empty if the issuer's `methods` have none for a client secret. */
+export function clientCredentials({ clientId, clientSecret }: OAuthClient, methods: readonly string[]): Credentials[] {
+  if (clientSecret === undefined) return [{ fields: { client_id: clientId } }];
+  const byMethod = {
+    client_secret_basic: { headers: { authorization: `Basic ${basic(clientId, clientSecret)}` } },
+    client_secret_post: { fields: { client_id: clientId, client_secret: clientSecret } },
+  };
+  return Object.entries(byMethod).flatMap(([method, credentials]) => (methods.includes(method) ? [credentials] : []));
+}
+
+/** For the log, because an issuer's error may quote the request. */
+export function withoutSecret(text: string, { clientId, clientSecret }: OAuthClient): string {
+  if (clientSecret === undefined) return text;
+  const forms = [
+    basic(clientId, clientSecret),
+    formEncoded(clientSecret),
+    JSON.stringify(clientSecret).slice(1, -1),
+    clientSecret,
+  ];
+  return forms.reduce((rest, form) => rest.replaceAll(form, "[redacted]"), text);
+}

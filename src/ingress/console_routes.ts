@@ -1,0 +1,69 @@
+/** The routes of the web console's hostname, which no other Ingress or Gateway can share. Pure. */
+import type { Observed } from "../kinds/kind.ts";
+import { consoleHostHeader, consoleServerParameter } from "../kinds/networking/console_ingress.ts";
+import type { Ingress } from "../kinds/networking/ingress.ts";
+import type { AnnotationContext } from "./annotations/context.ts";
+import type { HttpBackend, HttpHost, HttpRoute } from "./http_state.ts";
+import type { Report } from "./report.ts";
+import { findServicePort } from "./service_backends.ts";
+
+const key = "default/kubernetes:443";
+/** Every server's certificate has this name. */
+const name = "kubernetes.default.svc";
+
+/** The API servers. The proxy verifies them against the cluster CA, and has no client certificate to present. */
+export function apiServerBackend({ objects, report }: Pick<AnnotationContext, "objects" | "report">): HttpBackend {
+  const ca = objects.configMap?.("kube-system", "kube-root-ca.crt")?.data?.["ca.crt"];
+  const found = findServicePort(objects, "default", "kubernetes", 443);
+  if ("problem" in found) report("BackendMissing", found.problem);
+  if ("problem" in found || ca === undefined) return { key, weight: 1, protocol: "https", endpoints: [] };
+  return {
+    key,
+    weight: 1,
+    protocol: "https",
+    endpoints: found.target.endpoints,
+    tls: { serverName: name, verify: { name, ca } },
+    // A browser stays with one server, so that it reads its own writes and loads the files of one release.
+    hashBy: [{ variable: "remote_addr" }],
+    filters: [
+      { type: "requestHeaders", change: { set: [{ name: consoleHostHeader, value: "1" }], remove: ["authorization"] } },
+    ],
+  };
+}
+
+/** Replaces the tables of `reserved` hosts with those in `own`, which has only the routes of the console's Ingress. */
+export function withConsoleHosts(
+  hosts: readonly HttpHost[],
+  reserved: readonly string[],
+  own: readonly HttpHost[],
+): readonly HttpHost[] {
+  if (reserved.length === 0) return hosts;
+  return [
+    ...hosts.filter((host) => !reserved.includes(host.name)),
+    ...reserved.map((host) => ({ name: host, routes: own.find((one) => one.name === host)?.routes ?? [] })),
+  ];
+}
+
+/** A sign-in code is valid only on the server that created it, so the page names that server. */
+export function withSignInRoutes(host: HttpHost): HttpHost {
+  const toEachServer = (route: HttpRoute): HttpRoute[] => {
+    const [backend] = route.backends;
+    if (backend?.key !== key || backend.endpoints.length < 2) return [];
+    return backend.endpoints.map((endpoint) => ({
+      ...route,
+      path: { type: "exact", value: "/console/session" },
+      query: [{ name: consoleServerParameter, type: "exact", value: endpoint.address }],
+      backends: [{ ...backend, key: `${key}/${endpoint.address}`, endpoints: [endpoint] }],
+    }));
+  };
+  return { ...host, routes: host.routes.flatMap((route) => [...toEachServer(route), route]) };
+}
+
+export function reportReservedHosts(ingress: Observed<Ingress>, reserved: readonly string[], report: Report): void {
+  for (const { host = "" } of ingress.spec.rules ?? [])
+    if (reserved.includes(host.toLowerCase()))
+      report(
+        "HostReserved",
+        `${host} is the web console's hostname, so this Ingress does not serve it. Use another host`,
+      );
+}
