@@ -18,6 +18,15 @@ export type Encryption =
 /** What opens it again. */
 export type Decryption = { readonly passphrase: string } | { readonly identities: readonly string[] };
 
+/** The passphrase or key is not the one that the backup was encrypted with, or is malformed. */
+export class WrongKeyError extends BackupError {}
+
+/** The keys in the text of an identity file, as age-keygen writes it. */
+export function identitiesIn(text: string): string[] {
+  const lines = text.split("\n").map((line) => line.trim());
+  return lines.filter((line) => line !== "" && !line.startsWith("#"));
+}
+
 /** Throws BackupError for what cannot be sealed for. */
 export async function encryptBackup(
   plain: AsyncIterable<Uint8Array>,
@@ -56,7 +65,7 @@ export async function decryptBackup(
         decrypter.addIdentity(identity);
       } catch (cause) {
         // Not with what it says: it is secret.
-        throw new BackupError(
+        throw new WrongKeyError(
           "the identity is not an age secret key: use the file that age-keygen writes, in which the key starts with AGE-SECRET-KEY-",
           {
             cause,
@@ -67,17 +76,21 @@ export async function decryptBackup(
   try {
     plain = await decrypter.decrypt(streamOf(content));
   } catch (cause) {
-    throw new BackupError(whyNot(name, opening, describeError(cause)));
+    throw whyNot(name, opening, describeError(cause));
   }
   return readWhole(name, streamOf(chunks(plain)).pipeThrough(new DecompressionStream("gzip")));
 }
 
-function whyNot(name: string, opening: Decryption, why: string): string {
+function whyNot(name: string, opening: Decryption, why: string): BackupError {
   if (!why.includes("no identity matched"))
-    return `${name} cannot be decrypted: it is not an encrypted backup, or its header is damaged (${why})`;
-  return "passphrase" in opening
-    ? `${name} cannot be decrypted: it was encrypted with another passphrase, or for an age key (in that case, use --identity FILE)`
-    : `${name} cannot be decrypted: it was encrypted for another age key, or with a passphrase`;
+    return new BackupError(
+      `${name} cannot be decrypted: it is not an encrypted backup, or its header is damaged (${why})`,
+    );
+  return new WrongKeyError(
+    "passphrase" in opening
+      ? `${name} cannot be decrypted: it was encrypted with another passphrase, or for an age key (in that case, use --identity FILE)`
+      : `${name} cannot be decrypted: it was encrypted for another age key, or with a passphrase`,
+  );
 }
 
 async function* readWhole(name: string, plain: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {

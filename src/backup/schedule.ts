@@ -91,7 +91,11 @@ export type BackupState = z.infer<typeof BackupState>;
 export type VolumeState = Pick<BackupState, "volumeProblem" | "checked" | "checkedPart" | "checkProblem">;
 
 /** The fields of the state that repeat the schedule, for readers who may not read its Secret. */
-export function stateOfSchedule({ set, to, volumes }: BackupSchedule): Pick<BackupState, "set" | "to" | "volumes"> {
+export function stateOfSchedule({ set, to, volumes }: BackupSchedule): {
+  set: string;
+  to: string;
+  volumes?: "on" | "off";
+} {
   return volumes === undefined ? { set, to } : { set, to, volumes: volumes ? "on" : "off" };
 }
 

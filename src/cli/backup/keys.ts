@@ -1,6 +1,6 @@
 /** Reads the passphrase or age keys for a backup from flags, the environment or a terminal prompt. */
 import { BackupError } from "../../backup/backup_error.ts";
-import type { Decryption, Encryption } from "../../backup/encryption.ts";
+import { type Decryption, type Encryption, identitiesIn } from "../../backup/encryption.ts";
 import { DiskError } from "../../env/disk.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
@@ -38,11 +38,7 @@ export async function readDecryptionKey(cli: Cli, { passphraseFile, identity }: 
     throw new UsageError(
       "--identity and --passphrase-file cannot be used together: use the one that the backup was encrypted with",
     );
-  const text = await readText(cli, identity, "--identity");
-  const identities = text
-    .split("\n")
-    .map((line) => line.trim())
-    .filter((line) => line !== "" && !line.startsWith("#"));
+  const identities = identitiesIn(await readText(cli, identity, "--identity"));
   if (identities.length === 0) throw new UsageError(`--identity ${identity} contains no age private key`);
   return { identities };
 }

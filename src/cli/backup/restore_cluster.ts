@@ -10,12 +10,12 @@ import { formatBytes } from "../../lib/byte_size.ts";
 import { ResticError, type ResticRepository } from "../../volumes/backup/restic.ts";
 import { BackupContents, imageFilter } from "../../volumes/restore/choose.ts";
 import { type ClusterPlan, clusterPlanFile, encodeClusterPlan } from "../../volumes/restore/cluster_plan.ts";
+import type { RestoreSource } from "../../volumes/restore/context.ts";
 import { parseNodeMap } from "../../volumes/restore/node_map.ts";
 import { displayName, nodeOfVolume, type Volume } from "../../volumes/restore/placement.ts";
 import { spaceNeeded } from "../../volumes/restore/space.ts";
 import type { Cli } from "../cli.ts";
 import { baseName } from "../path.ts";
-import type { RestoreSource } from "./restore_source.ts";
 
 export interface ClusterRestoreFlags {
   readonly dataDir: string;

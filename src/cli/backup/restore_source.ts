@@ -1,25 +1,17 @@
 /** Finds and decrypts the backup that `wherry restore` was given, with the key to its volume data. */
 import { InvalidArgumentError } from "@commander-js/extra-typings";
-import type { Backup } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { parseBackupName } from "../../backup/names.ts";
 import { DiskError } from "../../env/disk.ts";
-import { type Repository, readKeyFile } from "../../volumes/backup/repository.ts";
+import { readKeyFile } from "../../volumes/backup/repository.ts";
 import { chooseBackup } from "../../volumes/restore/choose.ts";
+import type { RestoreSource } from "../../volumes/restore/context.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { durationMs } from "../flags.ts";
 import { baseName, directoryOf } from "../path.ts";
 import { isBucket, openDestination, readBackup, resolveLocation, s3AccessOf } from "./destination.ts";
 import type { DecryptionFlags } from "./keys.ts";
-
-export interface RestoreSource {
-  /** The archive's path or URL. */
-  readonly path: string;
-  readonly backup: Backup;
-  /** Undefined if the backup has no volume data, or if the user declined it. */
-  readonly repository: Repository | undefined;
-}
 
 export interface SourceFlags extends DecryptionFlags {
   /** In milliseconds since 1970. */

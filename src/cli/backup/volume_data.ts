@@ -3,7 +3,7 @@ import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { describeError } from "../../env/log.ts";
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
 import type { BackupProgress } from "../../volumes/backup/operations.ts";
-import { describeProgress, describeResult } from "../../volumes/backup/report.ts";
+import { describeProgress, describeResult, describeUnsupported } from "../../volumes/backup/report.ts";
 import { prepareVolumeBackup, type VolumeBackupOptions } from "../../volumes/backup/volume_backup.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
@@ -42,8 +42,7 @@ export async function prepareVolumeData(
     try {
       const { items, unsupported } = await (await prepared)(backup);
       for (const item of items) if (item.saved === undefined) await output.line(describeResult(item));
-      if (unsupported.length > 0)
-        await output.line(`warning: only local and replicated volumes are saved, not ${unsupported.join(", ")}`);
+      if (unsupported.length > 0) await output.line(`warning: ${describeUnsupported(unsupported)}`);
       const missing = items.filter(({ saved, kind }) => saved === undefined && kind !== "node");
       if (missing.length > 0)
         await output.line("WARNING: this backup is INCOMPLETE. It has the cluster's objects, but see the lines above");

@@ -1,12 +1,6 @@
 /** The backup scheduler: decides when a backup is due, supervises the attempt and records the result. */
 import { BackupError } from "../../backup/backup_error.ts";
-import {
-  type BackupSchedule,
-  BackupState,
-  readSchedule,
-  scheduleObject,
-  stateOfSchedule,
-} from "../../backup/schedule.ts";
+import { type BackupSchedule, BackupState, scheduleObject, stateOfSchedule } from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
 import { nextTime } from "../../control/workloads/cron_job/schedule_times.ts";
@@ -14,9 +8,9 @@ import { nextAlignedTick, rfc3339 } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
-import { secretKind } from "../../kinds/core/secret.ts";
 import { editable } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { findSchedule } from "../../volumes/backup/schedule_objects.ts";
 import { type Attempt, type BackupResult, type BackupSources, runScheduledBackup } from "./scheduled_backup.ts";
 
 export interface ScheduledBackupsOptions extends BackupSources {
@@ -198,11 +192,6 @@ class Scheduler {
       : client.update(configMapKind, { ...editable(known), data }));
     return { ...object, apiVersion: "v1", kind: "ConfigMap" };
   }
-}
-
-async function findSchedule(client: Client): Promise<BackupSchedule | undefined> {
-  const secret = await client.get(secretKind, scheduleObject).catch(absent);
-  return secret && readSchedule(secret.data);
 }
 
 const findState = (client: Client) => client.get(configMapKind, scheduleObject).catch(absent);

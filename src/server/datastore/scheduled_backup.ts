@@ -40,7 +40,7 @@ export interface BackupResult {
 }
 
 /** For scrypt: a tenth of a second and 32 MiB, because the server has other work to do. */
-const workFactor = 15;
+export const serverWorkFactor = 15;
 
 export async function runScheduledBackup(sources: BackupSources, attempt: Attempt): Promise<BackupResult> {
   const { client, clock } = sources;
@@ -50,7 +50,7 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });
   const owner = ownerOf(metadata.uid, incarnation, scheduleIdOf(schedule));
   const place = destinationAt(to, s3, sources, signal);
-  const encryption = "passphrase" in seal ? { ...seal, workFactor } : seal;
+  const encryption = "passphrase" in seal ? { ...seal, workFactor: serverWorkFactor } : seal;
   // Nodes and restic have their own time limits, and may move no data for a long time.
   const delegate = async <T>(work: Promise<T>): Promise<T> => {
     const done = new AbortController();

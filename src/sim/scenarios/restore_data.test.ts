@@ -2,9 +2,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { readArchive } from "../../backup/archive.ts";
 import { restoreCluster } from "../../cli/backup/restore_cluster.ts";
-import { claimInBackup, DataRestore } from "../../cli/backup/restore_data.ts";
-import { restoreNamespace } from "../../cli/backup/restore_namespace.ts";
-import type { RestoreSource } from "../../cli/backup/restore_source.ts";
+import { restoreContext } from "../../cli/backup/restore_context.ts";
 import type { Cli } from "../../cli/cli.ts";
 import { httpConnection } from "../../cli/client/http_connection.ts";
 import { sleep } from "../../env/clock.ts";
@@ -19,7 +17,10 @@ import { localPathClass, localPathVolume } from "../../kinds/storage/local_path.
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import type { ResticRepository, Snapshot } from "../../volumes/backup/restic.ts";
 import { tagsOf } from "../../volumes/backup/tags.ts";
+import type { RestoreSource } from "../../volumes/restore/context.ts";
 import type { RestoreFiles } from "../../volumes/restore/files.ts";
+import { claimsInBackup, DataRestore } from "../../volumes/restore/restore_data.ts";
+import { restoreNamespace } from "../../volumes/restore/restore_namespace.ts";
 import { SimulatedPki } from "../devices/pki.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";
@@ -245,9 +246,10 @@ test("a backup without volume data warns and starts no pod, and a small disk is 
 test("a claim is restored in place only on request, a failure changes nothing, and a power cut is finished", async () => {
   await simulate(1, async (sim) => {
     const { node, cli, cutPower, lines, state, source, now, watch } = await shop(sim, ["n1"]);
-    const { claim, volumes } = claimInBackup(cli, source, { namespace, name: "data-db-0" });
+    const { claims, volumes } = claimsInBackup(source.backup, namespace, undefined, sim.random);
+    const claim = claims.find(({ metadata }) => metadata.name === "data-db-0") ?? expect.unreachable();
     const restore = async (inPlace: boolean) => {
-      const data = await DataRestore.open(cli, source, {});
+      const data = await DataRestore.open(await restoreContext(cli), source, {});
       await data?.restoreClaim(claim, volumes, { namespace, name: "data-db-0", inPlace });
     };
     expect(await now(restore(false).catch(String))).toContain("Add --in-place");
@@ -277,15 +279,20 @@ test("a claim is restored in place only on request, a failure changes nothing, a
 test("a namespace comes back with its data, beside the original or after its deletion, and never empty", async () => {
   await simulate(1, async (sim) => {
     const { client, cli, lines, source, now, watch } = await shop(sim, ["n1"]);
-    const data = await now(DataRestore.open(cli, source, {}));
+    const context = await now(restoreContext(cli));
+    const data = await now(DataRestore.open(context, source, {}));
     const restore = (options: Parameters<typeof restoreNamespace>[4]) =>
-      now(restoreNamespace(cli, source.backup, namespace, undefined, options).then(() => "ok", String));
+      now(
+        restoreNamespace(context, source.backup, namespace, undefined, options).then((isOk) =>
+          isOk ? "ok" : "incomplete",
+        ),
+      );
     expect([await restore({ data }), await restore({ data, newName: "copy" })]).toEqual(["ok", "ok"]);
     expect(await watch(10_000)).toEqual(["copy/db-0 a0", "shop/db-0 live"]);
 
     await now(client.delete(namespaceKind, { name: namespace }));
     await sim.clock.advance(60_000);
-    expect(await restore({})).toContain("exit with 1");
+    expect(await restore({})).toBe("incomplete");
     expect(lines.at(-1)).toContain("NO DATA for it was restored");
     expect(await watch(10_000)).toEqual(["copy/db-0 a0"]);
     expect(await restore({ data })).toBe("ok");

@@ -1,10 +1,9 @@
 /** Tests `wherry restore --namespace` on a simulated node: which volume each claim is bound to. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { readArchive } from "../../backup/archive.ts";
-import { restoreNamespace } from "../../cli/backup/restore_namespace.ts";
+import { restoreContext } from "../../cli/backup/restore_context.ts";
 import type { Cli } from "../../cli/cli.ts";
 import { httpConnection } from "../../cli/client/http_connection.ts";
-import { ExitError } from "../../cli/errors.ts";
 import { bodyChunks } from "../../env/http.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
@@ -13,6 +12,7 @@ import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kin
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { localPathProvisioner } from "../../kinds/storage/local_path.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
+import { restoreNamespace } from "../../volumes/restore/restore_namespace.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
@@ -92,12 +92,8 @@ async function boot(sim: Simulation) {
         const session = async () => ({ api, namespace });
         const cli = { env: { clock, random: sim.random }, session, print: write, warn: write } as unknown as Cli;
         const given = { ...backup, manifest: { ...backup.manifest, clusterUid } };
-        const code = await now(
-          restoreNamespace(cli, given, namespace, undefined, { allowEmpty }).then(
-            () => 0,
-            (error: unknown) => (error instanceof ExitError ? error.code : Promise.reject(error)),
-          ),
-        );
+        const context = await restoreContext(cli);
+        const code = (await now(restoreNamespace(context, given, namespace, undefined, { allowEmpty }))) ? 0 : 1;
         return { code, text: lines.join("\n") };
       };
     },

@@ -26,6 +26,9 @@ export function describeResult(item: ItemResult): string {
   return `${describeItem(item)}: ${size}${saved.consistency === undefined ? "" : method[saved.consistency]}`;
 }
 
+export const describeUnsupported = (claims: readonly string[]): string =>
+  `only local and replicated volumes are saved, not ${claims.join(", ")}`;
+
 /** The first problem and the number of others, or undefined if there is none. */
 export function summariseProblems(items: readonly ItemResult[]): string | undefined {
   const [first, ...others] = items.filter(({ problem }) => problem !== undefined);

@@ -19,10 +19,17 @@ const timeoutMs = 15_000;
 const isMeasurable = (volume: Observed<PersistentVolume>) => isReplicated(volume) || volume.spec.local !== undefined;
 
 /** Lists the volumes whose claims are in `namespace`, or all volumes. */
-export async function listVolumes(cluster: VolumeCluster, namespace: string | undefined): Promise<Inventory> {
+export async function listVolumes(
+  cluster: VolumeCluster,
+  namespace: string | undefined,
+  isVisible = (_namespace: string | undefined) => true,
+): Promise<Inventory> {
   const { client, caller, clock } = cluster;
   const { items } = await client.listAll(persistentVolumeKind);
-  const volumes = items.filter(({ spec }) => namespace === undefined || spec.claimRef?.namespace === namespace);
+  const volumes = items.filter(
+    ({ spec: { claimRef } }) =>
+      (namespace === undefined || claimRef?.namespace === namespace) && isVisible(claimRef?.namespace),
+  );
   const sizes = new Map<string, number>();
   const warnings: string[] = [];
   const measure = async ([nodeName, ofNode]: [string | undefined, Observed<PersistentVolume>[]]) => {

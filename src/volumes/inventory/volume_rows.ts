@@ -1,34 +1,13 @@
 /** What `wherry volume list` shows about a volume: where it is, and how well it is protected. */
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import type { VolumeSummary } from "../../kinds/storage/data_api.ts";
 import { copyAgeMs, replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { backupStatusOf } from "../../kinds/storage/volume_backup.ts";
 import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 
 /** This is the format of `-o json`. A field that does not apply, or is unknown, is absent. */
-export interface VolumeRow {
-  readonly name: string;
-  readonly namespace?: string | undefined;
-  readonly claim?: string | undefined;
-  readonly phase: string;
-  readonly storageClass?: string | undefined;
-  readonly node?: string | undefined;
-  readonly capacity?: string | undefined;
-  readonly usedBytes?: number | undefined;
-  /** RFC 3339. */
-  readonly lastGoodBackup?: string | undefined;
-  readonly lastBackupResult?: string | undefined;
-  readonly replication?:
-    | {
-        readonly state: string;
-        readonly standby?: string | undefined;
-        readonly copyAgeSeconds?: number | undefined;
-        /** Why the volume is in this state, or would not fail over. */
-        readonly reason?: string | undefined;
-      }
-    | undefined;
-  readonly hold?: { readonly operation: string; readonly message: string } | undefined;
-}
+export type VolumeRow = VolumeSummary;
 
 /** The node that has the data: the holder of a replicated volume, or the only node that the node affinity names. */
 export function nodeOfVolume(volume: Observed<PersistentVolume>): string | undefined {

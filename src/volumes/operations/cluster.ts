@@ -1,5 +1,9 @@
-import type { Client } from "../../client/client.ts";
+import { Client } from "../../client/client.ts";
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import { connectionTransport } from "../../client/rest/connection_transport.ts";
 import type { Clock } from "../../env/clock.ts";
+import { nodeOperationPath } from "../../kinds/storage/node_operations.ts";
+import { nodeCaller } from "./caller.ts";
 import type { NodeCaller } from "./operation.ts";
 
 /** What code needs to coordinate work on volumes. The CLI, a server and the console can each provide it. */
@@ -7,4 +11,14 @@ export interface VolumeCluster {
   readonly client: Client;
   readonly caller: NodeCaller;
   readonly clock: Clock;
+}
+
+/** The cluster as the user of `api` may use it. */
+export function connectedCluster(api: RestClient, clock: Clock): VolumeCluster {
+  const caller = nodeCaller(
+    ({ nodeName, operation, body, signal }) =>
+      api.stream({ method: "POST", path: nodeOperationPath(nodeName, operation), body }, signal),
+    clock,
+  );
+  return { client: new Client(connectionTransport(api)), caller, clock };
 }

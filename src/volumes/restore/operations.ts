@@ -14,7 +14,7 @@ export const Snapshot = z.object({
 const isPlain = (path: string) =>
   path.split("/").every((part) => !["", ".", ".."].includes(part) && !part.includes("\0"));
 /** Relative to a volume's root. */
-const InnerPath = z.string().refine(isPlain, 'must be a relative path without "." or ".."');
+export const InnerPath = z.string().refine(isPlain, 'must be a relative path without "." or ".."');
 
 const DockerVolumeName = z.string().regex(/^[a-zA-Z0-9][\w.-]*$/);
 
@@ -46,6 +46,19 @@ function operation<Request, Result>(
 }
 
 export const listSnapshots = operation("restore-list", z.object({ repository: Repository }), z.array(Snapshot));
+
+/** A directory can have millions of entries, so only this many are returned. */
+export const maxListedFiles = 2000;
+
+/** `entries` starts with `path` itself. `omitted` counts the children beyond `maxListedFiles`. */
+export const listFiles = operation(
+  "restore-files",
+  z.object({ repository: Repository, snapshot: Snapshot, path: InnerPath.optional() }),
+  z.object({
+    entries: z.array(z.object({ path: z.string(), type: z.string(), bytes: z.number() })),
+    omitted: z.number(),
+  }),
+);
 
 /** Where the node creates `local-path` volumes. */
 export const describeStorage = operation("restore-storage", z.object({}), z.object({ baseDirectory: z.string() }));

@@ -11,8 +11,10 @@ import {
   downloadDump,
   ensureDockerVolume,
   inspectTarget,
+  listFiles,
   listSnapshots,
   loadImage,
+  maxListedFiles,
   stageData,
 } from "./operations.ts";
 
@@ -26,6 +28,10 @@ export function serveRestore(handlers: OperationHandlers, options: ServeRestoreO
   const { restic, runtime, docker, baseDirectory } = options;
   const node = new NodeRestore(options);
   handlers.handle(listSnapshots, ({ repository }, { signal }) => restic.open(repository, signal).snapshots());
+  handlers.handle(listFiles, async ({ repository, snapshot, path = "" }, { signal }) => {
+    const all = await restic.open(repository, signal).ls(snapshot, path);
+    return { entries: all.slice(0, maxListedFiles + 1), omitted: Math.max(0, all.length - maxListedFiles - 1) };
+  });
   handlers.handle(describeStorage, async () => ({ baseDirectory }));
   handlers.handle(ensureDockerVolume, async ({ name }) => {
     if (docker === undefined) throw new StatusError(501, "NotImplemented", "this node has no Docker volumes");

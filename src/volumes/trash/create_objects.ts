@@ -14,7 +14,7 @@ interface Context {
   warn(line: string): Promise<void>;
 }
 
-function kindOf({ plural, object: { apiVersion, kind } }: KeptObject): AnyKind {
+export function kindOf({ plural, object: { apiVersion, kind } }: KeptObject): AnyKind {
   const [version, group = ""] = String(apiVersion).split("/").reverse();
   const namespaced = !(plural === "namespaces" && group === "");
   // Sound: the client needs only these fields, and custom resources have no definition here.
@@ -36,7 +36,7 @@ export async function createObjects(
   for (const each of toCreate) {
     const name = `${each.plural}/${metadataOf(each.object).name}`;
     try {
-      const created = await create(client, each);
+      const created = await createIfMissing(client, each);
       const present = created ?? { ...(await client.get(kindOf(each), metadataOf(each.object))) };
       uids.set(byKey.get(keyOf(each))?.uid ?? "", metadataOf(present).uid);
       if (!metadataOf(present).ownerReferences?.length) unowned.push(each);
@@ -66,7 +66,7 @@ export async function createObjects(
 }
 
 /** Resolves to undefined if the object exists. */
-async function create(client: Client, each: KeptObject): Promise<KeptObject["object"] | undefined> {
+export async function createIfMissing(client: Client, each: KeptObject): Promise<KeptObject["object"] | undefined> {
   const kind = kindOf(each);
   const send = async (object: KeptObject["object"]) => {
     try {

@@ -5,12 +5,13 @@ import { namesIn } from "../../../backup/objects.ts";
 import { checkEmpty } from "../../../backup/restore.ts";
 import { dnsLabelProblems, dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
 import { parseNodeMap } from "../../../volumes/restore/node_map.ts";
+import { claimsInBackup, DataRestore } from "../../../volumes/restore/restore_data.ts";
+import { restoreNamespace } from "../../../volumes/restore/restore_namespace.ts";
 import { restoreCluster } from "../../backup/restore_cluster.ts";
-import { claimInBackup, DataRestore } from "../../backup/restore_data.ts";
-import { restoreNamespace } from "../../backup/restore_namespace.ts";
+import { restoreContext } from "../../backup/restore_context.ts";
 import { openSource, parsePointInTime } from "../../backup/restore_source.ts";
 import type { Cli } from "../../cli.ts";
-import { UsageError } from "../../errors.ts";
+import { ExitError, UsageError } from "../../errors.ts";
 import { commaSeparated, parseInteger } from "../../flags.ts";
 import { absolutePath, baseName } from "../../path.ts";
 
@@ -77,15 +78,26 @@ export function define(cli: Cli) {
       const { namespace } = await cli.session();
       const source = await openSource(cli, given, flags);
       const nodeMap = parseNodeMap(flags.mapNode ?? [], namesIn(source.backup, "nodes", revision));
-      const data = await DataRestore.open(cli, source, nodeMap);
-      if (scope === "namespace" && (data !== undefined || !(inPlace || flags.mapNode)))
-        return restoreNamespace(cli, source.backup, namespace, revision, { ...flags, data });
+      const context = await restoreContext(cli);
+      const data = await DataRestore.open(context, source, nodeMap);
+      if (scope === "namespace" && (data !== undefined || !(inPlace || flags.mapNode))) {
+        if (await restoreNamespace(context, source.backup, namespace, revision, { ...flags, data })) return;
+        throw new ExitError(1);
+      }
       if (data === undefined)
         throw new BackupError(
           `${source.path} has NO VOLUME DATA, so nothing was restored: it was made without volumes, or ${keyFileName(baseName(source.path))} is missing beside it`,
         );
-      if (dump !== undefined) return data.writeDump(namespace, dump);
-      const { claim, volumes } = claimInBackup(cli, source, { namespace, name: volume ?? "", revision });
+      if (dump !== undefined) {
+        for await (const chunk of await data.readDump(namespace, dump)) await env.terminal.write(chunk);
+        return;
+      }
+      const { claims, volumes } = claimsInBackup(source.backup, namespace, revision, env.random);
+      const claim = claims.find(({ metadata, spec }) => metadata.name === volume || spec.volumeName === volume);
+      if (claim === undefined)
+        throw new UsageError(
+          `the backup has no claim ${volume} in the namespace ${namespace}. Its claims there are: ${claims.map(({ metadata }) => metadata.name).join(", ") || "none"}`,
+        );
       await data.restoreClaim(claim, volumes, { namespace, name: newName ?? claim.metadata.name, inPlace, path });
     });
 }

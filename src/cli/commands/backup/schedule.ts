@@ -1,23 +1,13 @@
 import { Command } from "@commander-js/extra-typings";
-import { BackupError } from "../../../backup/backup_error.ts";
 import { backupProblem } from "../../../backup/backup_problem.ts";
 import { describeRetention, retentionFields } from "../../../backup/retention.ts";
-import { type BackupSchedule, scheduleIdOf, stateOfSchedule } from "../../../backup/schedule.ts";
+import type { BackupSchedule } from "../../../backup/schedule.ts";
 import type { ApiConnection } from "../../../client/rest/api_connection.ts";
-import { rfc3339 } from "../../../env/clock.ts";
-import { uuid } from "../../../env/random.ts";
 import { scheduleProblem } from "../../../kinds/batch/cron_schedule.ts";
-import { isNotFound } from "../../../kinds/meta/status_error.ts";
+import { findReplacedSchedule, removeSchedule, setSchedule } from "../../../volumes/backup/schedule_objects.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
 import { readEncryptionKey } from "../../backup/keys.ts";
-import {
-  findBackupState,
-  findSchedule,
-  schedulePath,
-  statePath,
-  writeBackupState,
-  writeSchedule,
-} from "../../backup/schedule.ts";
+import { clientOf, findBackupState, findSchedule } from "../../backup/schedule.ts";
 import { memoryLimitOption } from "../../backup/volume_data.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
@@ -53,7 +43,7 @@ export function define(cli: Cli) {
       ) => {
         const { api } = await cli.session();
         if (off === true) {
-          for (const path of [schedulePath, statePath]) await remove(api, path);
+          await removeSchedule(clientOf(api));
           return cli.print("Scheduled backups are turned off.");
         }
         if (schedule === undefined) {
@@ -78,20 +68,11 @@ export function define(cli: Cli) {
         // Check a bucket now, before the first backup. A directory is on the servers, so the CLI cannot check it.
         if (isBucket(to)) await (await openDestination(cli, to)).list();
         const encryption = await readEncryptionKey(cli, flags);
-        const set = rfc3339(cli.env.clock.now());
-        const location = resolveLocation(cli, to);
-        const before = await findSchedule(api).catch((error: unknown) => {
-          // An unreadable schedule is replaced.
-          if (!(error instanceof BackupError)) throw error;
-          return undefined;
-        });
-        const wanted: BackupSchedule = {
-          version: 1,
-          id: before === undefined ? uuid(cli.env.random) : scheduleIdOf(before),
-          adopted: before?.to === location ? before.adopted : undefined,
-          set,
+        const client = clientOf(api);
+        const before = await findReplacedSchedule(client);
+        const wanted = {
           schedule,
-          to: location,
+          to: resolveLocation(cli, to),
           ...retentionFields(policy),
           volumes: volumeSettings(before === undefined ? {} : before.volumes, volumes, memoryLimit),
           seal:
@@ -100,8 +81,7 @@ export function define(cli: Cli) {
               : { recipients: [...encryption.recipients] },
           ...(s3 === undefined ? {} : { s3 }),
         };
-        await writeBackupState(api, { ...stateOfSchedule(wanted), due: set });
-        await writeSchedule(api, wanted);
+        await setSchedule({ ...cli.env, client }, before, wanted);
         if (wanted.volumes === undefined) await cli.warn(withoutVolumes);
         if (s3?.sessionToken !== undefined)
           await cli.warn(
@@ -131,11 +111,8 @@ async function changeVolumes(cli: Cli, api: ApiConnection, wanted: boolean | und
   const before = await findSchedule(api);
   if (before === undefined)
     throw new UsageError("the cluster has no backup schedule: see wherry backup schedule --help");
-  const set = rfc3339(cli.env.clock.now());
   const volumes = volumeSettings(before.volumes, wanted, memoryLimitBytes);
-  const changed = { ...before, id: scheduleIdOf(before), set, volumes };
-  await writeBackupState(api, { ...stateOfSchedule(changed), due: set });
-  await writeSchedule(api, changed);
+  await setSchedule({ ...cli.env, client: clientOf(api) }, before, { ...before, volumes });
   await cli.print(
     `The schedule saves ${volumes ? "volume data" : "only objects"}. The next backup starts within a minute.`,
   );
@@ -162,10 +139,4 @@ async function show(cli: Cli, api: ApiConnection): Promise<void> {
     await cli.warn(
       `note: backups from before a restore or from an earlier schedule are not pruned (${state.unadopted} found). To include them: wherry backup adopt`,
     );
-}
-
-async function remove(api: ApiConnection, path: string): Promise<void> {
-  await api.json({ method: "DELETE", path }).catch((error: unknown) => {
-    if (!isNotFound(error)) throw error;
-  });
 }

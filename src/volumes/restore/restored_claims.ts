@@ -1,4 +1,4 @@
-/** Decides which volume a restored claim gets. Pure; restore_volumes.ts applies the plans. */
+/** Decides which volume a restored claim gets. Pure; namespace_volumes.ts applies the plans. */
 import { isDeepStrictEqual } from "node:util";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, storageClassAnnotation } from "../../kinds/core/persistent_volume_claim.ts";

@@ -1,21 +1,22 @@
 /** The volumes of a namespace that is being restored: reserves the surviving ones, and reports on the others. */
 import type { AnyRecord } from "../../backup/restored_objects.ts";
-import { type ApiConnection, resourcePath } from "../../client/rest/api_connection.ts";
-import { readList, readObject } from "../../client/rest/object.ts";
+import type { Client } from "../../client/client.ts";
+import { sleep } from "../../env/clock.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { editable } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { isRecord } from "../../lib/record.ts";
-import type { Cli } from "../cli.ts";
-import { waitForObject } from "../client/wait_for_object.ts";
-import { formatError } from "../errors.ts";
+import type { RestoreContext } from "./context.ts";
+import { find } from "./restore_volume.ts";
 import { type Claim, type ClaimPlan, locationOf, planRestoredClaim, type Volume } from "./restored_claims.ts";
 
 const bindTimeoutMs = 30_000;
+const pollMs = 250;
 
 export interface BackedUpStorage {
   /** Undefined if the namespace is restored under a new name, which must not take over the original's storage. */
@@ -24,20 +25,20 @@ export interface BackedUpStorage {
   readonly volumes: readonly Volume[];
 }
 
-export async function readVolumeState(api: ApiConnection, namespace: string, { clusterUid, volumes }: BackedUpStorage) {
+export async function readVolumeState(client: Client, namespace: string, { clusterUid, volumes }: BackedUpStorage) {
   const [present, existing, nodes, system] = await Promise.all([
-    readList(api, persistentVolumeKind, undefined).catch(ifForbidden),
-    readList(api, persistentVolumeClaimKind, namespace),
-    readList(api, nodeKind, undefined).catch(ifForbidden),
-    readObject(api, namespaceKind, undefined, "kube-system").catch(ifForbidden),
+    client.listAll(persistentVolumeKind).catch(ifForbidden),
+    client.listAll(persistentVolumeClaimKind, { namespace }),
+    client.listAll(nodeKind).catch(ifForbidden),
+    client.get(namespaceKind, { name: "kube-system" }).catch(ifForbidden),
   ]);
   const state = {
     backedUp: volumes,
-    present,
-    nodes: nodes?.map(({ metadata }) => metadata.name) ?? [],
+    present: present?.items,
+    nodes: nodes?.items.map(({ metadata }) => metadata.name) ?? [],
     isSameCluster: clusterUid !== undefined && system?.metadata.uid === clusterUid,
   };
-  return { state, existing };
+  return { state, existing: existing.items };
 }
 
 /** An empty volume must not pass for the restored one, so the claim waits unless the user allows it. */
@@ -52,16 +53,14 @@ function withoutEmptyVolume(claim: Claim, plan: ClaimPlan): ClaimPlan {
 }
 
 export class VolumeRestore {
-  readonly #cli: Cli;
-  readonly #api: ApiConnection;
+  readonly #context: RestoreContext;
   readonly #namespace: string;
   /** By claim name. Claims that are left as they are have no plan. */
   readonly #plans = new Map<string, ClaimPlan>();
   #present: readonly Volume[] = [];
 
-  constructor(cli: Cli, api: ApiConnection, namespace: string) {
-    this.#cli = cli;
-    this.#api = api;
+  constructor(context: RestoreContext, namespace: string) {
+    this.#context = context;
     this.#namespace = namespace;
   }
 
@@ -72,8 +71,8 @@ export class VolumeRestore {
   async reserve(storage: BackedUpStorage, allowEmpty: boolean): Promise<void> {
     const { claims } = storage;
     if (claims.length === 0) return;
-    const api = this.#api;
-    const { state, existing } = await readVolumeState(api, this.#namespace, storage);
+    const { client, formatError } = this.#context;
+    const { state, existing } = await readVolumeState(client, this.#namespace, storage);
     this.#present = state.present ?? [];
     for (const claim of claims) {
       const { name } = claim.metadata;
@@ -100,24 +99,20 @@ export class VolumeRestore {
   /** The volume is retained until it is bound: while it still counts as Released, its provisioner would delete it. */
   async #reserve({ metadata: { name, uid }, spec }: Volume, claim: string): Promise<void> {
     const { claimRef } = spec;
-    await this.#api.json({
-      method: "PATCH",
-      path: resourcePath(persistentVolumeKind, undefined, name),
-      contentType: "application/json-patch+json",
-      body: [
-        { op: "test", path: "/metadata/uid", value: uid },
-        { op: "test", path: "/spec/claimRef", value: claimRef ?? null },
-        { op: "add", path: "/spec/claimRef", value: this.#claimRef(claim) },
-        { op: "add", path: "/spec/persistentVolumeReclaimPolicy", value: "Retain" },
-      ],
-    });
+    await this.#context.client.patch(persistentVolumeKind, { name }, "application/json-patch+json", [
+      { op: "test", path: "/metadata/uid", value: uid },
+      { op: "test", path: "/spec/claimRef", value: claimRef ?? null },
+      { op: "add", path: "/spec/claimRef", value: this.#claimRef(claim) },
+      { op: "add", path: "/spec/persistentVolumeReclaimPolicy", value: "Retain" },
+    ]);
   }
 
-  async #recreate({ metadata: { name, labels, annotations, finalizers }, spec }: Volume, claim: string): Promise<void> {
-    const { apiVersion, kind } = persistentVolumeKind;
+  async #recreate(volume: Volume, claim: string): Promise<void> {
+    const { metadata: old, spec } = editable(volume);
+    const { name, labels, annotations, finalizers } = old;
     const metadata = { name, labels, annotations, finalizers };
-    const body = { apiVersion, kind, metadata, spec: { ...spec, claimRef: this.#claimRef(claim) } };
-    await this.#api.json({ method: "POST", path: resourcePath(persistentVolumeKind, undefined), body });
+    const claimRef = this.#claimRef(claim);
+    await this.#context.client.create(persistentVolumeKind, { metadata, spec: { ...spec, claimRef } });
   }
 
   /** The claim to create, given its restorable form and the original. Undefined: its owner creates it. */
@@ -151,13 +146,13 @@ export class VolumeRestore {
 
   /** Reports what became of each claim. Returns false if a claim was left without a volume. */
   async finish(): Promise<boolean> {
-    const cli = this.#cli;
+    const { warn } = this.#context;
     const reserved = new Set<string>();
     let isComplete = true;
     for (const [name, plan] of this.#plans) {
       const claim = `persistentvolumeclaims/${name}`;
       if (plan.action === "provision")
-        await cli.warn(
+        await warn(
           `${claim} gets a new volume, which is empty: ${plan.why}. No data for it was restored from the backup`,
         );
       if (plan.action === "hold") {
@@ -167,7 +162,7 @@ export class VolumeRestore {
           plan.volumeName === undefined
             ? `Choose one with: wherry patch ${target} -p '{"spec":{"volumeName":"NAME"}}'`
             : `It waits for ${plan.volumeName}: provide or free that volume and restore again`;
-        await cli.warn(
+        await warn(
           `error: ${claim} has no volume: ${plan.why}. ${next}. To start empty instead, delete the claim, and apply its manifest or restore again with --allow-empty`,
         );
       }
@@ -176,9 +171,9 @@ export class VolumeRestore {
       reserved.add(volume.metadata.name);
       if (!(await this.#awaitBinding(volume, claim))) isComplete = false;
       else if (plan.action === "rebind")
-        await cli.warn(`${claim} is bound to its volume ${volume.metadata.name} again, with the data that it has now`);
+        await warn(`${claim} is bound to its volume ${volume.metadata.name} again, with the data that it has now`);
       else
-        await cli.warn(
+        await warn(
           `${claim} is bound to its volume ${volume.metadata.name}, which was re-created from the backup: check that the data is still in ${locationOf(volume)}`,
         );
     }
@@ -191,7 +186,7 @@ export class VolumeRestore {
         !reserved.has(metadata.name) &&
         !metadata.deletionTimestamp
       )
-        await cli.warn(
+        await warn(
           `warning: the released volume ${metadata.name} (${locationOf(volume)}) holds data of an earlier claim ${spec.claimRef.name}, and was not rebound. If the backup has this claim, delete the current one and restore again`,
         );
     }
@@ -200,25 +195,32 @@ export class VolumeRestore {
 
   /** Puts the reclaim policy back once the volume is bound. */
   async #awaitBinding({ metadata: { name }, spec }: Volume, claim: string): Promise<boolean> {
-    const target = { kind: persistentVolumeKind, namespace: undefined, name };
-    let isBound = false;
-    await waitForObject(this.#cli, target, bindTimeoutMs, (volume) => {
-      isBound = isRecord(volume?.status) && volume.status.phase === "Bound" && !volume.metadata?.deletionTimestamp;
-      return isBound || volume === undefined;
-    });
+    const { client, warn } = this.#context;
+    const isBound = await this.#becomesBound(name);
     const { persistentVolumeReclaimPolicy } = spec;
     if (!isBound)
-      await this.#cli.warn(
+      await warn(
         `error: ${claim} is not bound to ${name} yet. The volume is reserved for it, with the reclaim policy Retain: wherry describe pv ${name}`,
       );
     else if (persistentVolumeReclaimPolicy !== "Retain")
-      await this.#api.json({
-        method: "PATCH",
-        path: resourcePath(persistentVolumeKind, undefined, name),
-        contentType: "application/merge-patch+json",
-        body: { spec: { persistentVolumeReclaimPolicy } },
+      await client.patch(persistentVolumeKind, { name }, "application/merge-patch+json", {
+        spec: { persistentVolumeReclaimPolicy },
       });
     return isBound;
+  }
+
+  /** A server that restarts meanwhile is asked again. */
+  async #becomesBound(name: string): Promise<boolean> {
+    const { client, clock } = this.#context;
+    for (const endMs = clock.monotonicMs() + bindTimeoutMs; clock.monotonicMs() < endMs; await sleep(clock, pollMs))
+      try {
+        const volume = await find(client, persistentVolumeKind, { name });
+        if (volume === undefined) return false;
+        if (volume.status.phase === "Bound" && !volume.metadata.deletionTimestamp) return true;
+      } catch (error) {
+        if (error instanceof StatusError && error.code < 500) throw error;
+      }
+    return false;
   }
 }
 

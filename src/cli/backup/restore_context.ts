@@ -1,0 +1,41 @@
+/** Connects the restore of a namespace or a volume to the terminal. */
+import type { RestoreContext } from "../../volumes/restore/context.ts";
+import { describeProgress } from "../../volumes/restore/progress.ts";
+import type { Cli } from "../cli.ts";
+import { formatError } from "../errors.ts";
+import { volumeCluster } from "../volumes/volume_cluster.ts";
+
+/** Without a terminal, progress is printed as lines, and less often. */
+const lineEveryMs = 10_000;
+
+export async function restoreContext(cli: Cli): Promise<RestoreContext> {
+  const { terminal, random } = cli.env;
+  const write = (text: string) => terminal.writeError(text).catch(() => undefined);
+  return {
+    ...(await volumeCluster(cli)),
+    random,
+    print: cli.print,
+    warn: cli.warn,
+    formatError,
+    progress(label) {
+      let [printedMs, isShown] = [0, false];
+      return {
+        show(progress) {
+          const line = `${label}: ${describeProgress(progress)}`;
+          if (terminal.outputIsTerminal) {
+            isShown = true;
+            void write(`\r\u001b[K${line}`);
+          } else if (progress.elapsedMs - printedMs >= lineEveryMs) {
+            printedMs = progress.elapsedMs;
+            void write(`${line}\n`);
+          }
+        },
+        async clear() {
+          if (!isShown) return;
+          isShown = false;
+          await write("\r\u001b[K");
+        },
+      };
+    },
+  };
+}
