@@ -20,6 +20,9 @@ async function run(): Promise<number> {
       return thaw(rest);
     case "inner-door":
       return netnsHelper(rest);
+    case "read-deploy-input":
+      // Hidden: a server runs it to parse a user's files without blocking its own event loop.
+      return (await import("./deploy/read/real/child.ts")).readFromStandardInput();
     default:
       return commandLine();
   }

@@ -1,4 +1,5 @@
 import { CommanderError, type CommandUnknownOpts } from "@commander-js/extra-typings";
+import { DeployError } from "../deploy/context.ts";
 import { BrokenPipe } from "../env/terminal.ts";
 import { allKinds } from "../kinds/all.ts";
 import { KindRegistry } from "../kinds/registry.ts";
@@ -181,5 +182,5 @@ async function report(error: unknown, path: string, env: CliEnv): Promise<number
     return 2;
   }
   await say(formatError(error));
-  return error instanceof UsageError ? 2 : 1;
+  return error instanceof UsageError || error instanceof DeployError ? 2 : 1;
 }

@@ -83,7 +83,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   lifecycle.atEnd("audit log", () => front.close());
   const history = runHistory(api, datastore, config, env, lifecycle);
   const operations = openVolumeOperations(api, datastore, agents, config, env, lifecycle);
-  const apiPort = await serveApi(
+  const { port: apiPort } = await serveApi(
     {
       api,
       front,

@@ -47,6 +47,11 @@ import { serveForecast, serveTimeSeries } from "./wherry/stats_routes.ts";
 import { serveUpgrade } from "./wherry/upgrade_route.ts";
 import { serveVolumeOperation } from "./wherry/volume_route.ts";
 
+export interface ApiHandler extends HttpHandler {
+  /** Serves a request from this process as if `identity` had authenticated. All later steps are the same. */
+  fetchAs(identity: Identity, request: Request, peer: Peer): Promise<Response>;
+}
+
 interface Bindings {
   Bindings: RequestContext;
 }
@@ -62,7 +67,7 @@ const streams = new Set(["exec", "attach", "portforward"]);
  * The API server's HTTP face. Paths are Kubernetes'; everything about objects is the core's; what a client may ask of
  * the form of an answer (Table, partial, YAML, aggregated discovery) is made here.
  */
-export function createHttpHandler(given: HttpOptions): HttpHandler {
+export function createHttpHandler(given: HttpOptions): ApiHandler {
   const options: HttpContext = { ...given, throttle: new WorkThrottle(given.clock) };
   const control = new RequestControl(options);
   const { metrics } = control;
@@ -90,7 +95,7 @@ export function createHttpHandler(given: HttpOptions): HttpHandler {
   const identified =
     (go: (context: Context<Bindings>, caller: Identity | undefined) => Response | Promise<Response>): Route =>
     (context) => {
-      const caller = options.authenticate(context.req.raw, context.env.peer);
+      const caller = context.env.authenticated ?? options.authenticate(context.req.raw, context.env.peer);
       return caller instanceof Promise ? caller.then((one) => go(context, one)) : go(context, caller);
     };
   /** To anyone; a wrong credential is refused even here. */
@@ -191,6 +196,12 @@ export function createHttpHandler(given: HttpOptions): HttpHandler {
     signedIn(({ env }, identity) => serveTimeSeries(options, identity, env.url)),
   );
 
+  for (const route of options.routes ?? [])
+    app.all(
+      route.path,
+      signedIn(({ req, env }, identity) => route.handle(req.raw, identity, env.peer)),
+    );
+
   get("/metrics", async () =>
     textResponse(200, metrics.text(version) + control.metricsText() + ((await options.metrics?.()) ?? "")),
   );
@@ -275,6 +286,11 @@ export function createHttpHandler(given: HttpOptions): HttpHandler {
   return {
     fetch(request, peer) {
       const ctx = control.begin(request, peer);
+      return control.respond(ctx, request, app.fetch(request, ctx));
+    },
+    fetchAs(identity, request, peer) {
+      const ctx = control.begin(request, peer);
+      ctx.authenticated = identity;
       return control.respond(ctx, request, app.fetch(request, ctx));
     },
     async upgrade(request, peer): Promise<WebSocketAccept | ProtocolSwitch | Response> {

@@ -1,5 +1,5 @@
 import type { Clock } from "../../env/clock.ts";
-import type { HttpRelay } from "../../env/http.ts";
+import type { HttpRelay, Peer } from "../../env/http.ts";
 import type { Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import type { ClusterTraffic } from "../../kinds/metrics/traffic_report.ts";
@@ -10,7 +10,7 @@ import type { Audit } from "../audit/audit.ts";
 import type { Authentication } from "../authentication/authentication.ts";
 import type { Authorizer } from "../authorization.ts";
 import type { ClusterService } from "../cluster_service.ts";
-import type { ApiCore, JsonBytes } from "../core.ts";
+import type { ApiCore, Identity, JsonBytes } from "../core.ts";
 import type { FlowControl } from "../flowcontrol/flow_control.ts";
 import type { HistoryService } from "../history_service.ts";
 import type { ImageService } from "../image_service.ts";
@@ -21,6 +21,12 @@ import type { WorkThrottle } from "../work_throttle.ts";
 import type { Authenticator } from "./authentication.ts";
 import type { HealthCheck } from "./health.ts";
 import type { BuildInfo } from "./version.ts";
+
+export interface SignedInRoute {
+  /** A Hono pattern, such as "/wherry/v1/deploy/:action". */
+  readonly path: string;
+  handle(request: Request, identity: Identity, peer: Peer): Response | Promise<Response>;
+}
 
 /** What the HTTP face is made of. Everything behind it is injected. */
 export interface HttpOptions {
@@ -61,6 +67,8 @@ export interface HttpOptions {
   readonly traffic?: (isSeen: (namespace: string) => boolean) => Promise<ClusterTraffic>;
   /** Absent: nobody keeps one. */
   readonly stats?: StatsService;
+  /** Routes of other modules. They get every authenticated request, and authorize it themselves. */
+  readonly routes?: readonly SignedInRoute[];
   /** Conditions of /readyz and /livez. */
   readonly checks?: readonly HealthCheck[];
   /** More lines for /metrics, in Prometheus' text format. */

@@ -10,6 +10,8 @@ export interface RequestContext {
   readonly id: string;
   /** Milliseconds, monotonic. */
   readonly receivedMs: number;
+  /** Set for a request from this process, which has no credentials. */
+  authenticated?: Identity;
   /** When it was known who asks. */
   authenticatedMs?: number;
   /** When a seat was free for it; absent where it needed none. */

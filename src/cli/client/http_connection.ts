@@ -1,5 +1,6 @@
 import type { ApiConnection, ApiRequest, Query } from "../../client/rest/api_connection.ts";
 import { RequestTimedOut } from "../../client/rest/errors.ts";
+import { parseWarningHeader } from "../../client/rest/warnings.ts";
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import {
   bodyChunks,
@@ -66,7 +67,7 @@ export function httpConnection({
       if (signal?.aborted) throw cause;
       throw connectionFailure(access, cause);
     }
-    for (const text of parseWarningHeader(response.headers.get("warning") ?? "")) warn(text);
+    for (const text of parseWarningHeader(response.headers.get("warning") ?? "")) (request.warn ?? warn)(text);
     if (!response.ok) throw rejection(request.path, response.status, await textOf(response, signal));
     return response;
   };
@@ -166,9 +167,4 @@ function speakingFor({ user, groups, uid, extra }: Impersonation): Record<string
 function search(query: Query | undefined): string {
   if (query === undefined || query.length === 0) return "";
   return `?${query.map(([name, value]) => `${encodeURIComponent(name)}=${encodeURIComponent(value)}`).join("&")}`;
-}
-
-/** Texts of `299 - "text"`, several separated by commas (RFC 7234). */
-export function parseWarningHeader(header: string): string[] {
-  return [...header.matchAll(/299 \S+ "((?:[^"\\]|\\.)*)"/g)].map((match) => (match[1] ?? "").replace(/\\(.)/g, "$1"));
 }

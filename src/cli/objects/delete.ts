@@ -1,17 +1,12 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
-import { query, resourcePath } from "../../client/rest/api_connection.ts";
-import { anyObject, quotedName, shortName } from "../../client/rest/object.ts";
-import { isRecord } from "../../lib/record.ts";
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { quotedName, shortName } from "../../client/rest/object.ts";
+import { type Cascade, deleteObject as requestDeletion } from "../../deploy/objects.ts";
 import type { Cli } from "../cli.ts";
 import type { DryRun } from "../flags.ts";
 import type { SelectedObject } from "./selection.ts";
 
-export type Cascade = "background" | "foreground" | "orphan";
-const policies: Readonly<Record<Cascade, string>> = {
-  background: "Background",
-  foreground: "Foreground",
-  orphan: "Orphan",
-};
+export type { Cascade };
 
 export const cascadeOption = new Option(
   "--cascade [mode]",
@@ -33,19 +28,13 @@ export interface DeletionOptions {
 /** Resolves to the uid of what is being deleted, "" when the server told none. */
 export async function deleteObject(
   cli: Cli,
-  { kind, namespace, name }: SelectedObject,
+  target: SelectedObject,
   { grace, cascade = "background", dryRun }: DeletionOptions,
 ): Promise<string> {
   const { api } = await cli.session();
-  const path = resourcePath(kind, namespace, name);
-  if (dryRun === "client") {
-    await api.json({ method: "GET", path });
-    return "";
-  }
-  const body = { propagationPolicy: policies[cascade], ...(grace >= 0 ? { gracePeriodSeconds: grace } : {}) };
-  const search = query({ dryRun: dryRun === "server" ? "All" : undefined });
-  const { details, metadata } = anyObject(await api.json({ method: "DELETE", path, query: search, body }));
-  return String((isRecord(details) ? details.uid : metadata?.uid) ?? "");
+  if (dryRun !== "client") return requestDeletion(api, target, { grace, cascade, isDry: dryRun === "server" });
+  await api.json({ method: "GET", path: resourcePath(target.kind, target.namespace, target.name) });
+  return "";
 }
 
 export async function printDeleted(

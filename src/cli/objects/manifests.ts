@@ -1,5 +1,6 @@
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import type { Manifest } from "../../deploy/manifest.ts";
+import { looksComposed } from "../../deploy/read/text.ts";
 import { DiskError } from "../../env/disk.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
@@ -124,13 +125,6 @@ export async function forEachManifest(
   for (const error of broken) await cli.warn(formatError(error));
   if (failed) throw new ExitError(1);
   return manifests;
-}
-
-/** By its text: it may have more aliases than a manifest may, and one that is laid over another may have no services. */
-function looksComposed(text: string): boolean {
-  return (
-    /^(services|include|volumes|networks|configs|secrets):/m.test(text) && !/^["']?(apiVersion|kind)\b/m.test(text)
-  );
 }
 
 /** A compose file says neither apiVersion nor kind, and has services. */

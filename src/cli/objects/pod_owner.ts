@@ -1,6 +1,6 @@
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, readList, readObject } from "../../client/rest/object.ts";
-import type { PodSpec } from "../../kinds/core/pod/spec.ts";
+import { podSpecOf } from "../../deploy/manifest.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { AnyKind, Observed } from "../../kinds/kind.ts";
@@ -12,13 +12,7 @@ import type { Session } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { parsePodOwner } from "./resource_args.ts";
 
-/** The spec of a pod, or of a workload's pod template. */
-export function podSpecOf(object: AnyObject): DeepReadonly<PodSpec> | undefined {
-  // Sound: objects of these kinds were checked by the server against the published types.
-  if (object.kind === "Pod") return object.spec as DeepReadonly<PodSpec>;
-  const spec = object.spec as { readonly template?: { readonly spec?: DeepReadonly<PodSpec> } } | undefined;
-  return spec?.template?.spec;
-}
+export { podSpecOf };
 
 /** The labels that select an object's pods; undefined for a kind that has none. */
 export function selectorOf(object: AnyObject): Readonly<Record<string, string>> | undefined {

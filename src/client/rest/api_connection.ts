@@ -35,6 +35,8 @@ export interface ApiRequest {
   readonly contentType?: string;
   /** Sent as JSON. */
   readonly body?: unknown;
+  /** Receives the texts of the Warning header, in place of the client's own handler. */
+  readonly warn?: (text: string) => void;
 }
 
 /** "/apis/apps/v1/namespaces/default/deployments/web/scale". `namespace` undefined: every one, or a cluster-scoped kind. */

@@ -10,7 +10,7 @@ import {
   type ServerNames,
 } from "../../api/credentials.ts";
 import type { HistoryService } from "../../api/history_service.ts";
-import { createHttpHandler } from "../../api/http/app.ts";
+import { type ApiHandler, createHttpHandler } from "../../api/http/app.ts";
 import { createAuthenticator } from "../../api/http/authentication.ts";
 import type { ImageService } from "../../api/image_service.ts";
 import type { KubeletDirectory } from "../../api/kubelet_link.ts";
@@ -41,11 +41,13 @@ import { volumeMetricsText } from "../volumes/volume_metrics.ts";
 import { readAddedNames, saveAddedNames, watchAddedNames } from "./added_names.ts";
 import type { ApiServer } from "./api_server.ts";
 import { oidcSettings, readOidcClientSecret } from "./authentication.ts";
+import { actingAsCaller, type CallerRoutesEnv, callerRoutes } from "./caller_routes.ts";
 import { clusterTraffic } from "./cluster_traffic.ts";
 import { healthChecks } from "./health_checks.ts";
+import { type ClientAs, identityClient } from "./identity_client.ts";
 import type { RequestFilters } from "./request_filters.ts";
 
-export interface ApiPortEnv extends Env {
+export interface ApiPortEnv extends CallerRoutesEnv {
   /** Wherry's own: "0.1.0". */
   readonly version: string;
   /** What a browser loads of the console. Absent: there is no console. */
@@ -66,13 +68,13 @@ export interface ApiPortOptions {
   readonly volumes: VolumeService;
 }
 
-/** Serves the API, and leaves a kubeconfig for it. Rejects when the port is taken. Resolves with the port. */
+/** Serves the API, and leaves a kubeconfig for it. Rejects when the port is taken. */
 export async function serveApi(
   options: ApiPortOptions,
   config: Config,
   env: ApiPortEnv,
   lifecycle: Lifecycle,
-): Promise<number> {
+): Promise<{ readonly port: number; readonly clientAs: ClientAs }> {
   const { api, front, datastore } = options;
   const { core, ca: authority } = api;
   const { clock, disk, random, log } = env;
@@ -81,7 +83,9 @@ export async function serveApi(
   void api.defaultRoles.then(() => {
     isNew = false;
   });
-  const handler = createHttpHandler({
+  const clientAs: ClientAs = (identity, options) =>
+    identityClient(handler, identity, { signal: lifecycle.ending, ...options });
+  const handler: ApiHandler = createHttpHandler({
     core,
     kinds: api.kinds,
     refreshKinds: () => core.refreshKinds(),
@@ -122,6 +126,7 @@ export async function serveApi(
     upgrades: options.upgrades,
     images: options.images,
     volumes: options.volumes,
+    routes: actingAsCaller(callerRoutes(env, lifecycle), clientAs),
     checks: healthChecks({
       store: datastore.store,
       problem: datastore.problem,
@@ -177,7 +182,7 @@ export async function serveApi(
   const server = `https://${local}:${listening.port}`;
   const access = { server, caPem: authority.certificatePem, token: api.adminToken };
   await writeKubeconfig(disk, config.writeKubeconfig, access);
-  return listening.port;
+  return { port: listening.port, clientAs };
 }
 
 /** "10.43.0.0/16" to "10.43.0.1". */

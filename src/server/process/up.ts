@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parse as parseYaml } from "yaml";
 import { restoredSettingsFile } from "../../backup/restored_settings.ts";
+import { isolatedReader } from "../../deploy/read/real/isolated_reader.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { realClock } from "../../env/real/clock.ts";
@@ -196,6 +197,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         thawCommand: selfCommand("thaw-containers"),
       }),
       restoreFiles: realRestoreFiles,
+      readDeployInput: isolatedReader({ ...selfCommand("read-deploy-input"), clock: env.clock }),
       addressLink,
       floatingAddress: async (address) =>
         (await import("../../env/real/net/floating_address.ts")).FloatingAddress.open(address, env.clock, env.log),

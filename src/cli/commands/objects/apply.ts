@@ -1,19 +1,14 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { query, resourcePath } from "../../../client/rest/api_connection.ts";
-import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { ApplyFailed, applyObject } from "../../../deploy/objects.ts";
 import { serverSideApply } from "../../../deploy/patch/apply_on_server.ts";
-import { lastApplied, lastAppliedAnnotation, withLastApplied } from "../../../deploy/patch/last_applied.ts";
-import { patchType, threeWayPatch } from "../../../deploy/patch/three_way_patch.ts";
-import { isConflict } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { ComposeApply } from "../../compose/apply.ts";
+import { deployContext } from "../../deploy_context.ts";
 import { formatError, UsageError } from "../../errors.ts";
 import { collect, type DryRun, dryRunOption, kustomizeOption, outputOption, validateOption } from "../../flags.ts";
 import { forEachManifest, type Manifest } from "../../objects/manifests.ts";
 import { asList, outputFormat, printChange } from "../../output/formats.ts";
-
-/** How many times to try the patch if another client changes the object between the read and the patch. */
-const attempts = 5;
 
 export function define(cli: Cli) {
   return new Command()
@@ -57,7 +52,7 @@ export function define(cli: Cli) {
           const { object, word } = await composed.apply(manifest, (wanted) =>
             flags.serverSide === true
               ? applyThere(cli, wanted, how, flags.forceConflicts === true)
-              : applyHere(cli, wanted, how),
+              : deployContext(cli).then((context) => applyObject(context, wanted, how)),
           );
           if (isText) shown.push(object);
           else await printChange(cli, object, word, { output, dryRun });
@@ -78,75 +73,12 @@ interface How {
   readonly fieldValidation: string;
 }
 
-/** What was being done when it failed; kubectl puts it before the server's message. */
-class ApplyFailed extends Error {
-  readonly doing: string;
-
-  constructor(doing: string, cause: unknown) {
-    super(doing, { cause });
-    this.doing = doing;
-  }
-}
-
-interface Applied {
-  readonly object: AnyObject;
-  readonly word: string;
-}
-
-async function applyHere(
-  cli: Cli,
-  { kind, name, namespace, object, source }: Manifest,
-  { dryRun, manager = "kubectl-client-side-apply", fieldValidation }: How,
-): Promise<Applied> {
-  if (name === "") throw new Error(`error when applying "${source}": cannot use generate name with apply`);
-  const { api } = await cli.session();
-  const modified = withLastApplied(object);
-  const written = query({
-    fieldManager: manager,
-    fieldValidation,
-    dryRun: dryRun === "server" ? "All" : undefined,
-  });
-  const path = resourcePath(kind, namespace, name);
-  for (let attempt = 1; ; attempt++) {
-    const current = await findObject(api, path);
-    if (current === undefined) {
-      if (dryRun === "client") return { object: modified, word: "created" };
-      const created = await api
-        .json({ method: "POST", path: resourcePath(kind, namespace), query: written, body: modified })
-        .catch((cause: unknown) => {
-          throw new ApplyFailed(`error when creating "${source}"`, cause);
-        });
-      return { object: anyObject(created), word: "created" };
-    }
-    const original = lastApplied(current);
-    if (original === undefined)
-      await cli.warn(
-        `Warning: resource ${kind.plural}/${name} is missing the ${lastAppliedAnnotation} annotation which is required by wherry apply. wherry apply should only be used on resources created declaratively by wherry apply or kubectl apply. The missing annotation will be patched automatically.`,
-      );
-    const patch = threeWayPatch(original, modified, current, kind.schema);
-    if (patch === undefined) return { object: current, word: "unchanged" };
-    if (dryRun === "client") return { object: current, word: "configured" };
-    try {
-      const patched = await api.json({
-        method: "PATCH",
-        path,
-        query: written,
-        contentType: patchType(kind),
-        body: patch,
-      });
-      return { object: anyObject(patched), word: "configured" };
-    } catch (error) {
-      if (!isConflict(error) || attempt >= attempts || object.metadata?.resourceVersion !== undefined) throw error;
-    }
-  }
-}
-
 async function applyThere(
   cli: Cli,
   manifest: Manifest,
   { dryRun, manager, fieldValidation }: How,
   force: boolean,
-): Promise<Applied> {
+): Promise<{ readonly object: AnyObject; readonly word: string }> {
   if (dryRun === "client")
     throw new UsageError("--dry-run=client does not work with --server-side (did you mean --dry-run=server?)");
   const { api } = await cli.session();

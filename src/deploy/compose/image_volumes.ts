@@ -6,9 +6,8 @@ import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { composeProjectLabel, imageVolumeKey, imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { isRecord } from "../../lib/record.ts";
-import type { Cli } from "../cli.ts";
-import type { Manifest } from "../objects/manifests.ts";
-import { podSpecOf } from "../objects/pod_owner.ts";
+import type { DeployContext } from "../context.ts";
+import { type Manifest, podSpecOf } from "../manifest.ts";
 
 const lastApplied = "kubectl.kubernetes.io/last-applied-configuration";
 
@@ -31,10 +30,10 @@ export function isUsedImageVolume(claim: AnyObject, manifests: readonly Manifest
  * A service with image volumes must not get a rolling update: the new pod would start with empty ones. Applying leaves
  * the strategy that the node has set, unless the file set it before, for a volume that it no longer has.
  */
-export async function withStrategyKept(cli: Cli, manifest: Manifest): Promise<Manifest> {
+export async function withStrategyKept(context: DeployContext, manifest: Manifest): Promise<Manifest> {
   const { kind, namespace, name, object } = manifest;
   if (kind !== deploymentKind || !isRecord(object.spec) || object.spec.strategy !== undefined) return manifest;
-  const { api } = await cli.session();
+  const { api } = context;
   const present = await findObject(api, resourcePath(kind, namespace, name));
   if (present === undefined || present.metadata?.annotations?.[lastApplied]?.includes('"strategy":') === false)
     return manifest;

@@ -16,15 +16,11 @@ import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { isRecord } from "../../lib/record.ts";
-import type { Cli } from "../cli.ts";
-import { waitForDeletion } from "../client/wait_for_object.ts";
-import { UsageError } from "../errors.ts";
-import { deleteObject } from "../objects/delete.ts";
-import type { Manifest } from "../objects/manifests.ts";
-import type { SelectedObject } from "../objects/selection.ts";
-import { isWorkload } from "./outcome.ts";
+import { type DeployContext, DeployError } from "../context.ts";
+import { type Manifest, refOf, type Target } from "../manifest.ts";
+import { deleteObject, removeAndWait } from "../objects.ts";
+import type { ProjectManifests } from "./project_objects.ts";
 
-const deletionTimeoutMs = 5 * 60_000;
 const projectOf = (object: AnyObject | undefined) => object?.metadata?.labels?.[projectLabel];
 const specOf = (object: AnyObject) => (isRecord(object.spec) ? object.spec : {});
 
@@ -34,37 +30,44 @@ export function servicesIn({ object }: Pick<Manifest, "object">): string[] {
   return Object.keys((isRecord(template) ? composeSettingsOf(template) : undefined)?.containers ?? {});
 }
 
-export async function removeAndWait(cli: Cli, target: SelectedObject): Promise<void> {
-  const cascade = isWorkload(target) ? "foreground" : "background";
-  const uid = await deleteObject(cli, target, { grace: -1, cascade, dryRun: "none" });
-  await waitForDeletion(cli, target, uid, deletionTimeoutMs);
+/** Whether the Service exists and is headless although the manifest is not, or the reverse. That cannot be changed. */
+export async function mustReplaceService({ api }: DeployContext, manifest: Manifest): Promise<boolean> {
+  const { kind, namespace, name, object } = manifest;
+  if (kind !== serviceKind) return false;
+  const present = await findObject(api, resourcePath(kind, namespace, name));
+  const isHeadless = (service: AnyObject) => specOf(service).clusterIP === "None";
+  return present !== undefined && isHeadless(present) !== isHeadless(object);
 }
 
-/**
- * Before `manifest` is applied: removes a workload of another kind for the same service, which would run beside it, and
- * a Service that is headless if the new one is not or the reverse, because that cannot be changed.
- */
-export async function removeSuperseded(cli: Cli, manifest: Manifest): Promise<void> {
+/** The other workloads that run one of the manifest's services, and would go on running beside it. */
+export async function supersededWorkloads({ api }: DeployContext, manifest: Manifest): Promise<Target[]> {
   const { kind, namespace, name, object } = manifest;
-  const { api } = await cli.session();
-  if (kind === serviceKind) {
-    const present = await findObject(api, resourcePath(kind, namespace, name));
-    const isHeadless = (service: AnyObject) => specOf(service).clusterIP === "None";
-    if (present !== undefined && isHeadless(present) !== isHeadless(object)) await removeAndWait(cli, manifest);
-  }
+  const found: Target[] = [];
   for (const service of servicesIn(manifest))
     for (const other of [deploymentKind, daemonSetKind, jobKind]) {
       if (other === kind && service === name) continue;
       const present = await findObject(api, resourcePath(other, namespace, service));
-      if (projectOf(present) !== projectOf(object)) continue;
-      await cli.warn(`${shortName(other, service)} is replaced by ${shortName(kind, name)}`);
-      await removeAndWait(cli, { kind: other, namespace, name: service });
+      if (projectOf(present) === projectOf(object)) found.push({ kind: other, namespace, name: service });
     }
+  return found;
+}
+
+/** Removes the objects that are in the way of `manifest`. */
+export async function removeSuperseded(context: DeployContext, manifest: Manifest): Promise<void> {
+  if (await mustReplaceService(context, manifest)) await removeAndWait(context, manifest);
+  for (const other of await supersededWorkloads(context, manifest)) {
+    const text = `${shortName(other.kind, other.name)} is replaced by ${shortName(manifest.kind, manifest.name)}`;
+    await context.report({ type: "progress", text });
+    await removeAndWait(context, other);
+  }
 }
 
 /** Rejects if a service moves into or out of another service's pod, because its image volumes would stay behind. */
-export async function checkImageVolumes(cli: Cli, manifests: readonly Manifest[], project: string): Promise<void> {
-  const { api, namespace } = await cli.session();
+export async function checkImageVolumes(
+  context: DeployContext,
+  { namespace, project, manifests }: ProjectManifests,
+): Promise<void> {
+  const { api } = context;
   const labelSelector = `${projectLabel}=${project}`;
   for (const claim of (await readAnyList(api, persistentVolumeClaimKind, namespace, { labelSelector })).items) {
     const record = imageVolumeOf(claim);
@@ -72,22 +75,24 @@ export async function checkImageVolumes(cli: Cli, manifests: readonly Manifest[]
     const [, service = record.service, path = ""] = /^(?:([^/:]+):)?(.*)$/.exec(record.path) ?? [];
     const workload = manifests.find((manifest) => servicesIn(manifest).includes(service));
     if (workload === undefined || workload.name === record.service) continue;
-    throw new UsageError(
+    throw new DeployError(
       `nothing was changed, because ${service} would move to the pod of ${workload.name} and start with an empty ${path}. Copy the data with wherry cp, delete the claim ${claim.metadata?.name}, and apply again`,
     );
   }
 }
 
 /**
- * After a project is applied: removes the environment Secrets that no pod and no revision uses, and the Ingresses and
- * policies that its services no longer have. A route that stayed would bypass a restriction that was added to it.
+ * The older environment Secrets, and the Ingresses and policies that the project's services no longer have. A route
+ * that stayed would bypass a restriction that was added to it.
  */
-export async function removeUnused(cli: Cli, manifests: readonly Manifest[], project: string): Promise<void> {
-  const { api, namespace } = await cli.session();
+export async function outdatedObjects(
+  { api }: DeployContext,
+  { namespace, project, manifests }: ProjectManifests,
+): Promise<Target[]> {
   const labelSelector = `${projectLabel}=${project}`;
   const services = manifests.flatMap(servicesIn);
-  const isApplied = ({ kind, name }: SelectedObject) => manifests.some((one) => one.kind === kind && one.name === name);
-  const unused: SelectedObject[] = [];
+  const isApplied = ({ kind, name }: Target) => manifests.some((one) => one.kind === kind && one.name === name);
+  const unused: Target[] = [];
   for (const kind of [ingressKind, networkPolicyKind, secretKind])
     for (const { metadata } of (await readAnyList(api, kind, namespace, { labelSelector })).items) {
       const target = { kind, namespace, name: metadata?.name ?? "" };
@@ -97,13 +102,22 @@ export async function removeUnused(cli: Cli, manifests: readonly Manifest[], pro
           : services.includes(/^(.+)-(networks|routes(-http|-auto|-internal)?)$/.exec(target.name)?.[1] ?? "");
       if (isOurs && !isApplied(target)) unused.push(target);
     }
+  return unused;
+}
+
+/** After a project is applied: removes its outdated objects, except the Secrets that a pod or a revision still uses. */
+export async function removeUnused(context: DeployContext, applied: ProjectManifests): Promise<void> {
+  const { api } = context;
+  const { namespace, project } = applied;
+  const labelSelector = `${projectLabel}=${project}`;
+  const unused = await outdatedObjects(context, applied);
   let users = "";
   if (unused.some(({ kind }) => kind === secretKind))
     for (const kind of [deploymentKind, replicaSetKind, daemonSetKind, jobKind, podKind])
       users += JSON.stringify((await readAnyList(api, kind, namespace, { labelSelector })).items.map(specOf));
   for (const target of unused) {
     if (target.kind === secretKind && users.includes(`"${target.name}"`)) continue;
-    await deleteObject(cli, target, { grace: -1, cascade: "background", dryRun: "none" });
-    if (target.kind !== secretKind) await cli.print(`${shortName(target.kind, target.name)} deleted`);
+    await deleteObject(api, target);
+    if (target.kind !== secretKind) await context.report({ type: "object", object: refOf(target), action: "deleted" });
   }
 }

@@ -12,9 +12,8 @@ import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isRecord } from "../../lib/record.ts";
-import type { Cli } from "../cli.ts";
-import type { Manifest } from "../objects/manifests.ts";
-import { podSpecOf } from "../objects/pod_owner.ts";
+import type { DeployContext } from "../context.ts";
+import { type Manifest, podSpecOf } from "../manifest.ts";
 
 /** "pending": too early to tell. `mayPass` marks a problem that often resolves itself within seconds. */
 export type Outcome = "ok" | "pending" | { readonly problem: string; readonly mayPass?: boolean };
@@ -27,9 +26,9 @@ const failedStarts = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName|Crea
 export const isWorkload = ({ kind }: Pick<Manifest, "kind">) => ["Deployment", "DaemonSet", "Job"].includes(kind.kind);
 
 /** The pods of the workload's current version, or the outcome if there are none to look at. */
-async function currentPods(cli: Cli, manifest: Manifest): Promise<readonly Observed<Pod>[] | Outcome> {
+async function currentPods(context: DeployContext, manifest: Manifest): Promise<readonly Observed<Pod>[] | Outcome> {
   const { kind, namespace, name } = manifest;
-  const { api } = await cli.session();
+  const { api } = context;
   const present = await findObject(api, resourcePath(kind, namespace, name));
   const [spec, status] = [present?.spec, present?.status].map((part) => (isRecord(part) ? part : {}));
   if (present?.metadata?.uid === undefined || spec?.replicas === 0 || spec?.completions === 0) return "ok";
@@ -61,8 +60,8 @@ const statusesOf = ({ status }: Observed<Pod>) => [
 ];
 
 /** Whether the workload's containers have started, as `docker compose up -d` waits for. */
-export async function workloadOutcome(cli: Cli, manifest: Manifest): Promise<Outcome> {
-  const pods = await currentPods(cli, manifest);
+export async function workloadOutcome(context: DeployContext, manifest: Manifest): Promise<Outcome> {
+  const pods = await currentPods(context, manifest);
   if (typeof pods === "string" || "problem" in pods) return pods;
   const isRejected = ({ status }: Observed<Pod>) => status.message?.startsWith("Pod was rejected") === true;
   const live = pods.filter((pod) => !isRejected(pod));
@@ -84,13 +83,17 @@ export async function workloadOutcome(cli: Cli, manifest: Manifest): Promise<Out
   const hasHostPorts = podSpecOf(manifest.object)?.containers.some(({ ports }) =>
     ports?.some(({ hostPort }) => hostPort),
   );
-  return hasHostPorts ? hostPortOutcome(cli, manifest, live) : "ok";
+  return hasHostPorts ? hostPortOutcome(context, manifest, live) : "ok";
 }
 
 /** Only the node knows whether a process has a host port, and it reports that in an event. */
-async function hostPortOutcome(cli: Cli, { namespace }: Manifest, pods: readonly Observed<Pod>[]): Promise<Outcome> {
-  const { api } = await cli.session();
-  await sleep(cli.env.clock, 2 * pollMs);
+async function hostPortOutcome(
+  context: DeployContext,
+  { namespace }: Manifest,
+  pods: readonly Observed<Pod>[],
+): Promise<Outcome> {
+  const { api } = context;
+  await sleep(context.clock, 2 * pollMs);
   const events = await readList(api, eventKind, namespace, { fieldSelector: "reason=HostPortConflict" });
   const conflict = events.find(({ involvedObject }) =>
     pods.some(({ metadata }) => metadata.uid === involvedObject.uid),
@@ -99,8 +102,8 @@ async function hostPortOutcome(cli: Cli, { namespace }: Manifest, pods: readonly
   return { problem: `${conflict.message}. After you free the port, delete the pod ${conflict.involvedObject.name}` };
 }
 
-async function portsOutcome(cli: Cli, { namespace, name }: Manifest): Promise<Outcome> {
-  const { api } = await cli.session();
+async function portsOutcome(context: DeployContext, { namespace, name }: Manifest): Promise<Outcome> {
+  const { api } = context;
   const { spec, status } = await readObject(api, serviceKind, namespace, name);
   const problem = status.conditions?.find((one) => one.type === "AddressAssigned" && one.status === "False");
   const ports = spec.ports?.map(({ port }) => port).join(", ");
@@ -109,8 +112,12 @@ async function portsOutcome(cli: Cli, { namespace, name }: Manifest): Promise<Ou
 }
 
 /** Polls until the outcome is known. A problem that may pass is reported only after it has lasted. */
-export async function awaitOutcome(cli: Cli, check: () => Promise<Outcome>, untilMs: number): Promise<Outcome> {
-  const { clock } = cli.env;
+export async function awaitOutcome(
+  context: DeployContext,
+  check: () => Promise<Outcome>,
+  untilMs: number,
+): Promise<Outcome> {
+  const { clock } = context;
   let problemSinceMs: number | undefined;
   for (let round = 1; ; round++) {
     const outcome = await check();
@@ -123,26 +130,27 @@ export async function awaitOutcome(cli: Cli, check: () => Promise<Outcome>, unti
 }
 
 /** Prints what went wrong, and what is still undecided after a minute. Resolves to false if something went wrong. */
-export async function reportOutcomes(cli: Cli, manifests: readonly Manifest[]): Promise<boolean> {
-  const untilMs = cli.env.clock.monotonicMs() + timeoutMs;
+export async function reportOutcomes(context: DeployContext, manifests: readonly Manifest[]): Promise<boolean> {
+  const untilMs = context.clock.monotonicMs() + timeoutMs;
   const isPublished = ({ object }: Manifest) => isRecord(object.spec) && object.spec.type === "LoadBalancer";
   const watched = manifests.filter((manifest) => isWorkload(manifest) || isPublished(manifest));
   const outcomes = await Promise.all(
     watched.map((one) =>
-      awaitOutcome(cli, () => (isWorkload(one) ? workloadOutcome : portsOutcome)(cli, one), untilMs),
+      awaitOutcome(context, () => (isWorkload(one) ? workloadOutcome : portsOutcome)(context, one), untilMs),
     ),
   );
   for (const [at, { name, namespace }] of watched.entries()) {
     const outcome = outcomes[at] ?? "ok";
     const hint = `For details, run: wherry why ${name.replace(/-published$/, "")} -n ${namespace}`;
-    if (outcome === "pending") await cli.warn(`note: ${name} has not started yet. ${hint}`);
-    else if (outcome !== "ok") await cli.warn(`error: ${name}: ${outcome.problem.replace(/\.\s*$/, "")}. ${hint}`);
+    if (outcome === "pending") await context.report({ type: "note", text: `${name} has not started yet. ${hint}` });
+    else if (outcome !== "ok")
+      await context.report({ type: "error", text: `${name}: ${outcome.problem.replace(/\.\s*$/, "")}. ${hint}` });
   }
   return outcomes.every((outcome) => typeof outcome === "string");
 }
 
 /** Whether the workload has run and exited with 0, so that applying it unchanged starts nothing. */
-export async function isCompleted(cli: Cli, manifest: Manifest): Promise<boolean> {
-  const pods = await currentPods(cli, manifest);
+export async function isCompleted(context: DeployContext, manifest: Manifest): Promise<boolean> {
+  const pods = await currentPods(context, manifest);
   return typeof pods !== "string" && !("problem" in pods) && pods.every(hasCompleted);
 }

@@ -1,0 +1,16 @@
+import type { DeployContext, DeployEvent } from "../deploy/context.ts";
+import type { Cli } from "./cli.ts";
+
+/** Connects the apply engine to the command's cluster and terminal. */
+export async function deployContext(cli: Cli): Promise<DeployContext> {
+  const { api } = await cli.session();
+  return { api, clock: cli.env.clock, report: (event) => printEvent(cli, event) };
+}
+
+function printEvent(cli: Cli, event: DeployEvent): Promise<void> {
+  if (event.type === "progress") return cli.warn(event.text);
+  if (event.type !== "object") return cli.warn(`${event.type}: ${event.text}`);
+  const { apiVersion, kind, name } = event.object;
+  const group = apiVersion.includes("/") ? `.${apiVersion.split("/")[0]}` : "";
+  return cli.print(`${kind.toLowerCase()}${group}/${name} ${event.action}`);
+}

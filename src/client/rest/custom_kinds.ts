@@ -1,0 +1,37 @@
+import { type AnyKind, apiVersionOf, connectVerbs } from "../../kinds/kind.ts";
+import { message } from "../../kinds/schema.ts";
+import type { DiscoveredGroup } from "./discovery.ts";
+
+/** Clients have no schema for custom resources: the server validates them and supplies the columns. */
+const unknownFields = message("custom", {});
+
+/** The discovered resources as kinds, for `KindRegistry.setCustom`, which ignores those that are built in. */
+export function customKinds(groups: readonly DiscoveredGroup[]): AnyKind[] {
+  return groups.flatMap(({ metadata, versions }) =>
+    versions.flatMap(({ version, resources }) =>
+      resources.map((resource): AnyKind => {
+        const group = metadata.name;
+        const has = (name: string) => resource.subresources.some(({ subresource }) => subresource === name);
+        return {
+          group,
+          version,
+          apiVersion: apiVersionOf(group, version),
+          kind: resource.responseKind.kind,
+          plural: resource.resource,
+          singular: resource.singularResource || resource.responseKind.kind.toLowerCase(),
+          shortNames: resource.shortNames ?? [],
+          categories: resource.categories ?? [],
+          namespaced: resource.scope === "Namespaced",
+          verbs: resource.verbs,
+          schema: unknownFields,
+          columns: [],
+          custom: { definition: `${resource.resource}.${group}`, openApi: () => ({}) },
+          status: has("status"),
+          subresources: has("scale")
+            ? [{ name: "scale", group: "autoscaling", version: "v1", kind: "Scale", verbs: connectVerbs }]
+            : [],
+        };
+      }),
+    ),
+  );
+}

@@ -1,0 +1,25 @@
+import type { RestClient } from "../client/rest/api_connection.ts";
+import type { Clock } from "../env/clock.ts";
+import type { ObjectRef } from "./manifest.ts";
+
+/** All effects of the engine. It has the rights of `api` and no others. */
+export interface DeployContext {
+  readonly api: RestClient;
+  readonly clock: Clock;
+  report(event: DeployEvent): void | Promise<void>;
+  /** Stops the waiting. Objects that are already applied stay. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export type DeployEvent =
+  | { readonly type: "note" | "progress" | "error"; readonly text: string }
+  | {
+      readonly type: "object";
+      readonly object: ObjectRef;
+      readonly action: "created" | "configured" | "unchanged" | "deleted";
+    };
+
+/** The input is invalid or a check failed, and nothing was changed. */
+export class DeployError extends Error {
+  override readonly name = "DeployError";
+}

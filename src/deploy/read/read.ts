@@ -1,0 +1,49 @@
+import { DeployError } from "../context.ts";
+import { readCompose } from "./compose.ts";
+import { type DeployInput, limits, type ReadObject, type ReadResult, treeProblem, unreadable } from "./input.ts";
+import { readManifests } from "./manifests.ts";
+import { selectFiles } from "./select.ts";
+import { textOf } from "./text.ts";
+
+/** A Reader in this process. It limits the result, but not the time or memory that reading takes. */
+export async function readInput(input: DeployInput): Promise<ReadResult> {
+  try {
+    const problem = treeProblem(input.files);
+    if (problem !== undefined) return unreadable(problem);
+    const { type, paths, notes } = selectFiles(input.files, input.paths);
+    const result = type === "compose" ? await readCompose(input, paths) : await readAllManifests(input, paths);
+    checkSize(result.objects);
+    return { ...result, notes: [...notes, ...result.notes].slice(0, limits.objects) };
+  } catch (error) {
+    if (error instanceof DeployError) return unreadable(error.message);
+    if (error instanceof RangeError)
+      return unreadable("the files are nested too deeply, refer to each other in a cycle, or expand to too much text");
+    throw error;
+  }
+}
+
+async function readAllManifests({ files }: DeployInput, paths: readonly string[]): Promise<ReadResult> {
+  const objects: ReadObject[] = [];
+  for (const path of paths)
+    objects.push(...(await readManifests(path, textOf(path, files.get(path)?.bytes ?? new Uint8Array()))));
+  if (objects.length === 0) throw new DeployError(`there are no objects in ${paths.join(", ")}`);
+  return { objects, notes: [], variables: [], missingFiles: [] };
+}
+
+function checkSize(objects: readonly ReadObject[]): void {
+  if (objects.length > limits.objects)
+    throw new DeployError(`the files define ${objects.length} objects, and the limit is ${limits.objects}: split them`);
+  let bytes = 0;
+  const visit = (value: unknown, depth: number, source: string): void => {
+    if (depth > limits.depth) throw new DeployError(`${source} is nested more than ${limits.depth} levels deep`);
+    bytes += typeof value === "string" ? value.length + 4 : 4;
+    if (bytes > limits.objectBytes)
+      throw new DeployError(`the objects are larger than ${limits.objectBytes >> 20} MiB in total: split them`);
+    if (typeof value !== "object" || value === null) return;
+    for (const [key, inner] of Object.entries(value)) {
+      bytes += key.length;
+      visit(inner, depth + 1, source);
+    }
+  };
+  for (const { object, source } of objects) visit(object, 0, source);
+}

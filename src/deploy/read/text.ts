@@ -1,0 +1,20 @@
+import { DeployError } from "../context.ts";
+
+/** Decodes UTF-8 without its byte order mark. Throws DeployError for any other encoding. */
+export function textOf(path: string, bytes: Uint8Array): string {
+  if (bytes.includes(0)) throw new DeployError(`${path} is UTF-16 or binary: save it as UTF-8`);
+  try {
+    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
+  } catch {
+    const lines = new TextDecoder().decode(bytes).split(/\r\n?|\n/);
+    const line = lines.findIndex((text) => text.includes("\uFFFD")) + 1;
+    throw new DeployError(`${path}, line ${line}: the text is not UTF-8. Save the file as UTF-8`);
+  }
+}
+
+/** Decides by the text, because a Compose file may have more aliases than a manifest, and an override has no services. */
+export function looksComposed(text: string): boolean {
+  return (
+    /^(services|include|volumes|networks|configs|secrets):/m.test(text) && !/^["']?(apiVersion|kind)\b/m.test(text)
+  );
+}

@@ -1,0 +1,50 @@
+/**
+ * The messages of POST /wherry/v1/deploy/{inspect,preview,apply}. The console imports this file, so it has only types
+ * and constants.
+ */
+import type { DeployEvent } from "../context.ts";
+import type { Preview } from "../preview.ts";
+import type { Variable } from "../read/input.ts";
+
+export const deployPath = "/wherry/v1/deploy";
+/** A request must fit into the Secret that keeps it. */
+export const maxRequestBytes = 900_000;
+
+/** On the Secret that keeps the last DeployRequest of a deployment: the deployment's name. */
+export const savedFilesLabel = "wherry.io/deployed-files";
+export const savedRequestKey = "request.json";
+export const savedFilesSecret = (name: string) => `wherry-deploy-${name}`;
+
+export interface RequestFile {
+  readonly path: string;
+  /** Exactly one of `text` and `base64` is set. */
+  readonly text?: string | undefined;
+  readonly base64?: string | undefined;
+  readonly isExecutable?: boolean | undefined;
+}
+
+export interface DeployRequest {
+  readonly files: readonly RequestFile[];
+  readonly paths?: readonly string[] | undefined;
+  readonly variables?: Readonly<Record<string, string>> | undefined;
+  readonly profiles?: readonly string[] | undefined;
+  /** Overrides the name of a Compose project. Manifests are saved only if they have a name. */
+  readonly name?: string | undefined;
+  readonly namespace?: string | undefined;
+}
+
+/** The response to `inspect`, which only reads the files. */
+export interface Inspection {
+  readonly problem?: string | undefined;
+  readonly project?: string | undefined;
+  readonly variables: readonly Variable[];
+  readonly missingFiles: readonly string[];
+}
+
+/** The response to `preview`. Without `preview`, `problem` gives the reason. */
+export interface PreviewResponse extends Inspection {
+  readonly preview?: Preview | undefined;
+}
+
+/** The response to `apply` has one of these on each line, and ends with "done". Empty lines keep it alive. */
+export type ApplyEvent = DeployEvent | { readonly type: "done"; readonly isOk: boolean };

@@ -1,0 +1,189 @@
+import { expect, test } from "bun:test";
+import "yaml";
+import "../../server/api/deploy_route.ts";
+import "../read/read.ts";
+import { bodyChunks } from "../../env/http.ts";
+import { SimulatedNode } from "../../sim/node.ts";
+import { type Simulation, simulate } from "../../sim/simulation.ts";
+import type { ApplyEvent, DeployRequest, PreviewResponse } from "./protocol.ts";
+
+const secrets = "/api/v1/namespaces/shop/secrets";
+const deployments = (namespace: string) => `/apis/apps/v1/namespaces/${namespace}/deployments`;
+const oneFile = (text: string, rest: Partial<DeployRequest> = {}) => ({ files: [{ path: "app.yaml", text }], ...rest });
+
+async function startCluster(sim: Simulation) {
+  const { clock } = sim;
+  const node = new SimulatedNode(sim);
+  await clock.complete(node.start(), 10_000);
+  await clock.complete(node.server.ready, 60_000);
+  const token = new TextDecoder().decode(await node.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
+  const send = (path: string, body?: unknown, headers: Record<string, string> = {}) => {
+    const request = new Request(`https://boat:6443${path}`, {
+      headers: { authorization: `Bearer ${token}`, "content-type": "application/json", ...headers },
+      ...(body === undefined ? {} : { method: "POST", body: JSON.stringify(body) }),
+    });
+    return clock.complete(node.http.fetch(6443, request), 60_000);
+  };
+  const as = (user: string | undefined) => (user === undefined ? {} : { "impersonate-user": user });
+  const apply = async (request: DeployRequest, user?: string) => {
+    const response = await send("/wherry/v1/deploy/apply", request, as(user));
+    const lines = (await clock.complete(response.text(), 600_000)).split("\n").filter(Boolean);
+    return lines.map((line) => {
+      const event: ApplyEvent = JSON.parse(line);
+      if (event.type === "done") return event.isOk ? "ok" : "failed";
+      return event.type === "object"
+        ? `${event.action} ${event.object.kind}/${event.object.name}`
+        : `${event.type}: ${event.text}`;
+    });
+  };
+  const preview = async (request: DeployRequest, user?: string) => {
+    const response = await send("/wherry/v1/deploy/preview", request, as(user));
+    const body = (await response.json()) as PreviewResponse;
+    const changed = body.preview?.changes.filter(({ action }) => action !== "unchanged") ?? [];
+    return { ...body, changed: changed.map(({ action, object }) => `${action} ${object.kind}/${object.name}`) };
+  };
+  const names = async (path: string) => {
+    const { items } = (await (await send(path)).json()) as { items: { metadata: { name: string } }[] };
+    return items.map(({ metadata }) => metadata.name);
+  };
+  return { send, apply, preview, names };
+}
+
+const shop = (image: string, more = "") => `
+name: shop
+services:
+  web: {image: "${image}", depends_on: [db]}
+  db: {image: "nginx:1", volumes: ["data:/data"]}
+${more}
+volumes: {data: }
+`;
+
+test("a Compose project is previewed, applied in its own namespace in order, saved and changed", async () => {
+  await simulate(1, async (sim) => {
+    const { apply, preview, names } = await startCluster(sim);
+    const first = oneFile(shop("nginx:1", '  old: {image: "nginx:1"}'));
+    const planned = await preview(first);
+    expect(planned.preview).toMatchObject({ namespace: "shop", problems: [] });
+    expect(planned.changed).toContain("create Namespace/shop");
+    expect(await names("/api/v1/namespaces")).not.toContain("shop");
+
+    const events = await apply(first);
+    expect(events.filter((line) => /Namespace|Deployment|^ok|^error/.test(line))).toEqual([
+      "created Namespace/shop",
+      "created Deployment/db",
+      "created Deployment/web",
+      "created Deployment/old",
+      "ok",
+    ]);
+    expect(await names(secrets)).toEqual(["wherry-deploy-shop"]);
+    expect((await preview(first)).changed).toEqual([]);
+
+    const second = await preview(oneFile(shop("nginx:2")));
+    expect(second.changed).toContain("orphan Deployment/old");
+    expect(second.preview?.changes.find(({ action }) => action === "change")?.fields).toEqual([
+      { path: "spec.template.spec.containers[web].image", before: "nginx:1", after: "nginx:2" },
+    ]);
+    expect(await apply(oneFile(shop("nginx:2")))).toContain("configured Deployment/web");
+    expect(await names(deployments("shop"))).toEqual(["db", "old", "web"]);
+  });
+});
+
+test("a project stays in the namespace that has its data, and a changed Job is replaced", async () => {
+  await simulate(2, async (sim) => {
+    const { apply, preview } = await startCluster(sim);
+    const text = (word: string) =>
+      `name: shop\nservices:\n  init: {image: "nginx:1", command: [${word}], restart: "no"}\n  web: {image: "nginx:1", depends_on: {init: {condition: service_completed_successfully}}}`;
+    expect(await apply(oneFile(text("one"), { namespace: "default" }))).toContain("created Job/init");
+    const { changed, preview: planned } = await preview(oneFile(text("two")));
+    expect(planned).toMatchObject({ namespace: "default", problems: [] });
+    expect(changed).toEqual(["replace Job/init"]);
+  });
+});
+
+const secret = (value: string) => `{apiVersion: v1, kind: Secret, metadata: {name: key}, stringData: {key: ${value}}}`;
+const configMap = (name: string) => `{apiVersion: v1, kind: ConfigMap, metadata: {name: ${name}}}`;
+
+test("manifests are applied after their prerequisites, and a preview masks Secrets and lists orphans", async () => {
+  await simulate(3, async (sim) => {
+    const { apply, preview } = await startCluster(sim);
+    const documents = [
+      "{apiVersion: example.com/v1, kind: Boat, metadata: {name: skiff}}",
+      `{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {serviceAccountName: crew, priorityClassName: high, containers: [{name: c, image: "nginx:1"}]}}`,
+      "{apiVersion: v1, kind: ServiceAccount, metadata: {name: crew}}",
+      "{apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: high}, value: 5}",
+      `{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: boats.example.com}, spec: {group: example.com, scope: Namespaced, names: {kind: Boat, plural: boats}, versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]}}`,
+      secret("hunter2"),
+    ];
+    const where = { name: "boats", namespace: "shop" };
+    const first = oneFile(documents.join("\n---\n"), where);
+    const planned = await preview(first);
+    expect(planned.preview?.problems).toEqual([]);
+    expect(JSON.stringify(planned)).not.toContain("hunter2");
+    expect((await apply(first)).slice(-4)).toEqual(["created Boat/skiff", "created Pod/p", "created Secret/key", "ok"]);
+    expect((await preview(first)).changed).toEqual([]);
+
+    const second = await preview(oneFile(secret("swordfish"), where));
+    expect(second.preview?.changes[0]?.fields).toEqual([{ path: "data.key", before: "***", after: "***" }]);
+    expect(second.changed).toContain("orphan Boat/skiff");
+  });
+});
+
+test("an invalid object or a missing right is named, and nothing is changed", async () => {
+  await simulate(4, async (sim) => {
+    const { apply, preview, names, send } = await startCluster(sim);
+    const service = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\nspec:\n  ports:\n  - port: 99999\n";
+    const invalid = oneFile(`${configMap("a")}\n---\n${service}`, { namespace: "shop" });
+    expect((await apply(invalid))[0]).toContain("app.yaml, line 8: Service web: spec.ports[0].port: Invalid value");
+    expect((await preview(oneFile(service.replace("ports", "prots")))).preview?.problems).toEqual([
+      "app.yaml, line 5: Service web: unknown field spec.prots. Check its spelling and indentation",
+    ]);
+    expect(await names("/api/v1/namespaces")).not.toContain("shop");
+
+    const role = `{apiVersion: rbac.authorization.k8s.io/v1, kind: Role, metadata: {name: ann}, rules: [{apiGroups: [""], resources: [configmaps], verbs: ["*"]}, {apiGroups: [""], resources: [secrets], verbs: [get]}]}`;
+    const binding = `{apiVersion: rbac.authorization.k8s.io/v1, kind: RoleBinding, metadata: {name: ann}, roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: ann}, subjects: [{kind: User, name: ann}]}`;
+    expect((await apply(oneFile(`${binding}\n---\n${role}`))).at(-1)).toBe("ok");
+    expect(await apply(oneFile(`${configMap("a")}\n---\n${secret("x")}`), "ann")).toEqual([
+      "error: nothing was changed, because you do not have the right to create secrets in the namespace default. Ask an administrator for it",
+      "failed",
+    ]);
+    expect(await names("/api/v1/namespaces/default/configmaps")).not.toContain("a");
+    expect((await apply(oneFile(shop("nginx:1")), "ann")).at(-1)).toBe("failed");
+    expect(await names("/api/v1/namespaces")).not.toContain("shop");
+    expect(await apply(oneFile(configMap("a")), "ann")).toEqual(["created ConfigMap/a", "ok"]);
+
+    const status = async (headers: Record<string, string>, body: unknown = invalid) =>
+      (await send("/wherry/v1/deploy/preview", body, headers)).status;
+    expect(await status({ "impersonate-user": "system:node:boat", "impersonate-group": "system:nodes" })).toBe(403);
+    expect(await status({ "impersonate-user": "system:anonymous" })).toBe(403);
+    expect(await status({ authorization: "Bearer wrong" })).toBe(401);
+    expect(await status({}, { files: [{ path: "a" }] })).toBe(400);
+    expect(await status({}, oneFile("#".repeat(1_000_000)))).toBe(413);
+  });
+});
+
+test("a new namespace is deleted again if its admission rejects an object", async () => {
+  await simulate(5, async (sim) => {
+    const { apply, names } = await startCluster(sim);
+    const namespace = `{apiVersion: v1, kind: Namespace, metadata: {name: shop, labels: {pod-security.kubernetes.io/enforce: restricted}}}`;
+    const pod = `{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {containers: [{name: c, image: "nginx:1"}]}}`;
+    const events = await apply(oneFile([configMap("a"), pod, namespace].join("\n---\n"), { namespace: "shop" }));
+    expect(events).toEqual([expect.stringMatching(/^error: nothing was changed.*violates PodSecurity/), "failed"]);
+    await sim.clock.advance(30_000);
+    expect(await names("/api/v1/namespaces")).not.toContain("shop");
+  });
+});
+
+test("an apply goes on after its client disconnects, and one user cannot start many", async () => {
+  await simulate(6, async (sim) => {
+    const { send, names } = await startCluster(sim);
+    const statuses: number[] = [];
+    for (const name of ["a", "b", "c", "d"]) {
+      const response = await send("/wherry/v1/deploy/apply", oneFile(shop("nginx:1"), { name }));
+      statuses.push(response.status);
+      for await (const _ of bodyChunks(response.body)) break;
+    }
+    expect(statuses).toEqual([200, 200, 200, 429]);
+    await sim.clock.advance(60_000);
+    expect(await names(deployments("c"))).toEqual(["db", "web"]);
+  });
+});

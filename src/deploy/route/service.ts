@@ -1,0 +1,160 @@
+/** Runs previews and applies for the callers of the deploy route, within limits. */
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import { type Clock, sleep } from "../../env/clock.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { applyBundle } from "../apply.ts";
+import { type Bundle, readInThisProcess, resolveBundle } from "../bundle.ts";
+import { type DeployContext, DeployError } from "../context.ts";
+import { missingRight } from "../failure_text.ts";
+import { refOf } from "../manifest.ts";
+import { type Preview, preview } from "../preview.ts";
+import type { Reader, ReadResult } from "../read/input.ts";
+import { eventStream } from "./event_stream.ts";
+import type { DeployRequest, Inspection, PreviewResponse } from "./protocol.ts";
+import { inputOf } from "./request.ts";
+import { type SavedName, savedObjects, saveFiles } from "./saved_files.ts";
+
+export interface DeployServiceOptions {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly read?: Reader | undefined;
+  /** Aborted when the server stops. */
+  readonly signal: AbortSignal;
+}
+
+export interface Caller {
+  readonly name: string;
+  readonly api: RestClient;
+}
+
+const [maxRequests, maxRequestsOfUser] = [8, 3];
+/** The API server responds with 504 after a minute. */
+const previewTimeoutMs = 55_000;
+const applyTimeoutMs = 30 * 60_000;
+
+export class DeployService {
+  readonly #options: DeployServiceOptions;
+  /** The caller of each request that is in flight. */
+  readonly #callers: string[] = [];
+  /** The deployments that are being applied, as "NAMESPACE/NAME". */
+  readonly #applying = new Set<string>();
+
+  constructor(options: DeployServiceOptions) {
+    this.#options = options;
+  }
+
+  inspect(caller: Caller, request: DeployRequest): Promise<Inspection> {
+    return this.#admit(caller, previewTimeoutMs)(async () => inspectionOf(await this.#read(request)));
+  }
+
+  preview(caller: Caller, request: DeployRequest): Promise<PreviewResponse> {
+    const run = this.#admit(caller, previewTimeoutMs);
+    return run(async (context) => {
+      const read = await this.#read(request);
+      try {
+        const { bundle, previous } = await resolve(context.api, read, request);
+        return { ...inspectionOf(read), preview: await preview(context, bundle, { previous }) };
+      } catch (error) {
+        if (!(error instanceof DeployError)) throw error;
+        return { ...inspectionOf(read), problem: error.message };
+      }
+    });
+  }
+
+  /** Throws StatusError 429 if too many requests are in flight. All later failures are events. */
+  apply(caller: Caller, request: DeployRequest): ReadableStream<Uint8Array> {
+    const run = this.#admit(caller, applyTimeoutMs);
+    return eventStream(this.#options.clock, async (send) => {
+      const isOk = await run((context) => this.#apply({ ...context, report: send }, caller, request)).catch(
+        (error: unknown) => {
+          send({ type: "error", text: describeError(error) });
+          return false;
+        },
+      );
+      send({ type: "done", isOk });
+    });
+  }
+
+  async #apply(context: DeployContext, caller: Caller, request: DeployRequest): Promise<boolean> {
+    const { bundle, saved, previous } = await resolve(context.api, await this.#read(request), request);
+    const key = saved && `${saved.namespace}/${saved.name}`;
+    let isLocked = false;
+    const onChecked = async ({ changes }: Preview) => {
+      if (saved === undefined || key === undefined) return;
+      if (this.#applying.has(key))
+        throw new DeployError(`nothing was changed, because ${saved.name} is already being deployed. Try again later`);
+      this.#applying.add(key);
+      isLocked = true;
+      const orphans = changes.filter(({ action }) => action === "orphan").map(({ object }) => object);
+      const objects = bundle.project === undefined ? [...bundle.manifests.map(refOf), ...orphans] : [];
+      await saveFiles(context.api, saved, request, objects).catch((error: unknown) => {
+        const text = `the files are not saved for later editing: ${missingRight(error) ?? describeError(error)}`;
+        return context.report({ type: "note", text });
+      });
+    };
+    try {
+      const { isOk } = await applyBundle(context, bundle, { previous, onChecked });
+      const fields = { area: "deploy", user: caller.name, namespace: bundle.namespace, name: saved?.name, isOk };
+      this.#options.log.info("applied a user's files", fields);
+      return isOk;
+    } finally {
+      if (isLocked && key !== undefined) this.#applying.delete(key);
+    }
+  }
+
+  #read(request: DeployRequest): Promise<ReadResult> {
+    return (this.#options.read ?? readInThisProcess)(inputOf(request));
+  }
+
+  /** Takes a slot, which the returned function releases. It must be called exactly once. */
+  #admit({ name, api }: Caller, timeoutMs: number) {
+    const { clock, signal: ending } = this.#options;
+    const callers = this.#callers;
+    if (callers.length >= maxRequests || callers.filter((other) => other === name).length >= maxRequestsOfUser)
+      throw new StatusError(429, "TooManyRequests", "too many deployments are in progress. Try again in a moment", {
+        retryAfterSeconds: 5,
+      });
+    callers.push(name);
+    return async <T>(work: (context: DeployContext) => Promise<T>): Promise<T> => {
+      const stop = new AbortController();
+      const stopWith = (cause: string) => () =>
+        stop.abort(new StatusError(504, "Timeout", `${cause}. Try again: applied objects are not changed twice`));
+      const stopping = stopWith("the server is stopping");
+      const timer = clock.schedule(timeoutMs, stopWith(`the request did not finish within ${timeoutMs / 1000} s`));
+      ending.addEventListener("abort", stopping);
+      try {
+        return await work({ api: paced(api, clock, stop.signal), clock, report: () => undefined, signal: stop.signal });
+      } finally {
+        timer.cancel();
+        ending.removeEventListener("abort", stopping);
+        callers.splice(callers.indexOf(name), 1);
+      }
+    };
+  }
+}
+
+/** Requests inside the server need no I/O, so hundreds in a row would not let the event loop run Raft. */
+function paced(api: RestClient, clock: Clock, stop: AbortSignal): RestClient {
+  const within = (signal: AbortSignal | undefined) => (signal === undefined ? stop : AbortSignal.any([stop, signal]));
+  return {
+    server: api.server,
+    json: (request, signal) => sleep(clock, 0).then(() => api.json(request, within(signal))),
+    stream: (request, signal) => api.stream(request, within(signal)),
+  };
+}
+
+function inspectionOf({ problem, project, variables, missingFiles }: ReadResult): Inspection {
+  return { problem, project, variables, missingFiles };
+}
+
+async function resolve(api: RestClient, read: ReadResult, request: DeployRequest) {
+  const bundle: Bundle = await resolveBundle(api, read, request.namespace);
+  const name = bundle.project ?? request.name;
+  if (name && !/^[a-z0-9]([a-z0-9-]*[a-z0-9])?$/.test(name))
+    throw new DeployError(`"${name}" is not a valid name: use lower-case letters, digits and hyphens`);
+  const namespace = bundle.manifests.find((manifest) => manifest.namespace)?.namespace ?? bundle.namespace;
+  const saved: SavedName | undefined = name ? { namespace, name } : undefined;
+  const previous = saved !== undefined && bundle.project === undefined ? await savedObjects(api, saved) : [];
+  return { bundle, saved, previous };
+}

@@ -1,0 +1,61 @@
+/** Routes that work through the API with the rights of their caller, and never with the server's own. */
+import type { Identity } from "../../api/core.ts";
+import type { SignedInRoute } from "../../api/http/options.ts";
+import type { RestClient } from "../../client/rest/api_connection.ts";
+import type { Reader } from "../../deploy/read/input.ts";
+import { deployPath } from "../../deploy/route/protocol.ts";
+import type { Env } from "../../env/env.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { ClientAs } from "./identity_client.ts";
+
+export interface Caller {
+  readonly identity: Identity;
+  /** Acts as the caller. It stays usable after the response, until the server stops. */
+  readonly api: RestClient;
+}
+
+export interface CallerRoute {
+  /** A Hono pattern, such as "/wherry/v1/deploy/:action". The route gets all methods. */
+  readonly path: string;
+  handle(request: Request, caller: Caller): Promise<Response>;
+}
+
+export interface CallerRoutesEnv extends Env {
+  /** Parses users' files in a child process. Absent in the simulator, which parses them in this process. */
+  readonly readDeployInput?: Reader;
+}
+
+/** Each route loads its code on first use. */
+export function callerRoutes(env: CallerRoutesEnv, lifecycle: Lifecycle): CallerRoute[] {
+  let deploy: Promise<CallerRoute["handle"]> | undefined;
+  return [
+    {
+      path: `${deployPath}/:action`,
+      handle: async (request, caller) => {
+        deploy ??= import("./deploy_route.ts").then(({ deployRoute }) =>
+          deployRoute({ ...env, read: env.readDeployInput, signal: lifecycle.ending }),
+        );
+        return (await deploy)(request, caller);
+      },
+    },
+  ];
+}
+
+const isNotUser = (group: string) => /^system:(unauthenticated|nodes|bootstrappers)(:|$)/.test(group);
+
+/** Admits users and ServiceAccounts, but no nodes, join tokens or anonymous requests. */
+export function actingAsCaller(routes: readonly CallerRoute[], clientAs: ClientAs): SignedInRoute[] {
+  return routes.map(({ path, handle }) => ({
+    path,
+    handle: (request, identity, { address }) => {
+      if (identity.groups.some(isNotUser))
+        throw new StatusError(
+          403,
+          "Forbidden",
+          `only users and ServiceAccounts may use this route, not ${identity.name}`,
+        );
+      return handle(request, { identity, api: clientAs(identity, { address }) });
+    },
+  }));
+}

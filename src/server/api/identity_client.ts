@@ -1,0 +1,65 @@
+import type { Identity } from "../../api/core.ts";
+import type { ApiHandler } from "../../api/http/app.ts";
+import type { ApiRequest, RestClient } from "../../client/rest/api_connection.ts";
+import { parseWarningHeader } from "../../client/rest/warnings.ts";
+import { bodyChunks, notifyWritten } from "../../env/http.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
+import { parseJson, stringifyJson } from "../../lib/json/text.ts";
+
+export interface IdentityClientOptions {
+  /** For the audit log, and the default field manager (default: "wherry"). */
+  readonly userAgent?: string | undefined;
+  /** The source IP in the audit log (default: 127.0.0.1). */
+  readonly address?: string | undefined;
+  /** Makes all further requests fail, and ends the open streams. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export type ClientAs = (identity: Identity, options?: IdentityClientOptions) => RestClient;
+
+const server = "https://localhost";
+
+/**
+ * A client inside the server that acts as `identity`. Its requests pass the whole HTTP handler except authentication:
+ * flow control, authorization, admission and the audit log.
+ */
+export function identityClient(
+  handler: Pick<ApiHandler, "fetchAs">,
+  identity: Identity,
+  { userAgent = "wherry", address = "127.0.0.1", signal: lifetime }: IdentityClientOptions = {},
+): RestClient {
+  /** Reading the body to its end releases the request's seat, and completes its audit event. */
+  const textOf = (response: Response) => response.text().finally(() => notifyWritten(response));
+
+  const send = async (request: ApiRequest, given: AbortSignal | undefined) => {
+    const signal = AbortSignal.any([lifetime, given].filter((one) => one !== undefined));
+    signal.throwIfAborted();
+    const { method, path, query = [], accept = "application/json", contentType = "application/json", body } = request;
+    const search = query.map((pair) => pair.map(encodeURIComponent).join("=")).join("&");
+    const outgoing = new Request(`${server}${path}${search === "" ? "" : `?${search}`}`, {
+      method,
+      signal,
+      headers: { accept, "user-agent": userAgent, ...(body === undefined ? {} : { "content-type": contentType }) },
+      ...(body === undefined ? {} : { body: stringifyJson(body) }),
+    });
+    const response = await handler.fetchAs(identity, outgoing, { address });
+    for (const text of parseWarningHeader(response.headers.get("warning") ?? "")) request.warn?.(text);
+    if (!response.ok) throw readStatus(response.status, await textOf(response));
+    return { response, signal };
+  };
+
+  return {
+    server,
+    json: async (request, signal) => parseJson(await textOf((await send(request, signal)).response)),
+    stream: async (request, given) => {
+      const { response, signal } = await send(request, given);
+      return (async function* () {
+        try {
+          yield* bodyChunks(response.body?.pipeThrough(new TransformStream(), { signal }) ?? null);
+        } finally {
+          notifyWritten(response);
+        }
+      })();
+    },
+  };
+}
