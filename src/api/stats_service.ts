@@ -1,8 +1,20 @@
 import type { Forecast, TimeSeries, TimeSeriesQuery } from "../kinds/metrics/forecast.ts";
+import type { ClosedRoute } from "../kinds/networking/closed_route.ts";
 
-/** What the nodes noted in the last day, as server/console/ gathers it. */
+/** Throws StatusError 403 if the caller may not make this read. */
+export type ReadCheck = (read: {
+  readonly verb: "get" | "list";
+  readonly group: string;
+  readonly resource: string;
+  readonly namespace?: string;
+  readonly name?: string;
+}) => void;
+
+/** The nodes' statistics of the last day and the state of the Ingresses, collected by server/console/. */
 export interface StatsService {
-  /** Of certificates in Secrets only those in namespaces where `maySeeSecrets`. */
+  /** Includes a Secret's certificate only if `maySeeSecrets` is true for its namespace. */
   forecast(maySeeSecrets: (namespace: string) => boolean): Promise<Forecast>;
   timeSeries(query: TimeSeriesQuery): Promise<TimeSeries>;
+  /** Calls `check` before each read. */
+  closedRoutes(check: ReadCheck): Promise<ClosedRoute[]>;
 }

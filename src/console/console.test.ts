@@ -152,7 +152,7 @@ test("the page of who has signed in shows something by itself, and comes compres
   const one = server();
   const answer = await one.send("GET", "/console/", { cookie: await cookieOf(one), "accept-encoding": "gzip" });
   const text = gunzipSync(await answer.arrayBuffer()).toString();
-  expect(text).toMatch(/<style nonce="[^"]+">style<\/style>.*Overview.*Checking/s);
+  expect(text).toMatch(/<style nonce="[^"]+">style<\/style>.*Wherry.*Checking/s);
   expect(text).not.toContain("stylesheet");
   expect(await (await one.send("GET", "/console/")).text()).not.toContain("Overview");
 });

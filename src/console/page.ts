@@ -1,3 +1,4 @@
+import { firstRequests } from "./app/model/first_requests.ts";
 import { strings } from "./app/strings.ts";
 
 /**
@@ -5,23 +6,33 @@ import { strings } from "./app/strings.ts";
  */
 const reloader = `addEventListener("error", ({ target }) => target === window || setTimeout(() => location.reload(), 1000), true)`;
 
+/** Saves a round trip: the data downloads together with the scripts. app/early_responses.ts takes the responses. */
+const prefetcher = () => `globalThis.earlyRequests = new Map(${JSON.stringify(firstRequests())}.map((path) => {
+  const controller = new AbortController();
+  const headers = { accept: "application/json", "x-wherry-console": "1" };
+  const response = fetch(path, { headers, signal: controller.signal });
+  response.catch(() => {});
+  return [path, { response, controller }];
+}))`;
+
 export interface PageOptions {
-  /** Another one for each. */
+  /** Unique for each response. */
   readonly nonce: string;
-  /** Where people may sign in; "": nowhere. */
+  /** The host of the OIDC issuer, or "" if there is none. */
   readonly issuerHost: string;
-  /** The request had a session: the page asks for the cluster at once, a round trip earlier. */
+  /** If the request had a session, the page requests the cluster's data immediately. */
   readonly hasSession: boolean;
-  /** What app.js imports, so that it is loaded beside it and not after it. */
+  /** The imports of app.js, which are preloaded in parallel with it. */
   readonly parts: readonly string[];
-  /** Part of the page, which so is drawn before anything else is loaded. */
+  /** Inlined, so that the browser can paint before it has loaded anything else. */
   readonly style: string;
 }
+
+const favicon = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24"><rect width="24" height="24" rx="5" fill="#1a62d6"/><path d="M4 16h16l-3 4H7zM11 14V3l8 11zM9 14H5l4-7z" fill="#fff"/></svg>`;
 
 /** Displayed until the app has loaded. */
 const frame = `<header class="sidebar"><b class="brand">${strings.product}</b></header><main><p class="loading">${strings.home.wait}</p></main>`;
 
-/** What a browser gets before the application. */
 export const page = ({ nonce, issuerHost, hasSession, parts, style }: PageOptions) => `<!doctype html>
 <html lang="en">
 <head>
@@ -31,10 +42,11 @@ export const page = ({ nonce, issuerHost, hasSession, parts, style }: PageOption
 <meta name="issuer" content="${encodeURIComponent(issuerHost)}">
 <meta name="session" content="${hasSession}">
 <title>Wherry</title>
-<link rel="icon" href="data:,">
+<link rel="icon" href="data:image/svg+xml,${encodeURIComponent(favicon)}">
 <script nonce="${nonce}">${reloader}</script>
 <script type="module" src="/console/app.js" nonce="${nonce}"></script>
 ${parts.map((part) => `<link rel="modulepreload" href="/console/${part}">`).join("\n")}
+${hasSession ? `<script nonce="${nonce}">${prefetcher()}</script>` : ""}
 <style nonce="${nonce}">${style}</style>
 </head>
 <body>${hasSession ? frame : ""}<noscript>The console needs JavaScript. In a terminal, \`wherry status\` and \`wherry get pods\` show the same information.</noscript></body>
@@ -60,7 +72,7 @@ export function pageHeaders(type: string, nonce = "none"): Readonly<Record<strin
     "x-content-type-options": "nosniff",
     "referrer-policy": "no-referrer",
     "cross-origin-opener-policy": "same-origin",
-    // After an upgrade the page has to fit the server.
+    // After an upgrade, the page must match the server.
     "cache-control": "no-cache",
   };
 }

@@ -7,6 +7,7 @@ import type { PodSpec } from "../kinds/core/pod/spec.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
+import type { ClosedRoute } from "../kinds/networking/closed_route.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import type { StorageClass } from "../kinds/storage/storage_class.ts";
@@ -109,13 +110,4 @@ export interface ContainerUsage {
   readonly cpuMilli: number;
 }
 
-/** An Ingress that returns 503 because its access control cannot be enforced. */
-export interface ClosedRoute {
-  /** Of the Ingress. */
-  readonly namespace: string;
-  readonly name: string;
-  /** The names of the Services that the Ingress routes to. */
-  readonly services: readonly string[];
-  /** The text of its event, which gives the cause and the way out. */
-  readonly message: string;
-}
+export type { ClosedRoute };

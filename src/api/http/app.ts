@@ -8,6 +8,7 @@ import {
   legacyTimeSeriesPath,
   timeSeriesPath,
 } from "../../kinds/metrics/forecast.ts";
+import { closedRoutesPath } from "../../kinds/networking/closed_route.ts";
 import { archivePath, upgradePath } from "../../upgrade/status.ts";
 import { authorize } from "../authorization.ts";
 import type { Identity } from "../core.ts";
@@ -43,7 +44,7 @@ import {
 } from "./wherry/cluster_routes.ts";
 import { serveHistory } from "./wherry/history_route.ts";
 import { serveImage } from "./wherry/image_route.ts";
-import { serveForecast, serveTimeSeries } from "./wherry/stats_routes.ts";
+import { serveClosedRoutes, serveForecast, serveTimeSeries } from "./wherry/stats_routes.ts";
 import { serveUpgrade } from "./wherry/upgrade_route.ts";
 import { serveVolumeOperation } from "./wherry/volume_route.ts";
 
@@ -194,6 +195,10 @@ export function createHttpHandler(given: HttpOptions): ApiHandler {
     "GET",
     [timeSeriesPath, legacyTimeSeriesPath],
     signedIn(({ env }, identity) => serveTimeSeries(options, identity, env.url)),
+  );
+  app.get(
+    closedRoutesPath,
+    signedIn((_, identity) => serveClosedRoutes(options, identity)),
   );
 
   for (const route of options.routes ?? [])

@@ -1,4 +1,5 @@
 /** Requests to the server that served the page, as the signed-in user. */
+import { takeEarlyResponse } from "./early_responses.ts";
 import type { Change } from "./model/actions.ts";
 import { withQuery } from "./model/paths.ts";
 
@@ -11,7 +12,7 @@ export class ApiFailure extends Error {
   override readonly name = "ApiFailure";
   readonly status: number;
 
-  /** Of an object that is refused: what is wrong with which field. */
+  /** The invalid fields of a rejected object. */
   readonly causes: readonly Cause[];
 
   constructor(status: number, message: string, causes: readonly Cause[] = []) {
@@ -31,13 +32,13 @@ export interface Call {
 
 const signedOut = new Set<() => void>();
 
-/** Told when the server no longer knows who asks. */
+/** Calls `callback` when the server responds with 401. Returns a function that unsubscribes. */
 export function whenSignedOut(callback: () => void): () => void {
   signedOut.add(callback);
   return () => signedOut.delete(callback);
 }
 
-/** Rejects with ApiFailure, in the server's words. */
+/** Rejects with an ApiFailure that has the server's message, or the status 0 if the server is unreachable. */
 export async function call(path: string, options: Call = {}): Promise<Response> {
   const { method = "GET", accept = "application/json", body, contentType = "application/json", signal } = options;
   const headers: Record<string, string> = { accept, "x-wherry-console": "1" };
@@ -52,8 +53,9 @@ export async function call(path: string, options: Call = {}): Promise<Response> 
     });
   let answer: Response;
   try {
-    // A browser ends all requests when its network changes, be it by a container that starts beside it: what only reads is asked again.
-    answer = await ask().catch((error) =>
+    const early = method === "GET" && accept === "application/json" ? takeEarlyResponse(path, signal) : undefined;
+    // A browser aborts all requests when its host's network changes, even if only a container starts. Reads are retried.
+    answer = await (early ?? ask()).catch((error) =>
       method === "GET" && signal?.aborted !== true ? ask() : Promise.reject(error),
     );
   } catch (error) {
@@ -66,7 +68,10 @@ export async function call(path: string, options: Call = {}): Promise<Response> 
 
 const againMs = 500;
 
-/** Until the server answers: one that begins anew, or renews its certificate, says nothing for a moment. Rejects with what it refuses; `meanwhile` is told why it takes longer. */
+/**
+ * Retries while the server is unreachable or overloaded, as during a restart, and passes each such failure to
+ * `meanwhile`. Rejects with any other error.
+ */
 export async function withRetries<T>(ask: () => Promise<T>, meanwhile?: (failure: ApiFailure) => void): Promise<T> {
   for (;;) {
     try {
@@ -86,26 +91,26 @@ async function refusalOf(answer: Response): Promise<ApiFailure> {
     const { message, details } = JSON.parse(text) as { message?: unknown; details?: { causes?: readonly Cause[] } };
     if (typeof message === "string") return new ApiFailure(answer.status, message, details?.causes);
   } catch {
-    // It is no Status.
+    // The body is not a Status object.
   }
   return new ApiFailure(answer.status, text || `HTTP ${answer.status}`);
 }
 
-/** The server checks what it stores and serves: its answers have the published types. */
+/** The response is not validated, because the server validates what it stores. */
 export async function read<T>(path: string, options?: Call): Promise<T> {
   return (await (await call(path, options)).json()) as T;
 }
 
 let manager = "console";
 
-/** Who the server takes the page for. Objects remember that name with what is changed from here on. */
+/** Returns the user's name, which later changes use as their field manager. */
 export async function whoAmI(): Promise<string> {
   const body = JSON.stringify({ apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" });
   const { status } = await read<{ readonly status: { readonly userInfo: { readonly username: string } } }>(
     "/apis/authentication.k8s.io/v1/selfsubjectreviews",
     { method: "POST", body },
   );
-  // A manager's name has 128 printable bytes at most.
+  // A field manager's name is limited to 128 printable bytes.
   manager = `${status.userInfo.username.replace(/[^ -~]/g, "?").slice(-110)} (console)`;
   return status.userInfo.username;
 }

@@ -1,6 +1,6 @@
 /** Watches the objects that several views share. */
 
-import { useMemo } from "preact/hooks";
+import { useEffect, useMemo, useRef } from "preact/hooks";
 import {
   ingressEventSelector,
   metadataList,
@@ -19,6 +19,7 @@ import type { Event } from "../../kinds/core/event_versions.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { type ClosedRoute, closedRoutesPath } from "../../kinds/networking/closed_route.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { ApiFailure } from "./api.ts";
 import { useLive, usePolled } from "./hooks.ts";
@@ -41,8 +42,9 @@ interface List<T> {
 }
 
 const certificatePollMs = 15_000;
+const closedRoutesPollMs = 30_000;
 
-/** `namespace` undefined: all. */
+/** An undefined namespace means all namespaces. */
 export function useCluster(namespace: string | undefined, nowMs: number): Cluster {
   const deployments = useLive<Observed<Deployment>>(pathOf("apps/v1", "deployments", namespace));
   const statefulSets = useLive<Observed<StatefulSet>>(pathOf("apps/v1", "statefulsets", namespace));
@@ -62,8 +64,16 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
   const hasRoutes = [pods, services, ingresses].every(({ loaded, failure }) => loaded || failure !== undefined);
   const routes = { pods: pods.items, services: services.items, ingresses: ingresses.items };
   const closedPorts = useClosedPorts(routes, hasRoutes, nowMs);
+  const mayHaveIngresses = ingresses.items.length > 0 || !(ingresses.loaded || ingresses.failure);
+  const closed = usePolled<List<ClosedRoute>>(mayHaveIngresses ? closedRoutesPath : undefined, closedRoutesPollMs);
+  const hadIngresses = useRef(false);
+  useEffect(() => {
+    if (hadIngresses.current) closed.again();
+    hadIngresses.current = ingresses.loaded;
+  }, [ingresses.items]);
   const checks = {
     closedPorts,
+    closedRoutes: closed.value?.items?.filter((route) => namespace === undefined || route.namespace === namespace),
     events: events.value?.items,
     tlsSecrets: events.value && secrets.value && (secrets.value.items ?? []),
   };
@@ -81,7 +91,7 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
   };
   const apps = useMemo(
     () => appsOf(objects, nowMs, checks),
-    [...Object.values(objects), nowMs, events.value, secrets.value, closedPorts],
+    [...Object.values(objects), nowMs, events.value, secrets.value, closedPorts, closed.value],
   );
   return {
     objects,
@@ -89,6 +99,7 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
     checks,
     isChecked:
       closedPorts !== undefined &&
+      (!mayHaveIngresses || (closed.value ?? closed.failure) !== undefined) &&
       [jobs, cronJobs].every(({ loaded, failure }) => loaded || failure !== undefined) &&
       (!needsCertificates || [events, secrets].every(({ value, failure }) => (value ?? failure) !== undefined)),
     loaded: needed.every(({ loaded, failure }) => loaded || failure !== undefined),

@@ -2,16 +2,18 @@ import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { ageOf } from "../../lib/duration.ts";
 import type { ApiFailure } from "./api.ts";
-import type { AppHealth } from "./model/apps.ts";
+import type { App, AppHealth } from "./model/apps.ts";
 import { strings } from "./strings.ts";
 import { Badge, Icon, type Tone } from "./ui/index.ts";
 
 const healthStyles = {
   good: { tone: "good", icon: "good" },
-  starting: { tone: "warning", icon: "clock" },
+  starting: { tone: "info", icon: "clock" },
   bad: { tone: "bad", icon: "bad" },
   idle: { tone: "neutral", icon: "pause" },
 } as const;
+
+const degradedStyle = { tone: "warning", icon: "warning" } as const;
 
 /** Shows health as an icon and text as well as colour. */
 export function Health({ health }: { readonly health: AppHealth }) {
@@ -20,6 +22,17 @@ export function Health({ health }: { readonly health: AppHealth }) {
     <Badge tone={tone}>
       <Icon name={icon} />
       {strings.health[health]}
+    </Badge>
+  );
+}
+
+/** Like `Health`, but tells a degraded app from one that is down, and a completed one from a stopped one. */
+export function AppStatus({ app: { health, status, word } }: { readonly app: App }) {
+  const { tone, icon } = status.state === "degraded" ? degradedStyle : healthStyles[health];
+  return (
+    <Badge tone={tone}>
+      <Icon name={status.state === "completed" ? "check" : icon} />
+      {strings.states[word === "cronjob" && status.state === "stopped" ? "idle" : status.state]}
     </Badge>
   );
 }

@@ -4,6 +4,7 @@ import { call } from "./api.ts";
 import { useCluster } from "./cluster.ts";
 import { Failure } from "./components.tsx";
 import { linkTo, useNow, usePolled, useRoute } from "./hooks.ts";
+import { membersPath } from "./model/first_requests.ts";
 import type { Members } from "./model/members.ts";
 import { anyState } from "./model/paths.ts";
 import { homeRoute, type Route, routes } from "./routes.tsx";
@@ -16,7 +17,7 @@ export function Frame({ user }: { readonly user: string }) {
   const [namespace, setNamespace] = useState<string>();
   const nowMs = useNow();
   const cluster = useCluster(namespace, nowMs);
-  const members = usePolled<Members>("/wherry/v1/members", 5000);
+  const members = usePolled<Members>(membersPath, 5000);
   useEffect(() => void scrollTo(0, 0), [route, rest.slice(0, 3).join("/")]);
   const isUnreachable = members.failure?.status === 0 || cluster.failure?.status === 0;
   const needsNamespace = cluster.failure?.status === 403 && namespace === undefined;

@@ -17,15 +17,15 @@ export function useLive<T extends LiveObject>(path: string | undefined, form: Li
 export interface Polled<T> {
   readonly value: T | undefined;
   readonly failure: ApiFailure | undefined;
-  /** Asks now. */
+  /** Polls immediately. */
   readonly again: () => void;
 }
 
-/** A server whose cable is out refuses nothing: it is silent. */
+/** Without a timeout, a request to a disconnected server would hang. */
 const requestTimeoutMs = 15_000;
 const afterFailureMs = 5000;
 
-/** What cannot be watched, asked for again and again while somebody looks. */
+/** Polls a path that cannot be watched, while the component is mounted. */
 export function usePolled<T>(path: string | undefined, everyMs: number, accept?: string): Polled<T> {
   const [state, setState] = useState<Omit<Polled<T>, "again"> & { readonly path?: string }>({
     value: undefined,
@@ -65,7 +65,7 @@ export function usePolled<T>(path: string | undefined, everyMs: number, accept?:
   return state.path === path ? { ...state, again } : { value: undefined, failure: undefined, again };
 }
 
-/** The time, for ages. */
+/** The current time, for displaying ages. */
 export function useNow(everyMs = 10_000): number {
   const [now, setNow] = useState(Date.now());
   useEffect(() => {
@@ -75,7 +75,7 @@ export function useNow(everyMs = 10_000): number {
   return now;
 }
 
-/** What follows "#/" in the address: the view and what it shows. */
+/** The decoded parts of the URL after "#/". */
 export function useRoute(): readonly string[] {
   const [hash, setHash] = useState(location.hash);
   useEffect(() => {
@@ -90,7 +90,7 @@ function decoded(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {
-    // Somebody typed a lone "%".
+    // The URL contains a lone "%".
     return part;
   }
 }

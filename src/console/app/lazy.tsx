@@ -1,5 +1,5 @@
 import type { ComponentType, FunctionComponent } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 import { strings } from "./strings.ts";
 
 /** A view whose code the browser loads when it is first opened. */
@@ -7,7 +7,7 @@ export function lazyView<Props extends object>(load: () => Promise<ComponentType
   let loaded: ComponentType<Props> | undefined;
   return (props) => {
     const [state, setState] = useState<"loading" | "loaded" | "failed">(loaded === undefined ? "loading" : "loaded");
-    useEffect(() => {
+    useLayoutEffect(() => {
       if (loaded !== undefined) return;
       load().then(
         (component) => {
@@ -19,9 +19,9 @@ export function lazyView<Props extends object>(load: () => Promise<ComponentType
     }, []);
     const View = loaded;
     if (View !== undefined) return <View {...props} />;
-    // After an upgrade the server has other parts than this page asks for.
+    // After an upgrade, the server no longer has the chunks that this page requests.
     return (
-      <p class={state === "failed" ? "failure" : "empty"}>{state === "failed" ? strings.renewed : strings.home.wait}</p>
+      <p class={state === "failed" ? "failure" : "loading"}>{state === "failed" ? strings.renewed : strings.loading}</p>
     );
   };
 }

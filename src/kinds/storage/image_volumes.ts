@@ -5,8 +5,10 @@
 import { z } from "zod";
 import type { PersistentVolume } from "../core/persistent_volume.ts";
 import type { Observed } from "../kind.ts";
+import { composeProjectLabel } from "../meta/compose_label.ts";
 
-export const composeProjectLabel = "compose.wherry.io/project";
+export { composeProjectLabel };
+
 export const composeServiceLabel = "app.kubernetes.io/name";
 /** On volumes and claims: a label for selecting them, an annotation with an `ImageVolume`, and the provisioner's name. */
 export const imageVolumeKey = "compose.wherry.io/image-volume";

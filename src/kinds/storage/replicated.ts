@@ -2,7 +2,7 @@
  * Volumes of the `replicated` class: the class parameters, the shape of the PersistentVolume, and the record that names
  * the node that may use it. See volumes/replication/DESIGN.md.
  */
-import { z } from "zod";
+import * as z from "zod/mini";
 import type { PersistentVolume } from "../core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../core/persistent_volume_claim.ts";
 import type { Observed } from "../kind.ts";
@@ -83,47 +83,47 @@ export type ReplicaState = (typeof replicaStates)[number];
 const ReplicaRecord = z.object({
   version: z.literal(1),
   /** Grows with every change of the record, so that two visits to one state can be told apart. */
-  sequence: z.number().int(),
+  sequence: z.int(),
   /** Grows with every change of the holder. At most one node ever holds an epoch. */
-  epoch: z.number().int().positive(),
+  epoch: z.int().check(z.positive()),
   /** The only node that may mount the volume. */
-  holder: z.string().min(1),
-  standby: z.string().min(1).optional(),
+  holder: z.string().check(z.minLength(1)),
+  standby: z.optional(z.string().check(z.minLength(1))),
   state: z.enum(replicaStates),
   /** When the state was entered, in RFC 3339. */
   since: z.string(),
   /** Why the volume is in this state, for people. */
-  reason: z.string().optional(),
+  reason: z.optional(z.string()),
   /**
    * The standby has every write up to this time. It is set while copying has stalled, also if the holder is lost. It is
    * absent while copies arrive on time, because rounds do not write to the store, and if there is no copy.
    */
-  copiedAt: z.string().optional(),
+  copiedAt: z.optional(z.string()),
   /** True while the holder's guard enforces the lease. Only then may the volume fail over automatically. */
   armed: z.boolean(),
   /** Why a volume with `failoverAfter` would not fail over now, if the cause is not its state or `armed`. */
-  failoverBlocked: z.string().optional(),
+  failoverBlocked: z.optional(z.string()),
   /** The node that a person chose as the next holder. */
-  requested: z
-    .object({
+  requested: z.optional(
+    z.object({
       node: z.string(),
       action: z.enum(["switchover", "promote"]),
       /** The highest epoch in any pool when the choice was made. The next epoch is above it. */
-      afterEpoch: z.number().int().optional(),
+      afterEpoch: z.optional(z.int()),
       /** A kept snapshot on that node to continue from. */
-      snapshot: z.string().optional(),
-    })
-    .optional(),
+      snapshot: z.optional(z.string()),
+    }),
+  ),
   /** How this epoch began. Absent in the first epoch. */
-  promotion: z
-    .object({
+  promotion: z.optional(
+    z.object({
       from: z.string(),
       at: z.string(),
       kind: z.enum(["switchover", "automatic", "manual", "chosen"]),
       /** The snapshot that the new holder continues from (default: its own data, or else its newest copy). */
-      snapshot: z.string().optional(),
-    })
-    .optional(),
+      snapshot: z.optional(z.string()),
+    }),
+  ),
 });
 export type ReplicaRecord = DeepReadonly<z.infer<typeof ReplicaRecord>>;
 

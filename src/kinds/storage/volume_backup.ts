@@ -1,5 +1,5 @@
 /** The result of a volume's backups, recorded as JSON in an annotation of its PersistentVolume after each attempt. */
-import { z } from "zod";
+import * as z from "zod/mini";
 
 export const backupStatusAnnotation = "wherry.io/backup-status";
 /** "false" on a PersistentVolume or its claim leaves the volume out of backups. */
@@ -17,14 +17,14 @@ const SavedVolume = z.object({
 export const VolumeBackupStatus = z.object({
   version: z.literal(1),
   /** The last backup that is one instant of the volume. */
-  lastGood: SavedVolume.optional(),
+  lastGood: z.optional(SavedVolume),
   lastAttempt: z.object({
     /** RFC 3339. */
     time: z.string(),
     /** "inconsistent": the files were saved, but while pods could write to them. */
     result: z.enum(["good", "inconsistent", "failed", "excluded"]),
     /** The cause and the next step, if the result is "inconsistent" or "failed". */
-    problem: z.string().optional(),
+    problem: z.optional(z.string()),
   }),
 });
 export type VolumeBackupStatus = z.infer<typeof VolumeBackupStatus>;

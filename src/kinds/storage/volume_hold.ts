@@ -1,5 +1,5 @@
 /** A hold keeps pods from starting on a PersistentVolume while its data is replaced or moved (volumes/hold/). */
-import { z } from "zod";
+import * as z from "zod/mini";
 
 export const holdAnnotation = "wherry.io/hold";
 
@@ -12,13 +12,13 @@ const VolumeHold = z.looseObject({
   /** The command that finishes the operation if it was interrupted. */
   finish: z.string(),
   /** The command that abandons the operation, if there is one. */
-  cancel: z.string().optional(),
+  cancel: z.optional(z.string()),
   /** RFC 3339. */
   since: z.string(),
   /** The owner's own state. A hold is resumed only with equal data. */
-  data: z.record(z.string(), z.string()).optional(),
+  data: z.optional(z.record(z.string(), z.string())),
   /** Stopped pods that no controller would re-create. They are created again when the hold is released. */
-  pods: z.array(z.object({ uid: z.string(), manifest: z.record(z.string(), z.unknown()) })).optional(),
+  pods: z.optional(z.array(z.object({ uid: z.string(), manifest: z.record(z.string(), z.unknown()) }))),
 });
 export type VolumeHold = z.infer<typeof VolumeHold>;
 

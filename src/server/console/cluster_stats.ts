@@ -5,9 +5,11 @@ import type { StatsService } from "../../api/stats_service.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
+import { findClosedRoutes } from "../../ingress/closed_routes.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { formatTimeSeriesQuery, legacyForecastPath, legacyTimeSeriesPath } from "../../kinds/metrics/forecast.ts";
 import { servedCertificates } from "../alerts/alert_findings.ts";
+import { checkedReader } from "./checked_reader.ts";
 
 export interface ClusterStatsOptions extends Pick<Env, "clock" | "pki"> {
   readonly client: Client;
@@ -66,13 +68,14 @@ export function clusterStats(options: ClusterStatsOptions): StatsService {
       );
       return { nodes: told.map(({ report }) => report), silent };
     },
+    closedRoutes: (check) => findClosedRoutes(checkedReader(options.client, check), undefined, options.clock.now()),
   };
 }
 
 async function askNodes<T>({ client, kubelets, clock }: ClusterStatsOptions, path: string, form: z.ZodType<T>) {
   const names = (await client.list(nodeKind, fromMemory)).items.map(({ metadata }) => metadata.name);
   const limit = abortAfter(clock, answerLimitMs);
-  // This process's own kubelet does not heed the signal.
+  // The in-process kubelet ignores the signal.
   const late = new Promise<[]>((resolve) => limit.signal.addEventListener("abort", () => resolve([])));
   const ask = async (name: string) => {
     const answer = await kubelets(name)?.serve("GET", path, limit.signal);

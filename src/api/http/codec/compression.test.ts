@@ -26,3 +26,10 @@ test("a short answer, and one for who does not take gzip, is sent as it is", () 
     expect(compressed(asking(encoding), answer)).toBe(answer);
   }
 });
+
+test("the console also gets short lists compressed", () => {
+  const request = new Request("http://x/", { headers: { "accept-encoding": "gzip", "x-wherry-console": "1" } });
+  const encoding = (from: Request) =>
+    compressed(from, jsonResponse(200, { text: "abc ".repeat(500) })).headers.get("content-encoding");
+  expect([encoding(request), encoding(asking("gzip"))]).toEqual(["gzip", null]);
+});

@@ -1,13 +1,16 @@
 import { parseAccept } from "./negotiate.ts";
 
-/** Shorter answers are sent as they are: the time is worth more than the bytes. */
+/** As in kube-apiserver, shorter responses are not compressed, because most clients are on a fast network. */
 const leastBytes = 128 * 1024;
+/** The console may be on a slow mobile network. */
+const leastBytesForConsole = 1024;
 
-/** The answer in gzip, where the client takes that and it is long, or so long that nobody knows its length yet. */
+/** Compresses the response if the client accepts gzip, and the response is long or its length is unknown. */
 export function compressed(request: Request, answer: Response): Response {
   const length = answer.headers.get("content-length");
-  // The length first, because reading `body` turns the bytes of a response into a stream.
-  if ((length !== null && Number(length) < leastBytes) || answer.body === null) return answer;
+  const least = request.headers.has("x-wherry-console") ? leastBytesForConsole : leastBytes;
+  // Check the length first, because reading `body` turns the bytes of a response into a stream.
+  if ((length !== null && Number(length) < least) || answer.body === null) return answer;
   if (!takesGzip(request.headers.get("accept-encoding"))) return answer;
   const headers = new Headers(answer.headers);
   headers.delete("content-length");

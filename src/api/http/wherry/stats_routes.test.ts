@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
 import type { Authorizer } from "../../authorization.ts";
+import type { ReadCheck } from "../../stats_service.ts";
 import type { HttpOptions } from "../options.ts";
-import { serveForecast, serveTimeSeries } from "./stats_routes.ts";
+import { serveClosedRoutes, serveForecast, serveTimeSeries } from "./stats_routes.ts";
 
 const identity = { name: "ada", groups: [] };
 
@@ -16,6 +17,10 @@ function options(...rights: readonly string[]): HttpOptions {
   const stats = {
     forecast: async (maySee: (namespace: string) => boolean) => ["shop", "bank"].filter(maySee),
     timeSeries: async (query: unknown) => query,
+    closedRoutes: async (check: ReadCheck) => {
+      check({ verb: "list", group: "networking.k8s.io", resource: "ingresses" });
+      return [];
+    },
   };
   return { authorizer, stats } as unknown as HttpOptions;
 }
@@ -36,4 +41,9 @@ test("a namespace's day is for who may list its pods", async () => {
   await expect(ask("namespace=bank")).rejects.toMatchObject({ code: 403 });
   for (const wrong of ["", "namespace=shop&minutes=0", "namespace=shop&steps=x"])
     await expect(ask(wrong)).rejects.toMatchObject({ code: 400 });
+});
+
+test("closed routes are read with the caller's permissions", async () => {
+  await expect(serveClosedRoutes(options("ingresses/shop"), identity)).rejects.toMatchObject({ code: 403 });
+  expect(await (await serveClosedRoutes(options("ingresses/"), identity)).json()).toEqual({ items: [] });
 });

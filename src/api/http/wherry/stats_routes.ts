@@ -5,7 +5,7 @@ import type { Identity } from "../../core.ts";
 import type { HttpOptions } from "../options.ts";
 import { jsonResponse, pathNotFound } from "../respond.ts";
 
-/** Disks and certificates, for who may list nodes; a Secret's certificate for who may list the Secrets there. */
+/** Requires the permission to list nodes. A Secret's certificate also requires listing Secrets in its namespace. */
 export async function serveForecast({ stats, authorizer }: HttpOptions, identity: Identity): Promise<Response> {
   if (stats === undefined) return pathNotFound();
   const listing = { identity, verb: "list", group: "" };
@@ -14,7 +14,13 @@ export async function serveForecast({ stats, authorizer }: HttpOptions, identity
   return jsonResponse(200, await stats.forecast(maySee));
 }
 
-/** The last day of a namespace, for who may list its pods. */
+/** Requires the permission for every object that the routes depend on, as `wherry doctor` does. */
+export async function serveClosedRoutes({ stats, authorizer }: HttpOptions, identity: Identity): Promise<Response> {
+  if (stats === undefined) return pathNotFound();
+  return jsonResponse(200, { items: await stats.closedRoutes((read) => authorize(authorizer, { identity, ...read })) });
+}
+
+/** Requires the permission to list the namespace's pods. */
 export async function serveTimeSeries(
   { stats, authorizer }: HttpOptions,
   identity: Identity,

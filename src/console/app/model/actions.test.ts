@@ -11,12 +11,12 @@ test("an action has one command a namespace, which a shell takes as it is", () =
     { name: "c", namespace: "shop" },
   ];
   expect(commandsOf({ verb: "scale", replicas: 0 }, deployments, targets)).toEqual([
-    "kubectl scale deployments.apps a c --replicas=0 -n shop",
-    "kubectl scale deployments.apps b --replicas=0 -n bank",
+    "wherry scale deployments.apps a c --replicas=0 -n shop",
+    "wherry scale deployments.apps b --replicas=0 -n bank",
   ]);
-  expect(commandsOf({ verb: "cordon" }, nodes, [{ name: "n1" }, { name: "n2" }])).toEqual(["kubectl cordon n1 n2"]);
+  expect(commandsOf({ verb: "cordon" }, nodes, [{ name: "n1" }, { name: "n2" }])).toEqual(["wherry cordon n1 n2"]);
   expect(commandsOf({ verb: "delete" }, { group: "v1", plural: "x" }, [{ name: "a b;c" }])).toEqual([
-    "kubectl delete x 'a b;c'",
+    "wherry delete x 'a b;c'",
   ]);
 });
 

@@ -1,5 +1,5 @@
-/** User actions on objects, as API requests and as the equivalent kubectl commands. Pure. */
-import { quoted } from "../../../diagnosis/command_text.ts";
+/** User actions on objects, as API requests and as the equivalent commands. Pure. */
+import { command } from "../../../diagnosis/command_text.ts";
 import { pathOf } from "./paths.ts";
 
 export interface Resource {
@@ -18,7 +18,7 @@ export type Action =
   | { readonly verb: "delete" | "cordon" | "uncordon" }
   | { readonly verb: "restart"; readonly at: string }
   | { readonly verb: "scale"; readonly replicas: number }
-  /** `value` null takes it away. */
+  /** A null value removes the label. */
   | { readonly verb: "label"; readonly key: string; readonly value: string | null };
 
 export type Verb = Action["verb"];
@@ -30,11 +30,7 @@ export interface Change {
   readonly body: unknown;
 }
 
-export function kubectl(words: readonly string[], namespace?: string | undefined): string {
-  return ["kubectl", ...words, ...(namespace ? ["-n", namespace] : [])].map(quoted).join(" ");
-}
-
-/** With its group, for several may have the same plural. */
+/** Includes the group, because several groups may have the same plural. */
 export function nameOf({ group, plural }: Resource): string {
   return group.includes("/") ? `${plural}.${group.split("/")[0]}` : plural;
 }
@@ -46,13 +42,13 @@ const special: Readonly<Record<string, readonly Verb[]>> = {
   nodes: ["cordon", "uncordon"],
 };
 
-/** `served`: the verbs that discovery names. */
+/** `served` are the verbs that discovery lists for the resource. */
 export function verbsOf(resource: Resource, served: readonly string[]): Verb[] {
   const patches: readonly Verb[] = served.includes("patch") ? [...(special[nameOf(resource)] ?? []), "label"] : [];
   return served.includes("delete") ? [...patches, "delete"] : [...patches];
 }
 
-/** "tier=web" sets, "tier-" takes away, as with kubectl. */
+/** As with kubectl, "tier=web" sets a label and "tier-" removes it. */
 export function labelAction(text: string): Action | undefined {
   const [, key, value] = /^([\w./-]*\w)(?:=([\w.-]*)|-)$/.exec(text.trim()) ?? [];
   return key === undefined ? undefined : { verb: "label", key, value: value ?? null };
@@ -68,7 +64,7 @@ export function changeOf(action: Action, { group, plural }: Resource, { name, na
   });
   switch (action.verb) {
     case "delete": {
-      // As kubectl: a Job's pods go with it. And not a namesake that was made since it was chosen.
+      // As with kubectl, a Job's pods are deleted too. The uid protects a newer object of the same name.
       const body = { kind: "DeleteOptions", apiVersion: "v1", propagationPolicy: "Background", preconditions: { uid } };
       return { method: "DELETE", path, contentType: "application/json", body };
     }
@@ -85,11 +81,11 @@ export function changeOf(action: Action, { group, plural }: Resource, { name, na
   }
 }
 
-/** One a namespace. */
+/** One command for each namespace. */
 export function commandsOf(action: Action, resource: Resource, targets: readonly Target[]): string[] {
   return [...Map.groupBy(targets, ({ namespace }) => namespace)].map(([namespace, there]) => {
     const names = there.map(({ name }) => name);
-    return kubectl(wordsOf(action, [nameOf(resource), ...names], names), namespace);
+    return command(wordsOf(action, [nameOf(resource), ...names], names), namespace);
   });
 }
 

@@ -74,7 +74,7 @@ test("a Deployment is one app with its pods, Services and the names that lead th
   expect(app?.parts).toEqual(["web-1"]);
   expect(app?.addresses).toEqual([
     { text: "https://shop.example.com", url: "https://shop.example.com" },
-    { text: "front.shop:80" },
+    { text: "front.shop:80", isInternal: true },
   ]);
 });
 

@@ -1,14 +1,22 @@
-/** Which field manager last set which fields, and when, according to managedFields. Pure. */
+/** Who changed which fields of an app's objects, and when. Pure. */
+import { lastSeenMs } from "../../../diagnosis/pod_view.ts";
+import { changeReason } from "../../../kinds/core/event_history.ts";
+import type { Event } from "../../../kinds/core/event_versions.ts";
+import type { Observed } from "../../../kinds/kind.ts";
 import type { ObjectMeta } from "../../../kinds/meta/meta.ts";
+import { formatTime } from "../../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../../kinds/schema.ts";
+import { strings } from "../strings.ts";
 
 export interface Changed {
   /** "Deployment web". */
   readonly object: string;
-  /** A program; the console adds its user's name. */
+  /** The user, or the tool if the user is unknown. */
   readonly by: string;
-  /** Absent: a change by `scale` has no time. */
+  readonly isUser: boolean;
+  /** Undefined for a change through the scale subresource. */
   readonly at: string | undefined;
+  /** Empty for the creation of the object. */
   readonly fields: readonly string[];
 }
 
@@ -17,28 +25,49 @@ export interface Managed {
   readonly metadata: DeepReadonly<ObjectMeta>;
 }
 
-/** What the cluster and kubectl note for themselves. */
+/** Fields that controllers and kubectl set for their own use. */
 const bookkeeping =
   /^status\b|last-applied-configuration|deployment\.kubernetes\.io\/|\.kubernetes\.io\/(bind|bound|storage-prov|selected)/;
 
-/** The latest first. */
-export function changesOf(objects: readonly Managed[]): Changed[] {
-  return objects
-    .flatMap(({ kind, metadata }) =>
-      (metadata.managedFields ?? []).map(({ manager = "", time, fieldsV1 }) => ({
-        object: `${kind} ${metadata.name}`,
-        by: manager,
-        at: time ?? undefined,
-        fields: fieldsOf(fieldsV1, "")
-          .filter((field) => !bookkeeping.test(field))
-          .map((field) => field.replace(/^spec\.(template\.spec\.)?/, "")),
-      })),
-    )
-    .filter(({ fields }) => fields.length > 0)
-    .sort((a, b) => (b.at ?? "9").localeCompare(a.at ?? "9"));
+/**
+ * Newest first. The event history names the user of each change to a workload. For other objects there are only
+ * managedFields, which name the last writer of each field.
+ */
+export function appChanges(app: Managed, events: readonly Observed<Event>[], related: readonly Managed[]): Changed[] {
+  const recorded = events.flatMap((event): Changed[] => {
+    const { kind, name } = event.involvedObject;
+    const [, by, fields] = /^(.*?) changed (.*)$/s.exec(event.message ?? "") ?? [];
+    if (event.reason !== changeReason || kind !== app.kind || name !== app.metadata.name || !by || !fields) return [];
+    const at = formatTime(lastSeenMs(event));
+    return [{ object: `${kind} ${name}`, by, isUser: true, at, fields: fields.split(", ") }];
+  });
+  const isRecorded = ({ at }: Changed) =>
+    recorded.some((one) => at === undefined || Math.abs(Date.parse(one.at ?? "") - Date.parse(at)) <= 1000);
+  const own = managedChanges(app).filter((change) => change.fields.length === 0 || !isRecorded(change));
+  return [...recorded, ...related.flatMap(managedChanges), ...own].sort((a, b) =>
+    (b.at ?? "9").localeCompare(a.at ?? "9"),
+  );
 }
 
-/** The ends of the tree; an entry of a list that was made whole is one. */
+function managedChanges({ kind, metadata }: Managed): Changed[] {
+  return (metadata.managedFields ?? []).flatMap(({ manager = "", time, fieldsV1 }) => {
+    const fields = fieldsOf(fieldsV1, "")
+      .filter((field) => !bookkeeping.test(field))
+      .map((field) => field.replace(/^spec\.(template\.spec\.)?/, ""));
+    if (fields.length === 0) return [];
+    const user = /^(.+) \(console\)$/.exec(manager)?.[1];
+    return {
+      object: `${kind} ${metadata.name}`,
+      // The wherry CLI uses kubectl's manager names.
+      by: user ?? (/^kubectl\b/.test(manager) ? strings.belongings.commandLine : manager),
+      isUser: user !== undefined,
+      at: time ?? undefined,
+      fields: time === metadata.creationTimestamp ? [] : fields,
+    };
+  });
+}
+
+/** The leaves of the tree. A list entry that the manager created counts as one leaf. */
 function fieldsOf(tree: unknown, path: string): string[] {
   const entries = typeof tree === "object" && tree !== null ? Object.entries(tree) : [];
   const below = entries.filter(([key]) => key !== ".");

@@ -10,15 +10,16 @@ import type { App } from "./apps.ts";
 
 export interface RelatedObjects extends Pick<Observation, "tlsSecrets"> {
   readonly closedPorts?: Observation["closedPorts"] | undefined;
+  readonly closedRoutes?: Observation["closedRoutes"] | undefined;
   readonly events: readonly Observed<Event>[];
-  /** Of the last days. */
+  /** From the event history. */
   readonly past: readonly Observed<Event>[];
   readonly nodes: readonly Observed<Node>[];
   readonly claims: readonly Observed<PersistentVolumeClaim>[];
   readonly volumes: readonly Observed<PersistentVolume>[];
 }
 
-/** The app as a diagnosis names it. */
+/** The app as the subject of a diagnosis. */
 export function subjectOf(app: App): Pick<Observation, "subject" | "workload"> {
   const { kind, word, name, namespace, uid, createdAt, replicas, template, labels, parts } = app;
   const subject = { kind, word, name, namespace };
@@ -37,7 +38,7 @@ export function subjectOf(app: App): Pick<Observation, "subject" | "workload"> {
 
 export function observationOf(
   app: App,
-  { events, past, nodes, claims, volumes, tlsSecrets, closedPorts = [] }: RelatedObjects,
+  { events, past, nodes, claims, volumes, tlsSecrets, closedPorts = [], closedRoutes = [] }: RelatedObjects,
   nowMs: number,
 ): Observation {
   const mounted = new Set(
@@ -60,6 +61,9 @@ export function observationOf(
     settings: [],
     lastLogLines: [],
     closedPorts: closedPorts.filter(({ namespace }) => namespace === app.namespace),
+    closedRoutes: closedRoutes.filter(
+      ({ namespace, name }) => namespace === app.namespace && app.ingresses.some((one) => one.metadata.name === name),
+    ),
     usage: [],
   };
 }

@@ -1,124 +1,149 @@
 import { useState } from "preact/hooks";
 import { formatBytes } from "../../../lib/byte_size.ts";
-import type { Cluster } from "../cluster.ts";
-import { Age, Health, Search, useFirst } from "../components.tsx";
-import { linkTo, usePolled } from "../hooks.ts";
+import { AppStatus, Search, useFirst } from "../components.tsx";
+import { linkTo } from "../hooks.ts";
+import type { Address } from "../model/addresses.ts";
 import type { App } from "../model/apps.ts";
-import { pathOf } from "../model/paths.ts";
-import { cpuText, type UsageOfPod, usageOf } from "../model/usage.ts";
+import { type Project, projectOf, projectsOf } from "../model/projects.ts";
+import { cpuText, type Usage } from "../model/usage.ts";
+import { useAppUsage } from "../pod_usage.ts";
 import { strings } from "../strings.ts";
+import { Badge, Empty, Icon, PageHeader } from "../ui/index.ts";
+import type { ViewProps } from "../view_props.ts";
 
-interface AppsProps {
-  readonly cluster: Cluster;
-  readonly namespace: string | undefined;
-  readonly nowMs: number;
-}
+const { apps: texts } = strings;
+const linkToApp = ({ namespace, word, name }: App) => linkTo("app", namespace, word, name);
 
-export function Apps({ cluster, namespace, nowMs }: AppsProps) {
+export function Apps({ cluster, namespace }: ViewProps) {
   const [filter, setFilter] = useState("");
-  const metrics = usePolled<{ readonly items: readonly UsageOfPod[] }>(
-    pathOf("metrics.k8s.io/v1beta1", "pods", namespace),
-    15_000,
-  );
-  const used = new Map(
-    metrics.value?.items.map(({ metadata, containers }) => [
-      `${metadata.namespace}/${metadata.name}`,
-      containers.map(({ usage }) => usage),
-    ]),
-  );
-  const all = cluster.apps;
-  const [apps, more] = useFirst(
-    all.filter((app) => textOf(app).includes(filter.trim().toLowerCase())),
+  const usageOf = useAppUsage(namespace);
+  const matching = cluster.apps.filter((app) => searchTextOf(app).includes(filter.trim().toLowerCase()));
+  const [shown, more] = useFirst(
+    projectsOf(matching).flatMap(({ apps }) => apps),
     100,
   );
-  if (cluster.failure !== undefined && all.length === 0) return null;
-  if (cluster.loaded && all.length === 0) return <p class="empty">{strings.apps.none}</p>;
+  const hasApps = cluster.apps.length > 0;
   return (
     <>
-      <div class="bar">
-        <Search name={strings.apps.filter} value={filter} set={setFilter} />
-      </div>
-      <table class="apps">
-        <thead>
-          <tr>
-            <th>{strings.apps.name}</th>
-            <th>{strings.apps.pods}</th>
-            <th>{strings.apps.version}</th>
-            <th>{strings.apps.address}</th>
-            <th class="number">{strings.apps.cpu}</th>
-            <th class="number">{strings.apps.memory}</th>
-            <th class="number">{strings.apps.age}</th>
-          </tr>
-        </thead>
-        <tbody>
-          {apps.map((app) => (
-            <Row
-              key={app.uid}
-              app={app}
-              nowMs={nowMs}
-              usage={usageOf(
-                app.pods.flatMap(({ metadata }) => used.get(`${metadata.namespace}/${metadata.name}`) ?? []),
-              )}
-            />
-          ))}
-        </tbody>
-      </table>
+      <PageHeader title={texts.title}>
+        {hasApps && <Search name={texts.filter} value={filter} set={setFilter} />}
+      </PageHeader>
+      {!cluster.loaded && <p class="loading">{strings.loading}</p>}
+      {cluster.loaded && !hasApps && cluster.failure === undefined && <NoApps />}
+      {hasApps && matching.length === 0 && <Empty icon="search" title={texts.noMatch} />}
+      {projectsOf(shown).map((project) => (
+        <section key={project.key} class="card project">
+          <ProjectHeader project={project} />
+          <table class="apps">
+            <thead>
+              <tr>
+                {[texts.name, strings.app.status, texts.address, texts.cpu, texts.memory].map((name, at) => (
+                  <th key={name} class={at > 2 ? "number" : undefined}>
+                    {name}
+                  </th>
+                ))}
+              </tr>
+            </thead>
+            <tbody>
+              {project.apps.map((app) => (
+                <Row key={app.uid} app={app} usage={usageOf(app)} />
+              ))}
+            </tbody>
+          </table>
+        </section>
+      ))}
       {more}
     </>
   );
 }
 
-function textOf({ name, namespace, images, addresses }: App): string {
-  return [name, namespace, ...images, ...addresses.map(({ text }) => text)].join(" ").toLowerCase();
+function searchTextOf(app: App): string {
+  const { name, namespace, images, addresses } = app;
+  return [name, namespace, projectOf(app).name, ...images, ...addresses.map(({ text }) => text)]
+    .join(" ")
+    .toLowerCase();
 }
 
-interface RowProps {
-  readonly app: App;
-  readonly nowMs: number;
-  readonly usage: ReturnType<typeof usageOf>;
+function ProjectHeader({ project: { name, namespace, origin } }: { readonly project: Project }) {
+  return (
+    <div class="project-header">
+      <h2>{name}</h2>
+      <Badge tone="neutral">{texts.origins[origin]}</Badge>
+      {name !== namespace && <small>{texts.inNamespace(namespace)}</small>}
+    </div>
+  );
 }
 
-function Row({ app, nowMs, usage }: RowProps) {
+function Row({ app, usage }: { readonly app: App; readonly usage: Usage | undefined }) {
   return (
     <tr>
       <td>
-        <a href={linkTo("app", app.namespace, app.word, app.name)}>{app.name}</a>
-        <small>{app.namespace}</small>
+        <a href={linkToApp(app)}>{app.name}</a>
+        <small>{app.images.join(", ")}</small>
       </td>
-      <td data-name={strings.apps.pods}>
-        <Health health={app.health} /> {app.ready}/{app.wanted}
+      <td>
+        <AppStatus app={app} /> {app.wanted > 0 && <span class="quiet">{`${app.ready}/${app.wanted}`}</span>}
+        {app.status.reason && <small class="reason">{app.status.reason}</small>}
       </td>
-      <td data-name={strings.apps.version}>{app.images.join(", ")}</td>
-      <td data-name={strings.apps.address}>
-        <Addresses app={app} most={2} />
+      <td>
+        {app.addresses.slice(0, app.addresses[1]?.isInternal ? 1 : 2).map((address) => (
+          <AddressLink key={address.text} address={address} />
+        ))}
       </td>
-      <td class="number" data-name={strings.apps.cpu}>
-        {cpuText(usage.cpuMilli)}
-      </td>
-      <td class="number" data-name={strings.apps.memory}>
-        {formatBytes(usage.memoryBytes)}
-      </td>
-      <td class="number" data-name={strings.apps.age}>
-        <Age since={app.createdAt} nowMs={nowMs} />
-      </td>
+      <td class="number">{usage && cpuText(usage.cpuMilli)}</td>
+      <td class="number">{usage && formatBytes(usage.memoryBytes)}</td>
     </tr>
   );
 }
 
-export function Addresses({ app, most = 20 }: { readonly app: App; readonly most?: number }) {
+export function AddressLink({ address: { text, url, isInternal } }: { readonly address: Address }) {
+  if (url === undefined) return <span class={isInternal ? "address quiet" : "address"}>{text}</span>;
   return (
-    <>
-      {app.addresses.slice(0, most).map(({ text, url }) => (
-        <span class="address" key={text}>
-          {url === undefined ? (
-            text
-          ) : (
-            <a href={url} target="_blank" rel="noreferrer">
-              {text}
+    <a class="address" href={url} target="_blank" rel="noreferrer">
+      <Icon name={url.startsWith("https:") ? "lock" : "globe"} /> {text}
+    </a>
+  );
+}
+
+const [mostProjects, mostApps] = [9, 5];
+
+/** The overview's summary of each project. */
+export function ProjectCards({ apps }: { readonly apps: readonly App[] }) {
+  const projects = projectsOf(apps);
+  return (
+    <div class="projects">
+      {projects.slice(0, mostProjects).map((project) => (
+        <section key={project.key} class="card">
+          <ProjectHeader project={project} />
+          {project.apps.slice(0, mostApps).map((app) => (
+            <a key={app.uid} href={linkToApp(app)}>
+              <span>{app.name}</span> <AppStatus app={app} />
+            </a>
+          ))}
+          {project.apps.length > mostApps && (
+            <a class="quiet" href={linkTo("apps")}>
+              {texts.moreApps(project.apps.length - mostApps)}
             </a>
           )}
-        </span>
+        </section>
       ))}
-    </>
+      {projects.length > mostProjects && <a href={linkTo("apps")}>{texts.allProjects(projects.length)}</a>}
+    </div>
+  );
+}
+
+export function NoApps() {
+  return (
+    <Empty icon="deploy" title={texts.none}>
+      <p>{texts.noneHint}</p>
+      <div class="buttons">
+        {(["file", "image", "git"] as const).map((source) => (
+          <a key={source} class={source === "file" ? "button primary" : "button"} href={linkTo("deploy", source)}>
+            <Icon name={source} />
+            {texts.sources[source]}
+          </a>
+        ))}
+      </div>
+    </Empty>
   );
 }

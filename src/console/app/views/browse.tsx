@@ -1,11 +1,13 @@
 import { useMemo, useState } from "preact/hooks";
+import { command } from "../../../diagnosis/command_text.ts";
 import { Command, Failure, Search, useFirst } from "../components.tsx";
 import { linkTo, useLive, usePolled } from "../hooks.ts";
-import { kubectl, nameOf } from "../model/actions.ts";
+import { nameOf } from "../model/actions.ts";
 import { type Discovery, discoveryMediaType, kindsOf, type ServedKind } from "../model/discovery.ts";
 import { pathOf } from "../model/paths.ts";
 import { cellOf, keyOfRow, type Order, type Row, rowsOf } from "../model/table.ts";
 import { strings } from "../strings.ts";
+import { Empty, Icon, PageHeader } from "../ui/index.ts";
 import { Bulk } from "./bulk.tsx";
 
 interface BrowseProps {
@@ -17,7 +19,7 @@ interface BrowseProps {
 
 const { browse: texts } = strings;
 
-/** Every kind that the cluster serves, custom ones too. */
+/** A live table of any resource type, including custom resources. */
 export function Browse({ namespace, group, plural, nowMs }: BrowseProps) {
   const core = usePolled<Discovery>("/api", 60_000, discoveryMediaType);
   const groups = usePolled<Discovery>("/apis", 60_000, discoveryMediaType);
@@ -28,6 +30,12 @@ export function Browse({ namespace, group, plural, nowMs }: BrowseProps) {
   const isUnknown = chosen === undefined && core.value !== undefined && groups.value !== undefined;
   return (
     <div class="browse">
+      <PageHeader title={texts.title}>
+        <a class="button" href={linkTo("create")}>
+          <Icon name="plus" />
+          {texts.create}
+        </a>
+      </PageHeader>
       <div class="bar">
         <select
           class="kinds"
@@ -53,7 +61,7 @@ export function Browse({ namespace, group, plural, nowMs }: BrowseProps) {
         />
       </div>
       <Failure failure={core.failure} />
-      {isUnknown && <p class="empty">{texts.noKind(plural, group)}</p>}
+      {isUnknown && <Empty icon="search" title={texts.noKind(plural, group)} />}
       {chosen !== undefined && (
         <KindTable
           key={`${group} ${plural} ${namespace}`}
@@ -82,7 +90,7 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
   const [marked, setMarked] = useState<ReadonlySet<string>>(new Set());
   const rows = useMemo(() => rowsOf(items, columns, filter, order), [items, columns, filter, order]);
   const [first, more] = useFirst(rows, 100);
-  // What a filter hides is not acted on.
+  // Actions do not apply to rows that the filter hides.
   const targets = rows.filter((row) => marked.has(keyOfRow(row))).map(({ metadata }) => metadata);
   const shown = [...columns.flatMap(({ name, priority }, at) => (priority === 0 ? [{ name, at }] : []))].toSpliced(
     1,
@@ -95,7 +103,7 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
     <>
       <Failure failure={failure} />
       <Bulk kind={kind} targets={targets} done={(failed) => setMarked(new Set(failed.map(({ uid = "" }) => uid)))} />
-      {loaded && rows.length === 0 && <p class="empty">{texts.none}</p>}
+      {loaded && rows.length === 0 && <Empty icon="objects" title={texts.none} />}
       {rows.length > 0 && (
         <table>
           <thead>
@@ -151,7 +159,7 @@ function KindTable({ kind, namespace, filter, selector, nowMs }: KindTableProps)
         </table>
       )}
       {more}
-      <Command line={kubectl(["get", nameOf(kind), ...where, "--watch"], namespace)} />
+      <Command line={command(["get", nameOf(kind), ...where, "--watch"], namespace)} />
     </>
   );
 }

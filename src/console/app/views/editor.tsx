@@ -6,9 +6,10 @@ import { linter, lintGutter } from "@codemirror/lint";
 import { EditorView, highlightActiveLine, keymap, lineNumbers } from "@codemirror/view";
 import { classHighlighter } from "@lezer/highlight";
 import { useEffect, useRef, useState } from "preact/hooks";
+import { command } from "../../../diagnosis/command_text.ts";
 import { ApiFailure, read } from "../api.ts";
 import { Command } from "../components.tsx";
-import { kubectl, type Resource } from "../model/actions.ts";
+import type { Resource } from "../model/actions.ts";
 import { FieldSchemas, type OpenApi } from "../model/field_schemas.ts";
 import { cursorAt, type Problem, problemsOf, rangeOfField } from "../model/yaml_problems.ts";
 import { strings } from "../strings.ts";
@@ -164,7 +165,7 @@ function Explanation({ resource, schemas, keys }: ExplanationProps) {
       <p>{schema.description}</p>
       {schema.enum !== undefined && <p>{texts.oneOf(schema.enum)}</p>}
       {required.length > 0 && <p>{texts.required(required)}</p>}
-      <Command line={kubectl(["explain", [resource.plural, ...known].join("."), `--api-version=${resource.group}`])} />
+      <Command line={command(["explain", [resource.plural, ...known].join("."), `--api-version=${resource.group}`])} />
     </div>
   );
 }

@@ -1,8 +1,8 @@
 import { certificateLabel } from "../../../diagnosis/certificate_findings.ts";
 import { daysUntilFull } from "../../../diagnosis/forecast_findings.ts";
-import { type Forecast, forecastPath } from "../../../kinds/metrics/forecast.ts";
+import type { Forecast } from "../../../kinds/metrics/forecast.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
-import { Card, Command, Stat, TableHead, useFirst } from "../components.tsx";
+import { Card, Stat, TableHead, useFirst } from "../components.tsx";
 import { daysUntil } from "../model/forecast.ts";
 import { strings } from "../strings.ts";
 
@@ -20,17 +20,16 @@ const fullText = (days: number | undefined) =>
       ? texts.notGrowing
       : texts.within(strings.days(days));
 
-/** The earliest certificate expiry, the first disk to fill up, and the bytes written. */
+/** The earliest certificate expiry, and the first disk to fill up. */
 export function ForecastStats({ forecast: { nodes, certificates }, nowMs }: ForecastProps) {
   const days = nodes.flatMap(({ disks }) => disks.flatMap((disk) => daysUntilFull(disk) ?? []));
-  const ends = Math.min(...certificates.map(({ notAfterMs }) => notAfterMs));
-  const watched = Math.max(0, ...nodes.map(({ watchedMinutes }) => watchedMinutes));
+  const untilFull = days.length === 0 ? undefined : Math.min(...days);
+  const untilExpiry = daysUntil(Math.min(...certificates.map(({ notAfterMs }) => notAfterMs)), nowMs);
   return (
     <>
-      <Stat name={texts.firstCertificate}>{strings.days(daysUntil(ends, nowMs))}</Stat>
-      <Stat name={texts.firstDisk}>{fullText(days.length === 0 ? undefined : Math.min(...days))}</Stat>
-      <Stat name={texts.writtenIn(strings.minutes(watched))}>
-        {formatBytes(nodes.reduce((sum, { ownWrittenBytes }) => sum + ownWrittenBytes, 0))}
+      <Stat name={texts.firstCertificate}>{strings.days(untilExpiry)}</Stat>
+      <Stat name={texts.firstDisk} tone={untilFull !== undefined && untilFull < 1 ? "bad" : undefined}>
+        {fullText(untilFull)}
       </Stat>
     </>
   );
@@ -52,10 +51,19 @@ export function ForecastTables({ forecast: { nodes, silent, certificates }, nowM
               node.disks.map((disk, at) => (
                 <tr key={`${node.name}${disk.path}`}>
                   <td>
-                    {node.name} <span class="quiet">{disk.path}</span>
+                    {node.name} <small>{disk.path}</small>
                   </td>
                   <td data-name={texts.free}>
-                    {texts.of(formatBytes(disk.availableBytes), formatBytes(disk.sizeBytes))}
+                    <span>
+                      {texts.of(formatBytes(disk.availableBytes), formatBytes(disk.sizeBytes))}
+                      <meter
+                        aria-label={texts.used}
+                        value={1 - disk.availableBytes / disk.sizeBytes}
+                        low={0.8}
+                        high={0.9}
+                        optimum={0}
+                      />
+                    </span>
                   </td>
                   <td data-name={texts.fullIn}>{fullText(daysUntilFull(disk))}</td>
                   <td data-name={texts.byWherry}>{at === 0 && formatBytes(node.ownWrittenBytes)}</td>
@@ -83,7 +91,6 @@ export function ForecastTables({ forecast: { nodes, silent, certificates }, nowM
         </table>
         {more}
       </Card>
-      <Command line={`kubectl get --raw ${forecastPath}`} />
     </>
   );
 }

@@ -1,112 +1,101 @@
 import { type BackupView, backupProblem } from "../../../backup/backup_problem.ts";
-import { type ClusterSnapshot, clusterFindings, mountFailureSelector } from "../../../diagnosis/cluster_findings.ts";
-import { type Finding, severities } from "../../../diagnosis/finding.ts";
-import { healthFindings, isPodFinding } from "../../../diagnosis/health_findings.ts";
+import type { ClusterSnapshot } from "../../../diagnosis/cluster_findings.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { type Forecast, legacyForecastPath } from "../../../kinds/metrics/forecast.ts";
-import type { Cluster } from "../cluster.ts";
-import { Age, Command, Failure, Stat } from "../components.tsx";
-import { type Polled, useLive, usePolled } from "../hooks.ts";
-import { forecastFindings } from "../model/forecast.ts";
-import type { Members } from "../model/members.ts";
-import { anyState, pathOf } from "../model/paths.ts";
+import { Age, Failure, Stat } from "../components.tsx";
+import { linkTo, useLive, usePolled } from "../hooks.ts";
+import { backupStatePath, mountFailuresPath } from "../model/first_requests.ts";
+import { overviewFindings } from "../model/overview.ts";
+import { pathOf } from "../model/paths.ts";
+import { useNodeStorage } from "../node_storage.ts";
 import { strings } from "../strings.ts";
+import { Empty } from "../ui/index.ts";
+import type { ViewProps } from "../view_props.ts";
+import { NoApps, ProjectCards } from "./apps.tsx";
+import { Findings, Verdict } from "./findings.tsx";
 import { ForecastStats, ForecastTables } from "./forecast.tsx";
 
-interface ConfigMapView {
-  readonly data?: Readonly<Record<string, string>>;
-}
+const { home: texts } = strings;
 
-interface HomeProps {
-  readonly cluster: Cluster;
-  readonly members: Polled<Members>;
-  readonly nowMs: number;
-}
-
-/** The overview: whether the cluster is healthy, and any findings. */
-export function Home({ cluster, members, nowMs }: HomeProps) {
+/** The overview: whether the cluster is healthy, what is wrong, and then the apps and disks. */
+export function Home({ cluster, members, nowMs }: ViewProps) {
   const nodes = useLive<Observed<Node>>(pathOf("v1", "nodes", undefined));
   const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", undefined));
   const volumes = useLive<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined));
-  const mountFailures = usePolled<{ readonly items: readonly Observed<Event>[] }>(
-    `${pathOf("v1", "events", undefined)}?fieldSelector=${encodeURIComponent(mountFailureSelector)}`,
-    30_000,
-  );
-  const backup = usePolled<ConfigMapView>(anyState(pathOf("v1", "configmaps", "kube-system", "wherry-backup")), 60_000);
-  const { value: forecast, failure: noForecast } = usePolled<Forecast>(legacyForecastPath, 30_000);
-  // Sound: whoever writes this ConfigMap writes these keys.
-  const lastBackup = backup.value?.data as BackupView | undefined;
-  const known = nodes.loaded && cluster.loaded && (members.value ?? members.failure) !== undefined;
-  if (nodes.failure?.status === 403) return <p class="verdict">{strings.home.unknown}</p>;
-  if (!known) return <Waiting failure={nodes.failure} />;
-  const facts: ClusterSnapshot = {
+  const mountFailures = usePolled<{ readonly items: readonly Observed<Event>[] }>(mountFailuresPath, 30_000);
+  const backup = usePolled<{ readonly data?: BackupView }>(backupStatePath, 60_000);
+  const { value: forecast, failure: forecastFailure } = usePolled<Forecast>(legacyForecastPath, 30_000);
+  const nodeStorage = useNodeStorage(nodes.items, volumes.items, nowMs);
+  if (nodes.failure?.status === 403) return <Forbidden />;
+  if (!nodes.loaded || !cluster.loaded || (members.value ?? members.failure) === undefined)
+    return nodes.failure ? <Failure failure={nodes.failure} /> : <Verdict findings={[]} isComplete={false} />;
+  const backupState = backup.value?.data;
+  const isUnscheduled = backup.failure?.status === 404;
+  const snapshot: ClusterSnapshot = {
     nowMs,
     servers: members.value,
     nodes: nodes.items,
-    // No watch tells of their renewals, and a browser's clock is no measure: the outlook compares the servers' clocks.
+    // Leases would be compared with the browser's clock. The forecast compares the servers' clocks instead.
     leases: [],
     pods: cluster.objects.pods,
     claims: claims.items,
     volumes: volumes.items,
     events: mountFailures.value?.items ?? [],
     services: cluster.objects.services,
-    backups:
-      lastBackup !== undefined
-        ? { problem: backupProblem(lastBackup, nowMs), state: lastBackup }
-        : backup.failure?.status === 404
-          ? "none"
-          : undefined,
+    backups: backupState
+      ? { problem: backupProblem(backupState, nowMs), state: backupState }
+      : isUnscheduled
+        ? "none"
+        : undefined,
+    nodeStorage: nodeStorage ?? [],
     certificates: forecast?.certificates ?? [],
   };
-  // If a list of workloads is missing, apps would seem to have no pods.
-  const hasApps = cluster.failure === undefined;
-  const findings = [
-    ...(hasApps ? healthFindings(cluster.apps, cluster.objects, nowMs) : []),
-    ...clusterFindings(facts).filter((finding) => !hasApps || !isPodFinding(finding)),
-    ...(forecast ? forecastFindings(forecast) : []),
-  ].sort((a, b) => severities.indexOf(a.severity) - severities.indexOf(b.severity));
-  const worst = findings[0]?.severity;
-  const apps = cluster.apps.filter(({ health }) => health !== "idle");
-  // Without a majority nobody writes that into their Nodes.
-  const away = new Set(members.value?.members.flatMap(({ name, connected }) => (connected ? [] : [name])));
-  const { home } = strings;
-  const verdict = worst === undefined ? home.yes : worst === "high" ? home.no : home.mostly;
-  // No yes before all is heard, and none of a server that has fallen silent.
-  const isHeard = (forecast ?? noForecast) !== undefined && (backup.value ?? backup.failure) !== undefined;
-  const isSettled = worst === "high" || (isHeard && cluster.isChecked && members.failure?.status !== 0);
+  const findings = overviewFindings({
+    snapshot,
+    apps: cluster.failure === undefined ? cluster.apps : undefined,
+    objects: cluster.objects,
+    closedRoutes: cluster.checks.closedRoutes ?? [],
+    forecast,
+  });
+  const isComplete =
+    [forecast ?? forecastFailure, backup.value ?? backup.failure, nodeStorage].every((one) => one !== undefined) &&
+    [claims, volumes].every(({ loaded, failure }) => loaded || failure !== undefined) &&
+    cluster.isChecked &&
+    members.failure?.status !== 0;
+  const active = cluster.apps.filter(({ health }) => health !== "idle");
+  // Without quorum, the Nodes of unreachable servers cannot be marked as not ready.
+  const unreachable = new Set(members.value?.members.flatMap(({ name, connected }) => (connected ? [] : [name])));
+  const ready = nodes.items.filter((node) => isReady(node) && !unreachable.has(node.metadata.name)).length;
   return (
     <>
-      <p class={`verdict ${isSettled ? (worst ?? "fine") : ""}`}>{isSettled ? verdict : home.wait}</p>
+      <Verdict findings={findings} isComplete={isComplete} />
+      <Findings findings={findings} />
       <dl class="facts">
-        <Stat name={home.tolerates}>{members.value?.tolerates ?? "?"}</Stat>
-        <Stat name={home.nodes}>
-          {nodes.items.filter((node) => isReady(node) && !away.has(node.metadata.name)).length}/{nodes.items.length}
+        <Stat name={texts.apps} tone={active.some(({ health }) => health === "bad") ? "bad" : undefined}>
+          {active.filter(({ health }) => health === "good").length}/{active.length}
         </Stat>
-        <Stat name={home.apps}>
-          {apps.filter(({ health }) => health === "good").length}/{apps.length}
+        <Stat name={texts.nodes} tone={ready < nodes.items.length ? "bad" : undefined}>
+          {ready}/{nodes.items.length}
         </Stat>
-        <Stat name={home.backup}>
-          {lastBackup?.last === undefined ? (
-            facts.backups === undefined ? (
-              "?"
-            ) : (
-              home.noBackup
-            )
+        <Stat name={texts.tolerates}>{members.value?.tolerates ?? "?"}</Stat>
+        <Stat name={texts.backup} tone={isUnscheduled ? "warning" : undefined}>
+          {backupState?.last !== undefined ? (
+            <>
+              <Age since={backupState.last} nowMs={nowMs} /> {strings.ago}
+            </>
+          ) : snapshot.backups === undefined ? (
+            "?"
           ) : (
-            <Age since={lastBackup.last} nowMs={nowMs} />
+            texts.noBackup
           )}
         </Stat>
         {forecast && <ForecastStats forecast={forecast} nowMs={nowMs} />}
       </dl>
-      <ul class="findings">
-        {findings.map((finding) => (
-          <FindingItem key={`${finding.id}${finding.finding}`} finding={finding} />
-        ))}
-      </ul>
+      {cluster.apps.length > 0 ? <ProjectCards apps={cluster.apps} /> : cluster.failure === undefined && <NoApps />}
       {forecast && <ForecastTables forecast={forecast} nowMs={nowMs} />}
     </>
   );
@@ -115,19 +104,12 @@ export function Home({ cluster, members, nowMs }: HomeProps) {
 const isReady = ({ status }: Observed<Node>) =>
   status.conditions?.some((condition) => condition.type === "Ready" && condition.status === "True") === true;
 
-function Waiting({ failure }: { readonly failure: Parameters<typeof Failure>[0]["failure"] }) {
-  return failure === undefined ? <p class="verdict">{strings.home.wait}</p> : <Failure failure={failure} />;
-}
-
-function FindingItem({ finding: { severity, finding, risk, command } }: { readonly finding: Finding }) {
+function Forbidden() {
   return (
-    <li class={`finding ${severity}`}>
-      <strong>{finding}</strong>
-      <p>
-        {strings.home.risk}
-        {risk}
-      </p>
-      <Command line={command} />
-    </li>
+    <Empty icon="lock" title={texts.unknown}>
+      <a class="button" href={linkTo("apps")}>
+        {texts.showApps}
+      </a>
+    </Empty>
   );
 }

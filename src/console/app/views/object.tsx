@@ -1,20 +1,21 @@
 import { useMemo, useState } from "preact/hooks";
 import { parse } from "yaml";
+import { command } from "../../../diagnosis/command_text.ts";
 import { ApiFailure, applyChange, read } from "../api.ts";
 import { Command, Failure } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
 import { lazyView } from "../lazy.tsx";
-import { changeOf, commandsOf, kubectl, nameOf } from "../model/actions.ts";
+import { changeOf, nameOf } from "../model/actions.ts";
 import { conflictsOf, type Json, patchOf, withoutManagers, yamlOf } from "../model/manifest.ts";
 import { anyState, pathOf } from "../model/paths.ts";
 import { strings } from "../strings.ts";
+import { confirmAction, Icon, Notice, PageHeader } from "../ui/index.ts";
 
 const Editor = lazyView(async () => (await import("./editor.tsx")).Editor);
 
 interface ObjectProps {
   readonly group: string;
   readonly plural: string;
-  /** Shows and edits one object as YAML. As with `kubectl edit`, only the changes are sent. */
   readonly namespace: string;
   readonly name: string;
 }
@@ -22,13 +23,13 @@ interface ObjectProps {
 type AnyObject = { readonly kind: string; readonly metadata: { readonly uid?: string } };
 
 interface Draft {
-  /** As it was when somebody began to change it. */
+  /** The object when the user started editing. */
   readonly base: Json;
   readonly text: string;
   readonly isSound: boolean;
 }
 
-/** One object as YAML, to read and to change. As with `kubectl edit` only what was changed is sent. */
+/** Shows and edits one object as YAML. As with `kubectl edit`, only the changes are sent. */
 export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
   const resource = { group, plural };
   const path = pathOf(group, plural, namespace || undefined, name);
@@ -63,8 +64,11 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
     setOutcome(undefined);
     if (value !== undefined) setDraft({ base: withoutManagers(value), text: present, isSound: true });
   };
-  const remove = () => {
-    if (!confirm([strings.browse.confirm, ...commandsOf({ verb: "delete" }, resource, [target])].join("\n"))) return;
+  const remove = async () => {
+    const { confirm: title, consequences, verbs } = strings.browse;
+    const holdsData = ["namespaces", "persistentvolumeclaims", "persistentvolumes"].includes(plural);
+    const question = { title: title(value?.kind ?? plural, name), text: consequences, verb: verbs.delete };
+    if (!(await confirmAction({ ...question, typeToConfirm: holdsData ? name : undefined }))) return;
     applyChange(changeOf({ verb: "delete" }, resource, target)).then(() => {
       location.hash = linkTo("browse", group, plural);
     }, setOutcome);
@@ -73,36 +77,39 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
 
   return (
     <>
-      <h1>
-        {name}
-        <small>
-          <a href={linkTo("browse", group, plural)}>{plural}</a> {namespace}
-        </small>
-      </h1>
-      <Failure failure={failure} />
-      <div class="bar">
+      <PageHeader
+        back={{ title: plural, href: linkTo("browse", group, plural) }}
+        title={name}
+        subtitle={[value?.kind, namespace && strings.apps.inNamespace(namespace)].filter(Boolean).join(" ")}
+      >
         {draft === undefined ? (
           <>
             <button type="button" disabled={value === undefined} onClick={edit}>
+              <Icon name="edit" />
               {strings.browse.edit}
             </button>
             <button type="button" class="danger" disabled={value === undefined} onClick={remove}>
+              <Icon name="trash" />
               {strings.browse.verbs.delete}
             </button>
           </>
         ) : (
           <>
-            <button type="button" disabled={!draft.isSound} onClick={() => save(draft)}>
+            <button type="button" class="primary" disabled={!draft.isSound} onClick={() => save(draft)}>
               {strings.browse.save}
             </button>
-            <button type="button" class="quiet" onClick={() => setDraft(undefined)}>
+            <button type="button" onClick={() => setDraft(undefined)}>
               {strings.browse.cancel}
             </button>
           </>
         )}
-        <Command line={kubectl(same, namespace)} />
-      </div>
-      {outcome instanceof ApiFailure ? <Failure failure={outcome} /> : outcome && <p role="status">{outcome}</p>}
+      </PageHeader>
+      <Failure failure={failure} />
+      {outcome instanceof ApiFailure ? (
+        <Failure failure={outcome} />
+      ) : (
+        outcome && <Notice tone="good">{outcome}</Notice>
+      )}
       {draft === undefined ? (
         value !== undefined && <pre class="manifest">{present}</pre>
       ) : (
@@ -114,6 +121,7 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
           tryOut={async (text) => send(patchOf(draft.base, parse(text)), true)}
         />
       )}
+      <Command line={command(same, namespace)} />
     </>
   );
 }

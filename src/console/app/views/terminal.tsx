@@ -1,10 +1,11 @@
 import { FitAddon } from "@xterm/addon-fit";
 import { Terminal } from "@xterm/xterm";
 import { useEffect, useRef } from "preact/hooks";
+import { command } from "../../../diagnosis/command_text.ts";
 import { Command } from "../components.tsx";
-import { kubectl } from "../model/actions.ts";
 import { pathOf } from "../model/paths.ts";
 import { strings } from "../strings.ts";
+import { PageHeader } from "../ui/index.ts";
 
 interface ShellProps {
   readonly namespace: string;
@@ -13,9 +14,9 @@ interface ShellProps {
 }
 
 const protocol = "v5.channel.k8s.io";
-/** Channels of Kubernetes' streams. */
+/** The channels of the Kubernetes streaming protocol. */
 const [stdin, stdout, stderr, outcome, size] = [0, 1, 2, 3, 4];
-/** The best that the image has. */
+/** Prefers bash if the image has it. */
 const shells = "command -v bash >/dev/null && exec bash || exec sh";
 
 /** A shell in a container, in the browser. */
@@ -29,7 +30,7 @@ export function TerminalView({ namespace, pod, container }: ShellProps) {
     terminal.open(place.current);
     fit.fit();
     terminal.focus();
-    // A shell takes Tab for itself: there has to be another way out.
+    // The shell uses Tab, so Shift+Tab must move the focus.
     terminal.attachCustomKeyEventHandler(({ key, shiftKey }) => !(key === "Tab" && shiftKey));
     const query = new URLSearchParams({ container, stdin: "true", stdout: "true", tty: "true" });
     for (const word of ["sh", "-c", shells]) query.append("command", word);
@@ -66,19 +67,14 @@ export function TerminalView({ namespace, pod, container }: ShellProps) {
   }, [namespace, pod, container]);
   return (
     <>
-      <h1>
-        {pod}
-        <small>
-          {container}. {strings.shell.leave}
-        </small>
-      </h1>
+      <PageHeader title={pod} subtitle={`${strings.shell.of(container)} ${strings.shell.leave}`} />
       <div class="shell" ref={place} />
-      <Command line={`${kubectl(["exec", "-it", pod, "-c", container], namespace)} -- sh`} />
+      <Command line={`${command(["exec", "-it", pod, "-c", container], namespace)} -- sh`} />
     </>
   );
 }
 
-/** What the server says of the end; nothing after a plain exit. */
+/** The server's error message, or an empty string after a normal exit. */
 function endOf(bytes: Uint8Array): string {
   try {
     const { status, message } = JSON.parse(new TextDecoder().decode(bytes)) as { status?: string; message?: string };

@@ -1,5 +1,4 @@
-import { useMemo } from "preact/hooks";
-import { diagnose } from "../../../../diagnosis/diagnose.ts";
+import { useEffect, useMemo, useRef } from "preact/hooks";
 import type { ControllerRevision } from "../../../../kinds/apps/controller_revision.ts";
 import { historyPath } from "../../../../kinds/core/event_history.ts";
 import type { Event } from "../../../../kinds/core/event_versions.ts";
@@ -7,15 +6,15 @@ import type { Node } from "../../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
-import { Health } from "../../components.tsx";
+import { AppStatus } from "../../components.tsx";
 import { linkTo, useLive, usePolled } from "../../hooks.ts";
 import { observationOf } from "../../model/observation.ts";
 import { pathOf } from "../../model/paths.ts";
 import { recordedRevisionsOf, revisionsOf } from "../../model/revisions.ts";
 import { strings } from "../../strings.ts";
-import { Empty, PageHeader, Tabs } from "../../ui/index.ts";
+import { Empty, Icon, PageHeader, Tabs } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
-import { eventsOf } from "../history.tsx";
+import { eventsOf } from "./events.tsx";
 import { appTabs, overviewTab } from "./tabs.ts";
 import { Why } from "./why.tsx";
 
@@ -39,9 +38,18 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", word = "", name
     () => (isRecorded ? recordedRevisionsOf(recorded.items, uid) : revisionsOf(replicaSets, uid)),
     [recorded.items, replicaSets, uid],
   );
+  // The record of a change is in the history, which cannot be watched.
+  const generation = app?.metadata.generation;
+  const seenGeneration = useRef(generation);
+  useEffect(() => {
+    const isChanged = seenGeneration.current !== undefined && seenGeneration.current !== generation;
+    seenGeneration.current = generation;
+    const timer = isChanged ? setTimeout(history.again, 500) : undefined;
+    return () => clearTimeout(timer);
+  }, [generation]);
   const past = history.value?.items ?? [];
   const own = useMemo(() => (app ? eventsOf(app, events.items, past) : []), [uid, events.items, history.value]);
-  if (app === undefined && !cluster.loaded) return <p class="loading">{strings.home.wait}</p>;
+  if (app === undefined && !cluster.loaded) return <p class="loading">{strings.loading}</p>;
   if (app === undefined)
     return (
       <Empty icon="search" title={strings.app.gone}>
@@ -59,7 +67,9 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", word = "", name
     volumes: volumes.items,
     tlsSecrets: cluster.checks.tlsSecrets,
     closedPorts: cluster.checks.closedPorts,
+    closedRoutes: cluster.checks.closedRoutes,
   };
+  const url = app.addresses.find((address) => address.url)?.url;
   const tabs = appTabs.filter(({ appliesTo }) => appliesTo?.(app) ?? true);
   const tab = tabs.find((one) => one.name === tabName) ?? overviewTab;
   return (
@@ -68,11 +78,18 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", word = "", name
         back={{ title: strings.app.all, href: linkTo("apps") }}
         title={
           <>
-            {app.name} <Health health={app.health} />
+            {app.name} <AppStatus app={app} />
           </>
         }
-        subtitle={strings.app.summary(app.word, app.namespace, app.images, app.ready, app.wanted)}
-      />
+        subtitle={strings.app.summary(app.word, app.namespace, app.images)}
+      >
+        {url && (
+          <a class="button" href={url} target="_blank" rel="noreferrer">
+            <Icon name="external" />
+            {strings.app.open}
+          </a>
+        )}
+      </PageHeader>
       <Tabs
         tabs={tabs.map((one) => ({
           title: one.title,
@@ -80,7 +97,9 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", word = "", name
           isCurrent: one === tab,
         }))}
       />
-      {app.health === "bad" && tab === overviewTab && <Why diagnosis={diagnose(observationOf(app, related, nowMs))} />}
+      {app.health === "bad" && tab === overviewTab && (
+        <Why app={app} observation={observationOf(app, related, nowMs)} canRollBack={revisions.length > 1} />
+      )}
       <tab.View app={app} cluster={cluster} nowMs={nowMs} events={own} revisions={revisions} claims={claims.items} />
     </>
   );

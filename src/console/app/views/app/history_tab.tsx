@@ -1,16 +1,20 @@
+import { command } from "../../../../diagnosis/command_text.ts";
+import { changeReason } from "../../../../kinds/core/event_history.ts";
 import { Card, Command } from "../../components.tsx";
 import { strings } from "../../strings.ts";
-import { History } from "../history.tsx";
-import { Revisions } from "../revisions.tsx";
+import { Changes } from "./changes.tsx";
+import { Events } from "./events.tsx";
+import { Revisions } from "./revisions.tsx";
 import type { AppTabProps } from "./tab_props.ts";
 
 export function HistoryTab({ app, revisions, events, nowMs }: AppTabProps) {
   return (
     <>
       <Revisions app={app} revisions={revisions} nowMs={nowMs} />
+      <Changes app={app} events={events} nowMs={nowMs} />
       <Card title={strings.app.events}>
-        <History events={events} nowMs={nowMs} />
-        <Command line={`wherry events -n ${app.namespace} --since 7d`} />
+        <Events events={events.filter(({ reason }) => reason !== changeReason)} nowMs={nowMs} />
+        <Command line={command(["events", "--since", "7d"], app.namespace)} />
       </Card>
     </>
   );

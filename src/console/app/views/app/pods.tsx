@@ -1,3 +1,4 @@
+import { isDone, isReady } from "../../../../diagnosis/pod_view.ts";
 import { podSummary } from "../../../../kinds/core/pod/columns.ts";
 import type { Pod } from "../../../../kinds/core/pod.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
@@ -5,6 +6,7 @@ import { Age, useFirst } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { strings } from "../../strings.ts";
+import { Badge, Icon } from "../../ui/index.ts";
 
 export function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number }) {
   const [first, more] = useFirst(app.pods, 20);
@@ -31,7 +33,7 @@ export function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number
                   <a href={linkTo("object", "v1", "pods", namespace, name)}>{name}</a>
                 </td>
                 <td data-name={strings.app.status}>
-                  {status} {ready}/{total}
+                  <Badge tone={toneOf(app, pod)}>{status}</Badge> <span class="quiet">{`${ready}/${total}`}</span>
                 </td>
                 <td class="number" data-name={strings.app.restarts}>
                   {restarts}
@@ -43,7 +45,7 @@ export function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number
                 <td data-name={strings.app.shell}>
                   {running(pod).map((container) => (
                     <a key={container} class="address" href={linkTo("shell", namespace, name, container)}>
-                      {container}
+                      <Icon name="terminal" /> {container}
                     </a>
                   ))}
                 </td>
@@ -55,6 +57,11 @@ export function Pods({ app, nowMs }: { readonly app: App; readonly nowMs: number
       {more}
     </>
   );
+}
+
+function toneOf({ status }: App, pod: Observed<Pod>) {
+  if (status.failingPods.includes(pod)) return "bad";
+  return isDone(pod) ? "neutral" : isReady(pod) ? "good" : "info";
 }
 
 function running({ status }: Observed<Pod>): string[] {

@@ -2,7 +2,7 @@
 import type { ComponentType } from "preact";
 import { lazyView } from "../../lazy.tsx";
 import type { App } from "../../model/apps.ts";
-import { Logs } from "../logs.tsx";
+import { Logs } from "./logs.tsx";
 import { OverviewTab } from "./overview_tab.tsx";
 import type { AppTabProps } from "./tab_props.ts";
 

@@ -1,20 +1,79 @@
-import type { Diagnosis } from "../../../../diagnosis/diagnosis.ts";
-import { Card, Command } from "../../components.tsx";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import { diagnose } from "../../../../diagnosis/diagnose.ts";
+import type { Cause } from "../../../../diagnosis/diagnosis.ts";
+import type { Observation } from "../../../../diagnosis/observation.ts";
+import { Command } from "../../components.tsx";
+import { linkTo } from "../../hooks.ts";
+import type { App } from "../../model/apps.ts";
 import { strings } from "../../strings.ts";
+import { Icon } from "../../ui/index.ts";
+import { useLogTail } from "./log_tail.ts";
 
-export function Why({ diagnosis: { causes } }: { readonly diagnosis: Diagnosis }) {
+interface WhyProps {
+  readonly app: App;
+  readonly observation: Observation;
+  readonly canRollBack: boolean;
+}
+
+/** The diagnosis of `wherry why`: the root cause, the last log lines, and what to do. */
+export function Why({ app, observation, canRollBack }: WhyProps) {
+  const tail = useLogTail(app, observation.nowMs);
+  const diagnosis = diagnose({ ...observation, lastLogLines: tail?.hasExited ? [tail] : [] });
+  const [cause, ...others] = diagnosis.causes;
+  // The history has the lines of a removed container. They would mislead if the cause is not a crash.
+  const lines = (tail ?? (cause?.id === "Crash" ? diagnosis.lastLogLines[0] : undefined))?.lines.join("\n");
+  const box = useRef<HTMLPreElement>(null);
+  useLayoutEffect(() => box.current?.scrollTo(0, box.current.scrollHeight), [lines]);
+  const tab = (name: string) => linkTo("app", app.namespace, app.word, app.name, name);
   return (
-    <Card title={strings.app.why}>
-      <ol class="causes">
-        {causes.map(({ id, summary, evidence, remedy }) => (
-          <li key={`${id}${summary}`}>
-            <strong>{summary}</strong>
-            {evidence !== undefined && <p class="evidence">{evidence}</p>}
-            <p>{remedy.text}:</p>
-            <Command line={remedy.command} />
-          </li>
-        ))}
-      </ol>
-    </Card>
+    <section class={`card why tone-${app.status.state === "degraded" ? "warning" : "bad"}`}>
+      <h2>
+        <Icon name="warning" />
+        <span>{cause?.summary ?? app.status.reason}</span>
+      </h2>
+      {cause?.evidence !== undefined && <p class="evidence">{cause.evidence}</p>}
+      {lines !== undefined && (
+        <>
+          <h3>{strings.app.lastLines}</h3>
+          {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it must be scrollable by keyboard */}
+          <pre class="last-lines" ref={box} tabIndex={0}>
+            {lines}
+          </pre>
+        </>
+      )}
+      {cause && <Remedy cause={cause} />}
+      {others.map((other) => (
+        <details key={`${other.id}${other.summary}`}>
+          <summary>{strings.app.also(other.summary)}</summary>
+          {other.evidence !== undefined && <p class="evidence">{other.evidence}</p>}
+          <Remedy cause={other} />
+        </details>
+      ))}
+      {(lines !== undefined || canRollBack) && (
+        <div class="buttons">
+          {lines !== undefined && (
+            <a class="button" href={tab("logs")}>
+              <Icon name="logs" />
+              {strings.app.allLogs}
+            </a>
+          )}
+          {canRollBack && (
+            <a class="button" href={tab("history")}>
+              <Icon name="history" />
+              {strings.app.compare}
+            </a>
+          )}
+        </div>
+      )}
+    </section>
+  );
+}
+
+function Remedy({ cause: { remedy } }: { readonly cause: Cause }) {
+  return (
+    <>
+      <p>{remedy.text}:</p>
+      <Command line={remedy.command} />
+    </>
   );
 }

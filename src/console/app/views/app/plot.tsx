@@ -1,6 +1,6 @@
 import { useEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
-import type { PlotMarker } from "../model/plot_markers.ts";
+import type { PlotMarker } from "../../model/plot_markers.ts";
 
 interface PlotProps {
   readonly name: string;
@@ -9,7 +9,7 @@ interface PlotProps {
   readonly values: readonly (number | null)[];
   readonly text: (value: number) => string;
   readonly marks: readonly PlotMarker[];
-  /** Of things that are counted: bars, and whole numbers on the axis. */
+  /** Draws bars instead of a line. */
   readonly isCount?: boolean;
 }
 
@@ -26,7 +26,7 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
   useEffect(() => {
     const parent = place.current;
     if (parent === null) return undefined;
-    // A canvas does not know light-dark(): an element is asked what it comes to.
+    // A canvas does not support light-dark(), so an element computes the colour.
     const colour = (of: string) => () => {
       parent.style.color = `var(${of})`;
       return getComputedStyle(parent).color;
@@ -55,6 +55,7 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
           {},
           {
             stroke: colour("--link"),
+            fill: colour("--info-tint"),
             width: 2,
             ...(bars && { paths: bars, width: 0, fill: colour("--link"), points: { show: false } }),
           },
@@ -93,7 +94,7 @@ export function Plot({ name, times, values, text, marks, isCount = false }: Plot
   );
 }
 
-/** A deploy is a dashed line, an event a wedge at the top: a colour is never the only sign. */
+/** A rollout is a dashed line and an event is a wedge, so that they differ in more than colour. */
 function drawMarks(
   plot: uPlot,
   marks: readonly PlotMarker[],
@@ -105,7 +106,7 @@ function drawMarks(
   ctx.lineWidth = devicePixelRatio * 1.5;
   ctx.setLineDash([unit, unit]);
   for (const { atMs, kind } of marks) {
-    // What happened since the last figures stands at their end.
+    // A marker that is newer than the last sample is drawn at the right edge.
     const x = Math.min(plot.valToPos(atMs / 1000, "x", true), bbox.left + bbox.width);
     if (!(x >= bbox.left)) continue;
     ctx.strokeStyle = ctx.fillStyle = colours[kind];

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { differenceOf } from "./revisions.ts";
+import { differenceOf } from "./difference.ts";
 
 const template = (image: string, more: object = {}) => ({
   spec: { containers: [{ name: "web", image, ports: [80] }], ...more },

@@ -1,46 +1,52 @@
 import { useMemo, useState } from "preact/hooks";
-import { ageOf } from "../../../lib/duration.ts";
-import { type ApiFailure, applyChange } from "../api.ts";
-import { Card, Command, Failure } from "../components.tsx";
-import { kubectl } from "../model/actions.ts";
-import { type App, shortImage } from "../model/apps.ts";
-import { pathOf } from "../model/paths.ts";
-import { differenceOf, type Revision } from "../model/revisions.ts";
-import { strings } from "../strings.ts";
+import { command } from "../../../../diagnosis/command_text.ts";
+import { ageOf } from "../../../../lib/duration.ts";
+import { applyChange } from "../../api.ts";
+import { Card, Command, Failure } from "../../components.tsx";
+import { type App, shortImage } from "../../model/apps.ts";
+import { differenceOf } from "../../model/difference.ts";
+import { pathOf } from "../../model/paths.ts";
+import type { Revision } from "../../model/revisions.ts";
+import { strings } from "../../strings.ts";
+import { confirmAction, Icon, Notice, useAction } from "../../ui/index.ts";
 
 interface RevisionsProps {
   readonly app: App;
-  /** Compares any two revisions of a workload, and rolls back to one. */
   readonly revisions: readonly Revision[];
   readonly nowMs: number;
 }
 
 const { revisions: texts } = strings;
 
-/** What a workload was before: any revision beside any other, and a way back. */
+/** Compares any two revisions of a workload, and rolls back to one. */
 export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
   const [chosen, choose] = useState<{ readonly from?: number; readonly to?: number }>({});
-  const [failure, setFailure] = useState<ApiFailure>();
+  const { run, isBusy, failure } = useAction();
+  const [restored, setRestored] = useState<number>();
   const [present, before] = revisions;
   const from = revisions.find(({ number }) => number === chosen.from) ?? before;
   const to = revisions.find(({ number }) => number === chosen.to) ?? present;
   const lines = useMemo(() => differenceOf(from?.template, to?.template), [from, to]);
   if (from === undefined || to === undefined) return null;
-  const goBack = () => {
-    if (!confirm(texts.confirm(from.number))) return;
-    applyChange({
-      method: "PATCH",
-      path: pathOf("apps/v1", `${app.word}s`, app.namespace, app.name),
-      contentType: "application/json-patch+json",
-      body: [{ op: "replace", path: "/spec/template", value: from.template }],
-    }).then(() => {
+  const rollBack = async () => {
+    const question = { title: texts.confirm(from.number), text: texts.consequences, verb: texts.verb };
+    if (!(await confirmAction({ ...question, button: "primary" }))) return;
+    setRestored(undefined);
+    await run(async () => {
+      await applyChange({
+        method: "PATCH",
+        path: pathOf("apps/v1", `${app.word}s`, app.namespace, app.name),
+        contentType: "application/json-patch+json",
+        body: [{ op: "replace", path: "/spec/template", value: from.template }],
+      });
       choose({});
-      setFailure(undefined);
-    }, setFailure);
+      setRestored(from.number);
+    });
   };
   const undo = ["rollout", "undo", `${app.word}/${app.name}`, `--to-revision=${from.number}`];
   return (
     <Card title={texts.title}>
+      {restored !== undefined && <Notice tone="good">{texts.done(restored)}</Notice>}
       <div class="bar">
         {(["from", "to"] as const).map((end) => (
           <select
@@ -68,10 +74,11 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
       </pre>
       {from !== present && (
         <div class="bar">
-          <button type="button" onClick={goBack}>
+          <button type="button" disabled={isBusy} onClick={rollBack}>
+            <Icon name="history" />
             {texts.back(from.number)}
           </button>
-          <Command line={kubectl(undo, app.namespace)} />
+          <Command line={command(undo, app.namespace)} />
         </div>
       )}
       <Failure failure={failure} />

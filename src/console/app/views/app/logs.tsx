@@ -1,34 +1,34 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { lastSeenMs } from "../../../diagnosis/pod_view.ts";
-import { lastLinesAnnotation } from "../../../kinds/core/event_history.ts";
-import type { Event } from "../../../kinds/core/event_versions.ts";
-import type { Observed } from "../../../kinds/kind.ts";
-import { Card, Command, Search } from "../components.tsx";
-import { LiveLogs, sourcesOf } from "../live_logs.ts";
-import { kubectl } from "../model/actions.ts";
-import type { App } from "../model/apps.ts";
-import { type LogLine, LogLines } from "../model/log_lines.ts";
-import { strings } from "../strings.ts";
+import { command } from "../../../../diagnosis/command_text.ts";
+import { lastSeenMs } from "../../../../diagnosis/pod_view.ts";
+import { lastLinesAnnotation } from "../../../../kinds/core/event_history.ts";
+import type { Event } from "../../../../kinds/core/event_versions.ts";
+import type { Observed } from "../../../../kinds/kind.ts";
+import { Card, Command, Search } from "../../components.tsx";
+import { LiveLogs, sourcesOf } from "../../live_logs.ts";
+import type { App } from "../../model/apps.ts";
+import { type LogLine, LogLines } from "../../model/log_lines.ts";
+import { strings } from "../../strings.ts";
 
 const [kept, shown] = [20_000, 200];
 /** Each followed log is a stream on the one connection, which watches also use. */
 const mostFollowed = 50;
-/** Nobody reads faster. */
+/** Limits the work for a container that logs quickly. */
 const drawEveryMs = 200;
 
 interface LogsProps {
   readonly app: App;
-  /** The app's, with the last lines of containers that crashed. */
+  /** The app's events, which include the last lines of crashed containers. */
   readonly events: readonly Observed<Event>[];
 }
 
-/** The logs of an app's containers as one: of those that run, of those that ended, and the last lines of pods that are gone. */
+/** Merges the logs of an app's running and terminated containers with the last lines of its deleted pods. */
 export function Logs({ app, events }: LogsProps) {
   const [only, setOnly] = useState("");
   const pod = app.pods.find(({ metadata }) => metadata.name === only);
   const pods = pod === undefined ? app.pods : [pod];
   const what = pod !== undefined ? [only] : [`${app.word}/${app.name}`, ...(app.word === "pod" ? [] : ["--all-pods"])];
-  // kubectl finds no pods of a CronJob.
+  // The logs command does not accept a CronJob.
   const named = app.word === "cronjob" && pod === undefined ? [app.pods.at(-1)?.metadata.name ?? app.name] : what;
   const choice = useMemo(
     () => (
@@ -44,7 +44,7 @@ export function Logs({ app, events }: LogsProps) {
   return (
     <Card title={strings.app.logs}>
       <Lines key={pod?.metadata.uid} pods={pods} events={pod === undefined ? events : []} choice={choice} />
-      <Command line={kubectl(["logs", "-f", ...named, "--all-containers", "--prefix"], app.namespace)} />
+      <Command line={command(["logs", "-f", ...named, "--all-containers", "--prefix"], app.namespace)} />
     </Card>
   );
 }
@@ -58,7 +58,7 @@ function Lines({ pods, events, choice }: LinesProps) {
   const [isFollowing, setFollowing] = useState(true);
   const [added, setAdded] = useState(0);
   const box = useRef<HTMLDivElement>(null);
-  const { lines, add, live, told } = useMemo(() => {
+  const { lines, add, live, seenPods } = useMemo(() => {
     const all = new LogLines(kept);
     let isDue = false;
     const take = (label: string, text: string, atMs: number) => {
@@ -70,22 +70,22 @@ function Lines({ pods, events, choice }: LinesProps) {
         setAdded((count) => count + 1);
       }, drawEveryMs);
     };
-    return { lines: all, add: take, live: new LiveLogs(take), told: new Set<string>() };
+    return { lines: all, add: take, live: new LiveLogs(take), seenPods: new Set<string>() };
   }, []);
   const sources = useMemo(() => sourcesOf(pods), [pods]);
   useEffect(() => live.follow(sources.slice(0, mostFollowed)), [sources]);
   useEffect(() => () => live.follow([]), []);
   useEffect(() => {
-    for (const { metadata } of pods) told.add(metadata.name);
-    const gone = events.filter(({ involvedObject }) => !told.has(involvedObject.name ?? ""));
+    for (const { metadata } of pods) seenPods.add(metadata.name);
+    const gone = events.filter(({ involvedObject }) => !seenPods.has(involvedObject.name ?? ""));
     for (const event of gone) {
       const [name = "", last] = [event.involvedObject.name, event.metadata.annotations?.[lastLinesAnnotation]];
       if (last === undefined) continue;
-      told.add(name);
+      seenPods.add(name);
       for (const text of last.split("\n")) add(strings.logs.gone(name), text, lastSeenMs(event));
     }
   }, [events, pods]);
-  // Who does not follow reads: the lines stand still.
+  // If following is off, the lines do not move.
   const version = isFollowing ? added : -1;
   const rows = useMemo(() => lines.newest(shown, search).map(rowOf), [version, search]);
   useLayoutEffect(() => {
@@ -102,12 +102,12 @@ function Lines({ pods, events, choice }: LinesProps) {
             type="checkbox"
             checked={isFollowing}
             onChange={({ currentTarget }) => setFollowing(currentTarget.checked)}
-          />
+          />{" "}
           {strings.logs.follow}
         </label>
       </div>
       {sources.length > mostFollowed && <p class="quiet">{strings.logs.some(mostFollowed, sources.length)}</p>}
-      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, by keyboard too */}
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it must be scrollable by keyboard */}
       <div class="logs" ref={box} tabIndex={0} role="log" aria-label={strings.app.logs} aria-live="off">
         <div>
           {rows.length === shown && <p class="quiet">{strings.logs.dropped}</p>}
@@ -122,7 +122,7 @@ function Lines({ pods, events, choice }: LinesProps) {
 const clock = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const calendar = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
 const timeOf = (atMs: number) => (Date.now() - atMs < 12 * 3_600_000 ? clock : calendar).format(atMs);
-/** What is drawn already is not looked at again. */
+/** Reusing a line's vnode lets Preact skip it. */
 const drawn = new WeakMap<LogLine, preact.VNode>();
 
 function rowOf(line: LogLine): preact.VNode {
@@ -136,7 +136,7 @@ function rowOf(line: LogLine): preact.VNode {
   return row;
 }
 
-/** The same for the same pod, on every page. */
+/** A pod has the same colour on every page. */
 function colourOf(pod: string): number {
   let sum = 0;
   for (const character of pod) sum = (sum * 31 + character.charCodeAt(0)) % 997;

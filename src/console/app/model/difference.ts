@@ -1,0 +1,46 @@
+/** A line-based diff of two values as YAML. Pure. */
+import { yamlOf } from "./manifest.ts";
+
+export interface DiffLine {
+  readonly sign: "+" | "-" | " ";
+  readonly text: string;
+}
+
+/** Includes `around` unchanged lines before and after each change. */
+export function differenceOf(from: unknown, to: unknown, around = 2): DiffLine[] {
+  const lines = diff(textOf(from), textOf(to));
+  const isNear = (at: number) =>
+    lines.slice(Math.max(0, at - around), at + around + 1).some(({ sign }) => sign !== " ");
+  return lines.filter((_, at) => isNear(at));
+}
+
+const textOf = (value: unknown) =>
+  yamlOf(value ?? null)
+    .trimEnd()
+    .split("\n");
+
+/** Longest common subsequence. Quadratic time is acceptable, because a template has a few hundred lines. */
+function diff(from: readonly string[], to: readonly string[]): DiffLine[] {
+  const common = Array.from({ length: from.length + 1 }, () => new Uint32Array(to.length + 1));
+  const at = (row: number, column: number) => common[row]?.[column] ?? 0;
+  for (let row = from.length - 1; row >= 0; row--)
+    for (let column = to.length - 1; column >= 0; column--) {
+      const here = common[row];
+      if (here === undefined) continue;
+      here[column] =
+        from[row] === to[column] ? at(row + 1, column + 1) + 1 : Math.max(at(row + 1, column), at(row, column + 1));
+    }
+  const lines: DiffLine[] = [];
+  let row = 0;
+  let column = 0;
+  while (row < from.length || column < to.length) {
+    if (row < from.length && from[row] === to[column]) {
+      lines.push({ sign: " ", text: from[row] ?? "" });
+      row++;
+      column++;
+    } else if (row < from.length && (column === to.length || at(row + 1, column) >= at(row, column + 1)))
+      lines.push({ sign: "-", text: from[row++] ?? "" });
+    else lines.push({ sign: "+", text: to[column++] ?? "" });
+  }
+  return lines;
+}

@@ -1,0 +1,25 @@
+/** The reads that the overview needs. The HTML page starts them while the scripts are still downloading. */
+import { mountFailureSelector } from "../../../diagnosis/cluster_findings.ts";
+import { legacyForecastPath } from "../../../kinds/metrics/forecast.ts";
+import { closedRoutesPath } from "../../../kinds/networking/closed_route.ts";
+import { anyState, pathOf } from "./paths.ts";
+
+export const membersPath = "/wherry/v1/members";
+export const backupStatePath = anyState(pathOf("v1", "configmaps", "kube-system", "wherry-backup"));
+export const mountFailuresPath = `/api/v1/events?fieldSelector=${encodeURIComponent(mountFailureSelector)}`;
+
+const lists = {
+  v1: ["pods", "nodes", "services", "persistentvolumeclaims", "persistentvolumes"],
+  "apps/v1": ["deployments", "statefulsets", "daemonsets", "replicasets"],
+  "batch/v1": ["jobs", "cronjobs"],
+  "networking.k8s.io/v1": ["ingresses"],
+};
+
+export const firstRequests = (): string[] => [
+  membersPath,
+  ...Object.entries(lists).flatMap(([group, all]) => all.map((plural) => anyState(pathOf(group, plural, undefined)))),
+  backupStatePath,
+  mountFailuresPath,
+  legacyForecastPath,
+  closedRoutesPath,
+];

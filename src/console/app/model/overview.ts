@@ -1,0 +1,47 @@
+/** The overview's findings. They are those of `wherry doctor`, except for its checks of the local host. Pure. */
+import type { ClusterApp, ClusterObjects } from "../../../diagnosis/apps.ts";
+import { closedRouteFindings } from "../../../diagnosis/closed_routes.ts";
+import { type ClusterSnapshot, clusterFindings } from "../../../diagnosis/cluster_findings.ts";
+import { type Finding, severities } from "../../../diagnosis/finding.ts";
+import { healthFindings, isPodFinding } from "../../../diagnosis/health_findings.ts";
+import type { ClosedRoute } from "../../../diagnosis/observation.ts";
+import type { Forecast } from "../../../kinds/metrics/forecast.ts";
+import { forecastFindings } from "./forecast.ts";
+
+export interface OverviewInput {
+  readonly snapshot: ClusterSnapshot;
+  /** Undefined if a list of workloads could not be read, because apps would then seem to have no pods. */
+  readonly apps: readonly ClusterApp[] | undefined;
+  readonly objects: Pick<ClusterObjects, "services" | "ingresses">;
+  readonly closedRoutes: readonly ClosedRoute[];
+  readonly forecast: Pick<Forecast, "nodes"> | undefined;
+}
+
+/** The most severe first. The first finding's severity is the cluster's overall health. */
+export function overviewFindings({ snapshot, apps, objects, closedRoutes, forecast }: OverviewInput): Finding[] {
+  return [
+    ...(apps ? healthFindings(apps, objects, snapshot.nowMs) : []),
+    ...closedRouteFindings(closedRoutes),
+    ...(forecast ? forecastFindings(forecast) : []),
+    ...clusterFindings(snapshot).filter((finding) => apps === undefined || !isPodFinding(finding)),
+  ].sort((a, b) => severities.indexOf(a.severity) - severities.indexOf(b.severity));
+}
+
+export interface NextStep {
+  readonly page: "app" | "ingress" | "backups" | "volumes" | "servers";
+  /** The parts of the page's URL. */
+  readonly route: readonly string[];
+}
+
+/** The console's page for acting on a finding, if there is one. */
+export function nextStepOf({ id, about = "", command }: Finding): NextStep | undefined {
+  const [namespace = "", name = ""] = about.split("/");
+  const word = /^wherry why (\w+)\//.exec(command)?.[1];
+  if (/^(App(Down|Degraded)|JobFailed)$/.test(id) && word)
+    return { page: "app", route: ["app", namespace, word, name] };
+  if (id === "RouteClosed")
+    return { page: "ingress", route: ["object", "networking.k8s.io/v1", "ingresses", namespace, name] };
+  if (/Backup|BackedUp/.test(id)) return { page: "backups", route: ["data", "backups"] };
+  if (/^(Volume|Replica|Claim)/.test(id)) return { page: "volumes", route: ["data", "volumes"] };
+  return /^(Node|Member|EvenMembers)|Pressure$/.test(id) ? { page: "servers", route: ["servers"] } : undefined;
+}

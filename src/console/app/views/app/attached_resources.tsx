@@ -1,0 +1,44 @@
+import { Card, TableHead, useFirst } from "../../components.tsx";
+import { linkTo } from "../../hooks.ts";
+import { strings } from "../../strings.ts";
+import { Badge } from "../../ui/index.ts";
+import { type Attached, useAttached } from "./attached_metadata.ts";
+import type { AppTabProps } from "./tab_props.ts";
+
+const { belongings: texts } = strings;
+
+export function AttachedResources({ app, claims }: Pick<AppTabProps, "app" | "claims">) {
+  const [first, more] = useFirst(useAttached(app), 20);
+  const stateOf = ({ isMissing, plural, name }: Attached) => {
+    if (isMissing) return <Badge tone="bad">{texts.missing}</Badge>;
+    const claim = claims.find(({ metadata }) => plural === "persistentvolumeclaims" && metadata.name === name);
+    return [claim?.status.phase, claim?.status.capacity?.storage, claim?.spec.storageClassName]
+      .filter(Boolean)
+      .join(", ");
+  };
+  if (first.length === 0) return null;
+  return (
+    <Card title={texts.title}>
+      <table>
+        <TableHead names={[texts.name, texts.uses, strings.app.status]} />
+        <tbody>
+          {first.map((one) => (
+            <tr key={`${one.kind}/${one.name}`}>
+              <td>
+                {one.plural ? (
+                  <a href={linkTo("object", "v1", one.plural, app.namespace, one.name)}>{one.name}</a>
+                ) : (
+                  one.name
+                )}{" "}
+                <span class="quiet">{one.kind}</span>
+              </td>
+              <td data-name={texts.uses}>{one.uses.map(texts.use).join(", ")}</td>
+              <td data-name={strings.app.status}>{stateOf(one) || null}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {more}
+    </Card>
+  );
+}

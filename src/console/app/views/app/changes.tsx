@@ -1,0 +1,46 @@
+import { Age, Card, TableHead, useFirst } from "../../components.tsx";
+import { appChanges } from "../../model/changes.ts";
+import { strings } from "../../strings.ts";
+import { Icon } from "../../ui/index.ts";
+import { useAttached } from "./attached_metadata.ts";
+import type { AppTabProps } from "./tab_props.ts";
+
+const { belongings: texts } = strings;
+const mostFields = 6;
+
+export function Changes({ app, events, nowMs }: Pick<AppTabProps, "app" | "events" | "nowMs">) {
+  const related = [
+    ...app.services.map(({ metadata }) => ({ kind: "Service", metadata })),
+    ...app.ingresses.map(({ metadata }) => ({ kind: "Ingress", metadata })),
+    ...useAttached(app).flatMap(({ kind, metadata }) => (metadata ? [{ kind, metadata }] : [])),
+  ];
+  const [changes, more] = useFirst(appChanges(app, events, related), 10);
+  if (changes.length === 0) return null;
+  return (
+    <Card title={texts.changes}>
+      <table class="changes">
+        <TableHead names={[texts.object, texts.by, texts.fields, strings.apps.age]} />
+        <tbody>
+          {changes.map(({ object, by, isUser, at, fields }) => (
+            <tr key={`${object}${by}${at}${fields[0]}`}>
+              <td>{object}</td>
+              <td data-name={texts.by}>
+                <span class={isUser ? undefined : "quiet"}>
+                  <Icon name={isUser ? "user" : "terminal"} /> {by}
+                </span>
+              </td>
+              <td data-name={texts.fields}>
+                {fields.slice(0, mostFields).join(", ") || texts.created}
+                {fields.length > mostFields && texts.andMore(fields.length - mostFields)}
+              </td>
+              <td class="number" data-name={strings.apps.age}>
+                {at && <Age since={at} nowMs={nowMs} />}
+              </td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {more}
+    </Card>
+  );
+}

@@ -1,0 +1,51 @@
+import { useEffect, useState } from "preact/hooks";
+import type { LastLogLines } from "../../../../diagnosis/observation.ts";
+import { isContainerFailing, lastTermination, statusesOf } from "../../../../diagnosis/pod_view.ts";
+import { call } from "../../api.ts";
+import type { App } from "../../model/apps.ts";
+import { anyState, pathOf } from "../../model/paths.ts";
+
+export interface LogTail extends LastLogLines {
+  /** True for the log of a terminated container, and false for that of a running one. */
+  readonly hasExited: boolean;
+}
+
+const tailLines = 10;
+const timeoutMs = 15_000;
+
+/** The end of the log of the app's failing container. Undefined if there is none, or if the user may not read it. */
+export function useLogTail({ namespace, status }: App, nowMs: number): LogTail | undefined {
+  const [tail, setTail] = useState<LogTail>();
+  // If the pods are healthy but unreachable, the log often shows on which port they listen.
+  const pod = status.failingPods[0] ?? status.pods.at(-1);
+  const started = (pod ? statusesOf(pod) : []).filter((one) => one.state?.running ?? lastTermination(one));
+  const container =
+    started.find((one) => lastTermination(one)?.exitCode && isContainerFailing(one, nowMs)) ??
+    started.find((one) => isContainerFailing(one, nowMs)) ??
+    started.at(-1);
+  const hasExited = container !== undefined && isContainerFailing(container, nowMs) && !!lastTermination(container);
+  const previous = hasExited && container.state?.terminated === undefined;
+  const name = pod?.metadata.name;
+  useEffect(() => {
+    if (name === undefined || container === undefined) return undefined;
+    let isCurrent = true;
+    const query = new URLSearchParams({
+      container: container.name,
+      previous: `${previous}`,
+      tailLines: `${tailLines}`,
+    });
+    const path = anyState(`${pathOf("v1", "pods", namespace, name)}/log?${query}`);
+    call(path, { accept: "*/*", signal: AbortSignal.timeout(timeoutMs) })
+      .then((response) => response.text())
+      .then((text) => {
+        const lines = text.trim() === "" ? [] : text.trimEnd().split("\n");
+        if (isCurrent) setTail({ pod: name, container: container.name, lines, hasExited });
+      })
+      // The cause is displayed without the log, and the next round tries again.
+      .catch(() => undefined);
+    return () => {
+      isCurrent = false;
+    };
+  }, [name, container?.name, container?.restartCount, previous, nowMs]);
+  return tail !== undefined && tail.pod === name && tail.lines.length > 0 ? tail : undefined;
+}

@@ -1,0 +1,80 @@
+import type { Finding } from "../../../diagnosis/finding.ts";
+import { Command, useFirst } from "../components.tsx";
+import { linkTo } from "../hooks.ts";
+import { nextStepOf } from "../model/overview.ts";
+import { strings } from "../strings.ts";
+import { Icon } from "../ui/index.ts";
+
+const { home: texts } = strings;
+const tones = { high: "bad", medium: "warning", low: "info" } as const;
+
+interface VerdictProps {
+  /** The most severe first. */
+  readonly findings: readonly Finding[];
+  /** Whether every check has finished. Only bad news is displayed before that. */
+  readonly isComplete: boolean;
+}
+
+export function Verdict({ findings, isComplete }: VerdictProps) {
+  const count = (wanted: Finding["severity"]) => findings.filter(({ severity }) => severity === wanted).length;
+  const down = findings.filter(({ id }) => id === "AppDown").length;
+  const [tone, title] =
+    count("high") > 0
+      ? (["bad", texts.no] as const)
+      : !isComplete
+        ? (["neutral", texts.wait] as const)
+        : count("medium") > 0
+          ? (["warning", texts.mostly] as const)
+          : (["good", texts.yes] as const);
+  const counts = { down, problems: count("high") - down, warnings: count("medium"), notes: count("low") };
+  return (
+    <div class={`verdict tone-${tone}`}>
+      <Icon name={tone === "neutral" ? "clock" : tone} />
+      <div>
+        <h1>{title}</h1>
+        <p>{texts.counts(counts) || (isComplete ? texts.checked : texts.checking)}</p>
+      </div>
+    </div>
+  );
+}
+
+export function Findings({ findings }: Pick<VerdictProps, "findings">) {
+  const [first, more] = useFirst(findings, 8);
+  if (findings.length === 0) return null;
+  return (
+    <section class="card findings">
+      <ul>
+        {first.map((finding) => (
+          <FindingItem key={`${finding.id}${finding.about ?? finding.finding}`} finding={finding} />
+        ))}
+      </ul>
+      {more}
+    </section>
+  );
+}
+
+function FindingItem({ finding }: { readonly finding: Finding }) {
+  const tone = tones[finding.severity];
+  const step = nextStepOf(finding);
+  return (
+    <li class={`finding tone-${tone}`}>
+      <Icon name={tone} />
+      <div>
+        <strong>{finding.finding}</strong>
+        {/* Without a page for the next step, the command is the next step. */}
+        <details open={step === undefined}>
+          <summary>
+            {texts.risk}
+            {finding.risk}
+          </summary>
+          <Command line={finding.command} />
+        </details>
+      </div>
+      {step && (
+        <a class="button" href={linkTo(...step.route)}>
+          {texts.steps[step.page]}
+        </a>
+      )}
+    </li>
+  );
+}

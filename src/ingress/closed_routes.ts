@@ -1,0 +1,103 @@
+/** Finds the Ingresses that return 503 because their access control cannot be enforced. */
+import { configMapKind } from "../kinds/core/config_map.ts";
+import { nodeKind } from "../kinds/core/node.ts";
+import { secretKind } from "../kinds/core/secret.ts";
+import { serviceKind } from "../kinds/core/service.ts";
+import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
+import { isNotFound } from "../kinds/meta/status_error.ts";
+import type { ClosedRoute } from "../kinds/networking/closed_route.ts";
+import { type Ingress, ingressKind } from "../kinds/networking/ingress.ts";
+import { ingressClassKind } from "../kinds/networking/ingress_class.ts";
+import { closedReason } from "./annotations/closing.ts";
+import { type IngressObjects, ingressRoutes } from "./ingress_routes.ts";
+import { ingressReady } from "./node_condition.ts";
+
+/** Both methods reject with StatusError, for example if the user lacks the permission. */
+export interface ObjectReader {
+  /** An undefined namespace means all namespaces. */
+  list<T extends KubeObject>(kind: Kind<T>, namespace: string | undefined): Promise<readonly Observed<T>[]>;
+  get<T extends KubeObject>(kind: Kind<T>, namespace: string, name: string): Promise<Observed<T>>;
+}
+
+/** Computes the routes as the nodes do, because the events about closed routes expire. */
+export async function findClosedRoutes(
+  reader: ObjectReader,
+  only: string | undefined,
+  nowMs: number,
+): Promise<ClosedRoute[]> {
+  const ingresses = await reader.list(ingressKind, only);
+  if (ingresses.length === 0) return [];
+  const [classes, nodes, services] = await Promise.all([
+    reader.list(ingressClassKind, undefined),
+    reader.list(nodeKind, undefined),
+    reader.list(serviceKind, undefined),
+  ]);
+  const isProxyEnabled = nodes.some(({ status }) => status.conditions?.some(({ type }) => type === ingressReady));
+  if (!isProxyEnabled) return [];
+  const secrets = new NamedObjects(reader, secretKind);
+  const configMaps = new NamedObjects(reader, configMapKind);
+  const objects = {
+    ingresses,
+    classes,
+    service: (namespace, name) =>
+      services.find(({ metadata }) => metadata.namespace === namespace && metadata.name === name),
+    slices: () => [],
+    secret: (namespace, name) => secrets.get(namespace, name),
+    configMap: (namespace: string, name: string) => configMaps.get(namespace, name),
+  } satisfies IngressObjects & { configMap: unknown };
+  for (;;) {
+    const { findings } = ingressRoutes(objects, nowMs);
+    const loaded = await Promise.all([secrets.load(), configMaps.load()]);
+    if (loaded.includes(true)) continue;
+    const found = findings
+      .filter(({ reason }) => reason === closedReason)
+      .map(({ ingress, message }) => {
+        const { namespace = "", name } = ingress.metadata;
+        return { namespace, name, services: servicesOf(ingress), message };
+      });
+    return [...new Map(found.map((route) => [JSON.stringify(route), route])).values()];
+  }
+}
+
+function servicesOf({ spec: { rules = [], defaultBackend } }: Observed<Ingress>): string[] {
+  const backends = [defaultBackend, ...rules.flatMap(({ http }) => http?.paths.map(({ backend }) => backend) ?? [])];
+  return backends.flatMap((backend) => backend?.service?.name ?? []);
+}
+
+/** Reads only the objects that `get` was asked for. */
+class NamedObjects<T extends KubeObject> {
+  readonly #reader: ObjectReader;
+  readonly #kind: Kind<T>;
+  readonly #known = new Map<string, Observed<T> | undefined>();
+  #pending: { readonly namespace: string; readonly name: string }[] = [];
+
+  constructor(reader: ObjectReader, kind: Kind<T>) {
+    this.#reader = reader;
+    this.#kind = kind;
+  }
+
+  get(namespace: string, name: string): Observed<T> | undefined {
+    const key = `${namespace}/${name}`;
+    if (!this.#known.has(key) && namespace !== "" && name !== "") {
+      this.#known.set(key, undefined);
+      this.#pending.push({ namespace, name });
+    }
+    return this.#known.get(key);
+  }
+
+  /** Resolves to whether there was anything to read. */
+  async load(): Promise<boolean> {
+    const pending = this.#pending;
+    this.#pending = [];
+    await Promise.all(
+      pending.map(async ({ namespace, name }) => {
+        try {
+          this.#known.set(`${namespace}/${name}`, await this.#reader.get(this.#kind, namespace, name));
+        } catch (error) {
+          if (!isNotFound(error)) throw error;
+        }
+      }),
+    );
+    return pending.length > 0;
+  }
+}

@@ -1,0 +1,19 @@
+import { expect, test } from "bun:test";
+import type { ReadCheck } from "../../api/stats_service.ts";
+import type { Client } from "../../client/client.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { ingressKind } from "../../kinds/networking/ingress.ts";
+import { checkedReader } from "./checked_reader.ts";
+
+test("an object is read only after its permission has been checked", async () => {
+  const reads: string[] = [];
+  const read = async ({ plural }: { readonly plural: string }) => ({ items: [reads.push(plural)] });
+  const check: ReadCheck = (request) => {
+    if (request.resource === "secrets") throw new Error(Object.values(request).join());
+  };
+  const reader = checkedReader({ list: read, get: read } as unknown as Client, check);
+  expect(await reader.list(ingressKind, undefined)).toHaveLength(1);
+  await expect(reader.get(secretKind, "shop", "users")).rejects.toThrow("get,,secrets,shop,users");
+  await expect(reader.list(secretKind, "shop")).rejects.toThrow("list,,secrets,shop");
+  expect(reads).toEqual(["ingresses"]);
+});
