@@ -1,7 +1,7 @@
 /**
- * The console benchmark: `bun bench/console.ts [--minutes 60] [--no-phone]`, as root, after ./scripts/build.sh.
- * Measures the download size, the load time on a throttled phone, and the frame rate and heap with 500 changing pods
- * and streaming logs. Runs in separate network namespaces.
+ * The console benchmark: `bun bench/console.ts [--minutes 60] [--runs 5] [--no-phone]`, as root, after
+ * ./scripts/build.sh. Measures the download size, the load time on a throttled phone with no apps and with ten, and the
+ * frame rate and heap with 500 changing pods and streaming logs. Runs in separate network namespaces.
  */
 import { existsSync } from "node:fs";
 import { loadavg } from "node:os";
@@ -16,14 +16,20 @@ import { eventually } from "../test/e2e/support/command.ts";
 import { DockerInNamespace, TestNetwork } from "../test/e2e/support/docker_in_namespace.ts";
 
 const { values } = parseArgs({
-  options: { minutes: { type: "string", default: "60" }, "no-phone": { type: "boolean" } },
+  options: {
+    minutes: { type: "string", default: "60" },
+    runs: { type: "string", default: "5" },
+    "no-phone": { type: "boolean" },
+  },
 });
 const minutes = Number(values.minutes);
 if (!Number.isInteger(minutes) || minutes < 0) throw new Error(`--minutes ${values.minutes} must be a whole number`);
+const runCount = Number(values.runs);
+if (!Number.isInteger(runCount) || runCount < 1) throw new Error(`--runs ${values.runs} must be a positive integer`);
 
 const home = "https://192.0.2.11:6443/console/";
 const pods = "/api/v1/namespaces/default/pods";
-/** The others are objects alone, which this script changes. */
+/** Only a few pods run. The others exist only as objects, whose status this script changes. */
 const [allPods, realPods, changesASecond] = [500, 5, 5];
 const median = (all: readonly number[]) => all.toSorted((a, b) => a - b)[Math.floor(all.length / 2)] ?? Number.NaN;
 const load = () => `load ${loadavg()[0]?.toFixed(1)}`;
@@ -38,12 +44,12 @@ async function sizes(): Promise<void> {
   );
 }
 
-/** A processor four times slower, nothing cached, signed in before. The second network is Lighthouse's for phones. */
-async function firstContent(browser: Browser, signedIn: BrowserContext): Promise<void> {
+/** With a four times slower CPU, an empty cache and an existing session. The second network is Lighthouse's default. */
+async function firstContent(browser: Browser, signedIn: BrowserContext, cluster: string): Promise<void> {
   const networks = { "4G (9 Mbit/s, 60 ms)": [9e6, 60], "slow 4G (1.6 Mbit/s, 150 ms)": [1.6e6, 150] } as const;
   for (const [name, [bits, latency]] of Object.entries(networks)) {
-    const runs: { paint: number; facts: number; bytes: number }[] = [];
-    for (let run = 0; run < 5; run++) {
+    const runs: { paint: number; facts: number; bytes: number; roundTrips: number }[] = [];
+    for (let run = 0; run < runCount; run++) {
       const phone = { viewport: { width: 390, height: 800 }, isMobile: true, ignoreHTTPSErrors: true };
       const context = await browser.newContext({ ...phone, storageState: await signedIn.storageState() });
       const page = await context.newPage();
@@ -61,9 +67,19 @@ async function firstContent(browser: Browser, signedIn: BrowserContext): Promise
         const [paint, facts] = ["first-contentful-paint", "facts"].map(
           (mark) => performance.getEntriesByName(mark)[0]?.startTime,
         );
-        const loaded = performance.getEntriesByType("resource") as PerformanceResourceTiming[];
-        const bytes = loaded.reduce((sum, one) => sum + (one.name.includes("/console/") ? one.encodedBodySize : 0), 0);
-        return paint !== undefined && facts !== undefined && { paint, facts, bytes };
+        if (paint === undefined || facts === undefined) return false;
+        const loaded = (["navigation", "resource"] as const)
+          .flatMap((type) => performance.getEntriesByType(type) as PerformanceResourceTiming[])
+          .filter(({ responseEnd }) => responseEnd <= facts)
+          .sort((a, b) => a.responseEnd - b.responseEnd);
+        const bytes = loaded.reduce((sum, one) => sum + one.encodedBodySize, 0);
+        // The longest chain of requests in which each started after the previous one had finished. The overview does
+        // not wait for the user's name, the namespaces or the nodes' storage reports.
+        let [roundTrips, endMs] = [0, -1];
+        for (const { name, startTime, responseEnd } of loaded)
+          if (startTime >= endMs && !/selfsubjectreviews|namespaces\?|\/health$/.test(name))
+            [roundTrips, endMs] = [roundTrips + 1, responseEnd];
+        return { paint, facts, bytes, roundTrips };
       };
       const found = await (await page.waitForFunction(read, undefined, { polling: 500, timeout: 120_000 })).jsonValue();
       if (found) runs.push(found);
@@ -71,14 +87,14 @@ async function firstContent(browser: Browser, signedIn: BrowserContext): Promise
     }
     const of = (key: keyof (typeof runs)[number]) => Math.round(median(runs.map((one) => one[key])));
     console.log(
-      `${name}: first paint ${of("paint")} ms, cluster data ${of("facts")} ms, ${of("bytes")} bytes; ${load()}`,
+      `${cluster}, ${name}: first paint ${of("paint")} ms, cluster data ${of("facts")} ms after ${of("roundTrips")} round trips and ${of("bytes")} bytes; ${load()}`,
     );
   }
 }
 
 type Api = (method: string, path: string, body?: object) => Promise<Response>;
 
-/** Returns the names of the pods that are objects alone. */
+/** Returns the names of the pods that do not run. */
 async function makeCrowd(api: Api, node: string): Promise<string[]> {
   const talk =
     'while :; do for n in 1 2 3 4 5 6 7 8 9 10; do echo "GET /basket/$RANDOM 200 in $n ms"; done; sleep 0.5; done';
@@ -137,9 +153,9 @@ async function watchCrowd(context: BrowserContext): Promise<void> {
   };
   await sample("an empty page", 0);
   await page.goto(`${home}#/browse/v1/pods`);
-  await page.getByRole("button", { name: /of 500 are shown/ }).waitFor();
+  await page.getByRole("button", { name: /of 500\. Show more/ }).waitFor();
   await sample("the table of pods", 15_000);
-  await page.goto(`${home}#/app/default/deployment/crowd`);
+  await page.goto(`${home}#/app/default/deployment/crowd/logs`);
   await page.locator(".logs .line").first().waitFor();
   await page.locator(".logs").scrollIntoViewIfNeeded();
   for (let minute = 1; minute <= minutes; minute++) {
@@ -154,7 +170,7 @@ installMissing({ chromium: "chromium" }, console.log);
 await sizes();
 const cleanup = new AsyncDisposableStack();
 let ending: Promise<void> | undefined;
-/** After a signal the measuring fails too: both wait for the same end. */
+/** A signal also makes the measurement fail, and both paths wait for the same cleanup. */
 const end = () => (ending ??= cleanup.disposeAsync());
 await using _ = { [Symbol.asyncDispose]: end };
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => void end().finally(() => process.exit(130)));
@@ -172,7 +188,24 @@ const entrance = await context.newPage();
 await entrance.goto((await server.wherry("console")).stdout.trim(), { timeout: 120_000 });
 await entrance.waitForSelector(".facts", { timeout: 120_000 });
 await entrance.close();
-if (!values["no-phone"]) await firstContent(browser, context);
+if (!values["no-phone"]) {
+  await firstContent(browser, context, "no apps");
+  await server.wherry("create", "namespace", "shop");
+  const app = ["--image=busybox:1.36", "-n", "shop", "--", "sleep", "100000"];
+  for (let number = 0; number < 10; number++) await server.wherry("create", "deployment", `app${number}`, ...app);
+  const waited = await server.kubectl([
+    "wait",
+    "deploy",
+    "--all",
+    "-n",
+    "shop",
+    "--for=condition=Available",
+    "--timeout=100s",
+  ]);
+  if (waited.code !== 0) throw new Error(`the ten apps did not start: ${waited.stderr}`);
+  await firstContent(browser, context, "ten apps");
+  await server.wherry("delete", "namespace", "shop", "--wait=false");
+}
 
 if (minutes > 0) {
   const unix = join(server.directory, "api.sock");

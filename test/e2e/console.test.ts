@@ -2,176 +2,75 @@
  * Tests the console in a real browser against three servers: on a desktop, on a phone, by keyboard, without
  * permissions, and while servers fail. With CONSOLE_PICTURES=DIR it saves a screenshot of every view there.
  */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test as testWith } from "bun:test";
+import { afterAll, expect } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import type { Browser, Locator, Page } from "playwright-core";
+import type { Locator, Page } from "playwright-core";
 import { realClock } from "../../src/env/real/clock.ts";
 import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import type { TimeSeries } from "../../src/kinds/metrics/forecast.ts";
-import { type BrowserHost, browserHost, browserOn } from "./support/browser_host.ts";
-import { eventually } from "./support/command.ts";
+import { browserOn } from "./support/browser_host.ts";
+import { consoleUnderTest, consoleUrl as home, screens, shows, until } from "./support/console_browser.ts";
 import { boat, consoleObjects, markup, markupName } from "./support/console_objects.ts";
-import { DockerInNamespace, TestNetwork } from "./support/docker_in_namespace.ts";
-import { stockKubectl } from "./support/node_under_test.ts";
+import type { DockerInNamespace } from "./support/docker_in_namespace.ts";
 
-setDefaultTimeout(600_000);
-const timeoutMs = 150_000;
-
-const installed = Bun.which("chromium");
-if (installed === null) console.warn("skipped: the console in a browser (apt-get install chromium)");
-
-/** What the browser met, for whoever has to find out why a test failed. */
-const met: string[] = [];
-const note = (line: string) => met.push(`${(performance.now() / 1000).toFixed(3)} ${line}`);
-/** Exceptions, what the content-security policy refused, and requests to others than the servers. */
-const faults: string[] = [];
-let latest: Page | undefined;
-
-async function newPage(of = browser): Promise<Page> {
-  const made = await (await of.newContext({ ignoreHTTPSErrors: true })).newPage();
-  made.setDefaultTimeout(timeoutMs);
-  made.on("console", (message) => {
-    note(`console: ${message.text()}`);
-    if (/Content.Security.Policy/i.test(message.text())) faults.push(message.text());
-  });
-  made.on("pageerror", (error) => faults.push(error.stack ?? error.message));
-  made.on("dialog", (dialog) => void dialog.accept());
-  made.on("request", (request) => {
-    if (!/^(https:\/\/(192\.0\.2\.1[123]:6443|127\.0\.0\.1:9443)\/|data:)/.test(request.url()))
-      faults.push(request.url());
-  });
-  made.on("requestfailed", (request) =>
-    note(`${request.method()} ${request.url()} failed: ${request.failure()?.errorText}`),
-  );
-  made.on("response", (response) => {
-    if (response.status() >= 400) note(`${response.request().method()} ${response.url()}: ${response.status()}`);
-  });
-  latest = made;
-  return made;
-}
-
-/** Tells what was on the page, and what the browser met before. */
-async function told(steps: () => Promise<void>): Promise<void> {
-  try {
-    await steps();
-    expect(faults.splice(0)).toEqual([]);
-  } catch (error) {
-    console.error(`${met.slice(-25).join("\n")}\n${latest?.url()}\n${await latest?.textContent("body").catch(String)}`);
-    throw error;
-  } finally {
-    if (latest !== page) await latest?.context().close().catch(String);
-    latest = page;
-  }
-}
-
-const test = (name: string, steps: () => Promise<void>) =>
-  testWith.skipIf(installed === null)(`${name} (needs chromium)`, () => told(steps));
-
-const home = "https://192.0.2.11:6443/console/";
-const servers: DockerInNamespace[] = [];
-let first: DockerInNamespace;
+let servers: DockerInNamespace[] = [];
 let firstFlags: readonly string[];
-let wharf: TestNetwork;
-let issuer: ChildProcess;
-let machine: BrowserHost;
-let browser: Browser;
-let page: Page;
+let issuer: ChildProcess | undefined;
 
-async function kubectl(args: readonly string[], input?: object): Promise<string> {
-  const options = { input: input === undefined ? "" : JSON.stringify(input), timeoutMs: 2 * timeoutMs };
-  const { code, stdout, stderr } = await first.client(await stockKubectl(), args, options);
-  if (code !== 0) throw new Error(`kubectl ${args.join(" ")} ended with ${code}: ${stderr}`);
-  return stdout.trim();
-}
-const apply = (...items: readonly object[]) => kubectl(["apply", "-f", "-"], { apiVersion: "v1", kind: "List", items });
-const field = (what: string, path: string) => kubectl(["get", what, "-o", `jsonpath={${path}}`]);
-const until = (what: string, condition: () => Promise<boolean>) =>
-  eventually(what, () => Bun.sleep(200).then(condition), timeoutMs);
+const ui = consoleUnderTest({
+  name: "wherry-c",
+  images: ["busybox:1.36", "nginx:1.27"],
+  otherUrls: /^https:\/\/(192\.0\.2\.1[23]:6443|127\.0\.0\.1:9443)\//,
+  async prepare(fixture) {
+    const { name, directory } = fixture.server;
+    const program = [process.execPath, join(import.meta.dirname, "programs", "oidc_issuer.ts"), "9443", directory];
+    issuer = spawn("nsenter", [`--net=/var/run/netns/${name}`, ...program], { stdio: "inherit" });
+    servers = [fixture.server, ...(await Promise.all([fixture.addHost(2), fixture.addHost(3)]))];
+    const caFile = join(directory, "issuer.crt");
+    await until("the issuer", async () => existsSync(caFile));
+    firstFlags = [
+      ...["--oidc-issuer-url", "https://127.0.0.1:9443", "--oidc-client-id", "wherry", "--oidc-ca-file", caFile],
+      ...["--oidc-username-claim", "email", "--oidc-groups-claim", "groups"],
+    ];
+    return firstFlags;
+  },
+  async setUp({ server, apply, field }) {
+    const token = (await server.wherry("token", "create")).stdout.trim();
+    for (const other of servers.slice(1))
+      await other.startNode({ flags: ["--server", "https://192.0.2.11:6443", "--token", token] });
+    await until("three voters", async () => (await server.wherry("member", "list")).stdout.includes("loss of 1 more"));
+    await apply(...consoleObjects(server.name));
+    for (const app of ["deployment/web", "statefulset/shop"])
+      await until(app, async () => (await field(app, ".status.readyReplicas")) === "1");
+  },
+});
+afterAll(() => void issuer?.kill());
+
+const { test, newPage, signedIn, signInLink, open, card, button, confirm, kubectl, apply, field, picture } = ui;
 const rolledOut = (app: string) =>
-  until(app, async () => (await first.kubectl(["rollout", "status", app, "--timeout=30s"])).code === 0);
-const link = async () => (await first.wherry("console")).stdout.trim();
-const open = (view: string, on = page) => on.goto(`${home}#/${view}`);
-const card = (title: string) => page.locator(".card", { has: page.getByRole("heading", { name: title }) });
-const button = (name: string) => page.getByRole("button", { name, exact: true });
-const shows = (where: Locator, text: string | RegExp) => where.filter({ hasText: text }).first().waitFor();
-
-async function picture(name: string, of = page): Promise<void> {
-  const folder = process.env.CONSOLE_PICTURES;
-  if (folder)
-    await of.screenshot({ path: join(folder, `${name.replace(/\W+/g, "-")}.png`), fullPage: true, caret: "initial" });
-}
-
-async function signedIn(token: string): Promise<Page> {
-  const other = await newPage();
-  await other.goto(home);
-  await other.getByLabel("Token").fill(token);
-  await other.keyboard.press("Enter");
-  await other.waitForSelector("nav");
-  return other;
-}
-
-beforeAll(async () => {
-  if (installed === null) return;
-  wharf = await TestNetwork.create("wherry-c-wharf");
-  for (const number of [1, 2, 3])
-    servers.push(await DockerInNamespace.create(`wherry-c${number}`, { address: `192.0.2.1${number}`, wharf }));
-  [first] = servers as [DockerInNamespace];
-  const program = [process.execPath, join(import.meta.dirname, "programs", "oidc_issuer.ts"), "9443", first.directory];
-  issuer = spawn("nsenter", [`--net=/var/run/netns/${first.name}`, ...program], { stdio: "inherit" });
-  await Promise.all(servers.map((server) => server.startEngine()));
-  for (const image of ["busybox:1.36", "nginx:1.27"]) await first.importImage(image);
-  const authority = join(first.directory, "issuer.crt");
-  await until("the issuer", async () => existsSync(authority));
-  firstFlags = [
-    ...["--oidc-issuer-url", "https://127.0.0.1:9443", "--oidc-client-id", "wherry", "--oidc-ca-file", authority],
-    ...["--oidc-username-claim", "email", "--oidc-groups-claim", "groups"],
-  ];
-  await first.startNode({ flags: firstFlags });
-  const token = (await first.wherry("token", "create")).stdout.trim();
-  for (const server of servers.slice(1))
-    await server.startNode({ flags: ["--server", "https://192.0.2.11:6443", "--token", token] });
-  await until("three voters", async () => (await first.wherry("member", "list")).stdout.includes("loss of 1 more"));
-  await apply(...consoleObjects(first.name));
-  for (const app of ["deployment/web", "statefulset/shop"])
-    await until(app, async () => (await field(app, ".status.readyReplicas")) === "1");
-  machine = await browserHost("wherry-c-browser", wharf);
-  browser = await browserOn(machine.name);
-  page = await newPage();
-  await told(async () => {
-    await page.goto(await link());
-    await page.waitForSelector(".facts");
-  });
-}, 600_000);
-
-afterAll(async () => {
-  await browser?.close();
-  issuer?.kill();
-  await machine?.destroy();
-  await Promise.all(servers.map((server) => server.destroy()));
-  await wharf?.destroy();
-}, 300_000);
+  until(app, async () => (await ui.server.kubectl(["rollout", "status", app, "--timeout=30s"])).code === 0);
 
 const kept = (of: Page) => of.evaluate(() => [document.cookie, localStorage.length, sessionStorage.length]);
 
 test("the link signs in, and leaves nothing in the address, the storage or what scripts read", async () => {
-  expect(page.url()).toBe(home);
-  expect(await kept(page)).toEqual(["", 0, 0]);
-  await page.locator(".findings").getByText("the cluster is not backed up").waitFor();
+  expect(ui.page.url()).toBe(home);
+  expect(await kept(ui.page)).toEqual(["", 0, 0]);
+  await ui.page.locator(".findings").getByText("the cluster is not backed up").waitFor();
 });
 
-test("a browser whose network changes loses answers, and signs in all the same", async () => {
+test("a browser whose network changes loses responses, and still signs in", async () => {
   const traveller = await newPage();
   const lost = new Set<string>();
   await traveller.route("**/*", async (route) => {
     const { pathname, href, origin } = new URL(route.request().url());
     if (pathname === "/console/" || lost.has(pathname)) return route.continue();
     lost.add(pathname);
-    // The server has done what it was asked for.
+    // The server processes the request, but its response is lost.
     if (pathname === "/console/session")
-      await machine.inside(
+      await ui.host.inside(
         "curl",
         "-fsk",
         "--noproxy",
@@ -184,7 +83,7 @@ test("a browser whose network changes loses answers, and signs in all the same",
       );
     await route.abort("connectionaborted");
   });
-  await traveller.goto(await link());
+  await traveller.goto(await signInLink());
   await traveller.waitForSelector(".facts");
   expect([...lost]).toEqual(expect.arrayContaining(["/console/app.js", "/console/session", "/api/v1/nodes"]));
 });
@@ -199,18 +98,17 @@ test("the overview shows failures tolerated, certificate expiry, each disk, byte
     type: "kubernetes.io/tls",
     stringData,
   });
-  await page.reload();
-  const facts = page.locator(".fact");
+  await ui.page.reload();
+  const facts = ui.page.locator(".fact");
   await shows(facts, /Server failures tolerated1$/);
   await shows(facts, /Next certificate expiry(9|10) days/);
-  await shows(page.locator(".finding"), "the certificate in the Secret default/shop-tls expires on");
-  await shows(facts, /Wherry's writes in \d+ minutes?[\d.]+ .?B/);
+  await shows(ui.page.locator(".finding"), "the certificate in the Secret default/shop-tls expires on");
   for (const { name } of servers)
-    await shows(page.locator(".disks tr"), new RegExp(`${name}.* of .*(not known yet|not growing|day|year)`));
+    await shows(ui.page.locator(".disks tr"), new RegExp(`${name}.* of .*(not known yet|not growing|day|year).* .?B`));
 });
 
 test("an app has its volumes and configuration, and who changed what", async () => {
-  const secrets = page.waitForResponse(/\/secrets\?resourceVersion=0$/);
+  const secrets = ui.page.waitForResponse(/\/secrets\?resourceVersion=0$/);
   await open("app/default/deployment/web");
   const rows = card("Volumes and configuration").locator("tr");
   await shows(rows, /web-files.*\/srv\/files.*Bound, 1Gi/);
@@ -218,24 +116,29 @@ test("an app has its volumes and configuration, and who changed what", async () 
   await shows(rows, /web-keys.*\$KEY/);
   expect(await (await secrets).json()).toMatchObject({ kind: "PartialObjectMetadataList" });
   await kubectl(["patch", "configmap", "web-settings", "--field-manager=ada", "-p", '{"data":{"TONE":"loud"}}']);
+  await ui.page.getByRole("link", { name: "History" }).click();
   await shows(card("Recent changes").locator("tr"), /ConfigMap web-settings.*ada.*data\.TONE/);
 });
 
 test("logs hold what a dead container wrote, and the last lines of a pod that is gone", async () => {
   await open("app/default/deployment/flaky");
-  const lines = page.locator(".logs .line");
+  await shows(ui.page.locator(".why"), /exit code 3.*Last log linesfirst life/);
+  await open("app/default/deployment/flaky/logs");
+  const lines = ui.page.locator(".logs .line");
   await shows(lines, "second life");
   await shows(lines, "first life");
   expect((await lines.allTextContents()).map((line) => line.split(" ").at(-2))).toEqual(["first", "second"]);
-  await page.getByLabel("Search").fill("FIRST");
+  await ui.page.getByLabel("Search").fill("FIRST");
   await until("one line", async () => (await lines.count()) === 1);
-  await shows(page.locator(".marks .event"), /ContainerCrashed|BackOff/);
+  await open("app/default/deployment/flaky/metrics");
+  await shows(ui.page.locator(".marks .event"), /ContainerCrashed|BackOff/);
+  await open("app/default/deployment/flaky/logs");
   await until("the last lines", async () =>
     (await kubectl(["get", "--raw", "/wherry/v1/history"])).includes("first life"),
   );
   await kubectl(["scale", "deployment/flaky", "--replicas=0"]);
   await until("no pod", async () => (await kubectl(["get", "pods", "-l", "app=flaky", "-o", "name"])) === "");
-  await page.reload();
+  await ui.page.reload();
   await shows(lines, /\(deleted\) first life/);
 });
 
@@ -248,17 +151,17 @@ test("requests and restarts are counted and plotted, with deploys marked", async
       .flatMap(({ counts }) => counts)
       .reduce((all, count) => all + count, 0);
   await until("requests", async () => {
-    await machine.inside("curl", "-fs", "--noproxy", "*", "-H", "host: shop.test", "http://192.0.2.11/?[1-10]");
+    await ui.host.inside("curl", "-fs", "--noproxy", "*", "-H", "host: shop.test", "http://192.0.2.11/?[1-10]");
     return (await sum("requests", "shop")) >= 10;
   });
-  // It may end together with its container.
-  await first.kubectl(["exec", "shop-0", "--", "/usr/sbin/nginx", "-s", "quit"]);
+  // The command may fail, because its container exits.
+  await ui.server.kubectl(["exec", "shop-0", "--", "/usr/sbin/nginx", "-s", "quit"]);
   await until("a restart", async () => (await sum("restarts", "shop-0")) === 1);
-  await open("app/default/statefulset/shop");
-  await shows(page.locator(".marks .deploy"), "revision 1 (nginx:1.27)");
-  expect(await page.locator(".plot canvas").count()).toBe(4);
-  // The caption tells the figure under the pointer.
-  const plot = page.locator(".plot", { hasText: "Restarts" });
+  await open("app/default/statefulset/shop/metrics");
+  await shows(ui.page.locator(".marks .deploy"), "revision 1 (nginx:1.27)");
+  await shows(ui.page.locator(".plot"), "Ingress requests");
+  // The caption shows the value under the pointer.
+  const plot = ui.page.locator(".plot", { hasText: "Restarts" });
   await plot.scrollIntoViewIfNeeded();
   const { width = 0 } = (await plot.locator(".u-over").boundingBox()) ?? {};
   const captions: string[] = [];
@@ -273,150 +176,158 @@ for (const [word, name] of [
   ["deployment", "web"],
   ["statefulset", "shop"],
 ] as const)
-  test(`any two revisions of a ${word} are compared, and one is gone back to`, async () => {
-    await open(`app/default/${word}/${name}`);
+  test(`any two revisions of a ${word} are compared, and one is rolled back to`, async () => {
+    await open(`app/default/${word}/${name}/history`);
     for (const [at, value] of ["two", "three"].entries()) {
       await kubectl(["set", "env", `${word}/${name}`, `STEP=${value}`]);
-      await page
+      await ui.page
         .getByLabel("From", { exact: true })
         .locator(`option[value="${at + 2}"]`)
         .waitFor({ state: "attached" });
     }
-    await shows(page.locator(".difference .removed"), "value: two");
-    await page.getByLabel("From", { exact: true }).selectOption("1");
-    await page.getByLabel("To", { exact: true }).selectOption("2");
-    await shows(page.locator(".difference .added"), "value: two");
-    await shows(card("Revisions"), `kubectl rollout undo ${word}/${name} --to-revision=1 -n default`);
+    await shows(ui.page.locator(".difference .removed"), "value: two");
+    await ui.page.getByLabel("From", { exact: true }).selectOption("1");
+    await ui.page.getByLabel("To", { exact: true }).selectOption("2");
+    await shows(ui.page.locator(".difference .added"), "value: two");
+    await shows(card("Revisions"), `wherry rollout undo ${word}/${name} --to-revision=1 -n default`);
     await button("Roll back to revision 1").click();
+    await confirm("Roll back");
     await until("the first", async () => !(await field(`${word}/${name}`, ".spec.template")).includes("STEP"));
     await rolledOut(`${word}/${name}`);
   });
 
-/** What stands on the cursor's line, behind its indentation, is replaced. */
+/** Replaces the cursor's line, except for its indentation. */
 async function retype(line: string): Promise<void> {
-  await page.keyboard.press("Shift+Home");
-  await page.keyboard.type(line);
+  await ui.page.keyboard.press("Shift+Home");
+  await ui.page.keyboard.type(line);
 }
 
 test("YAML is checked and explained while it is typed, by an editor that is loaded only then", async () => {
-  await page.setViewportSize({ width: 1280, height: 1000 });
+  await ui.page.setViewportSize({ width: 1280, height: 1000 });
   await open("object/apps%2Fv1/deployments/default/web");
-  await shows(page.locator(".manifest"), "kind: Deployment");
-  const loaded = page.waitForResponse(
+  await shows(ui.page.locator(".manifest"), "kind: Deployment");
+  const loaded = ui.page.waitForResponse(
     async (answer) => answer.url().endsWith(".js") && (await answer.text()).includes("cm-scroller"),
   );
   await button("Edit").click();
   await loaded;
-  const problems = page.locator(".problems");
+  const problems = ui.page.locator(".problems");
   // Near the top: the editor draws only lines that are about to be seen.
-  await page.locator(".cm-line", { hasText: /^spec:/ }).click();
-  await page.keyboard.press("End");
-  await page.keyboard.press("Enter");
+  await ui.page.locator(".cm-line", { hasText: /^spec:/ }).click();
+  await ui.page.keyboard.press("End");
+  await ui.page.keyboard.press("Enter");
   await retype("  minReadySecond: 1");
   await shows(problems, /Line \d+: Unknown field "minReadySecond". Did you mean "minReadySeconds"\?/);
   expect(await button("Apply").isDisabled()).toBe(true);
   await retype("minReadySeconds: soon");
   await shows(problems, "must be of type integer, not string");
   await shows(
-    page.locator(".explanation"),
-    /Minimum number of seconds.*kubectl explain deployments\.spec\.minReadySeconds/,
+    ui.page.locator(".explanation"),
+    /Minimum number of seconds.*wherry explain deployments\.spec\.minReadySeconds/,
   );
   await retype("minReadySeconds: -1");
   await shows(problems, /spec\.minReadySeconds: Invalid value: -1/);
-  await shows(page.locator(".cm-lintRange-error"), "minReadySeconds");
+  await shows(ui.page.locator(".cm-lintRange-error"), "minReadySeconds");
   await picture("editor");
   await retype("minRea");
-  await page.getByRole("option", { name: /minReadySeconds/ }).click();
-  await page.keyboard.type("1");
+  await ui.page.getByRole("option", { name: /minReadySeconds/ }).click();
+  await ui.page.keyboard.type("1");
   await shows(problems, "The manifest is valid.");
   expect(await field("deployment/web", ".spec.minReadySeconds")).toBe("");
-  // What somebody else does to other fields meanwhile stays.
+  // A concurrent change to another field is retained.
   await kubectl(["label", "deployment/web", "tier=front"]);
   await button("Apply").click();
-  await page.getByText("Applied.").waitFor();
+  await ui.page.getByText("Applied.").waitFor();
   expect(await field("deployment/web", ".spec.minReadySeconds} {.metadata.labels.tier")).toBe("1 front");
-  await open("app/default/deployment/web");
-  await shows(card("Recent changes").locator("tr"), /wherry-admin \(console\).*minReadySeconds/);
+  await open("app/default/deployment/web/history");
+  await shows(card("Recent changes").locator("tr"), /Deployment web ?wherry-admin.*minReadySeconds/);
 });
 
-test("a custom kind has a live table, filters, and bulk actions whose commands kubectl takes", async () => {
+test("a custom kind has a live table, filters, and bulk actions whose commands work in a terminal", async () => {
   await open("browse/example.com%2Fv1/boats");
-  await page.getByText("No objects found.").waitFor();
+  await ui.page.getByText("No objects found.").waitFor();
   await apply(boat("skiff", "red"), boat("punt", "red"), boat("gig", markup));
-  const names = page.locator("tbody a");
+  const names = ui.page.locator("tbody a");
   const listed = (...wanted: string[]) =>
     until(wanted.join(), async () => (await names.allTextContents()).join() === wanted.join());
   await listed("gig", "punt", "skiff");
-  await page.getByRole("cell", { name: markup }).waitFor();
-  await page.getByLabel("Filter").fill("red");
+  await ui.page.getByRole("cell", { name: markup }).waitFor();
+  await ui.page.getByLabel("Filter").fill("red");
   await listed("punt", "skiff");
-  await page.getByLabel("Select all 2").check();
+  await ui.page.getByLabel("Select all 2").check();
   await button("Label").click();
-  await page.getByLabel("key=value").fill("oars=2");
-  await shows(page.locator(".bulk code"), "kubectl label boats.example.com");
+  await ui.page.getByLabel("key=value").fill("oars=2");
+  await shows(ui.page.locator(".bulk code"), "wherry label boats.example.com");
   await picture("bulk");
   await button("Label 2 objects").click();
-  await page.getByText("Completed 2 of 2.").waitFor();
-  await page.getByLabel("Filter").fill("");
+  await ui.page.getByText("Completed 2 of 2.").waitFor();
+  await ui.page.getByLabel("Filter").fill("");
   await listed("gig", "punt", "skiff");
-  await page.getByLabel("Labels").fill("oars=2");
-  await page.keyboard.press("Enter");
+  await ui.page.getByLabel("Labels").fill("oars=2");
+  await ui.page.keyboard.press("Enter");
   await listed("punt", "skiff");
-  await page.getByLabel("Select punt").check();
+  await ui.page.getByLabel("Select punt").check();
   await button("Delete").click();
-  await kubectl(`${await page.locator(".bulk code").textContent()}`.split(" ").slice(1));
+  await ui.server.wherry(...`${await ui.page.locator(".bulk code").textContent()}`.split(" ").slice(1));
   await listed("skiff");
-  await page.getByLabel("Select skiff").check();
+  await ui.page.getByLabel("Select skiff").check();
   await button("Delete 1 object").click();
   await listed();
   expect(await kubectl(["get", "boats", "-o", "name"])).toBe("boat.example.com/gig");
   await open("object/example.com%2Fv1/boats/default/gig");
   await button("Edit").click();
-  await page.locator(".cm-line", { hasText: /^ {2}colour:/ }).click();
-  await shows(page.locator(".explanation"), "What the hull is painted in.");
+  await ui.page.locator(".cm-line", { hasText: /^ {2}colour:/ }).click();
+  await shows(ui.page.locator(".explanation"), "What the hull is painted in.");
 });
 
 const views = {
   home: "Written by Wherry",
   apps: "busybox:1.36",
-  "app/default/deployment/web": "Metrics for the last ",
+  "app/default/deployment/web": "Volumes and configuration",
+  "app/default/deployment/web/logs": "onerror",
+  "app/default/deployment/web/metrics": "Metrics for the last ",
+  "app/default/deployment/web/history": "Recent changes",
   "browse/v1/pods": "Running",
   "object/apps%2Fv1/deployments/default/web": "kind: Deployment",
   "shell/default/box-0/box": "# ",
   servers: "up to date",
 };
-for (const [name, [width, height]] of Object.entries({ phone: [390, 800], desk: [1280, 900] } as const))
-  test(`every view fits a ${name}, light and dark`, async () => {
-    await page.setViewportSize({ width, height });
-    const look = async (view: string) => {
-      for (const [colorScheme, ground] of [
-        ["dark", "rgb(20, 23, 28)"],
-        ["light", "rgb(246, 247, 249)"],
-      ] as const) {
-        await page.emulateMedia({ colorScheme });
-        const seen = await page.evaluate(() => [
-          document.documentElement.scrollWidth,
-          getComputedStyle(document.body).backgroundColor,
-        ]);
-        expect([view, ...seen]).toEqual([view, width, ground]);
-        await picture(`${name} ${colorScheme} ${view}`);
-      }
-    };
-    for (const [view, text] of Object.entries(views)) {
-      await open(view);
-      await shows(page.locator("main"), text);
-      await look(view);
-      if (!view.startsWith("object")) continue;
-      await button("Edit").click();
-      await page.getByText("The manifest is valid.").waitFor();
-      await look("editor");
-    }
-  });
+test("every view fits a phone and a desktop, light and dark", async () => {
+  for (const [view, text] of Object.entries(views)) {
+    await open(view);
+    await shows(ui.page.locator("main"), text);
+    await ui.checkLayout(view);
+    if (!view.startsWith("object")) continue;
+    await button("Edit").click();
+    await ui.page.getByText("The manifest is valid.").waitFor();
+    await ui.checkLayout("editor");
+  }
+  const ground = () => ui.page.evaluate(() => getComputedStyle(document.body).backgroundColor);
+  await ui.page.emulateMedia({ colorScheme: "dark" });
+  expect(await ground()).toBe("rgb(20, 23, 28)");
+  await ui.page.emulateMedia({ colorScheme: "light" });
+  expect(await ground()).toBe("rgb(246, 247, 249)");
+});
+
+test("a closed Ingress takes its app down, and a phone's first screen says so", async () => {
+  await kubectl(["annotate", "ingress/shop", "nginx.com/jwt-key=keys"]);
+  await ui.page.setViewportSize(screens.phone);
+  await open("home");
+  const finding = ui.page.locator(".finding", { hasText: "default/shop is down: its Ingress shop is closed" });
+  const { y = Number.NaN, height = 0 } = (await finding.boundingBox()) ?? {};
+  expect(y + height).toBeLessThan(screens.phone.height - 60);
+  await shows(ui.page.locator(".verdict"), /The cluster needs attention\.\d+ apps? down/);
+  await finding.getByRole("link", { name: "See why" }).click();
+  await shows(ui.page.locator(".why"), "returns 503");
+  await kubectl(["annotate", "ingress/shop", "nginx.com/jwt-key-"]);
+  await ui.page.locator(".why").waitFor({ state: "detached" });
+  await ui.page.setViewportSize(screens.desktop);
+});
 
 test("what users wrote stays text: in logs, annotations, events and names", async () => {
   const pod = await kubectl(["get", "pods", "-l", "app=web", "-o", "jsonpath={.items[0].metadata.name}"]);
-  expect((await first.kubectl(["label", "pod", pod, `note=${markup}`])).code).toBe(1);
-  expect((await first.kubectl(["run", markupName, "--image=busybox:1.36"])).code).toBe(1);
+  expect((await ui.server.kubectl(["label", "pod", pod, `note=${markup}`])).code).toBe(1);
+  expect((await ui.server.kubectl(["run", markupName, "--image=busybox:1.36"])).code).toBe(1);
   const involvedObject = { kind: "Pod", namespace: "default", name: pod };
   await apply({
     apiVersion: "v1",
@@ -428,8 +339,8 @@ test("what users wrote stays text: in logs, annotations, events and names", asyn
     message: markup,
   });
   const places = [
-    ["app/default/deployment/web", ".logs .line", markup],
-    ["app/default/deployment/web", ".events li", markup],
+    ["app/default/deployment/web/logs", ".logs .line", markup],
+    ["app/default/deployment/web/history", ".events li", markup],
     [`object/v1/pods/default/${pod}`, ".manifest", "onerror"],
     ["browse/v1/events", "td", markup],
     ["browse/rbac.authorization.k8s.io%2Fv1/clusterroles", "td a", markupName],
@@ -437,11 +348,11 @@ test("what users wrote stays text: in logs, annotations, events and names", asyn
   ] as const;
   for (const [view, where, text] of places) {
     await open(view);
-    if (view.endsWith("events")) await page.getByLabel("Filter").fill("onerror");
-    await shows(page.locator(where), text);
-    expect(await page.locator("img").count()).toBe(0);
+    if (view.endsWith("events")) await ui.page.getByLabel("Filter").fill("onerror");
+    await shows(ui.page.locator(where), text);
+    expect(await ui.page.locator("img").count()).toBe(0);
   }
-  expect(await page.title()).toBe("Wherry");
+  expect(await ui.page.title()).toBe("Wherry");
 });
 
 test("by keyboard alone: signing in, to an app, scaling it, into a shell and the editor, and out of both", async () => {
@@ -472,9 +383,14 @@ test("by keyboard alone: signing in, to an app, scaling it, into a shell and the
   await keyboard.press("Enter");
   await follow("Apps");
   await follow("web");
+  await follow("Settings");
   await reach(typist.getByLabel("Replicas"));
   await keyboard.type("2\n");
+  await reach(typist.getByRole("button", { name: "Scale anyway" }));
+  await keyboard.press("Enter");
   await until("two replicas", async () => (await field("deployment/web", ".spec.replicas")) === "2");
+  await reach(typist.locator(".tabs a").first(), "Shift+Tab");
+  await keyboard.press("Enter");
   await reach(typist.locator("a[href*='/shell/']").first());
   await keyboard.press("Enter");
   await shows(typist.locator(".xterm-rows"), "/ #");
@@ -482,6 +398,7 @@ test("by keyboard alone: signing in, to an app, scaling it, into a shell and the
   await typist.locator(".xterm-rows").getByText("42", { exact: true }).waitFor();
   await follow("Apps", "Shift+Tab");
   await follow("web");
+  await follow("Settings");
   await follow("Manifest");
   await shows(typist.locator(".manifest"), "kind: Deployment");
   await reach(typist.getByRole("button", { name: "Edit" }));
@@ -491,7 +408,7 @@ test("by keyboard alone: signing in, to an app, scaling it, into a shell and the
   await reach(typist.getByRole("button", { name: "Cancel" }), "Shift+Tab");
 });
 
-test("who has no rights is told so, and a stranger sees nothing", async () => {
+test("a user without permissions gets an explanation, and no data", async () => {
   const token = await kubectl(["create", "token", "default"]);
   const stranger = await newPage();
   await stranger.goto(home);
@@ -499,7 +416,7 @@ test("who has no rights is told so, and a stranger sees nothing", async () => {
   await stranger.keyboard.press("Enter");
   await stranger.getByText("The cluster rejected this token").waitFor();
   await picture("sign in", stranger);
-  expect(await stranger.textContent("body")).not.toContain(first.name);
+  expect(await stranger.textContent("body")).not.toContain(ui.server.name);
   await stranger.getByLabel("Token").fill(token);
   await stranger.keyboard.press("Enter");
   await stranger.getByText("You do not have permission to view the cluster's health.").waitFor();
@@ -509,28 +426,30 @@ test("who has no rights is told so, and a stranger sees nothing", async () => {
     expect(await stranger.textContent("body")).not.toMatch(/wherry-c\d|web-keys/);
   }
   for (const path of ["forecast", "timeseries?namespace=default", "outlook", "course?namespace=default"])
-    expect((await first.kubectl(["get", "--raw", `/wherry/v1/${path}`, "--token", token])).stderr).toContain(
+    expect((await ui.server.kubectl(["get", "--raw", `/wherry/v1/${path}`, "--token", token])).stderr).toContain(
       "Forbidden",
     );
 });
 
-test("who may view one namespace sees its apps with their load, and changes nothing", async () => {
+test("a viewer of one namespace sees its apps and their metrics, and cannot change them", async () => {
   await kubectl(["create", "serviceaccount", "viewer"]);
   await kubectl(["create", "rolebinding", "viewer", "--clusterrole=view", "--serviceaccount=default:viewer"]);
   const viewer = await signedIn(await kubectl(["create", "token", "viewer"]));
   await viewer.getByLabel("Namespace").fill("default");
   await viewer.keyboard.press("Enter");
-  await open("app/default/deployment/web", viewer);
+  await open("app/default/statefulset/shop/metrics", viewer);
   await viewer.locator(".plot canvas").first().waitFor();
-  await viewer.getByRole("button", { name: "Restart" }).click();
+  await open("app/default/deployment/web/settings", viewer);
+  await button("Restart", viewer).click();
+  await confirm("Restart", undefined, viewer);
   await shows(viewer.getByRole("alert"), 'cannot patch resource "deployments"');
 });
 
-test("somebody signs in at the issuer of OpenID Connect, and has the rights of her group", async () => {
+test("a user signs in with OpenID Connect, and has the permissions of their group", async () => {
   await kubectl(["create", "clusterrolebinding", "staff", "--clusterrole=view", "--group=staff"]);
   await rolledOut("deployment/web");
   // The issuer listens on the first server's loopback.
-  const beside = await browserOn(first.name);
+  const beside = await browserOn(ui.server.name);
   try {
     const ada = await newPage(beside);
     await ada.goto(home);
@@ -552,37 +471,37 @@ test("somebody signs in at the issuer of OpenID Connect, and has the rights of h
   }
 });
 
-test("its own server is killed while it is open: it says so, names the others, and goes on when that is back", async () => {
+test("if its own server is killed, the page reports it, links to the others, and recovers", async () => {
   await open("browse/v1/configmaps");
-  await page.getByRole("link", { name: "web-settings" }).waitFor();
-  await first.stopNode("SIGKILL");
-  const alert = page.getByRole("alert").filter({ hasText: "Other servers" });
+  await ui.page.getByRole("link", { name: "web-settings" }).waitFor();
+  await ui.server.stopNode("SIGKILL");
+  const alert = ui.page.getByRole("alert").filter({ hasText: "Other servers" });
   expect(await alert.getByRole("link", { name: "wherry-c2" }).getAttribute("href")).toBe(
     "https://192.0.2.12:6443/console/",
   );
-  expect(await page.getByRole("link", { name: "web-settings" }).count()).toBe(1);
+  expect(await ui.page.getByRole("link", { name: "web-settings" }).count()).toBe(1);
   await picture("server away");
   await until("a change meanwhile", async () => {
     const made = await servers[1]?.kubectl(["create", "configmap", "meanwhile"]);
     return made?.code === 0 || made?.stderr.includes("already exists") === true;
   });
-  await first.startNode({ flags: firstFlags });
-  await page.getByRole("link", { name: "meanwhile" }).waitFor();
+  await ui.server.startNode({ flags: firstFlags });
+  await ui.page.getByRole("link", { name: "meanwhile" }).waitFor();
   await alert.waitFor({ state: "detached" });
 });
 
-test("another server is killed, and then the majority is gone: all can still be read, by who comes only now too", async () => {
+test("after a server fails and then quorum is lost, every view still works, also in a new session", async () => {
   await open("home");
   await servers[2]?.stopNode("SIGKILL");
-  await shows(page.locator(".finding"), "wherry-c3 is unreachable");
-  await shows(page.locator(".fact"), /Server failures tolerated0$/);
-  await shows(page.locator(".verdict"), "The cluster needs attention.");
+  await shows(ui.page.locator(".finding"), "wherry-c3 is unreachable");
+  await shows(ui.page.locator(".fact"), /Server failures tolerated0$/);
+  await shows(ui.page.locator(".verdict"), "The cluster needs attention.");
   await servers[1]?.stopNode("SIGKILL");
-  await page.getByText("The cluster has lost quorum").waitFor();
+  await ui.page.getByText("The cluster has lost quorum").waitFor();
   const late = await newPage();
-  await late.goto(await link());
+  await late.goto(await signInLink());
   await shows(late.locator(".finding"), "writes are rejected until another server is back");
-  await shows(late.locator(".disks tr"), first.name);
+  await shows(late.locator(".disks tr"), ui.server.name);
   await shows(late.locator(".fact"), "Nodes ready1/3");
   expect(await late.locator(".findings").textContent()).not.toContain("clock");
   await picture("no majority", late);
@@ -590,7 +509,7 @@ test("another server is killed, and then the majority is gone: all can still be 
     if (view.startsWith("shell")) continue;
     await open(view, late);
     await shows(late.locator("main"), text);
-    if (view.startsWith("app/")) await shows(late.locator(".logs .line"), markup);
+    if (view.endsWith("/logs")) await shows(late.locator(".logs .line"), markup);
   }
   await open("browse/example.com%2Fv1/boats", late);
   await late.getByRole("link", { name: "gig" }).waitFor();

@@ -1,6 +1,5 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { ageOf } from "../../lib/duration.ts";
 import type { ApiFailure } from "./api.ts";
 import type { App, AppHealth } from "./model/apps.ts";
 import { strings } from "./strings.ts";
@@ -38,7 +37,11 @@ export function AppStatus({ app: { health, status, word } }: { readonly app: App
 }
 
 export function Age({ since, nowMs }: { readonly since: string; readonly nowMs: number }) {
-  return <time dateTime={since}>{ageOf(since, nowMs)}</time>;
+  return (
+    <time dateTime={since} title={since}>
+      {strings.age(nowMs - Date.parse(since))}
+    </time>
+  );
 }
 
 export function Failure({ failure }: { readonly failure: ApiFailure | undefined }) {

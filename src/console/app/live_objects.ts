@@ -15,10 +15,10 @@ export interface LiveObject {
 
 export interface LiveState<T> {
   readonly items: readonly T[];
-  /** Of a table. */
+  /** Only a table has columns. */
   readonly columns: readonly Column[];
   readonly loaded: boolean;
-  /** Why the newest is not known. */
+  /** Set while the list may be stale. */
   readonly failure: ApiFailure | undefined;
 }
 
@@ -32,7 +32,7 @@ const accepted: Readonly<Record<ListFormat, { readonly list: string; readonly wa
   table: { list: as("Table"), watch: as("Table") },
 };
 
-/** A list, a table, or what a watch tells of one object. */
+/** A list, a table, or the object of a watch event. */
 interface WatchPayload {
   readonly metadata: LiveObject["metadata"] & { readonly resourceVersion?: string };
   readonly items?: readonly LiveObject[];
@@ -40,13 +40,13 @@ interface WatchPayload {
   readonly rows?: readonly { readonly cells: readonly unknown[]; readonly object: LiveObject }[];
 }
 
-/** Many changes within so long are drawn as one. */
+/** The changes within this time are rendered together. */
 const drawEveryMs = 250;
-/** What cannot be watched, such as metrics, is read again. */
+/** The polling interval for resources that cannot be watched, such as metrics. */
 const unwatchedMs = 5000;
 const firstPauseMs = 500;
 const longestPauseMs = 10_000;
-/** Who looks away for a moment, as from one view to the next, finds the list as it was. */
+/** How long an unused list is retained, so that the next view need not load it again. */
 const keptMs = 15_000;
 
 export class LiveObjects<T extends LiveObject> {
@@ -66,7 +66,7 @@ export class LiveObjects<T extends LiveObject> {
     this.#path = path;
   }
 
-  /** Until what is returned is called. */
+  /** Returns a function that unsubscribes. */
   watch(callback: () => void): () => void {
     this.#watchers.add(callback);
     clearTimeout(this.#idle);
@@ -103,7 +103,7 @@ export class LiveObjects<T extends LiveObject> {
         if (signal.aborted) return;
         const failure = error instanceof ApiFailure ? error : new ApiFailure(0, String(error));
         if (failure.status !== 405) this.#tell({ failure });
-        // More rights do not come by asking again at once.
+        // An immediate retry would be denied too.
         if (failure.status >= 400 && failure.status <= 405) pauseMs = longestPauseMs;
         await new Promise((resolve) => setTimeout(resolve, pauseMs));
         pauseMs = nextBackoffMs(pauseMs, longestPauseMs);
@@ -111,7 +111,7 @@ export class LiveObjects<T extends LiveObject> {
     }
   }
 
-  /** Until the server ends it: then the list is read anew. */
+  /** Resolves when the server closes the watch. The caller then lists again. */
   async #follow(from: string, signal: AbortSignal): Promise<void> {
     const query = `watch=true&allowWatchBookmarks=true&resourceVersion=${from}`;
     const answer = await call(withQuery(this.#path, query), { signal, accept: accepted[this.#form].watch });
@@ -129,7 +129,7 @@ export class LiveObjects<T extends LiveObject> {
   #itemsOf({ rows = [] }: WatchPayload, objects: readonly LiveObject[]): readonly T[] {
     const items =
       this.#form === "table" ? rows.map(({ cells, object }) => ({ cells, metadata: object.metadata })) : objects;
-    // Sound: whoever names a path and a form names its type.
+    // The caller's type parameter must match the path and the format.
     return items as readonly T[];
   }
 
@@ -147,7 +147,7 @@ export class LiveObjects<T extends LiveObject> {
   }
 }
 
-/** Whole lines of an answer, as they come. */
+/** Yields the lines of a response as they arrive. */
 export async function* linesOf(answer: Response): AsyncGenerator<string> {
   const reader = answer.body?.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
@@ -163,10 +163,10 @@ export async function* linesOf(answer: Response): AsyncGenerator<string> {
 
 const lists = new Map<string, LiveObjects<LiveObject>>();
 
-/** One a path, whoever asks. */
+/** All views share one list for each path and format. */
 export function liveObjects<T extends LiveObject>(path: string, form: ListFormat): LiveObjects<T> {
   const known = lists.get(`${form} ${path}`) ?? new LiveObjects<LiveObject>(path, form);
   lists.set(`${form} ${path}`, known);
-  // Sound: whoever names a path names its type.
+  // The caller's type parameter must match the path.
   return known as unknown as LiveObjects<T>;
 }

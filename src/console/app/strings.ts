@@ -56,8 +56,8 @@ export const strings = {
     within: (days: string) => `in ${days}`,
     disks: "Disks",
     disk: "Disk",
-    free: "Free",
-    of: (part: string, whole: string) => `${part} of ${whole}`,
+    free: "Space",
+    of: (part: string, whole: string) => `${part} free of ${whole}`,
     fullIn: "Full",
     byWherry: "Written by Wherry",
     byHost: "Written by host",
@@ -261,6 +261,13 @@ export const strings = {
   typeToConfirm: (text: string) => `Type ${text} to confirm`,
   loading: "Loading...",
   ago: "ago",
+  /** The age may be negative, because the page's time is updated only every few seconds. */
+  age: (ms: number) => {
+    const minutes = Math.floor(ms / 60_000);
+    if (Number.isNaN(minutes)) return "unknown";
+    if (minutes < 120) return minutes < 1 ? "<1 min" : `${minutes} min`;
+    return minutes < 48 * 60 ? `${Math.floor(minutes / 60)} h` : `${Math.floor(minutes / 1440)} days`;
+  },
   copy: "Copy",
   copied: "Copied",
   renewed: "This part of the console cannot be loaded. If the server was upgraded, reload the page.",

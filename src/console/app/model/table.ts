@@ -29,17 +29,19 @@ interface Named {
 /** Metrics have no uid. */
 export const keyOfRow = ({ metadata }: Named) => metadata.uid ?? `${metadata.namespace}/${metadata.name}`;
 
-/** An age goes on while nothing else of a row changes. */
+/** Computes ages in the browser, because the server sends a row only when its object changes. */
 export function cellOf({ cells, metadata }: Row, columns: readonly Column[], at: number, nowMs: number): string {
   if (at === -1) return metadata.namespace ?? "";
-  return columns[at]?.name === "Age" ? ageOf(metadata.creationTimestamp, nowMs) : String(cells[at] ?? "");
+  if (columns[at]?.name !== "Age") return String(cells[at] ?? "");
+  // An object may be newer than `nowMs`, which is updated only every few seconds.
+  return ageOf(metadata.creationTimestamp, Math.max(nowMs, Date.parse(metadata.creationTimestamp ?? "") || 0));
 }
 
-/** Made when it is first needed: the first page sorts no table. */
+/** Created on first use, because it is slow and the first page does not need it. */
 let madeCollator: Intl.Collator | undefined;
 const collator = () => (madeCollator ??= new Intl.Collator("en", { numeric: true }));
 
-/** Rows that hold each word of `filter`, and none of those behind "!". */
+/** The rows that contain every term of `filter`, and none of the terms that start with "!". */
 export function rowsOf(rows: readonly Row[], columns: readonly Column[], filter: string, order: Order): Row[] {
   const wanted = filter.toLowerCase().match(/!?[^\s!]\S*/g) ?? [];
   const fits = ({ cells, metadata }: Row) => {

@@ -5,7 +5,7 @@ import { linkTo } from "../hooks.ts";
 import type { Address } from "../model/addresses.ts";
 import type { App } from "../model/apps.ts";
 import { type Project, projectOf, projectsOf } from "../model/projects.ts";
-import { cpuText, type Usage } from "../model/usage.ts";
+import { cpuPercentText, type Usage } from "../model/usage.ts";
 import { useAppUsage } from "../pod_usage.ts";
 import { strings } from "../strings.ts";
 import { Badge, Empty, Icon, PageHeader } from "../ui/index.ts";
@@ -83,14 +83,14 @@ function Row({ app, usage }: { readonly app: App; readonly usage: Usage | undefi
       </td>
       <td>
         <AppStatus app={app} /> {app.wanted > 0 && <span class="quiet">{`${app.ready}/${app.wanted}`}</span>}
-        {app.status.reason && <small class="reason">{app.status.reason}</small>}
+        {app.status.reason && <small class="reason">{app.status.reason.replace(/^\d+ of \d+ pods ready: /, "")}</small>}
       </td>
       <td>
         {app.addresses.slice(0, app.addresses[1]?.isInternal ? 1 : 2).map((address) => (
           <AddressLink key={address.text} address={address} />
         ))}
       </td>
-      <td class="number">{usage && cpuText(usage.cpuMilli)}</td>
+      <td class="number">{usage && cpuPercentText(usage.cpuMilli)}</td>
       <td class="number">{usage && formatBytes(usage.memoryBytes)}</td>
     </tr>
   );

@@ -1,7 +1,7 @@
 import type { Finding } from "../../../diagnosis/finding.ts";
 import { Command, useFirst } from "../components.tsx";
 import { linkTo } from "../hooks.ts";
-import { nextStepOf } from "../model/overview.ts";
+import { headlineOf, nextStepOf } from "../model/overview.ts";
 import { strings } from "../strings.ts";
 import { Icon } from "../ui/index.ts";
 
@@ -55,12 +55,13 @@ export function Findings({ findings }: Pick<VerdictProps, "findings">) {
 
 function FindingItem({ finding }: { readonly finding: Finding }) {
   const tone = tones[finding.severity];
+  const [headline, detail] = headlineOf(finding);
   const step = nextStepOf(finding);
   return (
     <li class={`finding tone-${tone}`}>
       <Icon name={tone} />
       <div>
-        <strong>{finding.finding}</strong>
+        <strong>{headline}</strong> {detail && <p class="detail">{detail}</p>}
         {/* Without a page for the next step, the command is the next step. */}
         <details open={step === undefined}>
           <summary>

@@ -4,13 +4,14 @@ import type { OidcFailure } from "../../oidc_sign_in.ts";
 import { ApiFailure, call, withRetries } from "../api.ts";
 import { Failure } from "../components.tsx";
 import { strings } from "../strings.ts";
+import { Icon } from "../ui/index.ts";
 
 /** The OIDC issuer that users can sign in with, which the server writes into the page. */
 const issuer = decodeURIComponent(document.querySelector<HTMLMetaElement>("meta[name=issuer]")?.content ?? "");
 
 const reasons: Readonly<Record<OidcFailure, string>> = strings.signIn.failures;
 
-/** In the page's own words: anybody can write an address. */
+/** Only known reasons are displayed, because anyone can put text into a link. */
 export function issuerFailure(why: string): ApiFailure | undefined {
   const text = new Map(Object.entries(reasons)).get(why);
   return text === undefined ? undefined : new ApiFailure(401, text);
@@ -31,14 +32,19 @@ export function SignIn({
   };
   return (
     <main class="sign-in">
-      <h1>{strings.product}</h1>
+      <h1 class="brand">
+        <Icon name="boat" />
+        {strings.product}
+      </h1>
       {issuer !== "" && (
-        <a class="button" href="/console/oidc">
+        <a class="button primary" href="/console/oidc">
           {strings.signIn.at(issuer)}
         </a>
       )}
       <form onSubmit={submit}>
-        <p>{strings.signIn.hint}</p>
+        <p>
+          {strings.signIn.hint.split("`").map((part, at) => (at % 2 === 1 ? <code key={part}>{part}</code> : part))}
+        </p>
         <label>
           {strings.signIn.token}
           <input
@@ -49,17 +55,19 @@ export function SignIn({
             onInput={({ currentTarget }) => setToken(currentTarget.value)}
           />
         </label>
-        <button type="submit">{strings.signIn.submit}</button>
+        <button type="submit" class={issuer === "" ? "primary" : undefined}>
+          {strings.signIn.submit}
+        </button>
         <Failure failure={refusal} />
       </form>
     </main>
   );
 }
 
-/** A code signs in one page: to this one it is good again when the answer was lost on its way. */
+/** Identifies this page, which may use its code again if the response was lost. */
 const page = crypto.randomUUID();
 
-/** By a token, or by the code of a link. Rejects with ApiFailure. */
+/** Signs in with a token or with a link's code. Rejects with ApiFailure. */
 export async function signIn(by: { readonly token: string } | { readonly code: string }): Promise<void> {
   // Under the console's hostname, a code ends with the address of the server that created it: "CODE_192_0_2_11".
   const [code, ...server] = "code" in by ? by.code.split("_") : [];

@@ -5,7 +5,7 @@ import { Age, Card, Failure } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";
 import { loadOf, spanOf } from "../../model/load.ts";
 import { plotMarkersOf } from "../../model/plot_markers.ts";
-import { cpuText } from "../../model/usage.ts";
+import { cpuPercentText } from "../../model/usage.ts";
 import { strings } from "../../strings.ts";
 import { Empty } from "../../ui/index.ts";
 import { Plot } from "./plot.tsx";
@@ -29,7 +29,7 @@ export function MetricsTab({ app, revisions, events, nowMs }: AppTabProps) {
   if (value === undefined) return failure ? <Failure failure={failure} /> : <p class="loading">{strings.loading}</p>;
   const within = plotMarkersOf(revisions, events).filter(({ atMs }) => atMs >= (load.times[0] ?? 0) * 1000);
   const plots = [
-    isLine(load.cpuMillis) && { name: strings.apps.cpu, values: load.cpuMillis, text: cpuText },
+    isLine(load.cpuMillis) && { name: strings.apps.cpu, values: load.cpuMillis, text: cpuPercentText },
     isLine(load.memoryBytes) && { name: strings.apps.memory, values: load.memoryBytes, text: formatBytes },
     hasCounts(load.requestsPerMinute) && { name: texts.requests, values: load.requestsPerMinute, text: countText },
     hasCounts(load.restarts) && { name: strings.app.restarts, values: load.restarts, text: countText, isCount: true },

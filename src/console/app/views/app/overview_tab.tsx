@@ -1,7 +1,7 @@
 import { podSummary } from "../../../../kinds/core/pod/columns.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import { Age, Card, Stat } from "../../components.tsx";
-import { cpuText } from "../../model/usage.ts";
+import { cpuPercentText } from "../../model/usage.ts";
 import { useAppUsage } from "../../pod_usage.ts";
 import { strings } from "../../strings.ts";
 import { AddressLink } from "../apps.tsx";
@@ -21,7 +21,7 @@ export function OverviewTab({ app, claims, revisions: [latest], nowMs }: AppTabP
           {app.ready}/{app.wanted}
         </Stat>
         <Stat name={texts.restarts}>{restarts}</Stat>
-        {usage && <Stat name={strings.apps.cpu}>{cpuText(usage.cpuMilli)}</Stat>}
+        {usage && <Stat name={strings.apps.cpu}>{cpuPercentText(usage.cpuMilli)}</Stat>}
         {usage && <Stat name={strings.apps.memory}>{formatBytes(usage.memoryBytes)}</Stat>}
         <Stat name={latest ? texts.revision(latest.number) : texts.created}>
           <Age since={latest?.madeAt ?? app.createdAt} nowMs={nowMs} /> {strings.ago}

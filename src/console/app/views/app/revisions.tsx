@@ -1,6 +1,5 @@
 import { useMemo, useState } from "preact/hooks";
 import { command } from "../../../../diagnosis/command_text.ts";
-import { ageOf } from "../../../../lib/duration.ts";
 import { applyChange } from "../../api.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { type App, shortImage } from "../../model/apps.ts";
@@ -58,7 +57,11 @@ export function Revisions({ app, revisions, nowMs }: RevisionsProps) {
             {revisions.map(({ number, images, madeAt, cause }) => (
               <option key={number} value={number}>
                 {texts[end]} {number}:{" "}
-                {[...images.map(shortImage), ageOf(madeAt, nowMs), ...(cause ? [cause] : [])].join(", ")}
+                {[
+                  ...images.map(shortImage),
+                  `${strings.age(nowMs - Date.parse(madeAt))} ${strings.ago}`,
+                  ...(cause ? [cause] : []),
+                ].join(", ")}
               </option>
             ))}
           </select>
