@@ -2,26 +2,35 @@
  * Limits how many pods Docker starts concurrently. Each start costs Docker about 100 ms of CPU time. If all ran at
  * once, no pod would be ready before the last one. With a queue the first pods are ready immediately, and the last one
  * no later.
+ *
+ * A step that hangs, for example on an NFS mount, must not block other pods, so it loses its slot after a timeout. That
+ * timeout follows the duration of recent steps. If it were fixed, an overloaded host would be given ever more steps,
+ * until all of them timed out and no pod started.
  */
-import type { Clock } from "../../env/clock.ts";
+import type { Clock, Timer } from "../../env/clock.ts";
 
-/** A start that hangs (a mount of a server that is away) must not stand in the way of others. */
-const slotTimeoutMs = 10_000;
+const shortestSlotMs = 10_000;
+/** A step is considered hung when it has taken this many times as long as the slowest recent one. */
+const hungFactor = 4;
+/** The steps of two pods. */
+const recentSteps = 8;
 
 /** Docker also waits for the disk and the kernel during a start, so one step for each CPU would leave CPUs idle. */
 export const concurrentStarts = (cpus: number) => 2 * cpus + 2;
 
 export class StartQueue {
   readonly #clock: Clock;
-  readonly #most: number;
+  readonly #slots: number;
   #running = 0;
   #lastTicket = 0;
-  /** Who came first is the first again with its next step. */
+  /** Sorted by ticket, so that a pod that has begun is first in line for its next step. */
   readonly #waiting: { readonly ticket: number; readonly begin: () => void }[] = [];
+  /** Durations of the latest successful steps. The host is assumed to be slow until it has shown otherwise. */
+  #recentMs = [shortestSlotMs];
 
   constructor(clock: Clock, concurrency: number) {
     this.#clock = clock;
-    this.#most = concurrency;
+    this.#slots = concurrency;
   }
 
   /** A pod's place in the queue, for all its steps. */
@@ -29,34 +38,41 @@ export class StartQueue {
     return ++this.#lastTicket;
   }
 
-  /** Does one step of a start when it is its turn. */
+  /** Runs one step of a start as soon as a slot is free. */
   async take<T>(ticket: number, step: () => Promise<T>): Promise<T> {
-    if (this.#running >= this.#most) await this.#wait(ticket);
+    if (this.#running >= this.#slots) await this.#wait(ticket);
     else this.#running++;
-    let isOver = false;
-    const leave = () => {
-      if (isOver) return;
-      isOver = true;
+    const beganMs = this.#clock.monotonicMs();
+    const elapsedMs = () => this.#clock.monotonicMs() - beganMs;
+    let hasSlot = true;
+    const release = () => {
+      if (!hasSlot) return;
+      hasSlot = false;
       if (this.#waiting.length === 0) this.#running--;
-      // After a moment: whoever has done this step may have another one, and comes before those that wait.
-      else this.#clock.schedule(0, () => this.#handOn());
+      // Deferred, so that this pod can queue its next step ahead of the pods that wait.
+      else this.#clock.schedule(0, () => this.#handOver());
     };
-    const slotTimer = this.#clock.schedule(slotTimeoutMs, leave);
+    const releaseIfHung = () => {
+      if (elapsedMs() >= hungFactor * Math.max(...this.#recentMs)) release();
+      else timer = this.#clock.schedule(shortestSlotMs, releaseIfHung);
+    };
+    let timer: Timer = this.#clock.schedule(shortestSlotMs, releaseIfHung);
     try {
-      return await step();
+      const result = await step();
+      this.#recentMs = [...this.#recentMs, elapsedMs()].slice(-recentSteps);
+      return result;
     } finally {
-      slotTimer.cancel();
-      leave();
+      timer.cancel();
+      release();
     }
   }
 
-  #handOn(): void {
+  #handOver(): void {
     const next = this.#waiting.shift();
     if (next === undefined) this.#running--;
     else next.begin();
   }
 
-  /** Until somebody hands on a turn. */
   #wait(ticket: number): Promise<void> {
     return new Promise((begin) => {
       const after = this.#waiting.findIndex((other) => other.ticket > ticket);

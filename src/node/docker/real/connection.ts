@@ -28,6 +28,8 @@ interface Call {
   readonly login?: RegistryCredentials;
 }
 
+class Timeout extends Error {}
+
 const accepted = { 101: true, 200: true, 201: true, 204: true, 304: true };
 
 /** The timeout of a create or start, which is slow on an overloaded host. */
@@ -100,7 +102,7 @@ export class DockerConnection {
           ? undefined
           : this.#clock.schedule(call.timeoutMs, () => {
               abort.abort();
-              reject(new Error(`no response to ${method} ${path} within ${(call.timeoutMs ?? 0) / 1000} s`));
+              reject(new Timeout(`no response to ${method} ${path} within ${(call.timeoutMs ?? 0) / 1000} s`));
             });
       const stop = () => {
         abort.abort();
@@ -138,7 +140,8 @@ export class DockerConnection {
     try {
       return await this.#dial(modem, method, path, { timeoutMs: shortMs, ...call });
     } catch (error) {
-      if (statusOf(error) === undefined) this.#modem = undefined;
+      // A Docker that is only slow has not been replaced, and one more request for each retry would slow it further.
+      if (statusOf(error) === undefined && !(error instanceof Timeout)) this.#modem = undefined;
       throw error;
     }
   }

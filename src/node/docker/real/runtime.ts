@@ -386,7 +386,7 @@ class DockerRuntime implements ContainerRuntime {
       await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: slowRequestMs });
     } catch (error) {
       // containerd may have been upgraded, and may be unable to use the shims of the version before.
-      this.#containerd = undefined;
+      if (statusOf(error) !== undefined) this.#containerd = undefined;
       if (statusOf(error) === 404 && /no such container/i.test(describeError(error)))
         throw dockerError(`start the container ${containerId}`, error);
       throw dockerError(`start the container ${containerId}`, error, "start");
