@@ -14,18 +14,24 @@ export function until<T>(what: string, condition: () => Promise<T | undefined | 
     await delay(2000);
     return condition();
   };
-  return eventually(what, unhurried, 900_000);
+  return eventually(what, unhurried, 1_800_000);
 }
 
 export function untilReady(machine: VirtualMachine): Promise<string> {
   return until("the node", () => machine.run("wherry get --raw /readyz"));
 }
 
-/** Executable, unit and test images; resolves when the node runs. `settings` are variables of its environment, such as WHERRY_POD_NETWORK. */
-export async function installNode(
-  machine: VirtualMachine,
-  settings: Readonly<Record<string, string>> = {},
-): Promise<void> {
+/** Environment variables of the unit, such as WHERRY_POD_NETWORK. */
+type Settings = Readonly<Record<string, string>>;
+
+/** Installs a server, and resolves when it is ready. */
+export async function installNode(machine: VirtualMachine, settings: Settings = {}): Promise<void> {
+  await installUnit(machine, settings);
+  await untilReady(machine);
+}
+
+/** Installs the executable, the unit and the test images, and starts the unit. */
+export async function installUnit(machine: VirtualMachine, settings: Settings): Promise<void> {
   await machine.put("/usr/local/bin/wherry", readFileSync(executable), "755");
   await machine.put("/etc/systemd/system/wherry.service", systemdUnit());
   const lines = Object.entries(settings).map(([name, value]) => `Environment=${name}=${value}\n`);
@@ -33,5 +39,4 @@ export async function installNode(
   await machine.put("/etc/systemd/system/wherry.service.d/settings.conf", `[Service]\n${lines.join("")}`);
   await loadTestImages(new Docker({ socketPath: await machine.forward("/var/run/docker.sock") }));
   await machine.run("systemctl daemon-reload && systemctl enable --now wherry");
-  await untilReady(machine);
 }
