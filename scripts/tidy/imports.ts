@@ -41,7 +41,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     "volumes",
     "upgrade",
   ],
-  console: ["client", "kinds", "env", "diagnosis", "backup"],
+  console: ["compose", "client", "kinds", "env", "diagnosis", "backup"],
 };
 const pureModules = ["lib", "raft", "kinds", "cel"];
 const entryPoints = ["src/main.ts", "src/console/app/main.tsx"];

@@ -51,8 +51,7 @@ export const projectLabel = composeProjectLabel;
 export const dependsOnAnnotation = "compose.wherry.io/depends-on";
 /** On pods, so that they are re-created when the files copied for them change. */
 export const filesAnnotation = "compose.wherry.io/files";
-/** On the Secret with a service's environment: the service's name. Older versions remain for rollbacks. */
-export const environmentLabel = "compose.wherry.io/environment";
+export { environmentLabel } from "../kinds/meta/compose_label.ts";
 
 /** The labels that select a service's pods. */
 export function selectorOf(context: Context, service: string): Readonly<Record<string, string>> {

@@ -22,8 +22,7 @@ export function tlsOf(ingress: Observed<Ingress>): readonly DeepReadonly<Ingress
   }));
 }
 
-/** On an Ingress. A new value makes Wherry retry a failed certificate order without waiting for its back-off. */
-export const tlsRetryAnnotation = "wherry.io/tls-retry";
+export { tlsRetryAnnotation } from "../kinds/networking/tls_annotation.ts";
 
 /** Holds the responses to pending HTTP-01 challenges (RFC 8555, 8.3), each under the key "HOST_TOKEN". */
 export const challengeSecret = { namespace: "kube-system", name: "wherry-acme-challenges" };

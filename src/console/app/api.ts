@@ -117,6 +117,6 @@ export async function whoAmI(): Promise<string> {
 
 /** Rejects with ApiFailure. */
 export async function applyChange({ method, path, contentType, body }: Change): Promise<void> {
-  const signed = method === "PATCH" ? withQuery(path, `fieldManager=${encodeURIComponent(manager)}`) : path;
+  const signed = method !== "DELETE" ? withQuery(path, `fieldManager=${encodeURIComponent(manager)}`) : path;
   await (await call(signed, { method, contentType, body: JSON.stringify(body) })).arrayBuffer();
 }

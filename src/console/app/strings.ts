@@ -94,7 +94,6 @@ export const strings = {
     all: "Apps",
     pod: "Pod",
     shell: "Shell",
-    actions: "Actions",
     summary: (word: string, namespace: string, images: readonly string[]) =>
       `${images.join(", ")} · ${word} in ${namespace}`,
     open: "Open app",
@@ -115,9 +114,7 @@ export const strings = {
     noEvents: "No recent events.",
     lastLines: "Last log lines",
     logs: "Logs",
-    replicas: "Replicas",
     manifest: "Manifest",
-    confirmRestart: "Start a rolling restart of all pods of this app?",
   },
   health: { good: "Healthy", starting: "Starting", bad: "Failing", idle: "Stopped" },
   states: {

@@ -1,2 +1,22 @@
-/** The Compose project that an object belongs to. It has its own file so that the console loads nothing else. */
+/** The keys that mark the objects of Compose projects. This file imports nothing, so that the console can load it. */
+
 export const composeProjectLabel = "compose.wherry.io/project";
+/** On volumes and claims: a label for selecting them, an annotation with an `ImageVolume`, and the provisioner's name. */
+export const imageVolumeKey = "compose.wherry.io/image-volume";
+/** On a Secret with a service's environment: the service's name. Older versions remain for rollbacks. */
+export const environmentLabel = "compose.wherry.io/environment";
+/** On a stopped workload: its number of replicas. In a stopped DaemonSet's node selector: a label that no node has. */
+export const stoppedKey = "compose.wherry.io/stopped";
+
+type Labels = Readonly<Record<string, string>> | null | undefined;
+
+interface Labelled {
+  readonly name?: string | undefined;
+  readonly labels?: Labels;
+}
+
+/** Whether the claim records a VOLUME of the workload's image. Such a claim is not in the pod's spec. */
+export function isImageVolumeOf(claim: Labelled, { name, labels }: Labelled): boolean {
+  const isOfProject = claim.labels?.[composeProjectLabel] === labels?.[composeProjectLabel];
+  return claim.labels?.[imageVolumeKey] !== undefined && isOfProject && claim.name?.startsWith(`${name}.`) === true;
+}

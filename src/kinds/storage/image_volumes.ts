@@ -5,13 +5,11 @@
 import { z } from "zod";
 import type { PersistentVolume } from "../core/persistent_volume.ts";
 import type { Observed } from "../kind.ts";
-import { composeProjectLabel } from "../meta/compose_label.ts";
+import { composeProjectLabel, imageVolumeKey } from "../meta/compose_label.ts";
 
-export { composeProjectLabel };
+export { composeProjectLabel, imageVolumeKey };
 
 export const composeServiceLabel = "app.kubernetes.io/name";
-/** On volumes and claims: a label for selecting them, an annotation with an `ImageVolume`, and the provisioner's name. */
-export const imageVolumeKey = "compose.wherry.io/image-volume";
 /** On a volume: the UID of the pod that last used it. */
 export const lastPodAnnotation = "compose.wherry.io/last-pod";
 

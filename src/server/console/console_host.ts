@@ -1,5 +1,5 @@
 import type { Client } from "../../client/client.ts";
-import { tlsSecretName } from "../../diagnosis/certificate_status.ts";
+import { tlsSecretName } from "../../diagnosis/app_settings/certificate_status.ts";
 import { certificateIn, matchesHost } from "../../ingress/certificates.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { consoleHosts, consoleIngress } from "../../kinds/networking/console_ingress.ts";

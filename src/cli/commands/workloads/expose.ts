@@ -3,6 +3,7 @@ import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../../client/rest/object.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import { firstDifference } from "../../../kinds/machinery/equality.ts";
+import { exposedService } from "../../../kinds/networking/exposed_service.ts";
 import { tlsModes } from "../../../kinds/networking/tls_annotation.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
@@ -87,19 +88,20 @@ Examples:
         if (existing !== undefined && firstDifference(selectorOf(existing), selector, "") === undefined)
           return exposeHost(cli, existing, flags.host, flags);
       }
+      const { metadata, spec } = exposedService({
+        name: flags.name ?? name,
+        labels,
+        selector,
+        ports,
+        targetPort: target,
+      });
       const service = await createObject(
         cli,
         serviceKind,
         {
-          metadata: { name: flags.name ?? name, ...(labels ? { labels } : {}) },
+          metadata,
           spec: {
-            ports: ports.map(({ port, protocol }, index) => ({
-              ...(ports.length > 1 ? { name: `port-${index + 1}` } : {}),
-              port,
-              protocol,
-              targetPort: target ?? port,
-            })),
-            selector,
+            ...spec,
             ...(flags.type === undefined ? {} : { type: flags.type }),
             ...(flags.clusterIp === undefined ? {} : { clusterIP: flags.clusterIp }),
             ...(flags.sessionAffinity === undefined ? {} : { sessionAffinity: flags.sessionAffinity }),

@@ -1,6 +1,9 @@
 import { Command } from "@commander-js/extra-typings";
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
-import { anyObject } from "../../../client/rest/object.ts";
+import { type AnyObject, anyObject, readList } from "../../../client/rest/object.ts";
+import { type Scalable, scaleWarning } from "../../../diagnosis/app_settings/scale_warning.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { composeProjectLabel, imageVolumeKey } from "../../../kinds/meta/compose_label.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { collect, dryRunOption, outputOption, parseInteger, selectorOption } from "../../flags.ts";
@@ -39,6 +42,7 @@ export function define(cli: Cli) {
             if (now !== currentReplicas)
               throw new Error(`Expected replicas to be ${currentReplicas}, was ${now}: "${name}" is not scaled`);
           }
+          await warnOfDataLoss(cli, object, replicas);
           if (dryRun !== "client")
             await api.json({
               method: "PATCH",
@@ -55,4 +59,19 @@ export function define(cli: Cli) {
       }
       if (failed) throw new ExitError(1);
     });
+}
+
+async function warnOfDataLoss(cli: Cli, object: AnyObject, replicas: number): Promise<void> {
+  const { api } = await cli.session();
+  const { namespace, labels } = object.metadata ?? {};
+  // Scaling needs no permission for claims, so a failure to list them only omits the warning.
+  const claims =
+    replicas > 1 && labels?.[composeProjectLabel] !== undefined
+      ? await readList(api, persistentVolumeClaimKind, namespace, { labelSelector: imageVolumeKey }).catch(() => [])
+      : [];
+  // A custom resource's template may have any form.
+  const isBuiltIn = object.apiVersion === "apps/v1" || object.apiVersion === "v1";
+  // Sound: every built-in kind with a scale subresource has these fields.
+  const warning = isBuiltIn ? scaleWarning(object as Scalable, replicas, claims) : undefined;
+  if (warning !== undefined) await cli.warn(`Warning: ${warning}`);
 }

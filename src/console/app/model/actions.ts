@@ -24,7 +24,7 @@ export type Action =
 export type Verb = Action["verb"];
 
 export interface Change {
-  readonly method: "PATCH" | "DELETE";
+  readonly method: "POST" | "PATCH" | "DELETE";
   readonly path: string;
   readonly contentType: string;
   readonly body: unknown;

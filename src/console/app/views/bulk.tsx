@@ -25,6 +25,12 @@ export function Bulk({ kind, targets, done }: BulkProps) {
   const run = async (event: SubmitEvent) => {
     event.preventDefault();
     if (action === undefined) return;
+    if (action.verb === "scale") {
+      const isConfirmed = await import("./settings/rollout.tsx")
+        .then(({ confirmScale }) => confirmScale(kind, targets, action.replicas))
+        .catch((error: Error) => setOutcome(error instanceof ApiFailure ? error : new ApiFailure(400, error.message)));
+      if (!isConfirmed) return;
+    }
     setBusy(true);
     const waiting = [...targets];
     const failed = new Map<Target, string>();

@@ -13,6 +13,8 @@ import { confirmAction, Icon, Notice, PageHeader } from "../ui/index.ts";
 
 const Editor = lazyView(async () => (await import("./editor.tsx")).Editor);
 
+const KeysForm = lazyView(async () => (await import("./settings/keys_form.tsx")).KeysForm);
+
 interface ObjectProps {
   readonly group: string;
   readonly plural: string;
@@ -111,7 +113,14 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
         outcome && <Notice tone="good">{outcome}</Notice>
       )}
       {draft === undefined ? (
-        value !== undefined && <pre class="manifest">{present}</pre>
+        value !== undefined && (
+          <>
+            {group === "v1" && (value.kind === "Secret" || value.kind === "ConfigMap") && (
+              <KeysForm key={path} kind={value.kind} namespace={namespace} name={name} />
+            )}
+            <pre class="manifest">{present}</pre>
+          </>
+        )
       ) : (
         <Editor
           resource={resource}

@@ -23,6 +23,21 @@ export const appTabs: readonly AppTab[] = [
   overviewTab,
   { name: "logs", title: "Logs", View: Logs },
   { name: "metrics", title: "Metrics", View: lazyTab(async () => (await import("./metrics_tab.tsx")).MetricsTab) },
+  {
+    name: "environment",
+    title: "Environment",
+    View: lazyTab(async () => (await import("../settings/environment_tab.tsx")).EnvironmentTab),
+  },
+  {
+    name: "domains",
+    title: "Domains",
+    View: lazyTab(async () => (await import("../settings/domains_tab.tsx")).DomainsTab),
+    appliesTo: ({ word }) => word !== "job" && word !== "cronjob",
+  },
   { name: "history", title: "History", View: lazyTab(async () => (await import("./history_tab.tsx")).HistoryTab) },
-  { name: "settings", title: "Settings", View: lazyTab(async () => (await import("./actions.tsx")).Actions) },
+  {
+    name: "settings",
+    title: "Settings",
+    View: lazyTab(async () => (await import("../settings/settings_tab.tsx")).SettingsTab),
+  },
 ];

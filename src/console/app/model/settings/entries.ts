@@ -1,0 +1,55 @@
+/** The keys of a Secret or a ConfigMap as text. Pure. */
+import { EditConflict } from "./workload.ts";
+
+export type StoreKind = "Secret" | "ConfigMap";
+
+export interface StoreName {
+  readonly kind: StoreKind;
+  readonly name: string;
+}
+
+/** A Secret or a ConfigMap. */
+export interface Store {
+  readonly metadata: {
+    readonly resourceVersion?: string;
+    readonly labels?: Readonly<Record<string, string>>;
+    readonly annotations?: Readonly<Record<string, string>>;
+  };
+  readonly immutable?: boolean;
+  readonly data?: Readonly<Record<string, string>>;
+}
+
+export const pluralOf = (kind: StoreKind) => (kind === "Secret" ? "secrets" : "configmaps");
+
+export function encodeValue(kind: StoreKind, text: string): string {
+  if (kind === "ConfigMap") return text;
+  return btoa(Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join(""));
+}
+
+/** Undefined if the value is not UTF-8, because a form would corrupt it. */
+export function decodeValue(kind: StoreKind, stored: string): string | undefined {
+  if (kind === "ConfigMap") return stored;
+  try {
+    const bytes = Uint8Array.from(atob(stored), (character) => character.charCodeAt(0));
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+  } catch {
+    return undefined;
+  }
+}
+
+export function storedValue({ data = {} }: Store, key: string): string | undefined {
+  return Object.hasOwn(data, key) ? data[key] : undefined;
+}
+
+export const isKey = (key: string) => /^[\w.-]{1,253}$/.test(key) && key !== "." && !key.startsWith("..");
+
+/**
+ * A merge patch that fails if the object changes after `latest`. An edit of undefined removes the key. Throws
+ * EditConflict if an edited key differs between `base` and `latest`.
+ */
+export function keysPatch(kind: StoreKind, base: Store, latest: Store, edits: ReadonlyMap<string, string | undefined>) {
+  const conflicts = [...edits.keys()].filter((key) => storedValue(base, key) !== storedValue(latest, key));
+  if (conflicts.length > 0) throw new EditConflict(conflicts);
+  const data = [...edits].map(([key, text]) => [key, text === undefined ? null : encodeValue(kind, text)]);
+  return { metadata: { resourceVersion: latest.metadata.resourceVersion }, data: Object.fromEntries(data) };
+}

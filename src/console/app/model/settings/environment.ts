@@ -1,0 +1,157 @@
+/**
+ * A container's variables, and the changes that an edit makes. Pure.
+ *
+ * A value from a Secret or a ConfigMap is never changed in place. It goes into a new object, so that the pods are
+ * replaced, a rollback restores the old value, and other apps are not affected. A variable also keeps its kind,
+ * because a later `apply` cannot merge `value` with `valueFrom`.
+ */
+import { composeProjectLabel, environmentLabel } from "../../../../kinds/meta/compose_label.ts";
+import { decodeValue, encodeValue, isKey, type Store, type StoreKind, type StoreName, storedValue } from "./entries.ts";
+import { type Container, containersPatch, EditConflict, type Patch, type Workload } from "./workload.ts";
+
+type EnvVar = NonNullable<Container["env"]>[number];
+
+export interface Variable {
+  readonly name: string;
+  /** "expanded" has references such as $(NAME). "computed" is set by the node, and cannot be edited. */
+  readonly kind: "plain" | "expanded" | "computed" | StoreKind;
+  /** Undefined if it is unreadable, missing or binary. */
+  readonly value: string | undefined;
+  readonly source?: StoreName;
+  /** Undefined for a variable from `envFrom`, which can be overridden but not removed. */
+  readonly entry?: EnvVar | undefined;
+}
+
+export interface VariableEdit extends Pick<Variable, "name" | "kind" | "entry"> {
+  readonly container: string;
+  /** Undefined removes the variable. */
+  readonly value: string | undefined;
+  readonly isNew: boolean;
+}
+
+function referenceOf({ valueFrom }: EnvVar) {
+  const [secret, configMap] = [valueFrom?.secretKeyRef, valueFrom?.configMapKeyRef];
+  const reference = secret ?? configMap;
+  return (
+    reference && ({ kind: secret ? "Secret" : "ConfigMap", name: reference.name ?? "", key: reference.key } as const)
+  );
+}
+
+function importsOf({ envFrom = [] }: Container) {
+  return envFrom.map(({ secretRef, configMapRef, prefix = "" }) => {
+    const source: StoreName = {
+      kind: secretRef ? "Secret" : "ConfigMap",
+      name: (secretRef ?? configMapRef)?.name ?? "",
+    };
+    return { source, prefix };
+  });
+}
+
+export function sourcesOf(container: Container): StoreName[] {
+  const referenced = (container.env ?? []).flatMap((entry) => referenceOf(entry) ?? []);
+  return [...importsOf(container).map(({ source }) => source), ...referenced.map(({ kind, name }) => ({ kind, name }))];
+}
+
+/** What the container gets: `env` overrides `envFrom`, and a later entry an earlier one. */
+export function variablesOf(container: Container, storeOf: (source: StoreName) => Store | undefined): Variable[] {
+  const imported = importsOf(container).flatMap(({ source, prefix }) =>
+    Object.entries(storeOf(source)?.data ?? {}).map(
+      ([key, stored]): Variable => ({
+        name: prefix + key,
+        kind: source.kind,
+        value: decodeValue(source.kind, stored),
+        source,
+      }),
+    ),
+  );
+  const own = (container.env ?? []).map((entry): Variable => {
+    const { name, value = "", valueFrom } = entry;
+    const reference = referenceOf(entry);
+    if (reference !== undefined) {
+      const source = { kind: reference.kind, name: reference.name };
+      const store = storeOf(source);
+      const stored = store && storedValue(store, reference.key);
+      return { name, kind: source.kind, value: stored && decodeValue(source.kind, stored), source, entry };
+    }
+    if (valueFrom !== undefined)
+      return {
+        name,
+        kind: "computed",
+        value: valueFrom.fieldRef?.fieldPath ?? valueFrom.resourceFieldRef?.resource,
+        entry,
+      };
+    if (value.replaceAll("$$", "").includes("$(")) return { name, kind: "expanded", value, entry };
+    return { name, kind: "plain", value: value.replaceAll("$$", "$"), entry };
+  });
+  const byName = new Map([...imported, ...own].map((variable) => [variable.name, variable]));
+  return [...byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+export const isVariableName = (name: string) => /^[!-<>-~]+$/.test(name);
+
+export const looksSecret = (name: string, value: string) =>
+  /PASS|SECRET|TOKEN|KEY|CREDENTIAL|DSN|SALT|(^|_)PWD?($|_)/i.test(name) || /:\/\/[^/@\s]*:[^/@\s]+@/.test(value);
+
+/** On the objects that hold edited values, outside Compose projects: the app's UID would not survive a restore. */
+export const valuesLabel = "wherry.io/environment-of";
+
+/** A label value has at most 63 characters, and ends with a letter or a digit. */
+export const labelValueOf = (name: string) => name.slice(0, 63).replace(/[.-]+$/, "");
+
+export interface EnvironmentPlan {
+  /** To create before the patch. */
+  readonly objects: readonly { readonly kind: StoreKind; readonly metadata: { readonly name: string } }[];
+  /** Throws EditConflict. */
+  patch(latest: Workload): Patch;
+}
+
+/** `suffix` makes the new objects' name unique. It is random, because a digest would help to guess a password. */
+export function planEnvironment(
+  app: { readonly name: string; readonly labels: Readonly<Record<string, string>> },
+  edits: readonly VariableEdit[],
+  suffix: string,
+): EnvironmentPlan {
+  const name = `${labelValueOf(app.name)}-env-${suffix}`;
+  const project = app.labels[composeProjectLabel];
+  // With Compose's labels, the next `compose up` removes the Secret once no revision uses it.
+  const labels = {
+    [valuesLabel]: labelValueOf(app.name),
+    ...(project === undefined ? {} : { [composeProjectLabel]: project, [environmentLabel]: app.name }),
+  };
+  const keyOf = (edit: VariableEdit) => {
+    const isUnique = edits.every((other) => other === edit || other.name !== edit.name);
+    return isUnique && isKey(edit.name) && !/^\d/.test(edit.name) ? edit.name : `${edits.indexOf(edit)}`;
+  };
+  const objects = (["Secret", "ConfigMap"] as const).flatMap((kind) => {
+    const data = edits.flatMap((edit) =>
+      edit.kind === kind && edit.value !== undefined ? [[keyOf(edit), encodeValue(kind, edit.value)]] : [],
+    );
+    return data.length === 0
+      ? []
+      : [{ apiVersion: "v1", kind, metadata: { name, labels }, data: Object.fromEntries(data) }];
+  });
+  const entriesOf = (edit: VariableEdit): EnvVar[] => {
+    if (edit.value === undefined) return [];
+    const reference = { name, key: keyOf(edit) };
+    if (edit.kind === "Secret") return [{ name: edit.name, valueFrom: { secretKeyRef: reference } }];
+    if (edit.kind === "ConfigMap") return [{ name: edit.name, valueFrom: { configMapKeyRef: reference } }];
+    // Kubernetes expands $(NAME), and reads "$$" as "$".
+    return [{ name: edit.name, value: edit.kind === "plain" ? edit.value.replace(/\$(?=[$(])/g, "$$$$") : edit.value }];
+  };
+  const change = (container: Container) => {
+    const own = edits.filter((edit) => edit.container === container.name);
+    const { env = [] } = container;
+    const latest = (edit: VariableEdit) => env.findLast((entry) => entry.name === edit.name);
+    const conflicts = own.filter((edit) => JSON.stringify(latest(edit)) !== JSON.stringify(edit.entry));
+    if (conflicts.length > 0) throw new EditConflict(conflicts.map((edit) => edit.name));
+    const added = (isNew: boolean) => own.filter((edit) => !edit.entry && edit.isNew === isNew).flatMap(entriesOf);
+    const kept = env.flatMap((entry) => {
+      const edit = own.find((one) => one.name === entry.name);
+      return edit === undefined ? [entry] : entry === latest(edit) ? entriesOf(edit) : [];
+    });
+    // Overrides of `envFrom` come first, because $(NAME) sees only earlier entries.
+    return { ...container, env: [...added(false), ...kept, ...added(true)] };
+  };
+  const containers = edits.map(({ container }) => container);
+  return { objects, patch: (latest) => containersPatch(latest, containers, change) };
+}

@@ -1,0 +1,132 @@
+import { useId, useState } from "preact/hooks";
+import type { Cluster } from "../../cluster.ts";
+import { Card, Failure } from "../../components.tsx";
+import type { App } from "../../model/apps.ts";
+import { domainProblem, planDomain, portsOf } from "../../model/settings/domains.ts";
+import { encodeValue } from "../../model/settings/entries.ts";
+import { Field, useAction } from "../../ui/index.ts";
+import { verbatim } from "./form_parts.tsx";
+import { createAll, type NewObject, randomSuffix, readWorkload } from "./requests.ts";
+import { strings } from "./strings.ts";
+
+const { domains: texts } = strings;
+
+interface AddDomainProps {
+  readonly app: App;
+  readonly cluster: Cluster;
+  /** The TLS Secrets of the app's namespace. */
+  readonly secretNames: readonly string[];
+}
+
+interface Draft {
+  readonly host: string;
+  /** Undefined until the user has typed one. */
+  readonly port?: string;
+  readonly issuer: keyof typeof texts.issuers;
+  /** Empty if the certificate is pasted. */
+  readonly secretName: string;
+  readonly chain: string;
+  readonly key: string;
+}
+
+const blank: Draft = { host: "", issuer: "auto", secretName: "", chain: "", key: "" };
+
+export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
+  const [draft, setDraft] = useState(blank);
+  const [errors, setErrors] = useState<Partial<Record<keyof Draft, string | undefined>>>({});
+  const { run, isBusy, failure } = useAction();
+  const portsId = useId();
+  const { ports, obvious } = portsOf(app);
+  const { issuer, chain, key, port = `${obvious ?? ""}` } = draft;
+  const isPasted = issuer === "own" && draft.secretName === "";
+  const bind = (field: keyof Draft) => ({
+    value: field === "port" ? port : draft[field],
+    onInput: ({ currentTarget: { value } }: { readonly currentTarget: { readonly value: string } }) => {
+      setErrors({});
+      setDraft((before) => ({ ...before, [field]: value }));
+    },
+  });
+  const add = async () => {
+    const host = draft.host.trim().toLowerCase();
+    const problems = {
+      host: domainProblem(host, cluster.objects.ingresses),
+      chain: isPasted && !chain.includes("-----BEGIN CERTIFICATE-----") ? texts.badChain : undefined,
+      key: isPasted && (!key.includes("PRIVATE KEY-----") || key.includes("ENCRYPTED")) ? texts.badKey : undefined,
+    };
+    setErrors(problems);
+    if (Object.values(problems).some(Boolean)) return;
+    const secretName = draft.secretName || `${app.name}-certificate-${randomSuffix()}`;
+    const tls = issuer === "own" ? { secretName } : issuer === "none" ? undefined : issuer;
+    const { ingress, service } = planDomain(
+      app,
+      await readWorkload(app),
+      { host, port: Number(port), tls },
+      cluster.objects,
+    );
+    const data = { "tls.crt": encodeValue("Secret", chain), "tls.key": encodeValue("Secret", key) };
+    const secret = { metadata: { name: secretName }, type: "kubernetes.io/tls", data };
+    const objects: NewObject[] = [
+      ...(isPasted ? [{ resource: { group: "v1", plural: "secrets" }, body: secret }] : []),
+      ...(service ? [{ resource: { group: "v1", plural: "services" }, body: service }] : []),
+      { resource: { group: "networking.k8s.io/v1", plural: "ingresses" }, body: ingress },
+    ];
+    await createAll(app.namespace, objects);
+    setDraft(blank);
+  };
+  const submit = (event: SubmitEvent) => {
+    event.preventDefault();
+    void run(add);
+  };
+  return (
+    <Card title={texts.add}>
+      <form onSubmit={submit}>
+        <div class="fields">
+          <Field label={texts.columns.host} error={errors.host}>
+            <input {...verbatim} {...bind("host")} required inputMode="url" placeholder="app.example.com" />
+          </Field>
+          <Field label={texts.port} hint={texts.portHint}>
+            <input {...bind("port")} type="number" required min={1} max={65535} list={portsId} />
+          </Field>
+          <Field label={texts.tls} hint={texts.issuerHints[issuer]}>
+            <select {...bind("issuer")}>
+              {Object.entries(texts.issuers).map(([value, title]) => (
+                <option key={value} value={value}>
+                  {title}
+                </option>
+              ))}
+            </select>
+          </Field>
+        </div>
+        <datalist id={portsId}>
+          {ports.map((one) => (
+            <option key={one} value={one} />
+          ))}
+        </datalist>
+        {issuer === "own" && secretNames.length > 0 && (
+          <Field label={texts.secret}>
+            <select {...bind("secretName")}>
+              <option value="">{texts.pasteCertificate}</option>
+              {secretNames.map((name) => (
+                <option key={name}>{name}</option>
+              ))}
+            </select>
+          </Field>
+        )}
+        {isPasted && (
+          <div class="fields">
+            <Field label={texts.chain} error={errors.chain}>
+              <textarea {...verbatim} {...bind("chain")} rows={5} />
+            </Field>
+            <Field label={texts.key} error={errors.key}>
+              <textarea {...verbatim} {...bind("key")} rows={5} />
+            </Field>
+          </div>
+        )}
+        <button type="submit" class="primary" disabled={isBusy}>
+          {texts.submit}
+        </button>
+        <Failure failure={failure} />
+      </form>
+    </Card>
+  );
+}

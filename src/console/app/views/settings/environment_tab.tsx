@@ -1,0 +1,138 @@
+import { useEffect, useState } from "preact/hooks";
+import { type ApiFailure, read } from "../../api.ts";
+import { Card, Failure } from "../../components.tsx";
+import type { App } from "../../model/apps.ts";
+import { attachedResourcesOf } from "../../model/attached_resources.ts";
+import { anyState, pathOf } from "../../model/paths.ts";
+import { pluralOf, type Store, type StoreName } from "../../model/settings/entries.ts";
+import { planEnvironment, sourcesOf, type VariableEdit, variablesOf } from "../../model/settings/environment.ts";
+import { containersOf, isEditable } from "../../model/settings/workload.ts";
+import { Notice, useAction } from "../../ui/index.ts";
+import type { AppTabProps } from "../app/tab_props.ts";
+import { SaveBar } from "./form_parts.tsx";
+import { KeysForm } from "./keys_form.tsx";
+import { ManagedNotice, useManagers } from "./managed.tsx";
+import { randomSuffix } from "./requests.ts";
+import { rollOut } from "./rollout.tsx";
+import { strings } from "./strings.ts";
+import { Variables } from "./variables.tsx";
+
+const { environment: texts } = strings;
+
+/** The key keeps one app's unsaved changes from being applied to the next app. */
+export const EnvironmentTab = ({ app }: AppTabProps) => <Environment key={app.uid} app={app} />;
+
+function Environment({ app }: { readonly app: App }) {
+  const containers = containersOf(app.template);
+  const pathOfStore = ({ kind, name }: StoreName) => pathOf("v1", pluralOf(kind), app.namespace, name);
+  const stores = useStores([...new Set(containers.flatMap(sourcesOf).map(pathOfStore))]);
+  const managers = useManagers(app);
+  const [edits, setEdits] = useState<readonly VariableEdit[]>([]);
+  const [outcome, setOutcome] = useState<string>();
+  const action = useAction();
+  const save = async () => {
+    const { objects, patch } = planEnvironment(app, edits, randomSuffix());
+    const created = objects.map((body) => ({ resource: { group: "v1", plural: pluralOf(body.kind) }, body }));
+    const rollout = await rollOut(app, { patch, objects: created });
+    if (rollout === undefined) return;
+    setEdits((current) => current.filter((edit) => !edits.includes(edit)));
+    setOutcome(strings.saved[rollout]);
+  };
+  const lists = containers.map((container) => ({
+    name: container.name,
+    variables: variablesOf(container, (source) => stores.found.get(pathOfStore(source))),
+  }));
+  const copied = edits.flatMap(({ container, name, value }) => {
+    const { source } = lists.find((one) => one.name === container)?.variables.find((one) => one.name === name) ?? {};
+    return source === undefined || value === undefined || source.name.startsWith(`${app.name}-env-`)
+      ? []
+      : `${source.kind} ${source.name}`;
+  });
+  return (
+    <>
+      {isEditable(app.word) ? <ManagedNotice {...managers} /> : <Notice tone="info">{strings.fixed(app.kind)}</Notice>}
+      <Failure failure={stores.failure} />
+      <div>
+        {lists.map(({ name, variables }) => (
+          <Variables
+            key={name}
+            app={app}
+            container={name}
+            title={lists.length > 1 ? texts.titleOf(name) : texts.title}
+            variables={variables}
+            edits={edits.filter(({ container }) => container === name)}
+            setEdits={(own) => {
+              setOutcome(undefined);
+              setEdits([...edits.filter(({ container }) => container !== name), ...own]);
+            }}
+          />
+        ))}
+        <SaveBar
+          count={edits.length}
+          verb={app.pods.length > 0 && app.word !== "cronjob" ? strings.saveAndRestart : strings.save}
+          action={action}
+          outcome={outcome}
+          save={save}
+          discard={() => setEdits([])}
+        >
+          {copied.length > 0 && <p class="quiet">{texts.copied([...new Set(copied)])}</p>}
+        </SaveBar>
+      </div>
+      <MountedFiles app={app} />
+    </>
+  );
+}
+
+/** Reads each object by name, because a user may have access to some Secrets and not to their list. */
+function useStores(paths: readonly string[]) {
+  const [state, setState] = useState<{ found: ReadonlyMap<string, Store>; failure?: ApiFailure | undefined }>({
+    found: new Map(),
+  });
+  useEffect(() => {
+    const abort = new AbortController();
+    const found = new Map<string, Store>();
+    let failure: ApiFailure | undefined;
+    const load = (path: string) =>
+      read<Store>(anyState(path), { signal: abort.signal }).then(
+        (store) => found.set(path, store),
+        (error: ApiFailure) => (failure ??= error.status === 404 ? undefined : error),
+      );
+    void Promise.all(paths.map(load)).then(() => abort.signal.aborted || setState({ found, failure }));
+    return () => abort.abort();
+  }, [paths.join()]);
+  return state;
+}
+
+function MountedFiles({ app }: { readonly app: App }) {
+  const [opened, setOpened] = useState<StoreName>();
+  const mounted = attachedResourcesOf(app).flatMap(({ kind, name, uses }) => {
+    const paths = uses.filter((use) => use.startsWith("/"));
+    // Every pod with a ServiceAccount token mounts the cluster's CA.
+    const isOwn = paths.length > 0 && name !== "kube-root-ca.crt";
+    return isOwn && (kind === "Secret" || kind === "ConfigMap") ? [{ kind, name, paths } as const] : [];
+  });
+  if (mounted.length === 0) return null;
+  return (
+    <>
+      <Card title={texts.files}>
+        <ul class="value-rows">
+          {mounted.map(({ kind, name, paths }) => (
+            <li key={`${kind}/${name}`} class="value-row">
+              <div>
+                {name}
+                <small>{kind}</small>
+              </div>
+              <span class="mono">{paths.join(", ")}</span>
+              <div class="buttons">
+                <button type="button" aria-label={`${texts.edit} ${name}`} onClick={() => setOpened({ kind, name })}>
+                  {texts.edit}
+                </button>
+              </div>
+            </li>
+          ))}
+        </ul>
+      </Card>
+      {opened && <KeysForm key={`${opened.kind}/${opened.name}`} {...opened} namespace={app.namespace} app={app} />}
+    </>
+  );
+}

@@ -1,0 +1,184 @@
+/** The parts that the forms for variables, keys and containers share. */
+import type { ComponentChildren } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import { Failure } from "../../components.tsx";
+import { Badge, Field, Icon, Notice, type useAction } from "../../ui/index.ts";
+import { strings } from "./strings.ts";
+
+const { value: texts } = strings;
+
+/** A browser's spelling check may send the text to a cloud service. */
+export const verbatim = { autocomplete: "off", autocapitalize: "off", spellcheck: false } as const;
+
+interface ValueRowProps {
+  readonly name: string;
+  readonly note?: ComponentChildren;
+  readonly value: string | undefined;
+  /** Shown in place of a value of undefined. */
+  readonly placeholder?: string;
+  readonly isMasked: boolean;
+  readonly state: keyof typeof texts.states | undefined;
+  /** Each of these is undefined if the action is not possible. */
+  readonly change: ((value: string) => void) | undefined;
+  readonly remove: (() => void) | undefined;
+  readonly undo: () => void;
+}
+
+const tones = { new: "good", changed: "info", removed: "bad" } as const;
+
+/** A masked value is not in the document until the user reveals it. */
+export function ValueRow({ name, note, value, placeholder, isMasked, state, change, remove, undo }: ValueRowProps) {
+  const [isRevealed, setRevealed] = useState(false);
+  const isHidden = isMasked && !isRevealed;
+  return (
+    <li class="value-row">
+      <div>
+        <span class="mono">{name}</span> {state && <Badge tone={tones[state]}>{texts.states[state]}</Badge>}
+        {note && <small>{note}</small>}
+      </div>
+      {state === "removed" ? (
+        <span />
+      ) : isHidden ? (
+        <span class="masked" aria-hidden="true">
+          {"\u2022".repeat(10)}
+        </span>
+      ) : (
+        <textarea
+          {...verbatim}
+          rows={1}
+          aria-label={texts.of(name)}
+          placeholder={value === undefined ? placeholder : undefined}
+          readOnly={change === undefined}
+          value={value ?? ""}
+          onInput={({ currentTarget }) => change?.(currentTarget.value)}
+        />
+      )}
+      <div class="buttons">
+        {isMasked && state !== "removed" && (
+          <button
+            type="button"
+            class="quiet"
+            aria-label={`${isHidden ? texts.show : texts.hide} ${name}`}
+            onClick={() => setRevealed(isHidden)}
+          >
+            {isHidden ? texts.show : texts.hide}
+          </button>
+        )}
+        {state !== undefined ? (
+          <button type="button" class="quiet" aria-label={`${texts.undo} ${name}`} onClick={undo}>
+            {texts.undo}
+          </button>
+        ) : (
+          remove && (
+            <button type="button" class="quiet" aria-label={`${texts.remove} ${name}`} onClick={remove}>
+              <Icon name="trash" />
+            </button>
+          )
+        )}
+      </div>
+    </li>
+  );
+}
+
+interface AddRowProps {
+  readonly problemOf: (name: string) => string | undefined;
+  /** If set, a checkbox marks the value as secret. This function gives its state until the user changes it. */
+  readonly suggestsSecret?: (name: string, value: string) => boolean;
+  readonly add: (name: string, value: string, isSecret: boolean) => void;
+}
+
+export function AddRow({ problemOf, suggestsSecret, add }: AddRowProps) {
+  const [{ name, value, marked, error }, setDraft] = useState<{
+    name: string;
+    value: string;
+    marked?: boolean;
+    error?: string;
+  }>({ name: "", value: "" });
+  const update = (change: object) => setDraft((before) => ({ ...before, error: "", ...change }));
+  const isSecret = marked ?? suggestsSecret?.(name, value) ?? false;
+  const submit = (event: SubmitEvent) => {
+    event.preventDefault();
+    const problem = problemOf(name.trim());
+    if (problem !== undefined) return update({ error: problem });
+    add(name.trim(), value, isSecret);
+    setDraft({ name: "", value: "" });
+  };
+  return (
+    <form class="value-row add-row" onSubmit={submit}>
+      <Field label={texts.name} error={error} hint={name !== "" && !error && texts.pending}>
+        <input
+          {...verbatim}
+          class="mono"
+          value={name}
+          onInput={({ currentTarget }) => update({ name: currentTarget.value })}
+        />
+      </Field>
+      <Field label={texts.value}>
+        <textarea
+          {...verbatim}
+          rows={1}
+          value={value}
+          onInput={({ currentTarget }) => update({ value: currentTarget.value })}
+        />
+      </Field>
+      <div class="buttons">
+        {suggestsSecret && (
+          <label class="choice">
+            <input
+              type="checkbox"
+              checked={isSecret}
+              onChange={({ currentTarget }) => update({ marked: currentTarget.checked })}
+            />
+            {strings.environment.secret}
+          </label>
+        )}
+        <button type="submit">{texts.add}</button>
+      </div>
+    </form>
+  );
+}
+
+interface SaveBarProps {
+  readonly count: number;
+  readonly verb: string;
+  readonly action: ReturnType<typeof useAction>;
+  /** The result of the last save. */
+  readonly outcome: string | undefined;
+  readonly isValid?: boolean;
+  readonly save: () => Promise<unknown>;
+  readonly discard: () => void;
+  readonly children?: ComponentChildren;
+}
+
+/** Stays in view while there are unsaved changes. */
+export function SaveBar({ count, verb, action, outcome, isValid = true, save, discard, children }: SaveBarProps) {
+  const hasChanges = count > 0;
+  useEffect(() => {
+    if (!hasChanges) return undefined;
+    const warn = (event: Event) => event.preventDefault();
+    addEventListener("beforeunload", warn);
+    return () => removeEventListener("beforeunload", warn);
+  }, [hasChanges]);
+  if (!hasChanges && outcome === undefined) return null;
+  return (
+    <div class="save-bar">
+      {hasChanges ? (
+        <div class="card">
+          <Failure failure={action.failure} />
+          {children}
+          <div class="buttons">
+            <button type="button" class="primary" disabled={action.isBusy || !isValid} onClick={() => action.run(save)}>
+              {verb}
+            </button>
+            <button type="button" disabled={action.isBusy} onClick={() => action.run(async () => discard())}>
+              {strings.discard}
+            </button>
+            <span class="quiet">{strings.unsaved(count)}</span>
+          </div>
+        </div>
+      ) : (
+        <Notice tone="good">{outcome}</Notice>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,127 @@
+import { useState } from "preact/hooks";
+import { environmentLabel } from "../../../../kinds/meta/compose_label.ts";
+import { read } from "../../api.ts";
+import { Card, Failure } from "../../components.tsx";
+import { usePolled } from "../../hooks.ts";
+import { verbsOf } from "../../model/actions.ts";
+import type { App } from "../../model/apps.ts";
+import { anyState, pathOf } from "../../model/paths.ts";
+import {
+  decodeValue,
+  isKey,
+  keysPatch,
+  pluralOf,
+  type Store,
+  type StoreName,
+  storedValue,
+} from "../../model/settings/entries.ts";
+import { valuesLabel } from "../../model/settings/environment.ts";
+import { resourceOf } from "../../model/settings/workload.ts";
+import { confirmAction, Notice, useAction } from "../../ui/index.ts";
+import { AddRow, SaveBar, ValueRow } from "./form_parts.tsx";
+import { mergePatch, retryOnConflict } from "./requests.ts";
+import { restartPatch, rollOut } from "./rollout.tsx";
+import { strings } from "./strings.ts";
+
+const { keys: texts } = strings;
+
+export interface KeysFormProps extends StoreName {
+  readonly namespace: string;
+  /** Restarted after a change. */
+  readonly app?: App;
+}
+
+interface Draft {
+  /** The object when the user began to edit it. */
+  readonly base: Store;
+  readonly edits: ReadonlyMap<string, string | undefined>;
+}
+
+/** Changes the keys of a Secret or a ConfigMap in place. */
+export function KeysForm({ kind, name, namespace, app }: KeysFormProps) {
+  const path = pathOf("v1", pluralOf(kind), namespace, name);
+  const { value: latest, failure, again } = usePolled<Store>(anyState(path), 10_000);
+  const [draft, setDraft] = useState<Draft>();
+  const [outcome, setOutcome] = useState<string>();
+  const action = useAction();
+  const restart = useAction();
+  const base = draft?.base ?? latest;
+  if (base === undefined) return <Failure failure={failure} />;
+  const edits: Draft["edits"] = draft?.edits ?? new Map();
+  const update = (changed: Draft["edits"]) => {
+    setOutcome(undefined);
+    setDraft(changed.size === 0 ? undefined : { base, edits: changed });
+  };
+  const set = (key: string, value: string | undefined) => update(new Map(edits).set(key, value));
+  const discard = () => {
+    update(new Map());
+    again();
+  };
+  const restarts = app !== undefined && verbsOf(resourceOf(app.word), ["patch"]).includes("restart");
+  const verb = restarts ? strings.saveAndRestart : strings.save;
+  const save = async () => {
+    const question = { title: texts.title(kind, name), text: texts.text([...edits.keys()]), verb };
+    let isSaved = false;
+    const write = async () => {
+      await retryOnConflict(async () => mergePatch(path, keysPatch(kind, base, await read<Store>(path), edits)));
+      isSaved = true;
+      discard();
+    };
+    if (!restarts) {
+      if (await confirmAction({ ...question, button: "primary" })) await write().then(() => setOutcome(texts.saved));
+      return;
+    }
+    try {
+      const rollout = await rollOut(app, { question, before: write, patch: () => restartPatch(app) });
+      if (rollout !== undefined) setOutcome(rollout === "now" ? texts.savedAndRestarted : strings.saved[rollout]);
+    } catch (error) {
+      if (!isSaved) throw error;
+      await restart.run(() =>
+        Promise.reject(new Error(texts.notRestarted(error instanceof Error ? error.message : `${error}`))),
+      );
+    }
+  };
+  const keys = [...new Set([...Object.keys(base.data ?? {}), ...edits.keys()])];
+  const isVersioned = [environmentLabel, valuesLabel].some((label) => base.metadata.labels?.[label] !== undefined);
+  const helm = base.metadata.annotations?.["meta.helm.sh/release-name"];
+  return (
+    <div>
+      <Card title={`${kind} ${name}`}>
+        {base.immutable && <Notice tone="info">{texts.immutable(kind)}</Notice>}
+        {isVersioned && <Notice tone="warning">{texts.versioned}</Notice>}
+        {helm !== undefined && app === undefined && <Notice tone="warning">{texts.helm(helm)}</Notice>}
+        {keys.length === 0 && <p class="quiet">{texts.none}</p>}
+        <ul class="value-rows">
+          {keys.map((key) => {
+            const stored = storedValue(base, key);
+            const value = edits.has(key) ? edits.get(key) : decodeValue(kind, stored ?? "");
+            const state = stored === undefined ? "new" : value === undefined ? "removed" : "changed";
+            return (
+              <ValueRow
+                key={key}
+                name={key}
+                value={value}
+                placeholder={strings.value.binary}
+                isMasked={kind === "Secret"}
+                state={edits.has(key) ? state : undefined}
+                change={base.immutable || value === undefined ? undefined : (text) => set(key, text)}
+                remove={base.immutable ? undefined : () => set(key, undefined)}
+                undo={() => update(new Map([...edits].filter(([other]) => other !== key)))}
+              />
+            );
+          })}
+        </ul>
+        {!base.immutable && (
+          <AddRow
+            problemOf={(key) =>
+              keys.includes(key) ? strings.value.exists(key) : isKey(key) ? undefined : texts.badKey
+            }
+            add={set}
+          />
+        )}
+      </Card>
+      <Failure failure={restart.failure} />
+      <SaveBar count={edits.size} verb={verb} action={action} outcome={outcome} save={save} discard={discard} />
+    </div>
+  );
+}

@@ -1,0 +1,72 @@
+/** The writes behind the forms. Each is made with the user's rights, and names the user as its field manager. */
+import { ApiFailure, applyChange, read } from "../../api.ts";
+import { changeOf, type Resource } from "../../model/actions.ts";
+import type { App } from "../../model/apps.ts";
+import { pathOf } from "../../model/paths.ts";
+import { type Patch, resourceOf, type Workload } from "../../model/settings/workload.ts";
+import { strings } from "./strings.ts";
+
+const maxAttempts = 5;
+
+export function workloadPath({ word, namespace, name }: App): string {
+  const { group, plural } = resourceOf(word);
+  return pathOf(group, plural, namespace, name);
+}
+
+export const mergePatch = (path: string, body: unknown) =>
+  applyChange({ method: "PATCH", path, contentType: "application/merge-patch+json", body });
+
+/** Repeats `write` if the object changed between its read and its write, which a status update also does. */
+export async function retryOnConflict<T>(write: () => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await write();
+    } catch (error) {
+      if (!(error instanceof ApiFailure && error.status === 409) || attempt === maxAttempts) throw error;
+    }
+  }
+}
+
+export async function readWorkload(app: App): Promise<Workload> {
+  const workload = await read<Workload>(workloadPath(app));
+  if (workload.metadata?.uid !== app.uid) throw new Error(strings.replaced(app.name));
+  return workload;
+}
+
+/** The patch is applied only to the version that `patchOf` has seen. */
+export function updateWorkload(app: App, patchOf: (latest: Workload) => Patch): Promise<void> {
+  return retryOnConflict(async () => {
+    const latest = await readWorkload(app);
+    const { metadata, spec } = patchOf(latest);
+    const { resourceVersion } = latest.metadata ?? {};
+    await mergePatch(workloadPath(app), { metadata: { ...metadata, resourceVersion }, spec });
+  });
+}
+
+export interface NewObject {
+  readonly resource: Resource;
+  readonly body: { readonly metadata: { readonly name: string } };
+}
+
+/** Creates the objects, then calls `finish`. If the server rejects a step, the created objects are deleted again. */
+export async function createAll(namespace: string, objects: readonly NewObject[], finish?: () => Promise<void>) {
+  const created: NewObject[] = [];
+  try {
+    for (const object of objects) {
+      const path = pathOf(object.resource.group, object.resource.plural, namespace);
+      await applyChange({ method: "POST", path, contentType: "application/json", body: object.body });
+      created.push(object);
+    }
+    await finish?.();
+  } catch (error) {
+    // After a lost response or a timeout, the last step may have succeeded and may depend on the objects.
+    const isUncertain = error instanceof ApiFailure && (error.status === 0 || error.status >= 500);
+    for (const { resource, body } of isUncertain ? [] : created)
+      await applyChange(changeOf({ verb: "delete" }, resource, { namespace, name: body.metadata.name })).catch(
+        () => undefined,
+      );
+    throw error;
+  }
+}
+
+export const randomSuffix = () => crypto.randomUUID().slice(0, 8);

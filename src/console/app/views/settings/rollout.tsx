@@ -1,0 +1,88 @@
+/** Changes that replace an app's pods, and the questions that come before them. */
+import { type Scalable, scaleWarning } from "../../../../diagnosis/app_settings/scale_warning.ts";
+import { read } from "../../api.ts";
+import { changeOf, type Resource, type Target } from "../../model/actions.ts";
+import type { App } from "../../model/apps.ts";
+import { pathOf } from "../../model/paths.ts";
+import {
+  type Patch,
+  recreateStrategy,
+  resourceOf,
+  rolloutOf,
+  volumesAtRisk,
+  type Workload,
+} from "../../model/settings/workload.ts";
+import { confirmAction, Notice } from "../../ui/index.ts";
+import { createAll, type NewObject, readWorkload, updateWorkload } from "./requests.ts";
+import { strings } from "./strings.ts";
+
+interface Rollout {
+  /** May throw EditConflict. */
+  readonly patch: (latest: Workload) => Patch;
+  readonly objects?: readonly NewObject[];
+  /** Without it, the user is asked only if the rollout would endanger a volume. */
+  readonly question?: { readonly title: string; readonly text: string; readonly verb: string };
+  /** Runs after the user has confirmed. */
+  readonly before?: () => Promise<void>;
+}
+
+/** Resolves with when the pods change, or with undefined if the user cancels. */
+export async function rollOut(app: App, { patch, objects = [], question, before }: Rollout) {
+  const workload = await readWorkload(app);
+  // Reports a conflict before anything is created.
+  patch(workload);
+  const volumes = volumesAtRisk(workload);
+  let recreates = volumes.length > 0;
+  if (question !== undefined || recreates) {
+    const text = (
+      <>
+        {question && <p>{question.text}</p>}
+        {recreates && (
+          <>
+            <Notice tone="warning">{strings.overlap.text(volumes)}</Notice>
+            <label class="choice">
+              <input
+                type="checkbox"
+                defaultChecked
+                onChange={({ currentTarget }) => (recreates = currentTarget.checked)}
+              />
+              {strings.overlap.choice}
+            </label>
+          </>
+        )}
+      </>
+    );
+    const { title = strings.restart.title(app.name), verb = strings.saveAndRestart } = question ?? {};
+    if (!(await confirmAction({ title, text, verb, button: "primary" }))) return undefined;
+  }
+  await before?.();
+  const complete = (latest: Workload) => ({ spec: { ...patch(latest).spec, ...(recreates && recreateStrategy) } });
+  await createAll(app.namespace, objects, () => updateWorkload(app, complete));
+  return rolloutOf(workload);
+}
+
+export function restartPatch(app: App): Patch {
+  // Sound: a restart is a merge patch of the spec.
+  return changeOf({ verb: "restart", at: new Date().toISOString() }, resourceOf(app.word), app).body as Patch;
+}
+
+const maxWarnings = 5;
+
+/** Resolves with false if more replicas would endanger data, and the user cancels. */
+export async function confirmScale({ group, plural }: Resource, targets: readonly Target[], replicas: number) {
+  if (replicas <= 1) return true;
+  const warnings: string[] = [];
+  for (const [namespace, selected] of Map.groupBy(targets, (target) => target.namespace)) {
+    const list = async (path: string) => (await read<{ readonly items?: Scalable[] }>(path)).items ?? [];
+    const claims = await list(pathOf("v1", "persistentvolumeclaims", namespace)).catch(() => []);
+    for (const workload of await list(pathOf(group, plural, namespace))) {
+      const isSelected = selected.some(({ name }) => name === workload.metadata?.name);
+      const warning = isSelected ? scaleWarning(workload, replicas, claims) : undefined;
+      if (warning !== undefined) warnings.push(`${warning}.`);
+    }
+  }
+  if (warnings.length === 0) return true;
+  const more = warnings.length > maxWarnings ? [strings.run.moreWarnings(warnings.length - maxWarnings)] : [];
+  const text = [...warnings.slice(0, maxWarnings), ...more].join("\n\n");
+  return confirmAction({ title: strings.run.scaleTitle, text, verb: strings.run.scaleAnyway });
+}

@@ -1,0 +1,207 @@
+import { useState } from "preact/hooks";
+import { command } from "../../../../diagnosis/command_text.ts";
+import { applyChange } from "../../api.ts";
+import { Card, Command, Failure } from "../../components.tsx";
+import { linkTo, usePolled } from "../../hooks.ts";
+import { changeOf, verbsOf } from "../../model/actions.ts";
+import type { App } from "../../model/apps.ts";
+import { pathOf } from "../../model/paths.ts";
+import {
+  type Container,
+  type ContainerField,
+  containerFields,
+  containersOf,
+  type FieldEdit,
+  fieldProblem,
+  fieldsPatch,
+  fieldValue,
+  isEditable,
+  isStopped,
+  resourceOf,
+  stopPatch,
+} from "../../model/settings/workload.ts";
+import { confirmAction, Field, Icon, Notice, useAction } from "../../ui/index.ts";
+import type { AppTabProps } from "../app/tab_props.ts";
+import { DeleteCard } from "./delete_card.tsx";
+import { SaveBar, verbatim } from "./form_parts.tsx";
+import { ManagedNotice, useManagers } from "./managed.tsx";
+import { updateWorkload } from "./requests.ts";
+import { confirmScale, restartPatch, rollOut } from "./rollout.tsx";
+import { strings } from "./strings.ts";
+
+export const SettingsTab = (props: AppTabProps) => <Settings key={props.app.uid} {...props} />;
+
+function Settings({ app, cluster }: AppTabProps) {
+  const managers = useManagers(app);
+  const cronJob = cluster.objects.cronJobs.find(({ metadata }) => metadata.uid === app.uid);
+  const stopped = cronJob
+    ? cronJob.spec.suspend === true
+    : isStopped({ spec: { replicas: app.replicas, template: { spec: app.template } } });
+  return (
+    <>
+      {isEditable(app.word) ? <ManagedNotice {...managers} /> : <Notice tone="info">{strings.fixed(app.kind)}</Notice>}
+      <RunCard app={app} stopped={stopped} />
+      {isEditable(app.word) && <ContainerForms app={app} />}
+      <DeleteCard app={app} cluster={cluster} managers={managers} />
+    </>
+  );
+}
+
+interface Autoscalers {
+  readonly items?: readonly {
+    readonly metadata: { readonly name: string };
+    readonly spec: { readonly scaleTargetRef: { readonly kind: string; readonly name: string } };
+  }[];
+}
+
+function RunCard({ app, stopped }: { readonly app: App; readonly stopped: boolean }) {
+  const { run: texts } = strings;
+  const [typed, setTyped] = useState<string>();
+  const [outcome, setOutcome] = useState<string>();
+  const { run, isBusy, failure } = useAction();
+  const resource = resourceOf(app.word);
+  const verbs = verbsOf(resource, ["patch"]);
+  const autoscalers = usePolled<Autoscalers>(
+    verbs.includes("scale") ? pathOf("autoscaling/v2", "horizontalpodautoscalers", app.namespace) : undefined,
+    60_000,
+  );
+  const autoscaler = autoscalers.value?.items?.find(
+    ({ spec: { scaleTargetRef: target } }) => target.kind === app.kind && target.name === app.name,
+  );
+  const act = (action: () => Promise<string | undefined>) => {
+    setOutcome(undefined);
+    void run(async () => setOutcome(await action()));
+  };
+  const replicas = Number(typed ?? app.replicas);
+  const scale = (event: SubmitEvent) => {
+    event.preventDefault();
+    act(async () => {
+      const isConfirmed = await (replicas === 0 ? confirmStop() : confirmScale(resource, [app], replicas));
+      if (isConfirmed) await applyChange(changeOf({ verb: "scale", replicas }, resource, app));
+      setTyped(undefined);
+      return isConfirmed ? texts.scaled(replicas) : undefined;
+    });
+  };
+  const restart = async () => {
+    const question = { ...strings.restart, title: strings.restart.title(app.name) };
+    const rollout = await rollOut(app, { question, patch: () => restartPatch(app) });
+    return rollout && (rollout === "now" ? strings.restart.done : strings.saved[rollout]);
+  };
+  const confirmStop = () =>
+    confirmAction({
+      title: texts.stopTitle(app.name),
+      text: app.word === "cronjob" ? texts.suspendText : texts.stopText,
+      verb: texts.stop,
+    });
+  const toggle = async () => {
+    if (stopped || (await confirmStop())) await updateWorkload(app, (latest) => stopPatch(latest, !stopped));
+    return undefined;
+  };
+  const manifest = (
+    <a href={linkTo("object", resource.group, resource.plural, app.namespace, app.name)}>{texts.manifest}</a>
+  );
+  return (
+    <Card title={texts.title} actions={manifest}>
+      {autoscaler && <Notice tone="info">{texts.autoscaler(autoscaler.metadata.name)}</Notice>}
+      {verbs.includes("scale") && (
+        <form class="bar" onSubmit={scale}>
+          <label>
+            {texts.replicas}
+            <input
+              type="number"
+              required
+              min={0}
+              max={1000}
+              value={typed ?? app.replicas}
+              onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+            />
+          </label>
+          <button type="submit">{texts.scale}</button>
+          <Command line={command(["scale", `${app.word}/${app.name}`, `--replicas=${replicas}`], app.namespace)} />
+        </form>
+      )}
+      {isEditable(app.word) && (
+        <div class="buttons" aria-busy={isBusy}>
+          {verbs.includes("restart") && !stopped && (
+            <button type="button" onClick={() => act(restart)}>
+              <Icon name="restart" />
+              {strings.restart.verb}
+            </button>
+          )}
+          <button type="button" class={stopped ? "primary" : undefined} onClick={() => act(toggle)}>
+            <Icon name={stopped ? "play" : "stop"} />
+            {stopped ? texts.start : texts.stop}
+          </button>
+        </div>
+      )}
+      <Failure failure={failure} />
+      {outcome && <Notice tone="good">{outcome}</Notice>}
+    </Card>
+  );
+}
+
+function ContainerForms({ app }: { readonly app: App }) {
+  const { container: texts } = strings;
+  const [edits, setEdits] = useState<readonly FieldEdit[]>([]);
+  const [outcome, setOutcome] = useState<string>();
+  const action = useAction();
+  const containers = containersOf(app.template);
+  const editOf = ({ name }: Container, field: ContainerField) =>
+    edits.find((one) => one.container === name && one.field === field);
+  const textOf = (container: Container, field: ContainerField) =>
+    editOf(container, field)?.value ?? fieldValue(container, field);
+  const problemOf = (container: Container, field: ContainerField) =>
+    edits.some((one) => one.container === container.name)
+      ? fieldProblem(field, (one) => textOf(container, one))
+      : undefined;
+  const set = (container: Container, field: ContainerField, text: string) => {
+    const earlier = editOf(container, field);
+    const edit = {
+      container: container.name,
+      field,
+      before: earlier?.before ?? fieldValue(container, field),
+      value: text.trim(),
+    };
+    setOutcome(undefined);
+    setEdits([
+      ...edits.filter((one) => one !== earlier),
+      ...(edit.value === fieldValue(container, field) ? [] : [edit]),
+    ]);
+  };
+  const save = async () => {
+    const rollout = await rollOut(app, { patch: (latest) => fieldsPatch(latest, edits) });
+    if (rollout === undefined) return;
+    setEdits((current) => current.filter((edit) => !edits.includes(edit)));
+    setOutcome(strings.saved[rollout]);
+  };
+  const input = (container: Container, field: ContainerField) => (
+    <Field key={field} label={texts[field]} error={problemOf(container, field)}>
+      <input
+        {...verbatim}
+        placeholder={field === "image" ? undefined : texts.none}
+        value={textOf(container, field)}
+        onInput={({ currentTarget }) => set(container, field, currentTarget.value)}
+      />
+    </Field>
+  );
+  return (
+    <div>
+      {containers.map((container) => (
+        <Card key={container.name} title={containers.length > 1 ? texts.titleOf(container.name) : texts.title}>
+          {input(container, "image")}
+          <div class="fields">{containerFields.slice(1).map((field) => input(container, field))}</div>
+          <small>{texts.hint}</small>
+        </Card>
+      ))}
+      <SaveBar
+        count={edits.length}
+        verb={app.pods.length > 0 && app.word !== "cronjob" ? strings.saveAndRestart : strings.save}
+        action={action}
+        outcome={outcome}
+        isValid={containers.every((container) => containerFields.every((field) => !problemOf(container, field)))}
+        save={save}
+        discard={() => setEdits([])}
+      />
+    </div>
+  );
+}

@@ -1,0 +1,134 @@
+import { useState } from "preact/hooks";
+import { Card } from "../../components.tsx";
+import { linkTo } from "../../hooks.ts";
+import type { App } from "../../model/apps.ts";
+import { pluralOf } from "../../model/settings/entries.ts";
+import { isVariableName, looksSecret, type Variable, type VariableEdit } from "../../model/settings/environment.ts";
+import { isEditable } from "../../model/settings/workload.ts";
+import { Field, useAction } from "../../ui/index.ts";
+import { AddRow, ValueRow, verbatim } from "./form_parts.tsx";
+import { strings } from "./strings.ts";
+
+const { environment: texts } = strings;
+
+interface VariablesProps {
+  readonly app: App;
+  readonly container: string;
+  readonly title: string;
+  readonly variables: readonly Variable[];
+  readonly edits: readonly VariableEdit[];
+  readonly setEdits: (edits: readonly VariableEdit[]) => void;
+}
+
+/** One container's variables, with the unsaved changes. */
+export function Variables({ app, container, title, variables, edits, setEdits }: VariablesProps) {
+  const [isPasting, setPasting] = useState(false);
+  const canEdit = isEditable(app.word);
+  const current = (name: string) => variables.find((one) => one.name === name);
+  const withValue = (before: readonly VariableEdit[], name: string, value: string | undefined, isSecret = false) => {
+    const variable = current(name);
+    const others = before.filter((one) => one.name !== name);
+    if (value !== undefined && value === variable?.value) return others;
+    // An earlier edit remembers what the user saw at first, which is how a concurrent change is noticed.
+    const earlier = before.find((one) => one.name === name);
+    if (earlier !== undefined) return before.map((one) => (one === earlier ? { ...one, value } : one));
+    const kind = variable?.kind ?? (isSecret ? "Secret" : "plain");
+    return [...others, { container, name, kind, entry: variable?.entry, isNew: variable === undefined, value }];
+  };
+  const set = (name: string, value: string | undefined, isSecret?: boolean) =>
+    setEdits(withValue(edits, name, value, isSecret));
+  const paste = (values: Readonly<Record<string, string>>) => {
+    for (const name of Object.keys(values)) {
+      if (!isVariableName(name)) throw new Error(`${name}: ${texts.badName}`);
+      if (current(name)?.kind === "computed") throw new Error(texts.notEditable(name));
+    }
+    setEdits(
+      Object.entries(values).reduce(
+        (all, [name, value]) => withValue(all, name, value, looksSecret(name, value)),
+        edits,
+      ),
+    );
+    setPasting(false);
+  };
+  const noteOf = ({ kind, source }: Pick<Variable, "kind" | "source">) => {
+    if (source === undefined)
+      return { expanded: texts.expanded, computed: texts.computed, plain: "", Secret: kind, ConfigMap: kind }[kind];
+    return (
+      <>
+        {source.kind}{" "}
+        <a href={linkTo("object", "v1", pluralOf(source.kind), app.namespace, source.name)}>{source.name}</a>
+      </>
+    );
+  };
+  const rows: readonly Variable[] = [...variables, ...edits.filter(({ name }) => current(name) === undefined)];
+  const pasteButton = canEdit && (
+    <button type="button" aria-expanded={isPasting} onClick={() => setPasting(!isPasting)}>
+      {texts.paste}
+    </button>
+  );
+  return (
+    <Card title={title} actions={pasteButton}>
+      {isPasting && <PasteForm paste={paste} />}
+      {rows.length === 0 && <p class="quiet">{texts.none}</p>}
+      <ul class="value-rows">
+        {rows.map((variable) => {
+          const { name, kind, entry } = variable;
+          const edit = edits.find((one) => one.name === name);
+          return (
+            <ValueRow
+              key={name}
+              name={name}
+              note={noteOf(variable)}
+              value={(edit ?? variable).value}
+              placeholder={texts.unreadable}
+              isMasked={kind === "Secret" || kind === "ConfigMap"}
+              state={edit && (edit.isNew ? "new" : edit.value === undefined ? "removed" : "changed")}
+              change={canEdit && kind !== "computed" ? (value) => set(name, value) : undefined}
+              remove={canEdit && entry !== undefined ? () => set(name, undefined) : undefined}
+              undo={() => setEdits(edits.filter((one) => one !== edit))}
+            />
+          );
+        })}
+      </ul>
+      {canEdit && (
+        <AddRow
+          problemOf={(name) =>
+            rows.some((one) => one.name === name)
+              ? strings.value.exists(name)
+              : isVariableName(name)
+                ? undefined
+                : texts.badName
+          }
+          suggestsSecret={looksSecret}
+          add={set}
+        />
+      )}
+    </Card>
+  );
+}
+
+function PasteForm({ paste }: { readonly paste: (values: Readonly<Record<string, string>>) => void }) {
+  const [text, setText] = useState("");
+  const { run, failure } = useAction();
+  const submit = (event: SubmitEvent) => {
+    event.preventDefault();
+    void run(async () => {
+      const { parseEnvFile } = await import("../../../../compose/env_file.ts");
+      // Compose would substitute an empty string, and so silently shorten a password with a dollar sign.
+      const unset = (name: string) => {
+        throw new Error(texts.unset(name));
+      };
+      const values = parseEnvFile(text, ".env", {}, { unset });
+      if (Object.keys(values).length === 0) throw new Error(texts.empty);
+      paste(values);
+    });
+  };
+  return (
+    <form class="paste" onSubmit={submit}>
+      <Field label={texts.pasted} hint={texts.pasteHint} error={failure?.message}>
+        <textarea {...verbatim} rows={6} value={text} onInput={({ currentTarget }) => setText(currentTarget.value)} />
+      </Field>
+      <button type="submit">{texts.import}</button>
+    </form>
+  );
+}

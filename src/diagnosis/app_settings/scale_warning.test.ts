@@ -1,0 +1,37 @@
+import { expect, test } from "bun:test";
+import { type Scalable, scaleWarning } from "./scale_warning.ts";
+
+const labels = { "compose.wherry.io/project": "shop" };
+
+function database(source: object, mount: object = {}, spec: object = {}): Scalable {
+  const containers = [{ name: "db", volumeMounts: [{ name: "data", mountPath: "/data", ...mount }] }];
+  const template = { spec: { containers, volumes: [{ name: "data", ...source }] } };
+  return { metadata: { name: "db", labels }, spec: { replicas: 1, template, ...spec } };
+}
+
+const claim = { persistentVolumeClaim: { claimName: "db-data" } };
+
+test("replicas that would write to one claim or host path get a warning that names it", () => {
+  expect(scaleWarning(database(claim), 2, [])).toContain("the volume db-data");
+  expect(scaleWarning(database(claim, {}, { replicas: 0 }), 2, [])).toContain("the volume db-data");
+  expect(scaleWarning(database({ hostPath: { path: "/srv/db" } }), 2, [])).toContain("the host path /srv/db");
+});
+
+test.each([
+  ["a read-only mount", database(claim, { readOnly: true }), 2],
+  ["a claim for each replica", database(claim, {}, { volumeClaimTemplates: [{ metadata: { name: "data" } }] }), 2],
+  ["a socket", database({ hostPath: { path: "/var/run/docker.sock" } }), 2],
+  ["an emptyDir", database({ emptyDir: {} }), 2],
+  ["a start", database(claim, {}, { replicas: 0 }), 1],
+  ["fewer replicas", database(claim, {}, { replicas: 3 }), 2],
+])("%s gets no warning", (_, workload, replicas) => {
+  expect(scaleWarning(workload, replicas, [])).toBeUndefined();
+});
+
+test("a Compose service gets a warning for the volumes of its own image only", () => {
+  const record = (name: string) => ({
+    metadata: { name, labels: { ...labels, "compose.wherry.io/image-volume": "true" } },
+  });
+  expect(scaleWarning(database({ emptyDir: {} }), 2, [record("db.data")])).toContain("separate, empty one");
+  expect(scaleWarning(database({ emptyDir: {} }), 2, [record("db2.data")])).toBeUndefined();
+});

@@ -1,0 +1,27 @@
+/** The Service that exposes a workload's ports, as the CLI and the web console create it. Pure. */
+import type { NamedPort } from "./host_ingress.ts";
+
+type Labels = Readonly<Record<string, string>>;
+
+export interface Exposure {
+  readonly name: string;
+  readonly labels: Labels | null | undefined;
+  readonly selector: Labels;
+  readonly ports: readonly NamedPort[];
+  readonly targetPort?: number | string | undefined;
+}
+
+export function exposedService({ name, labels, selector, ports, targetPort }: Exposure) {
+  return {
+    metadata: { name, ...(labels ? { labels } : {}) },
+    spec: {
+      ports: ports.map(({ port, protocol }, index) => ({
+        ...(ports.length > 1 ? { name: `port-${index + 1}` } : {}),
+        port,
+        protocol,
+        targetPort: targetPort ?? port,
+      })),
+      selector,
+    },
+  };
+}

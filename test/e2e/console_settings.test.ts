@@ -1,0 +1,203 @@
+/** An app's Environment, Domains and Settings tabs in Chromium, and the console under a hostname. */
+import { expect } from "bun:test";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { consoleUnderTest, shows, until } from "./support/console_browser.ts";
+
+const compose = `name: shop
+services:
+  web:
+    image: busybox:1.36
+    command: [sh, -c, 'echo "$$GREETING $$PASSWORD $$API_TOKEN" > /tmp/index.html; exec httpd -f -p 8080 -h /tmp']
+    environment: { GREETING: hello }
+    env_file: web.env
+    volumes: ["files:/data"]
+    stop_grace_period: 1s
+volumes: { files: {} }
+`;
+
+const ui = consoleUnderTest({
+  name: "wherry-cs",
+  images: ["busybox:1.36"],
+  async setUp({ server }) {
+    await writeFile(join(server.directory, "compose.yaml"), compose);
+    await writeFile(join(server.directory, "web.env"), "PASSWORD=first\n");
+    expect((await server.wherry("apply", "-f", join(server.directory, "compose.yaml"))).code).toBe(0);
+  },
+});
+const { test, open, button, confirm, kubectl, field, checkLayout } = ui;
+const app = "app/default/deployment/web";
+
+/** Verifies the certificate against the internal CA. Resolves with the error if the request fails. */
+async function curl(host: string, path: string, ...args: string[]): Promise<string> {
+  const options = ["-sS", "-m", "20", "--noproxy", "*", "--cacert", join(ui.server.directory, "internal.crt")];
+  return ui.host
+    .inside("curl", ...options, "--resolve", `${host}:443:192.0.2.11`, ...args, `https://${host}${path}`)
+    .catch(String);
+}
+
+const serves = (text: string) =>
+  until(`the app serves "${text}"`, async () => (await curl("shop.example.com", "/")).trim() === text);
+
+test("a domain is added, and its certificate arrives or the reason is shown", async () => {
+  const { page } = ui;
+  await open(`${app}/domains`);
+  await page.getByLabel("Domain", { exact: true }).fill("https://shop.example.com");
+  await page.getByLabel("Port").fill("8080");
+  await page.getByLabel("TLS").selectOption("internal");
+  await button("Add domain").click();
+  await shows(page.getByRole("alert"), "is not a hostname");
+  await page.getByLabel("Domain", { exact: true }).fill("shop.example.com");
+  await button("Add domain").click();
+  await shows(page.locator(".domains tr"), /shop\.example\.com.*Ready.*A 192\.0\.2\.11/);
+  const ca = await kubectl([
+    "get",
+    "configmap",
+    "wherry-internal-authority",
+    "-n",
+    "kube-public",
+    "-o",
+    "jsonpath={.data.ca\\.crt}",
+  ]);
+  await writeFile(join(ui.server.directory, "internal.crt"), ca);
+  await serves("hello first");
+
+  await page.getByLabel("Domain", { exact: true }).fill("own.example.com");
+  await page.getByLabel("TLS").selectOption("own");
+  await page.getByLabel("Certificate chain").fill(ca);
+  await page.getByLabel("Private key").fill("-----BEGIN PRIVATE KEY-----");
+  await button("Add domain").click();
+  await shows(page.getByRole("alert"), /own\.example\.com is failing.*not a PEM private key/);
+  await checkLayout("domains");
+  await button("Remove own.example.com").click();
+  await confirm("Remove");
+  await button("Remove own.example.com").waitFor({ state: "detached" });
+});
+
+test("variables are saved without losing a concurrent change, and a rollback restores a secret value", async () => {
+  const { page } = ui;
+  await open(`${app}/environment`);
+  await page.getByLabel("Value of GREETING").fill("mine");
+  await kubectl(["set", "env", "deployment/web", "GREETING=theirs"]);
+  await button("Save and restart").click();
+  await shows(page.getByRole("alert"), "changed GREETING while you were editing");
+  await button("Discard").click();
+
+  expect(await page.getByLabel("Value of PASSWORD").count()).toBe(0);
+  await button("Show PASSWORD").click();
+  await until("the password", async () => (await page.getByLabel("Value of PASSWORD").inputValue()) === "first");
+  await page.getByLabel("Value of PASSWORD").fill("second");
+  await button("Paste .env").click();
+  await page.getByLabel("Contents of a .env file").fill("API_TOKEN=a$b");
+  await button("Add variables").click();
+  await shows(page.getByRole("alert"), "single quotes");
+  await page.getByLabel("Contents of a .env file").fill("API_TOKEN='a$b'\nGREETING='<b>$$</b>'");
+  await button("Add variables").click();
+  await button("Undo API_TOKEN").waitFor();
+  await checkLayout("environment");
+  await button("Save and restart").click();
+  await serves("<b>$$</b> second a$b");
+  const stored = await kubectl(["get", "deployment/web", "-o", "json", "--show-managed-fields"]);
+  expect(stored).toContain("wherry-admin (console)");
+  expect(stored).not.toMatch(/second|a\$b/);
+  await kubectl(["rollout", "undo", "deployment/web"]);
+  await serves("theirs first");
+});
+
+test("a Secret's keys are edited on its page", async () => {
+  const { page } = ui;
+  await kubectl(["create", "secret", "generic", "keys", "--from-literal=a=1", "--from-literal=b=2"]);
+  await open("object/v1/secrets/default/keys");
+  await button("Show a").click();
+  await page.getByLabel("Value of a").fill("3");
+  await kubectl(["patch", "secret/keys", "-p", '{"stringData":{"b":"4"}}']);
+  await checkLayout("secret");
+  await button("Save").click();
+  await confirm("Save");
+  await shows(page.getByRole("status"), "Saved");
+  expect(JSON.parse(await field("secret/keys", ".data"))).toEqual({ a: btoa("3"), b: btoa("4") });
+});
+
+test("resources are checked, and scaling an app with one volume warns in the form, the table and the CLI", async () => {
+  const { page } = ui;
+  await open("browse/apps%2Fv1/deployments");
+  await page.locator("thead").getByRole("checkbox").check();
+  await button("Scale").click();
+  await page.locator(".bulk input").fill("2");
+  await page.keyboard.press("Enter");
+  await shows(page.getByRole("dialog"), "the volume files");
+  await confirm("Cancel");
+
+  await open(`${app}/settings`);
+  await page.getByLabel("Replicas").fill("2");
+  await button("Scale").click();
+  await shows(page.getByRole("dialog"), "the volume files");
+  await confirm("Cancel");
+  const { stderr } = await ui.server.wherry("scale", "deployment/web", "--replicas=2", "--dry-run=client");
+  expect([stderr, await field("deployment/web", ".spec.replicas")]).toEqual([
+    expect.stringContaining("the volume files"),
+    "1",
+  ]);
+
+  await page.getByLabel("Memory limit").fill("64");
+  await shows(page.getByRole("alert"), "less than 6Mi");
+  await checkLayout("settings");
+  await page.getByLabel("Memory limit").fill("64Mi");
+  await kubectl(["patch", "deployment/web", "-p", '{"spec":{"strategy":{"type":"RollingUpdate"}}}']);
+  await button("Save and restart").click();
+  await shows(page.getByRole("dialog"), "both would write to the volume files");
+  await ui.picture("rolling update");
+  await confirm("Save and restart");
+  await shows(page.getByRole("status"), "Saved");
+  expect(
+    await field("deployment/web", ".spec.strategy.type} {.spec.template.spec.containers[0].resources.limits.memory"),
+  ).toBe("Recreate 64Mi");
+  await button("Stop").click();
+  await confirm("Stop");
+  await button("Start").click();
+  await button("Stop").waitFor();
+});
+
+test("a deletion without every permission changes nothing, and a project's volumes go to the trash", async () => {
+  const objects = () => kubectl(["get", "deployments,services,ingresses,pvc,networkpolicies", "-o", "name"]);
+  const before = await objects();
+  await kubectl(["create", "role", "routes", "--verb=delete", "--resource=services,ingresses"]);
+  for (const role of ["--clusterrole=view", "--role=routes"])
+    await kubectl(["create", "rolebinding", role.split("=")[1] ?? "", role, "--serviceaccount=default:default"]);
+  const limited = await ui.signedIn(await kubectl(["create", "token", "default"]));
+  await limited.getByLabel("Namespace").fill("default");
+  await limited.keyboard.press("Enter");
+  await open(`${app}/settings`, limited);
+  await button("Delete app", limited).click();
+  await confirm("Delete app", "web", limited);
+  await shows(limited.getByRole("alert"), /Nothing was deleted.*cannot delete resource "deployments"/);
+  expect(await objects()).toBe(before);
+
+  await button("Delete project").click();
+  await shows(ui.page.getByRole("dialog"), /shop\.example\.com.*to the trash: files/s);
+  await checkLayout("delete");
+  await confirm("Delete project", "shop");
+  await until("the project is gone", async () => (await objects()) === "service/kubernetes");
+  await until("the volume is in the trash", async () =>
+    (await ui.server.wherry("undelete", "--list")).stdout.includes("files"),
+  );
+});
+
+test("under a hostname, the console has a verified certificate and serves the API only to a session", async () => {
+  const host = "console.example.com";
+  const { stdout } = await ui.server.wherry("console", "--host", host, "--tls", "internal");
+  const [, code] = /^https:\/\/console\.example\.com\/console\/#code=([0-9a-f]+)_192_0_2_11$/.exec(stdout.trim()) ?? [];
+  await until("the page", async () => (await curl(host, "/console/")).includes("<title>Wherry"));
+  expect(await curl(host, "/version")).toContain("serves only the web console");
+  const jar = join(ui.server.directory, "cookies");
+  const session = ["-b", jar, "-c", jar, "-H", `Origin: https://${host}`, "-H", "X-Wherry-Console: 1"];
+  expect(await curl(host, "/console/session", ...session, "--json", JSON.stringify({ code }))).toContain("Signed in");
+  // Larger than a chunk of an upgrade's archive.
+  const upload = join(ui.server.directory, "upload.json");
+  await writeFile(upload, JSON.stringify({ metadata: { name: "uploaded" } }).padStart(2 << 20));
+  expect(await curl(host, "/api/v1/namespaces/default/configmaps", ...session, "--json", `@${upload}`)).toContain(
+    '"uid"',
+  );
+  await ui.server.wherry("console", "--remove-host");
+  expect(await ui.signInLink()).toStartWith("https://192.0.2.11:6443/");
+});
