@@ -1,7 +1,7 @@
 # Runs a Wherry node in a container. The image is built from local files only: it needs no base image and no registry.
 #
 #   ./scripts/build.sh                # writes dist/wherry
-#   bun scripts/container_root.ts     # writes dist/root: ip, nft, nsenter and their libraries, from Debian's packages
+#   bun scripts/container_root.ts     # writes dist/root: ip, nft, git, other tools and their libraries, from Debian
 #   docker build -t wherry .
 #   docker run -d --name wherry --privileged --net=host --pid=host --cgroupns=host \
 #     -v /sys/fs/cgroup:/sys/fs/cgroup \

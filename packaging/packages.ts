@@ -19,7 +19,7 @@ Architecture: amd64
 Maintainer: The Wherry project
 Installed-Size: ${kilobytes}
 Depends: nftables, iproute2, util-linux
-Recommends: docker.io | docker-ce, restic (>= 0.14)
+Recommends: docker.io | docker-ce, restic (>= 0.14), git, openssh-client
 Suggests: btrfs-progs
 Section: admin
 Priority: optional

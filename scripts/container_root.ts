@@ -25,7 +25,10 @@ const programs = [
   "rm",
   "sync",
   "tar",
+  // For Git sources. git starts ssh through sh.
+  ...["git", "ssh", "sh", "prlimit", "setpriv", "timeout"],
 ];
+const gitHelpers = ["/usr/lib/git-core/git", "/usr/lib/git-core/git-remote-http", "/usr/lib/git-core/git-remote-https"];
 
 function pathOf(program: string): string {
   const found = ["/usr/sbin", "/usr/bin", "/sbin", "/bin"].map((folder) => `${folder}/${program}`).find(existsSync);
@@ -44,11 +47,11 @@ function libraries(path: string): string[] {
   return [...output.matchAll(/(?:=> )?(\/\S+) \(0x/g)].map((match) => match[1] ?? "");
 }
 
-installMissing({ ...nodeDependencies, conntrack: "conntrack" }, console.error);
+installMissing({ ...nodeDependencies, conntrack: "conntrack", git: "git", ssh: "openssh-client" }, console.error);
 const executable = join(root, "dist", "wherry");
 if (!existsSync(executable)) throw new Error(`Cannot find ${executable}: run ./scripts/build.sh first`);
 rmSync(target, { recursive: true, force: true });
-for (const folder of ["etc", "run", "tmp", "usr/local/bin", "var/lib", "var/run"])
+for (const folder of ["etc", "run", "tmp", "usr/local/bin", "var/lib", "var/run", "var/tmp"])
   mkdirSync(join(target, folder), { recursive: true });
 // As on Debian: one folder under both names, whichever a program or a library is looked for by.
 for (const folder of ["bin", "sbin", "lib", "lib64"]) {
@@ -56,7 +59,7 @@ for (const folder of ["bin", "sbin", "lib", "lib64"]) {
   symlinkSync(join("usr", folder), join(target, folder));
 }
 
-const paths = programs.map(pathOf);
+const paths = [...programs.map(pathOf), ...gitHelpers];
 for (const path of paths) take(path);
 // Matches and targets of iptables are libraries that it opens by itself.
 const modules = [...new Set(paths.flatMap(libraries))].map((path) => join(dirname(path), "xtables")).find(existsSync);
@@ -64,7 +67,9 @@ const extensions =
   modules ?? ["/usr/lib/x86_64-linux-gnu/xtables", "/usr/lib/aarch64-linux-gnu/xtables"].find(existsSync);
 if (extensions !== undefined) take(extensions);
 for (const library of new Set([...paths, executable].flatMap(libraries))) take(library);
-for (const file of ["/etc/iproute2", "/usr/share/iproute2"].filter(existsSync)) take(file);
-writeFileSync(join(target, "etc", "passwd"), "root:x:0:0:root:/root:/bin/sh\n");
+for (const file of ["/etc/iproute2", "/usr/share/iproute2", "/etc/ssl/certs/ca-certificates.crt"].filter(existsSync))
+  take(file);
+const users = ["root:x:0:0:root:/root:/bin/sh", "nobody:x:65534:65534:nobody:/nonexistent:/bin/sh"];
+writeFileSync(join(target, "etc", "passwd"), `${users.join("\n")}\n`);
 writeFileSync(join(target, "etc", "os-release"), 'ID=wherry\nPRETTY_NAME="Wherry"\n');
 console.log(`${target}: ${programs.join(", ")}`);

@@ -165,6 +165,7 @@ const testPrograms = {
   curl: "curl",
   etcd: "etcd-server",
   etcdctl: "etcd-client",
+  git: "git",
   h2load: "nghttp2-client",
   nginx: "nginx",
   openssl: "openssl",

@@ -26,6 +26,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   alerts: ["diagnosis", "kinds", "env"],
   compose: ["kinds"],
   deploy: ["client", "compose", "kinds", "env"],
+  sources: ["client", "deploy", "diagnosis", "kinds", "env"],
   upgrade: ["client", "kinds", "env"],
   volumes: ["backup", "client", "node", "kinds", "env"],
   cli: [
@@ -36,12 +37,13 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     "diagnosis",
     "compose",
     "deploy",
+    "sources",
     "alerts",
     "ingress",
     "volumes",
     "upgrade",
   ],
-  console: ["compose", "client", "kinds", "env", "diagnosis", "backup"],
+  console: ["compose", "client", "kinds", "env", "diagnosis", "backup", "sources"],
 };
 const pureModules = ["lib", "raft", "kinds", "cel"];
 const entryPoints = ["src/main.ts", "src/console/app/main.tsx"];

@@ -4,6 +4,7 @@ import type { CommandEntry } from "./command_table/entry.ts";
 import { nodesCommands } from "./command_table/nodes.ts";
 import { objectsCommands } from "./command_table/objects.ts";
 import { podsCommands } from "./command_table/pods.ts";
+import { sourcesCommands } from "./command_table/sources.ts";
 import { volumesCommands } from "./command_table/volumes.ts";
 import { workloadsCommands } from "./command_table/workloads.ts";
 
@@ -12,6 +13,7 @@ export const commandTable: readonly CommandEntry[] = [
   ...clusterCommands,
   ...objectsCommands,
   ...workloadsCommands,
+  ...sourcesCommands,
   ...podsCommands,
   ...nodesCommands,
   ...volumesCommands,

@@ -51,15 +51,23 @@ export async function loadBundle(
   return resolveBundle(api, await read(input), input.namespace);
 }
 
-/** Gives the objects their kinds and namespaces. `chosen` is the namespace that the user asked for. */
-export async function resolveBundle(api: RestClient, read: ReadResult, chosen: string | undefined): Promise<Bundle> {
+/**
+ * Gives the objects their kinds and namespaces. `chosen` is the namespace that the user asked for. Without it, manifests
+ * that name no namespace go to `fallback`.
+ */
+export async function resolveBundle(
+  api: RestClient,
+  read: ReadResult,
+  chosen: string | undefined,
+  fallback = "default",
+): Promise<Bundle> {
   const { problem, objects, project } = read;
   if (problem !== undefined) throw new DeployError(problem);
   if (chosen && !/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/.test(chosen))
     throw new DeployError(
       `"${chosen}" is not a valid namespace: use at most 63 lower-case letters, digits and hyphens`,
     );
-  const namespace = chosen || (project === undefined ? "default" : await findProjectNamespace(api, project));
+  const namespace = chosen || (project === undefined ? fallback : await findProjectNamespace(api, project));
   const kinds = new KindRegistry(allKinds);
   if (objects.some(({ object }) => kinds.byKind(object.apiVersion ?? "", object.kind ?? "") === undefined)) {
     const groups: DiscoveredGroup[] = [...(await discover(api, "/apis")), ...objects.flatMap(definedResources)];

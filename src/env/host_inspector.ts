@@ -28,6 +28,8 @@ export interface HostDiagnostics {
   readonly routes: readonly string[];
   /** Programs that Wherry needs and that are not there. */
   readonly missingPrograms: readonly string[];
+  /** Only Git sources need git. */
+  readonly hasGit?: boolean;
   /** The one that is active. */
   readonly firewall: "firewalld" | "ufw" | undefined;
 }

@@ -30,6 +30,7 @@ import type { Config } from "./process/config.ts";
 import { startRejoining } from "./rejoining.ts";
 import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
+import { openSources } from "./sources/open_sources.ts";
 import { startUpgrades } from "./upgrade/start_upgrades.ts";
 import { startReplicaController } from "./volumes/start_replication.ts";
 import { resumeClusterRestore } from "./volumes/start_restore.ts";
@@ -83,7 +84,8 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   lifecycle.atEnd("audit log", () => front.close());
   const history = runHistory(api, datastore, config, env, lifecycle);
   const operations = openVolumeOperations(api, datastore, agents, config, env, lifecycle);
-  const { port: apiPort } = await serveApi(
+  const sources = openSources(api, datastore, env, lifecycle);
+  const { port: apiPort, clientAs } = await serveApi(
     {
       api,
       front,
@@ -95,6 +97,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
       history,
       images: () => node?.images,
       volumes: operations.route,
+      routes: sources.routes,
       upgrades: startUpgrades(api, datastore, operations.caller, config, env, lifecycle),
     },
     config,
@@ -121,6 +124,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   // Of a new cluster: what comes now has its rights by them.
   await api.defaultRoles;
   startControlLoops(api, front, datastore, tunnels, meters, config, env, lifecycle);
+  sources.start(clientAs);
   if (!config.disable.includes("controllers"))
     startReplicaController(api, datastore, operations.caller, config, env, lifecycle);
 

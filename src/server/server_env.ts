@@ -10,6 +10,7 @@ import type { PodNetwork } from "../node/network/pod_network_link.ts";
 import type { PolicyLink } from "../policy/policy_view.ts";
 import type { HostListeningPort, ProxyLink } from "../proxy/state.ts";
 import type { ReadFlows } from "../proxy/traffic/kernel_flow.ts";
+import type { Git } from "../sources/git/git.ts";
 import type { Installation } from "../upgrade/node_protocol.ts";
 import type { Freezer } from "../volumes/backup/freezer.ts";
 import type { Restic } from "../volumes/backup/restic.ts";
@@ -38,6 +39,8 @@ export interface ServerEnv
   readonly dockerVolumes?: (clusterUid: string) => DockerVolumes;
   /** Absent where no program can be run, as in the simulator. */
   readonly restic?: Restic;
+  /** Loads the code that runs git. Absent in the simulator. */
+  readonly git?: () => Promise<Git>;
   readonly freezer?: Freezer;
   /** Absent where `restic` is. */
   readonly restoreFiles?: RestoreFiles;

@@ -34,6 +34,15 @@ export const routes: readonly Route[] = [
     ),
   },
   {
+    name: "deploy",
+    View: lazyView<ViewProps>(async () => (await import("./views/sources/add_source.tsx")).AddSource),
+  },
+  {
+    name: "sources",
+    nav: { title: "Git", icon: "git" },
+    View: lazyView<ViewProps>(async () => (await import("./views/sources/sources.tsx")).Sources),
+  },
+  {
     name: "servers",
     nav: { title: "Servers", icon: "server" },
     View: lazyView<ViewProps>(async () => (await import("./views/servers.tsx")).Servers),

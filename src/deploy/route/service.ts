@@ -135,7 +135,7 @@ export class DeployService {
 }
 
 /** Requests inside the server need no I/O, so hundreds in a row would not let the event loop run Raft. */
-function paced(api: RestClient, clock: Clock, stop: AbortSignal): RestClient {
+export function paced(api: RestClient, clock: Clock, stop: AbortSignal): RestClient {
   const within = (signal: AbortSignal | undefined) => (signal === undefined ? stop : AbortSignal.any([stop, signal]));
   return {
     server: api.server,

@@ -31,6 +31,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { sourceFindings } from "../../sources/findings.ts";
 import { readNodeHealth } from "../../volumes/health/node_health.ts";
 import type { NodeCaller } from "../../volumes/operations/operation.ts";
 import { reachabilityFindings } from "./reachability_findings.ts";
@@ -103,7 +104,13 @@ export async function alertFindings(sources: FindingSources): Promise<Finding[]>
     ...applicationFindings(applications),
     ...(await reachabilityFindings(client, applications, clock.now())),
     ...disks.flat(),
+    ...(await gitSourceFindings(client)),
   ];
+}
+
+async function gitSourceFindings(client: Client): Promise<Finding[]> {
+  const { listStoredSources, publicSource } = await import("../../sources/stored_source.ts");
+  return sourceFindings((await listStoredSources(client)).map((source) => publicSource(source)));
 }
 
 async function backupState(client: Client, nowMs: number): Promise<ClusterSnapshot["backups"]> {

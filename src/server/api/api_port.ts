@@ -41,7 +41,7 @@ import { volumeMetricsText } from "../volumes/volume_metrics.ts";
 import { readAddedNames, saveAddedNames, watchAddedNames } from "./added_names.ts";
 import type { ApiServer } from "./api_server.ts";
 import { oidcSettings, readOidcClientSecret } from "./authentication.ts";
-import { actingAsCaller, type CallerRoutesEnv, callerRoutes } from "./caller_routes.ts";
+import { actingAsCaller, type CallerRoute, type CallerRoutesEnv, callerRoutes } from "./caller_routes.ts";
 import { clusterTraffic } from "./cluster_traffic.ts";
 import { healthChecks } from "./health_checks.ts";
 import { type ClientAs, identityClient } from "./identity_client.ts";
@@ -66,6 +66,7 @@ export interface ApiPortOptions {
   readonly history: HistoryService | undefined;
   readonly images: () => ImageService | undefined;
   readonly volumes: VolumeService;
+  readonly routes: readonly CallerRoute[];
 }
 
 /** Serves the API, and leaves a kubeconfig for it. Rejects when the port is taken. */
@@ -126,7 +127,7 @@ export async function serveApi(
     upgrades: options.upgrades,
     images: options.images,
     volumes: options.volumes,
-    routes: actingAsCaller(callerRoutes(env, lifecycle), clientAs),
+    routes: actingAsCaller([...callerRoutes(env, lifecycle), ...options.routes], clientAs),
     checks: healthChecks({
       store: datastore.store,
       problem: datastore.problem,

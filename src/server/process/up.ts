@@ -196,6 +196,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         statePath: join(config.dataDir, "frozen-containers.json"),
         thawCommand: selfCommand("thaw-containers"),
       }),
+      git: async () => (await import("../../sources/git/real/host_git.ts")).hostGit({ environment: process.env }),
       restoreFiles: realRestoreFiles,
       readDeployInput: isolatedReader({ ...selfCommand("read-deploy-input"), clock: env.clock }),
       addressLink,

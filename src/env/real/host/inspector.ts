@@ -40,6 +40,7 @@ export const realHostInspector: HostInspector = {
       units: inspectUnits(),
       routes: parseRoutes(routes),
       missingPrograms: await missing(["nft", "ip", "nsenter"]),
+      hasGit: (await missing(["git"])).length === 0,
       firewall: await activeFirewall(),
     };
   },

@@ -1,0 +1,46 @@
+import type { CommandEntry } from "./entry.ts";
+
+export const sourcesCommands: readonly CommandEntry[] = [
+  {
+    name: "source",
+    aliases: ["sources"],
+    example: "wherry source add https://git.example.com/team/shop.git",
+    group: "workloads",
+    summary: "Deploy from Git repositories",
+    subcommands: [
+      {
+        name: "add",
+        summary: "Deploy a repository, and every later push",
+        load: () => import("../commands/source/add.ts"),
+      },
+      { name: "list", aliases: ["ls"], summary: "List sources", load: () => import("../commands/source/list.ts") },
+      {
+        name: "show",
+        summary: "Show a source's commit, drift and errors",
+        load: () => import("../commands/source/show.ts"),
+      },
+      {
+        name: "set",
+        summary: "Change a source's settings, variables or credentials",
+        load: () => import("../commands/source/set.ts"),
+      },
+      {
+        name: "sync",
+        summary: "Apply the newest commit now, and revert drift",
+        load: () => import("../commands/source/sync.ts"),
+      },
+      {
+        name: "pause",
+        summary: "Stop deploying a source's commits",
+        load: () => import("../commands/source/pause.ts"),
+      },
+      { name: "resume", summary: "Resume a paused source", load: () => import("../commands/source/resume.ts") },
+      {
+        name: "remove",
+        aliases: ["rm"],
+        summary: "Remove a source, and keep its objects",
+        load: () => import("../commands/source/remove.ts"),
+      },
+    ],
+  },
+];

@@ -1,0 +1,27 @@
+import type { NewSource } from "../../../sources/source.ts";
+import type { Cli } from "../../cli.ts";
+import { reportSync, requestSource } from "../../sources/source_api.ts";
+import { commandWithSettings, settingsOf } from "../../sources/source_flags.ts";
+
+export function define(cli: Cli) {
+  return commandWithSettings()
+    .description("Deploy the Compose file or the manifests in a Git repository, and every later push")
+    .argument("<url>", "Clone URL: https://HOST/PATH, USER@HOST:PATH, or an ssh://, git:// or http:// URL")
+    .option("--name <name>", "Name of the source (default: the name of the repository)")
+    .addHelpText(
+      "after",
+      "\nThe source runs with your rights. If the repository cannot be read or its files are rejected, nothing is changed.\nWithout -n, a Compose project gets its own namespace.\n\nExamples:\n  wherry source add https://git.example.com/team/shop.git\n  wherry source add https://git.example.com/team/shop.git --token-file token --env-file production.env\n  wherry source add git@git.example.com:team/ops.git --path manifests --ssh-key-file key --known-hosts-file hosts",
+    )
+    .action(async (url, flags) => {
+      const request: NewSource = {
+        ...(await settingsOf(cli, flags)),
+        url,
+        name: flags.name,
+        namespace: cli.flags.namespace,
+        defaultNamespace: (await cli.session()).namespace,
+      };
+      const source = await requestSource(cli, "POST", [], request);
+      if (flags.output === undefined) await cli.print(`source/${source.name} added in namespace ${source.namespace}`);
+      await reportSync(cli, source, flags);
+    });
+}

@@ -1,0 +1,23 @@
+import type { Cli } from "../../cli.ts";
+import { UsageError } from "../../errors.ts";
+import { reportSync, requestSource } from "../../sources/source_api.ts";
+import { commandWithSettings, settingsOf } from "../../sources/source_flags.ts";
+
+export function define(cli: Cli) {
+  return commandWithSettings()
+    .description("Change a source's settings, variables or credentials, and apply it again")
+    .argument("<name>", "Name of the source")
+    .option("--take-over", "Change another user's source, which then runs with your rights")
+    .addHelpText(
+      "after",
+      "\nSettings that you do not give are kept.\n\nExamples:\n  wherry source set shop --ref v2.1\n  wherry source set shop -e LOG_LEVEL=debug\n  wherry source set shop --token-file new-token",
+    )
+    .action(async (name, flags) => {
+      const change = { ...(await settingsOf(cli, flags)), takeOver: flags.takeOver };
+      if (Object.values(change).every((value) => value === undefined))
+        throw new UsageError("nothing to change: give at least one setting, such as --ref");
+      const source = await requestSource(cli, "PATCH", [name], change);
+      if (flags.output === undefined) await cli.print(`source/${name} configured`);
+      await reportSync(cli, source, flags);
+    });
+}

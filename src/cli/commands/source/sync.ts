@@ -1,0 +1,13 @@
+import { Command } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { jsonOption, reportSync, requestSource, timeoutOption } from "../../sources/source_api.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Apply a source's newest commit now, and revert changes that were made in the cluster")
+    .argument("<name>", "Name of the source")
+    .addOption(timeoutOption)
+    .addOption(jsonOption)
+    .addHelpText("after", "\nExamples:\n  wherry source sync shop")
+    .action(async (name, flags) => reportSync(cli, await requestSource(cli, "POST", [name, "sync"]), flags));
+}

@@ -1,0 +1,79 @@
+/** Requests for Git sources, and the wait for the leader's result. */
+import { Option } from "@commander-js/extra-typings";
+import { ConnectionFailed } from "../../client/rest/errors.ts";
+import { sleep } from "../../env/clock.ts";
+import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+import { Source, SourceList, sourcesPath } from "../../sources/source.ts";
+import { shortCommit } from "../../sources/source_text.ts";
+import type { Cli } from "../cli.ts";
+import { ExitError } from "../errors.ts";
+import { durationMs } from "../flags.ts";
+import { printableLines, removedText } from "./source_details.ts";
+
+export const jsonOption = new Option("-o, --output <format>", "Output format").choices(["json"] as const);
+
+export const timeoutOption = new Option("--timeout <duration>", "How long to wait for the apply; 0 does not wait")
+  .argParser(durationMs)
+  .default(600_000, "10m");
+
+export async function listSources(cli: Cli): Promise<Source[]> {
+  const { api } = await cli.session();
+  const response = await api.json({ method: "GET", path: sourcesPath }).catch((error: unknown) => {
+    throw isNotFound(error) ? new Error("this server does not support Git sources. Upgrade it first") : error;
+  });
+  return SourceList.parse(response).items;
+}
+
+export async function requestSource(
+  cli: Cli,
+  method: "GET" | "POST" | "PATCH" | "DELETE",
+  path: readonly string[],
+  body?: unknown,
+): Promise<Source> {
+  const { api } = await cli.session();
+  return Source.parse(await api.json({ method, path: [sourcesPath, ...path.map(encodeURIComponent)].join("/"), body }));
+}
+
+export const printJson = (cli: Cli, value: unknown) => cli.print(JSON.stringify(value, undefined, 2));
+
+/** Waits until the leader has handled the source's revision, and reports the result. Exits with 1 if it failed. */
+export async function reportSync(
+  cli: Cli,
+  requested: Source,
+  { timeout, output }: { readonly timeout: number; readonly output?: "json" },
+): Promise<void> {
+  const { clock } = cli.env;
+  const { name } = requested;
+  const deadlineMs = clock.monotonicMs() + timeout;
+  let source = requested;
+  let announced: string | undefined;
+  while (source.state === "Syncing" && clock.monotonicMs() < deadlineMs) {
+    const { applying } = source.status;
+    if (applying !== undefined && applying.id !== announced)
+      await cli.warn(printableLines(`applying ${shortCommit(applying)} ${applying.subject}`));
+    announced = applying?.id;
+    await sleep(clock, 250);
+    source = await requestSource(cli, "GET", [name]).catch((error: unknown) => {
+      // The next leader continues the apply.
+      if (error instanceof ConnectionFailed || (error instanceof StatusError && error.code >= 500)) return source;
+      throw error;
+    });
+  }
+  if (output === "json") await printJson(cli, source);
+  if (source.state === "Paused")
+    return cli.warn(`source/${name} is paused. To apply it, run: wherry source resume ${name}`);
+  if (source.state === "Syncing") {
+    if (timeout === 0) return;
+    throw new Error(`timed out, but the server continues the apply. To check it, run: wherry source show ${name}`);
+  }
+  const { applied, error, notes, removed } = source.status;
+  for (const note of notes) await cli.warn(printableLines(`note: ${note}`));
+  if (removed.length > 0) await cli.warn(printableLines(`note: no longer in Git, but kept: ${removedText(source)}`));
+  if (error !== undefined) {
+    const commit = error.commit === undefined ? "" : `commit ${shortCommit(error.commit)}: `;
+    await cli.warn(printableLines(`error: ${commit}${error.message}`));
+    throw new ExitError(1);
+  }
+  if (output === undefined && applied !== undefined)
+    await cli.print(printableLines(`source/${name} is at ${shortCommit(applied.commit)} ${applied.commit.subject}`));
+}

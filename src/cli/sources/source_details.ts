@@ -1,0 +1,67 @@
+/** The text of `wherry source list` and `wherry source show`. */
+import { durationText } from "../../kinds/meta/timestamp.ts";
+import { ageOf } from "../../lib/duration.ts";
+import type { Commit } from "../../sources/git/git.ts";
+import type { Source } from "../../sources/source.ts";
+import { objectText, shortCommit } from "../../sources/source_text.ts";
+import { alignTabs, describeStops, tableStops } from "../output/tab_writer.ts";
+import { printable } from "../output/table.ts";
+
+/** A repository's text must not control the terminal. */
+export const printableLines = (text: string): string => text.split("\n").map(printable).join("\n");
+
+export const removedText = ({ status, namespace }: Source): string =>
+  status.removed.map((object) => objectText(object, namespace)).join(", ");
+
+const ago = (time: string | undefined, nowMs: number) => (time === undefined ? "<never>" : `${ageOf(time, nowMs)} ago`);
+
+export function sourceTable(sources: readonly Source[], nowMs: number): string {
+  const rows = sources.map(({ name, namespace, state, status: { applied }, checkedAt, spec }) => [
+    name,
+    namespace,
+    state,
+    applied === undefined ? "<none>" : shortCommit(applied.commit),
+    ago(checkedAt, nowMs),
+    spec.url,
+  ]);
+  const head = ["NAME", "NAMESPACE", "STATE", "COMMIT", "CHECKED", "URL"];
+  return alignTabs([head, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), tableStops);
+}
+
+export function sourceDetails(source: Source, nowMs: number): string {
+  const { name, namespace, spec, status, pausedBy } = source;
+  const { applied, applying, error } = status;
+  const commitText = (commit: Commit | undefined) =>
+    commit && `${shortCommit(commit)} ${commit.subject} (${commit.author}, ${ago(commit.time, nowMs)})`;
+  const drift = status.drift.map(
+    ({ object, isMissing, fields }) => `${objectText(object, namespace)}: ${isMissing ? "missing" : fields.join(", ")}`,
+  );
+  const rows: [title: string, text: string | undefined][] = [
+    ["Name", name],
+    ["Namespace", namespace],
+    ["State", pausedBy === undefined ? source.state : `Paused by ${pausedBy}`],
+    ["Repository", spec.url],
+    ["Ref", spec.ref || "<default branch>"],
+    ["Path", spec.path || "."],
+    ["Compose project", source.project],
+    ["Profiles", spec.profiles.join(", ")],
+    ["Variables", source.variables.join(", ")],
+    ["Credentials", source.credentials.join(", ")],
+    ["Runs as", source.user],
+    ["Interval", durationText(spec.intervalSeconds * 1000)],
+    ["Prune", String(spec.prune)],
+    ["Last check", ago(source.checkedAt, nowMs)],
+    ["Commit", commitText(applied?.commit) ?? "<none>"],
+    ["Applied", applied && ago(applied.at, nowMs)],
+    ["Applying", pausedBy === undefined ? commitText(applying) : undefined],
+    ["Failed commit", commitText(error?.commit)],
+    ["Error", error?.message],
+    ["Drift", drift.length === 0 ? "<none>" : [...drift, `To revert it, run: wherry source sync ${name}`].join("\n")],
+    ["Removed from Git", removedText(source)],
+    ["Notes", status.notes.join("\n")],
+  ];
+  const lines = rows.flatMap(([title, text]) =>
+    text ? text.split("\n").map((line, index) => `${index === 0 ? `${title}:` : ""}\t${printable(line)}`) : [],
+  );
+  return alignTabs(lines.join("\n"), describeStops);
+}

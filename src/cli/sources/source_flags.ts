@@ -1,0 +1,92 @@
+/** The flags that `wherry source add` and `wherry source set` share. */
+import { Command } from "@commander-js/extra-typings";
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { parseEnvFile } from "../../compose/env_file.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { isRecord } from "../../lib/record.ts";
+import type { Credentials, SourceChange } from "../../sources/source.ts";
+import type { Cli } from "../cli.ts";
+import { UsageError } from "../errors.ts";
+import { collect, durationMs } from "../flags.ts";
+import { absolutePath } from "../path.ts";
+import { readNamedFile } from "../read_file.ts";
+import { jsonOption, timeoutOption } from "./source_api.ts";
+
+export function commandWithSettings() {
+  return new Command()
+    .option("--ref <name>", "Branch or tag (default: the repository's default branch)")
+    .option("--path <path>", "Compose file, manifest or directory in the repository (default: its root)")
+    .option("--interval <duration>", "How often to check the repository (default: 1m)", durationMs)
+    .option("--prune", "Delete objects that the source created when they are removed from Git, except volumes")
+    .option("--no-prune", "Keep objects that are removed from Git (the default)")
+    .option("--profile <name>", "Enable a Compose profile; can be repeated", collect)
+    .option("--env-file <file>", "Read Compose variables from a local file; can be repeated", collect)
+    .option("-e, --env <name=value>", "Set a Compose variable, or remove it with NAME-; can be repeated", collect)
+    .option("--username <name>", "User name for the token (default: git)")
+    .option("--token-file <file>", "File with an access token or password, for https")
+    .option("--ca-file <file>", "File with the certificate of the Git server's private CA")
+    .option("--ssh-key-file <file>", "File with an SSH deploy key, without a passphrase")
+    .option("--known-hosts-file <file>", "File with the Git server's SSH host key, as ssh-keyscan prints it")
+    .option("--credentials-secret <name>", "Copy the credentials from a Secret in the current namespace")
+    .addOption(timeoutOption)
+    .addOption(jsonOption);
+}
+
+type SettingFlags = ReturnType<ReturnType<typeof commandWithSettings>["opts"]>;
+
+/** Returns only the settings that were given. */
+export async function settingsOf(cli: Cli, flags: SettingFlags): Promise<SourceChange> {
+  const read = async (file: string) =>
+    new TextDecoder().decode(await readNamedFile(cli.env.disk, absolutePath(cli.env.workingDirectory, file)));
+  const variables: Record<string, string | null> = {};
+  let fromFiles: Record<string, string> = {};
+  for (const file of flags.envFile ?? [])
+    fromFiles = { ...fromFiles, ...parseEnvFile(await read(file), file, {}, { earlier: fromFiles }) };
+  for (const pair of flags.env ?? []) {
+    const [, name, value] = /^([^=]+)(?:=(.*)|-)$/s.exec(pair) ?? [];
+    if (name === undefined) throw new UsageError("--env must be NAME=VALUE, or NAME- to remove a variable");
+    variables[name] = value ?? null;
+  }
+  const credentials =
+    flags.credentialsSecret === undefined ? {} : await secretCredentials(cli, flags.credentialsSecret);
+  if (flags.username !== undefined) credentials.username = flags.username;
+  if (flags.tokenFile !== undefined) credentials.token = await read(flags.tokenFile);
+  if (flags.caFile !== undefined) credentials.ca = await read(flags.caFile);
+  if (flags.sshKeyFile !== undefined) credentials.sshKey = await read(flags.sshKeyFile);
+  if (flags.knownHostsFile !== undefined) credentials.knownHosts = await read(flags.knownHostsFile);
+  const unlessEmpty = <T extends object>(values: T) => (Object.keys(values).length === 0 ? undefined : values);
+  return {
+    ref: flags.ref,
+    path: flags.path,
+    intervalSeconds: flags.interval === undefined ? undefined : flags.interval / 1000,
+    prune: flags.prune,
+    profiles: flags.profile?.filter((profile) => profile !== ""),
+    variables: unlessEmpty({ ...fromFiles, ...variables }),
+    credentials: unlessEmpty(credentials),
+  };
+}
+
+/** The keys of Kubernetes' basic-auth and ssh-auth Secrets, and of Flux's Secrets. */
+const secretKeys: readonly (readonly [key: string, credential: keyof Credentials])[] = [
+  ["username", "username"],
+  ["password", "token"],
+  ["token", "token"],
+  ["ca.crt", "ca"],
+  ["ssh-privatekey", "sshKey"],
+  ["identity", "sshKey"],
+  ["known_hosts", "knownHosts"],
+];
+
+async function secretCredentials(cli: Cli, name: string): Promise<Credentials> {
+  const { api, namespace } = await cli.session();
+  const secret = await api.json({ method: "GET", path: resourcePath(secretKind, namespace, name) });
+  const data = isRecord(secret) && isRecord(secret.data) ? secret.data : {};
+  const credentials: Credentials = {};
+  for (const [key, credential] of secretKeys) {
+    const value = data[key];
+    if (typeof value === "string") credentials[credential] = Buffer.from(value, "base64").toString();
+  }
+  if (Object.keys(credentials).length === 0)
+    throw new UsageError(`the Secret ${name} has none of these keys: ${secretKeys.map(([key]) => key).join(", ")}`);
+  return credentials;
+}

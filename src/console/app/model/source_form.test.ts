@@ -1,0 +1,16 @@
+import { expect, test } from "bun:test";
+import { emptyForm, newSourceOf, parseVariables } from "./source_form.ts";
+
+test("variables are read like a .env file, and a malformed line is reported without its content", () => {
+  const text = "# comment\nA=1 # one\n\nexport B = \"two # words\"\nC='$x'\nD=\nOLD-\nE=a=b-";
+  expect(parseVariables(text)).toEqual({ A: "1", B: "two # words", C: "$x", D: "", OLD: null, E: "a=b-" });
+  expect(() => parseVariables("A=1\nhunter2")).toThrow("Line 2 of the variables is not NAME=value.");
+});
+
+test("only the credentials that fit the URL are sent", () => {
+  const form = { ...emptyForm, token: "t", sshKey: "k" };
+  const sent = (url: string) => newSourceOf({ ...form, url }, undefined).credentials;
+  expect(sent("https://example.com/a.git")).toEqual({ token: "t" });
+  expect(sent("git@example.com:a.git")).toEqual({ sshKey: "k" });
+  expect(sent("git://example.com/a.git")).toEqual({});
+});

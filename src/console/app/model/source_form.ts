@@ -1,0 +1,75 @@
+/** The form for a Git source, and the request that it stands for. */
+import type { Credentials, NewSource, Source, SourceChange } from "../../../sources/source.ts";
+
+export const emptyForm = {
+  url: "",
+  name: "",
+  namespace: "",
+  ref: "",
+  path: "",
+  interval: "60",
+  profiles: "",
+  variables: "",
+  username: "",
+  token: "",
+  ca: "",
+  sshKey: "",
+  knownHosts: "",
+  prune: false,
+};
+export type SourceForm = typeof emptyForm;
+
+export function formOf({ spec }: Source): SourceForm {
+  const { url, ref, path, prune } = spec;
+  return {
+    ...emptyForm,
+    url,
+    ref,
+    path,
+    prune,
+    interval: `${spec.intervalSeconds}`,
+    profiles: spec.profiles.join(", "),
+  };
+}
+
+/** The credentials that the URL's transport can use. */
+export function credentialsFor(url: string): readonly (keyof Credentials)[] {
+  if (/^\s*(ssh:\/\/|[^/:]+@)/i.test(url)) return ["sshKey", "knownHosts"];
+  if (/^\s*git:\/\//i.test(url)) return [];
+  return /^\s*http:\/\//i.test(url) ? ["username", "token"] : ["username", "token", "ca"];
+}
+
+/** Parses lines of NAME=value, as in a .env file but without substitution. A line NAME- removes a variable. */
+export function parseVariables(text: string): Record<string, string | null> {
+  const lines = text.split("\n").map((line, index) => [line.trim(), index + 1] as const);
+  return Object.fromEntries(
+    lines
+      .filter(([line]) => line !== "" && !line.startsWith("#"))
+      .map(([line, number]) => {
+        const [, name, value] = /^(?:export\s+)?([\w.-]+?)(?:\s*=\s*(.*)|-)$/.exec(line) ?? [];
+        if (name === undefined) throw new Error(`Line ${number} of the variables is not NAME=value.`);
+        if (value === undefined) return [name, null];
+        return [name, /^(["'])(.*)\1(\s+#.*)?$/.exec(value)?.[2] ?? value.replace(/\s+#.*/, "")];
+      }),
+  );
+}
+
+/** An empty credential keeps the stored one. Throws if the variables are malformed. */
+export function changeOf(form: SourceForm): SourceChange {
+  return {
+    ref: form.ref.trim(),
+    path: form.path.trim(),
+    intervalSeconds: Number(form.interval),
+    prune: form.prune,
+    profiles: form.profiles.split(/[\s,]+/).filter((profile) => profile !== ""),
+    variables: parseVariables(form.variables),
+    credentials: Object.fromEntries(
+      credentialsFor(form.url).flatMap((key) => (form[key].trim() === "" ? [] : [[key, form[key]]])),
+    ),
+  };
+}
+
+export function newSourceOf(form: SourceForm, defaultNamespace: string | undefined): NewSource {
+  const [name, namespace] = [form.name.trim() || undefined, form.namespace.trim() || undefined];
+  return { ...changeOf(form), url: form.url.trim(), name, namespace, defaultNamespace };
+}

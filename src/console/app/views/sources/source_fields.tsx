@@ -1,0 +1,88 @@
+/** The fields that the form for a new source and a source's settings share. */
+import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+import type { Source } from "../../../../sources/source.ts";
+import { credentialsFor, type SourceForm } from "../../model/source_form.ts";
+import { Field } from "../../ui/index.ts";
+import { strings } from "./strings.ts";
+
+type TextKey = Exclude<keyof SourceForm, "prune">;
+
+export function useSourceForm(initial: SourceForm) {
+  const [values, setValues] = useState(initial);
+  const set = (change: Partial<SourceForm>) => setValues((before) => ({ ...before, ...change }));
+  /** The properties of the input for one value. */
+  const input = (key: TextKey) =>
+    ({
+      value: values[key],
+      autocomplete: "off",
+      autocapitalize: "off",
+      spellcheck: false,
+      onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
+        set({ [key]: currentTarget.value }),
+    }) as const;
+  return { values, set, input };
+}
+
+interface SourceFieldsProps {
+  readonly form: ReturnType<typeof useSourceForm>;
+  /** Set when an existing source is edited. */
+  readonly source?: Source;
+  /** Additional fields under "More options". */
+  readonly children?: ComponentChildren;
+}
+
+export function SourceFields({ form: { values, set, input }, source, children }: SourceFieldsProps) {
+  const text = strings.form;
+  const credentials = credentialsFor(values.url);
+  const storedVariables = source?.variables.join(", ");
+  return (
+    <>
+      <div class="fields">
+        <Field label={text.ref}>
+          <input {...input("ref")} placeholder={text.refPlaceholder} />
+        </Field>
+        <Field label={text.path} hint={text.pathHint}>
+          <input {...input("path")} placeholder={text.pathPlaceholder} />
+        </Field>
+      </div>
+      <Field label={text.variables} hint={storedVariables ? text.storedVariables(storedVariables) : text.variablesHint}>
+        <textarea {...input("variables")} rows={3} />
+      </Field>
+      {credentials.length > 0 && (
+        <details open={credentials.includes("sshKey") || undefined}>
+          <summary>{text.private}</summary>
+          {credentials.map((key) => {
+            const [label, hint] = text.credentials[key];
+            return (
+              <Field key={key} label={label} hint={source?.credentials.includes(key) ? text.stored : hint}>
+                {key === "token" ? (
+                  <input {...input(key)} type="password" autocomplete="new-password" />
+                ) : key === "username" ? (
+                  <input {...input(key)} />
+                ) : (
+                  <textarea {...input(key)} rows={3} />
+                )}
+              </Field>
+            );
+          })}
+        </details>
+      )}
+      <details>
+        <summary>{text.more}</summary>
+        <div class="fields">
+          {children}
+          <Field label={text.interval}>
+            <input {...input("interval")} inputMode="numeric" />
+          </Field>
+          <Field label={text.profiles}>
+            <input {...input("profiles")} />
+          </Field>
+        </div>
+        <label class="source-prune">
+          <input type="checkbox" checked={values.prune} onChange={() => set({ prune: !values.prune })} /> {text.prune}
+        </label>
+      </details>
+    </>
+  );
+}

@@ -1,0 +1,64 @@
+import type { Source } from "../../../../sources/source.ts";
+import { Failure, TableHead } from "../../components.tsx";
+import { linkTo, usePolled } from "../../hooks.ts";
+import { Empty, Icon, PageHeader } from "../../ui/index.ts";
+import type { ViewProps } from "../../view_props.ts";
+import { sourcePath } from "./source_api.ts";
+import { SourcePage } from "./source_page.tsx";
+import { ago, CommitLine, StateBadge } from "./source_parts.tsx";
+import { strings } from "./strings.ts";
+
+export function Sources(props: ViewProps) {
+  const [name] = props.rest;
+  return name ? <SourcePage key={name} name={name} nowMs={props.nowMs} /> : <SourceList {...props} />;
+}
+
+function SourceList({ namespace, nowMs }: ViewProps) {
+  const { value, failure } = usePolled<{ readonly items: readonly Source[] }>(sourcePath(), 3000);
+  const sources = value?.items.filter((source) => namespace === undefined || source.namespace === namespace);
+  const { columns } = strings;
+  const add = (
+    <a class="button primary" href={linkTo("deploy", "git")}>
+      <Icon name="plus" /> {strings.add}
+    </a>
+  );
+  return (
+    <>
+      <PageHeader title={strings.title} subtitle={strings.subtitle}>
+        {sources !== undefined && sources.length > 0 && add}
+      </PageHeader>
+      <Failure failure={failure} />
+      {sources === undefined ? (
+        failure === undefined && <p class="loading">{strings.loading}</p>
+      ) : sources.length === 0 ? (
+        <Empty icon="git" title={strings.none}>
+          <p>{strings.noneText}</p>
+          {add}
+        </Empty>
+      ) : (
+        <table class="sources">
+          <TableHead names={Object.values(columns)} />
+          <tbody>
+            {sources.map(({ name, namespace, spec, state, status: { applied, error }, checkedAt }) => (
+              <tr key={name}>
+                <td>
+                  <div><a href={linkTo("sources", name)}>{name}</a>
+                  <small>{spec.url}</small></div>
+                </td>
+                <td data-name={columns.state}>
+                  <StateBadge state={state} />
+                </td>
+                <td data-name={columns.commit}>
+                  <div>{applied === undefined ? strings.nothingApplied : <CommitLine commit={applied.commit} />}
+                  {state === "Failed" && <small class="source-error">{error?.message.split("\n")[0]}</small>}</div>
+                </td>
+                <td data-name={columns.namespace}>{namespace}</td>
+                <td data-name={columns.checked}>{ago(checkedAt, nowMs)}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,82 @@
+/** Connects Git sources to the API and to the leader. Their code is loaded when the first source is used. */
+import { Client } from "../../client/client.ts";
+import { Informer } from "../../client/informer.ts";
+import { describeError } from "../../env/log.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import type { SourceContext } from "../../sources/context.ts";
+import type { Poller } from "../../sources/poller.ts";
+import { sourceSecrets } from "../../sources/source_secrets.ts";
+import type { ApiServer } from "../api/api_server.ts";
+import type { CallerRoute } from "../api/caller_routes.ts";
+import type { ClientAs } from "../api/identity_client.ts";
+import { componentIdentity, inProcessTransport } from "../api/in_process_transport.ts";
+import { runWhileLeader } from "../leadership.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { Datastore } from "../members/membership.ts";
+import type { ServerEnv } from "../server_env.ts";
+
+export interface Sources {
+  readonly routes: readonly CallerRoute[];
+  /** Polls the repositories whenever this server is the leader. */
+  start(clientAs: ClientAs): void;
+}
+
+export function openSources(api: ApiServer, datastore: Datastore, env: ServerEnv, lifecycle: Lifecycle): Sources {
+  const { git, clock, random } = env;
+  if (git === undefined) return { routes: [], start: () => {} };
+  const log = env.log.with({ area: "sources" });
+  let shared: Promise<Omit<SourceContext, "clientAs">> | undefined;
+  const context = () => {
+    shared ??= import("../../sources/stored_source.ts").then(async ({ signingKey }) => ({
+      git: await git(),
+      clock,
+      random,
+      log,
+      client: api.admin,
+      signingKey: signingKey(api.ca.privateKeyPem),
+      read: env.readDeployInput,
+      isAllowed: (identity, permission) => api.core.authorizer.decide({ identity, ...permission }).allowed,
+    }));
+    return shared;
+  };
+  let poller: Poller | undefined;
+
+  const poll = async (clientAs: ClientAs, term: number, signal: AbortSignal) => {
+    const identity = componentIdentity("system:wherry", "system:masters");
+    const client = new Client(inProcessTransport(api.core, identity, "wherry", term));
+    const secrets = new Informer(secretKind, { client, clock, random, log, select: sourceSecrets });
+    const load = async () => {
+      const { Poller } = await import("../../sources/poller.ts");
+      const asUser: SourceContext["clientAs"] = (user, stop) =>
+        clientAs(user, { userAgent: "wherry-source", signal: stop });
+      poller = new Poller({ ...(await context()), client, clientAs: asUser }, signal);
+    };
+    let loading: Promise<void> | undefined;
+    const changed = () => {
+      loading ??= load().catch((error) =>
+        log.error("cannot start polling Git sources", { error: describeError(error) }),
+      );
+      void loading.then(() => poller?.update(secrets.list()));
+    };
+    secrets.on({ add: changed, update: changed, delete: changed });
+    await secrets.run(signal);
+    await loading;
+    await poller?.stopped();
+    poller = undefined;
+  };
+
+  const handle: CallerRoute["handle"] = async (request, caller) => {
+    const { serveSources } = await import("./source_routes.ts");
+    const options = { ...env, api, servers: datastore.servers, ownChecks: () => poller?.checks() };
+    return serveSources({ ...options, context: { ...(await context()), clientAs: () => caller.api } }, request, caller);
+  };
+  const paths = ["sources", "sources/:name", "sources/:name/:action", "source-checks"];
+  return {
+    routes: paths.map((path) => ({ path: `/wherry/v1/${path}`, handle })),
+    start: (clientAs) =>
+      lifecycle.run(
+        "git sources",
+        runWhileLeader(datastore.store, lifecycle.ending, (term, signal) => poll(clientAs, term, signal)),
+      ),
+  };
+}

@@ -1,0 +1,132 @@
+/** The HTTP side of sources/source_service.ts. */
+import { z } from "zod";
+import { authorize } from "../../api/authorization.ts";
+import { readBody } from "../../api/http/codec/body.ts";
+import { jsonResponse, methodNotAllowed, pathNotFound } from "../../api/http/respond.ts";
+import { abortAfter } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
+import { abortedWith } from "../../lib/abort.ts";
+import type { SourceContext } from "../../sources/context.ts";
+import { NewSource, SourceChange } from "../../sources/source.ts";
+import { SourceError } from "../../sources/source_error.ts";
+import { SourceService } from "../../sources/source_service.ts";
+import { publicSource, type StoredSource } from "../../sources/stored_source.ts";
+import type { ApiServer } from "../api/api_server.ts";
+import type { Caller } from "../api/caller_routes.ts";
+import type { Servers } from "../members/membership.ts";
+
+const Checks = z.record(z.string(), z.string());
+type Checks = z.infer<typeof Checks>;
+
+export interface SourceRouteOptions extends Pick<Env, "clock" | "httpClient"> {
+  readonly context: SourceContext;
+  readonly api: Pick<ApiServer, "ca" | "adminToken" | "core">;
+  readonly servers: Pick<Servers, "others">;
+  /** The times of the last polls. Undefined unless this server polls. */
+  ownChecks(): Checks | undefined;
+}
+
+const checksPath = "/wherry/v1/source-checks";
+const maxBodyBytes = 512 * 1024;
+/** The API's own deadline is 60 seconds, and its error would not name the repository. */
+const checkTimeoutMs = 55_000;
+
+export async function serveSources(options: SourceRouteOptions, request: Request, caller: Caller): Promise<Response> {
+  const { identity } = caller;
+  const { pathname } = new URL(request.url);
+  if (pathname.startsWith(checksPath)) {
+    authorize(options.api.core.authorizer, { identity, verb: "list", group: "wherry", resource: "sources" });
+    const checks = options.ownChecks();
+    return checks === undefined ? pathNotFound() : jsonResponse(200, checks);
+  }
+  const service = new SourceService(options.context, { ...identity, groups: [...identity.groups] });
+  const [name = "", action = ""] = pathname.split("/").slice(4);
+  try {
+    if (name === "" && request.method === "GET") {
+      const sources = await service.list();
+      const checks = sources.length === 0 ? {} : await lastChecks(options);
+      return jsonResponse(200, { items: sources.map((source) => publicSource(source, checks[source.uid])) });
+    }
+    const source = await run(options, service, request, name, action);
+    const checks = request.method === "GET" ? await lastChecks(options) : {};
+    return jsonResponse(name === "" ? 201 : 200, publicSource(source, checks[source.uid]));
+  } catch (error) {
+    if (!(error instanceof SourceError)) throw error;
+    throw new StatusError(error.reason === "Forbidden" ? 403 : 422, error.reason, error.message);
+  }
+}
+
+async function run(
+  { clock }: SourceRouteOptions,
+  service: SourceService,
+  request: Request,
+  name: string,
+  action: string,
+): Promise<StoredSource> {
+  const withTimeout = async (work: (signal: AbortSignal) => Promise<StoredSource>) => {
+    const stop = abortedWith(request.signal);
+    const timer = clock.schedule(checkTimeoutMs, () => stop.abort());
+    try {
+      return await work(stop.signal);
+    } catch (error) {
+      if (!stop.signal.aborted) throw error;
+      const message = `the repository could not be checked within ${checkTimeoutMs / 1000} s. Check the network, and try again`;
+      throw new SourceError("Unreachable", message);
+    } finally {
+      timer.cancel();
+      stop.abort();
+    }
+  };
+  const { method } = request;
+  if (name === "" && method === "POST") {
+    const body = await readJson(request, NewSource);
+    return withTimeout((signal) => service.add(body, signal));
+  }
+  if (name !== "" && action === "") {
+    if (method === "GET") return service.get(name);
+    if (method === "DELETE") return service.remove(name);
+    if (method === "PATCH") {
+      const body = await readJson(request, SourceChange);
+      return withTimeout((signal) => service.change(name, body, signal));
+    }
+  }
+  if (method === "POST" && (action === "sync" || action === "pause" || action === "resume"))
+    return service[action](name);
+  throw methodNotAllowed();
+}
+
+async function readJson<T>(request: Request, schema: z.ZodType<T>): Promise<T> {
+  const text = new TextDecoder().decode(await readBody(request, maxBodyBytes));
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch {
+    // The parser's message would quote the body, which has credentials.
+    throw badRequest("The request body is not valid JSON");
+  }
+  const parsed = schema.safeParse(value);
+  if (parsed.success) return parsed.data;
+  const faults = parsed.error.issues.slice(0, 10).map(({ path, message }) => `${path.join(".") || "body"}: ${message}`);
+  throw new SourceError("Invalid", faults.join("; "));
+}
+
+/** A follower requests the times from the leader. If no server responds, clients see when the status last changed. */
+async function lastChecks({ ownChecks, servers, api, clock, httpClient }: SourceRouteOptions): Promise<Checks> {
+  const own = ownChecks();
+  if (own !== undefined) return own;
+  const timeout = abortAfter(clock, 1000);
+  const request = async (server: string) => {
+    const response = await httpClient.fetch(`${server}${checksPath}`, {
+      headers: { authorization: `Bearer ${api.adminToken}` },
+      tls: { caPem: api.ca.certificatePem },
+      signal: timeout.signal,
+    });
+    const body: unknown = await response.json();
+    if (!response.ok) throw new Error(`${server} does not poll`);
+    return Checks.parse(body);
+  };
+  const requests = servers.others().map(request);
+  void Promise.allSettled(requests).then(() => timeout.cancel());
+  return Promise.any(requests).catch(() => ({}));
+}

@@ -1,0 +1,148 @@
+/** Turns a fetched commit into files in memory. Symlinks are resolved within the commit, never on the host. */
+import { SourceError } from "../source_error.ts";
+import type { FetchedCommit, TreeEntry } from "./git.ts";
+
+export interface CommitFiles {
+  readonly files: ReadonlyMap<string, { readonly bytes: Uint8Array; readonly isExecutable: boolean }>;
+  /** The source's path, relative to `files`. Empty means the root. */
+  readonly path: string;
+  readonly notes: readonly string[];
+}
+
+export interface FileLimits {
+  readonly bytes: number;
+  readonly files: number;
+}
+
+/** Linux has the same limits. */
+const maxLinkHops = 40;
+const maxLinkBytes = 4096;
+const maxDepth = 100;
+
+const parentOf = (path: string) => path.slice(0, Math.max(0, path.lastIndexOf("/")));
+const joined = (directory: string, name: string) => (directory === "" ? name : `${directory}/${name}`);
+const isWithin = (path: string, directory: string) =>
+  directory === "" || path === directory || path.startsWith(`${directory}/`);
+
+/**
+ * Reads the whole commit if it is within the limits. Otherwise, the directory of `path` becomes the root, so that a
+ * reference to a file that was left out is an error. Rejects with SourceError.
+ */
+export async function commitFiles(fetched: FetchedCommit, path: string, limits: FileLimits): Promise<CommitFiles> {
+  const tree = await Tree.read(fetched, limits);
+  const real = tree.resolve("", path);
+  if (real === outside) throw new SourceError("Invalid", `the path ${path} is a symlink to outside the repository`);
+  if (real === undefined)
+    throw new SourceError("NotFound", `the commit has no file or directory ${path}. Add it, or choose another path`);
+  const directory = tree.isDirectory(real) ? path : parentOf(path);
+  for (const root of new Set(["", directory])) {
+    const selection = tree.select(root, directory, limits);
+    if (selection === undefined) continue;
+    const blobs = await fetched.readBlobs([...selection.files.values()]);
+    const relative = (name: string) => (root === "" ? name : name.slice(root.length + 1));
+    const files = [...selection.files].map(
+      ([name, { id, isExecutable }]) =>
+        [relative(name), { bytes: blobs.get(id) ?? new Uint8Array(), isExecutable }] as const,
+    );
+    const partial = root === "" ? [] : [`the repository is too large to read in full, so only ${root}/ is available`];
+    return { files: new Map(files), path: relative(path), notes: [...partial, ...selection.notes] };
+  }
+  throw new SourceError(
+    "TooLarge",
+    `${directory || "the repository"} has more than ${limits.files} files or ${limits.bytes / 2 ** 20} MiB. Move the files to deploy into a smaller directory, and use it as the path`,
+  );
+}
+
+const outside = Symbol("outside the repository");
+
+class Tree {
+  readonly #entries: ReadonlyMap<string, TreeEntry>;
+  readonly #targets: ReadonlyMap<string, string>;
+  readonly #children = new Map<string, Set<string>>([["", new Set()]]);
+  /** Bounds the time that crafted symlinks can take. */
+  #stepsLeft = 2_000_000;
+
+  static async read({ entries, readBlobs }: FetchedCommit, limits: FileLimits): Promise<Tree> {
+    const links = [...entries].filter(([, { type, size }]) => type === "symlink" && size <= maxLinkBytes);
+    if (links.length > limits.files)
+      throw new SourceError("TooLarge", `the commit has more than ${limits.files} symlinks. Use a smaller repository`);
+    const blobs = links.length === 0 ? undefined : await readBlobs(links.map(([, entry]) => entry));
+    return new Tree(entries, new Map(links.map(([path, { id }]) => [path, new TextDecoder().decode(blobs?.get(id))])));
+  }
+
+  private constructor(entries: ReadonlyMap<string, TreeEntry>, targets: ReadonlyMap<string, string>) {
+    this.#entries = entries;
+    this.#targets = targets;
+    for (const path of entries.keys()) {
+      if (path.length > maxLinkBytes || path.split("/").length > maxDepth) throw tooComplex();
+      for (let child = path; child !== ""; child = parentOf(child)) {
+        this.#step();
+        const siblings = this.#children.get(parentOf(child));
+        if (siblings === undefined) this.#children.set(parentOf(child), new Set([child]));
+        else if (siblings.add(child)) break;
+      }
+    }
+  }
+
+  #step(): void {
+    if (this.#stepsLeft-- <= 0) throw tooComplex();
+  }
+
+  isDirectory(path: string): boolean {
+    return this.#children.has(path);
+  }
+
+  /** Like realpath(3). Returns undefined for a missing file and for a loop. */
+  resolve(directory: string, path: string): string | typeof outside | undefined {
+    const pending = path.split("/").reverse();
+    let current = directory;
+    let hops = 0;
+    for (let part = pending.pop(); part !== undefined; part = pending.pop()) {
+      this.#step();
+      if (part === "" || part === ".") continue;
+      if (!this.isDirectory(current)) return undefined;
+      if (part === ".." && current === "") return outside;
+      const next = part === ".." ? parentOf(current) : joined(current, part);
+      const target = this.#targets.get(next);
+      if (target === undefined) current = next;
+      else if (target.startsWith("/")) return outside;
+      else if (++hops > maxLinkHops) return undefined;
+      else pending.push(...target.split("/").reverse());
+    }
+    return this.isDirectory(current) || this.#entries.get(current)?.type === "file" ? current : undefined;
+  }
+
+  /** The files below `root`, or undefined if they exceed the limits. `own` is the source's directory. */
+  select(root: string, own: string, limits: FileLimits) {
+    const files = new Map<string, TreeEntry>();
+    const notes: string[] = [];
+    let bytes = 0;
+    const visit = (name: string, path: string, ancestors: readonly string[]): boolean => {
+      if (ancestors.length > maxDepth) throw tooComplex();
+      const real = this.resolve(parentOf(path), path.slice(path.lastIndexOf("/") + 1));
+      if (real === outside && isWithin(name, own))
+        throw new SourceError("Invalid", `${name} is a symlink to outside the repository. Remove it, or commit a copy`);
+      if (real === outside || real === undefined || ancestors.includes(real)) {
+        const why = this.#entries.get(path)?.type === "submodule" ? "a submodule" : "a symlink that cannot be followed";
+        if (notes.length < 10) notes.push(`${name} is ${why}, so it is left out`);
+        return true;
+      }
+      const entry = this.#entries.get(real);
+      if (entry?.type === "file") {
+        files.set(name, entry);
+        bytes += entry.size;
+        return bytes <= limits.bytes && files.size <= limits.files;
+      }
+      const above = [...ancestors, real];
+      return [...(this.#children.get(real) ?? [])].every((child) =>
+        visit(joined(name, child.slice(child.lastIndexOf("/") + 1)), child, above),
+      );
+    };
+    const start = this.resolve("", root);
+    return typeof start === "string" && visit(root, start, []) ? { files, notes } : undefined;
+  }
+}
+
+function tooComplex(): SourceError {
+  return new SourceError("TooLarge", "the commit's directories or symlinks are nested too deeply. Simplify them");
+}

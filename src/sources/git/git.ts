@@ -1,0 +1,60 @@
+/** Read access to a remote Git repository, as an effect. */
+
+export interface Remote {
+  readonly url: string;
+  readonly credentials: GitCredentials;
+}
+
+export interface GitCredentials {
+  readonly username?: string | undefined;
+  /** An access token or a password, for https and http. */
+  readonly token?: string | undefined;
+  /** PEM certificates that replace the host's CAs. */
+  readonly ca?: string | undefined;
+  readonly sshKey?: string | undefined;
+  /** Lines in the format of OpenSSH's known_hosts. */
+  readonly knownHosts?: string | undefined;
+}
+
+export interface Commit {
+  readonly id: string;
+  readonly subject: string;
+  readonly author: string;
+  /** RFC 3339. */
+  readonly time: string;
+}
+
+export interface RemoteRef {
+  /** "refs/heads/main", "refs/tags/v1" or "HEAD". */
+  readonly name: string;
+  readonly commitId: string;
+}
+
+export interface TreeEntry {
+  readonly type: "file" | "symlink" | "submodule";
+  readonly id: string;
+  readonly size: number;
+  readonly isExecutable: boolean;
+}
+
+/** One commit in a temporary bare repository. There is no work tree. */
+export interface FetchedCommit {
+  readonly commit: Commit;
+  /** By path, without a leading slash. */
+  readonly entries: ReadonlyMap<string, TreeEntry>;
+  /** The contents of blobs, by ID. */
+  readBlobs(blobs: readonly TreeEntry[]): Promise<ReadonlyMap<string, Uint8Array>>;
+}
+
+/** Each method has a time limit, and rejects with SourceError. */
+export interface Git {
+  /** Looks up a branch or tag. Without `ref`, it looks up the default branch. */
+  resolve(remote: Remote, ref: string | undefined, signal: AbortSignal): Promise<RemoteRef>;
+  /** Fetches the newest commit of a ref, and deletes the download after `use` has finished. */
+  fetch<T>(
+    remote: Remote,
+    ref: RemoteRef,
+    signal: AbortSignal,
+    use: (fetched: FetchedCommit) => Promise<T>,
+  ): Promise<T>;
+}

@@ -1,0 +1,99 @@
+/** Fetches a commit and converts its files to objects. Nothing in the cluster is changed. */
+import { type Bundle, readInThisProcess, resolveBundle } from "../deploy/bundle.ts";
+import { type DeployContext, DeployError } from "../deploy/context.ts";
+import type { Preview } from "../deploy/preview.ts";
+import { limits } from "../deploy/read/input.ts";
+import { paced } from "../deploy/route/service.ts";
+import { describeError } from "../env/log.ts";
+import { isForbidden } from "../kinds/meta/status_error.ts";
+import type { SourceContext } from "./context.ts";
+import { commitFiles } from "./git/commit_files.ts";
+import type { Commit, RemoteRef } from "./git/git.ts";
+import type { Failure } from "./source.ts";
+import { SourceError } from "./source_error.ts";
+import type { Definition } from "./stored_source.ts";
+
+export interface LoadedCommit {
+  readonly commit: Commit;
+  readonly bundle: Bundle;
+  readonly notes: readonly string[];
+}
+
+/** The commit itself is at fault, so fetching it again would not help. */
+export interface RejectedCommit {
+  readonly commit: Commit;
+  readonly error: SourceError;
+}
+
+/** While a source is being added, its namespace may still depend on the files. */
+export type Draft = Omit<Definition, "namespace"> & { readonly namespace: string | undefined };
+
+const fileLimits = { bytes: limits.treeBytes, files: limits.files };
+
+export type Attempt = DeployContext & { readonly signal: AbortSignal };
+
+/** No request is sent after `signal` is aborted, so a paused source and a former leader stop writing. */
+export function attemptOf(context: SourceContext, { user }: Draft, signal: AbortSignal): Attempt {
+  return {
+    api: paced(context.clientAs(user, signal), context.clock, signal),
+    clock: context.clock,
+    report: () => {},
+    signal,
+  };
+}
+
+const remoteOf = ({ spec, credentials }: Draft) => ({ url: spec.url, credentials });
+
+export function newestCommit({ git }: SourceContext, draft: Draft, signal: AbortSignal): Promise<RemoteRef> {
+  return git.resolve(remoteOf(draft), draft.spec.ref || undefined, signal);
+}
+
+export async function loadCommit(
+  context: SourceContext,
+  attempt: Attempt,
+  name: string,
+  draft: Draft,
+  ref: RemoteRef,
+  defaultNamespace = "default",
+): Promise<LoadedCommit | RejectedCommit> {
+  const { spec, variables, namespace } = draft;
+  return context.git.fetch(remoteOf(draft), ref, attempt.signal, async (fetched) => {
+    const { commit } = fetched;
+    let notes: readonly string[] = [];
+    try {
+      const tree = await commitFiles(fetched, spec.path, fileLimits);
+      notes = tree.notes;
+      const paths = tree.path === "" ? undefined : [tree.path];
+      const input = { files: tree.files, paths, variables, profiles: spec.profiles, defaultProject: name };
+      const read = await (context.read ?? readInThisProcess)(input);
+      // Unlike a Compose project, manifests may span several namespaces.
+      const chosen = read.project === undefined ? undefined : namespace;
+      const bundle = await resolveBundle(attempt.api, read, chosen, namespace ?? defaultNamespace);
+      return { commit, bundle, notes };
+    } catch (error) {
+      if (error instanceof SourceError && error.reason !== "Unreachable") return { commit, error };
+      if (!(error instanceof DeployError)) throw error;
+      return { commit, error: new SourceError("Invalid", [error.message, ...notes].join("\n")) };
+    }
+  });
+}
+
+export function requireNoProblems({ problems }: Preview): void {
+  if (problems.length === 0) return;
+  const isDenied = problems.some((problem) => /is forbidden|do not have the right/.test(problem));
+  throw new SourceError(isDenied ? "Forbidden" : "Invalid", problems.join("\n"));
+}
+
+/** An error may quote an invalid value, and that value may come from a variable. Short values are too ambiguous. */
+export function withoutSecrets(text: string, { variables }: Pick<Draft, "variables">): string {
+  return Object.entries(variables)
+    .filter(([, value]) => value.length >= 6)
+    .sort(([, a], [, b]) => b.length - a.length)
+    .reduce((rest, [name, value]) => rest.replaceAll(value, () => `\${${name}}`), text);
+}
+
+export function failureOf(error: unknown, draft: Draft, commit?: Commit): Failure {
+  const other = isForbidden(error) ? "Forbidden" : error instanceof DeployError ? "Invalid" : "ApplyFailed";
+  const reason = error instanceof SourceError ? error.reason : other;
+  return { reason, message: withoutSecrets(describeError(error), draft).slice(0, 4000), commit };
+}

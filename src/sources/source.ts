@@ -1,0 +1,144 @@
+/** The API of Git sources, shared by the server, the CLI and the console. */
+import { z } from "zod";
+import { failureReasons } from "./source_error.ts";
+
+export const sourcesPath = "/wherry/v1/sources";
+
+const dnsLabel = z
+  .string()
+  .regex(/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/, "must be at most 63 lower-case letters, digits and inner hyphens");
+
+const isRefName = (ref: string) =>
+  /^[\p{L}\p{N}_][\p{L}\p{N}_./+@#=-]{0,199}$/u.test(ref) && !/\.\.|\/[/.]|[/.]$|\.lock$/.test(ref);
+
+const pathParts = (path: string) => path.split("/").filter((part) => part !== "" && part !== ".");
+
+const RepositoryPath = z
+  .string()
+  .max(500)
+  .refine(
+    (path) => !path.startsWith("/") && !pathParts(path).includes("..") && !/\p{Cc}/u.test(path),
+    'must be relative to the root of the repository, without ".."',
+  )
+  .transform((path) => pathParts(path).join("/"));
+
+const settings = {
+  /** A branch or tag. Empty means the default branch. */
+  ref: z.string().refine((ref) => ref === "" || isRefName(ref), "must be the name of a branch or tag"),
+  /** A file or directory. Empty means the root. */
+  path: RepositoryPath,
+  profiles: z.array(z.string().min(1).max(100)).max(50),
+  intervalSeconds: z
+    .number()
+    .refine(
+      (seconds) => Number.isInteger(seconds) && seconds >= 1 && seconds <= 86_400,
+      "must be 1 second to 24 hours",
+    ),
+  prune: z.boolean(),
+};
+
+export const SourceSpec = z.object({ url: z.string().max(1000), ...settings });
+export type SourceSpec = z.infer<typeof SourceSpec>;
+
+export const defaultSettings = { ref: "", path: "", profiles: [], intervalSeconds: 60, prune: false };
+
+const credential = z.string().trim().min(1).max(65_536);
+
+export const Credentials = z
+  .strictObject({
+    username: credential.regex(/^[^:\p{Cc}]+$/u, "must not contain a colon or a line break"),
+    token: credential.regex(/^\P{Cc}+$/u, "must be a single line"),
+    ca: credential.includes("-----BEGIN CERTIFICATE-----", "must be a certificate in PEM format"),
+    sshKey: credential.includes("PRIVATE KEY-----", "must be a private key"),
+    knownHosts: credential,
+  })
+  .partial();
+export type Credentials = z.infer<typeof Credentials>;
+
+const variableName = z.string().regex(/^[A-Za-z_][A-Za-z0-9_.-]*$/, "is not a variable name");
+
+/** The body of a PATCH. A credential or variable that is not listed is kept, and null removes a variable. */
+export const SourceChange = z
+  .strictObject({
+    ...settings,
+    credentials: Credentials,
+    variables: z.record(variableName, z.string().nullable()),
+    /** Confirms that another user's source is to run with the caller's rights. */
+    takeOver: z.boolean(),
+  })
+  .partial();
+export type SourceChange = z.infer<typeof SourceChange>;
+
+/** The body of a POST. */
+export const NewSource = SourceChange.omit({ takeOver: true }).extend({
+  url: SourceSpec.shape.url,
+  /** The default is the name of the repository. */
+  name: dnsLabel.optional(),
+  /** The default is the project's namespace for a Compose file, and `defaultNamespace` for manifests. */
+  namespace: dnsLabel.optional(),
+  defaultNamespace: dnsLabel.optional(),
+});
+export type NewSource = z.infer<typeof NewSource>;
+
+const Commit = z.object({ id: z.string(), subject: z.string(), author: z.string(), time: z.string() });
+
+export const SourceObject = z.object({
+  apiVersion: z.string(),
+  kind: z.string(),
+  namespace: z.string().optional(),
+  name: z.string(),
+});
+export type SourceObject = z.infer<typeof SourceObject>;
+
+const Failure = z.object({
+  reason: z.enum(failureReasons).catch("ApplyFailed"),
+  message: z.string(),
+  /** The commit that was rejected or failed. */
+  commit: Commit.optional(),
+});
+export type Failure = z.infer<typeof Failure>;
+
+export const SourceStatus = z.object({
+  /** The revision of the source that was last handled. */
+  revision: z.string().default(""),
+  /** When the status last changed. */
+  changedAt: z.string().optional(),
+  /** Set while a commit is being applied. */
+  applying: Commit.optional(),
+  /** The last apply. If it failed, it is not repeated until the commit or the revision changes. */
+  applied: z.object({ commit: Commit, revision: z.string(), at: z.string(), error: Failure.optional() }).optional(),
+  error: Failure.optional(),
+  /** Only the names of fields are recorded, because the status has readers who may not read the objects. */
+  drift: z.array(z.object({ object: SourceObject, isMissing: z.boolean(), fields: z.array(z.string()) })).default([]),
+  /** Objects that are no longer in the repository, but still exist. */
+  removed: z.array(SourceObject).default([]),
+  /** The objects of the applied commit, and the removed ones. `uid` is set if this source created the object. */
+  objects: z.array(SourceObject.extend({ uid: z.string().optional() })).default([]),
+  notes: z.array(z.string()).default([]),
+});
+export type SourceStatus = z.infer<typeof SourceStatus>;
+
+export const SourceState = z.enum(["Syncing", "Synced", "Drifted", "Failed", "Paused"]);
+export type SourceState = z.infer<typeof SourceState>;
+
+/** A source as clients see it. It has the names of credentials and variables, but not their values. */
+export const Source = z.object({
+  name: z.string(),
+  namespace: z.string(),
+  /** The Compose project, if the source had a Compose file when it was added or changed. */
+  project: z.string().optional(),
+  /** The user whose rights the source has. */
+  user: z.string(),
+  spec: SourceSpec,
+  credentials: z.array(z.string()),
+  variables: z.array(z.string()),
+  /** Changes with the settings, and with each request to sync. */
+  revision: z.string(),
+  pausedBy: z.string().optional(),
+  state: SourceState,
+  checkedAt: z.string().optional(),
+  status: SourceStatus,
+});
+export type Source = z.infer<typeof Source>;
+
+export const SourceList = z.object({ items: z.array(Source) });

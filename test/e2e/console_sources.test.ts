@@ -1,0 +1,70 @@
+/** Git sources in the console, with a real Git server and real pods. */
+import { afterAll, expect } from "bun:test";
+import { consoleUnderTest, shows, until } from "./support/console_browser.ts";
+import { GitServer } from "./support/git_server.ts";
+
+let git: GitServer;
+afterAll(() => git?.destroy());
+
+const ui = consoleUnderTest({
+  name: "wherry-git",
+  images: ["busybox:1.36"],
+  setUp: async ({ server }) => {
+    git = await GitServer.start({ networkNamespace: server.name });
+  },
+});
+
+const composeFile = (version: string) => `services:
+  web:
+    image: busybox:1.36
+    command: [sh, -c, "echo ${version} $$GREETING; exec sleep 3600"]
+    environment:
+      GREETING: \${GREETING}
+    restart: always
+    stop_grace_period: 1s
+`;
+
+ui.test("a repository is added in the form, a push deploys, and drift and errors are shown", async () => {
+  const { page, button, card, kubectl } = ui;
+  const logs = (text: string) =>
+    until(text, async () => (await kubectl(["logs", "-n", "shop", "deploy/web"])).includes(text));
+  await git.push("shop", { "compose.yaml": composeFile("first") }, "Open the shop");
+  await ui.open("sources");
+  await page.getByRole("link", { name: "Add a repository" }).click();
+  await page.getByLabel("Repository URL").fill(git.url("missing"));
+  await page.getByLabel("Variables").fill("GREETING=ahoy");
+  await page.getByText("More options").click();
+  await page.getByLabel("Check every").fill("1");
+  await button("Deploy").click();
+  await shows(page.getByRole("alert"), "does not serve a readable Git repository");
+  await ui.checkLayout("add source");
+  await page.getByLabel("Repository URL").fill(git.url("shop"));
+  await button("Deploy").click();
+  await shows(card("Deployed commit"), "Open the shop");
+  await logs("first ahoy");
+
+  await git.push("shop", { "compose.yaml": composeFile("second") }, "Show <b>prices</b>");
+  await shows(card("Deployed commit"), "Show <b>prices</b>");
+  await logs("second ahoy");
+
+  await kubectl(["delete", "-n", "shop", "service/web"]);
+  await shows(card("Drift"), "service/web missing");
+  await git.push("shop", { "compose.yaml": "services: [" }, "Break the file");
+  await shows(page.getByRole("alert"), "Break the file");
+  await ui.checkLayout("source");
+  await page.getByRole("link", { name: "Git sources" }).first().click();
+  await shows(page.getByRole("row"), "Failed");
+  await ui.checkLayout("sources");
+
+  await git.push("shop", { "compose.yaml": composeFile("third") }, "Fix the file");
+  await page.getByRole("link", { name: "shop", exact: true }).click();
+  await shows(card("Drift"), "The cluster matches");
+  await page.getByText("Change the branch").click();
+  await page.getByLabel("Variables").fill("GREETING=hello");
+  await button("Save and apply").click();
+  await logs("third hello");
+  await button("Remove").click();
+  await ui.confirm("Remove");
+  await shows(page.getByRole("heading"), "No Git sources yet");
+  expect(await kubectl(["get", "-n", "shop", "deploy", "-o", "name"])).toBe("deployment.apps/web");
+});
