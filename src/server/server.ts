@@ -14,6 +14,7 @@ import { serveKubelet } from "./api/kubelet_port.ts";
 import { kubeletDirectory } from "./api/kubelets.ts";
 import { createRequestFilters } from "./api/request_filters.ts";
 import { openApiAddress, startApiAddress } from "./api_address/api_address.ts";
+import { dataRoute } from "./data/data_route.ts";
 import { saveClusterUid } from "./datastore/cluster_uid.ts";
 import { openEmbeddedDatastore } from "./datastore/embedded_datastore.ts";
 import { serveEtcd } from "./datastore/etcd_port.ts";
@@ -97,7 +98,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
       history,
       images: () => node?.images,
       volumes: operations.route,
-      routes: sources.routes,
+      routes: [...sources.routes, dataRoute(api, datastore, operations.caller, config, env, lifecycle)],
       upgrades: startUpgrades(api, datastore, operations.caller, config, env, lifecycle),
     },
     config,

@@ -1,0 +1,24 @@
+import { BackupError } from "../../backup/backup_error.ts";
+import type { BackupSchedule } from "../../backup/schedule.ts";
+import type { Disk } from "../../env/disk.ts";
+import type { Random } from "../../env/random.ts";
+import { findSchedule } from "../../volumes/backup/schedule_objects.ts";
+import type { VolumeCluster } from "../../volumes/operations/cluster.ts";
+import type { Destinations } from "./destinations.ts";
+
+/** What a backup route works with. `client`, `caller` and `archive` have the rights of the user who sent the request. */
+export interface BackupContext extends VolumeCluster {
+  readonly random: Random;
+  readonly disk: Disk;
+  readonly destinations: Destinations;
+  readonly ending: AbortSignal;
+  archive(): Promise<AsyncIterable<Uint8Array>>;
+  /** Runs `work` when no other backup is being decrypted. */
+  decryptInTurn<T>(work: () => Promise<T>): Promise<T>;
+}
+
+export async function requireSchedule({ client }: BackupContext): Promise<BackupSchedule> {
+  const schedule = await findSchedule(client);
+  if (schedule !== undefined) return schedule;
+  throw new BackupError("the cluster has no backup destination, because no backups are scheduled. Set them up first");
+}

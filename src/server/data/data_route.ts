@@ -1,0 +1,39 @@
+/** Connects `/wherry/v1/data/` to a server. Its code is loaded on the first request. */
+import type { Env } from "../../env/env.ts";
+import { dataPath } from "../../kinds/storage/data_api.ts";
+import { idText } from "../../store/membership/members_file.ts";
+import type { NodeCaller } from "../../volumes/operations/operation.ts";
+import type { ApiServer } from "../api/api_server.ts";
+import type { CallerRoute } from "../api/caller_routes.ts";
+import type { Lifecycle } from "../lifecycle.ts";
+import type { Datastore } from "../members/membership.ts";
+import type { Config } from "../process/config.ts";
+import type { DataService } from "./data_service.ts";
+
+export function dataRoute(
+  api: ApiServer,
+  { store }: Datastore,
+  caller: NodeCaller,
+  { nodeName }: Config,
+  env: Env,
+  { ending }: Lifecycle,
+): CallerRoute {
+  let service: Promise<DataService> | undefined;
+  const load = async () => {
+    const { DataService } = await import("./data_service.ts");
+    return new DataService({
+      ...{ ...env, store, nodeName, ending },
+      log: env.log.with({ area: "console" }),
+      clusterId: () => idText(store.status().clusterId),
+      authorizer: api.core.authorizer,
+      reader: { client: api.admin, caller, clock: env.clock },
+    });
+  };
+  return {
+    path: `${dataPath}/*`,
+    handle: async (request, user) => {
+      service ??= load();
+      return (await service).serve(request, user);
+    },
+  };
+}

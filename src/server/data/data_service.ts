@@ -1,0 +1,156 @@
+/** Serves `/wherry/v1/data/`. DESIGN.md describes the permissions. */
+import type { Authorizer } from "../../api/authorization.ts";
+import type { Identity } from "../../api/core.ts";
+import { readJson } from "../../api/http/wherry/cluster_routes.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import { DiskError } from "../../env/disk.ts";
+import type { Env } from "../../env/env.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { type DataJob, dataPath } from "../../kinds/storage/data_api.ts";
+import { removeSchedule } from "../../volumes/backup/schedule_objects.ts";
+import { connectedCluster, type VolumeCluster } from "../../volumes/operations/cluster.ts";
+import { listDeletions, purgeDeletion } from "../../volumes/trash/deletions.ts";
+import { purgeFromTrash, recoverFromTrash } from "../../volumes/trash/operations.ts";
+import { undelete } from "../../volumes/trash/undelete.ts";
+import type { Caller } from "../api/caller_routes.ts";
+import type { BackupContext } from "./context.ts";
+import { Destinations } from "./destinations.ts";
+import { Jobs, type JobsOptions, type JobWork } from "./jobs.ts";
+import { type IsVisible, visibleTrash, visibleVolumes } from "./listings.ts";
+import * as requests from "./requests.ts";
+import { prepareRestore, previewRestore } from "./restore.ts";
+import { prepareBackup } from "./run_backup.ts";
+import { backupContents, backupFiles } from "./saved_backups.ts";
+import { backupsOverview, changeSchedule, generateKey } from "./schedule.ts";
+
+export interface DataServiceOptions extends JobsOptions, Pick<Env, "disk" | "httpClient"> {
+  readonly authorizer: Authorizer;
+  /** With the server's own rights. Only the two lists use it. */
+  readonly reader: VolumeCluster;
+}
+
+export class DataService {
+  readonly #options: DataServiceOptions;
+  readonly #jobs: Jobs;
+  readonly #destinations: Destinations;
+  #decrypting: Promise<unknown> = Promise.resolve();
+
+  constructor(options: DataServiceOptions) {
+    this.#options = options;
+    this.#jobs = new Jobs(options);
+    this.#destinations = new Destinations(options);
+  }
+
+  /** Rejects with StatusError. */
+  async serve(request: Request, caller: Caller): Promise<Response> {
+    try {
+      const result = await this.#route(request, caller);
+      return Response.json(result ?? {}, { headers: { "cache-control": "no-store" } });
+    } catch (error) {
+      if (error instanceof BackupError || error instanceof DiskError)
+        throw new StatusError(409, "Conflict", error.message);
+      throw error;
+    }
+  }
+
+  async #route(request: Request, caller: Caller): Promise<unknown> {
+    const { reader, clock } = this.#options;
+    const { identity } = caller;
+    const { pathname, searchParams } = new URL(request.url);
+    const route = `${request.method} ${pathname.slice(dataPath.length)}`;
+    const start = (kind: DataJob["kind"], { subject, work }: { subject: string; work: JobWork }) =>
+      this.#jobs.start({ kind, subject, user: identity.name }, work);
+    const backups = () => this.#backupContext(caller);
+    switch (route) {
+      case "GET /volumes":
+        return visibleVolumes(reader, this.#visibility(identity), searchParams.get("namespace") || undefined);
+      case "GET /trash":
+        return visibleTrash(reader, this.#visibility(identity));
+      case "GET /jobs": {
+        const seesAll = this.#mayCreate(identity, "backups");
+        return { items: (await this.#jobs.list()).filter(({ user }) => seesAll || user === identity.name) };
+      }
+      case "POST /trash/undelete": {
+        const options = await readJson(request, requests.UndeleteRequest);
+        const { kind, namespace, name } = await this.#findDeletion(caller, recoverFromTrash.name, options.id);
+        const cluster = connectedCluster(caller.api, clock);
+        return start("undelete", {
+          subject: kind === "namespace" ? `namespace ${name}` : `volume ${namespace}/${name}`,
+          work: ({ print, warn }) => undelete({ ...cluster, print, warn }, { kind, namespace, name, ...options }),
+        });
+      }
+      case "POST /trash/purge": {
+        const { id } = await readJson(request, requests.PurgeRequest);
+        const deletion = await this.#findDeletion(caller, purgeFromTrash.name, id);
+        return purgeDeletion(connectedCluster(caller.api, clock), deletion);
+      }
+      case "GET /backups":
+        return backupsOverview(backups());
+      case "POST /backups":
+        return start("backup", await prepareBackup(backups()));
+      case "PUT /backups/schedule":
+        return changeSchedule(backups(), await readJson(request, requests.ScheduleRequest));
+      case "DELETE /backups/schedule":
+        return removeSchedule(backups().client);
+      case "POST /backups/key":
+        this.#checkBackupRights(identity);
+        return generateKey();
+      case "POST /backups/contents":
+        return backupContents(backups(), await readJson(request, requests.ContentsRequest));
+      case "POST /backups/files":
+        return backupFiles(backups(), await readJson(request, requests.FilesRequest));
+      case "POST /backups/preview":
+        return previewRestore(backups(), await readJson(request, requests.RestoreRequest));
+      case "POST /backups/restore":
+        return start("restore", await prepareRestore(backups(), await readJson(request, requests.RestoreRequest)));
+      default:
+        throw new StatusError(404, "NotFound", `this server has no route ${request.method} ${pathname}`);
+    }
+  }
+
+  #mayCreate(identity: Identity, resource: string, name?: string): boolean {
+    return this.#options.authorizer.decide({ identity, verb: "create", group: "wherry", resource, name }).allowed;
+  }
+
+  #visibility(identity: Identity): IsVisible {
+    const claims = { identity, verb: "list", group: "", resource: "persistentvolumeclaims" };
+    return (namespace) => this.#options.authorizer.decide({ ...claims, namespace }).allowed;
+  }
+
+  #checkBackupRights(identity: Identity): void {
+    if (this.#mayCreate(identity, "backups")) return;
+    const why = `a backup contains every Secret of the cluster, and "${identity.name}" may not create backups.wherry`;
+    throw new StatusError(403, "Forbidden", `Only cluster administrators can use backups: ${why}.`);
+  }
+
+  #backupContext({ identity, api }: Caller): BackupContext {
+    this.#checkBackupRights(identity);
+    const { clock, random, disk, ending } = this.#options;
+    return {
+      ...connectedCluster(api, clock),
+      ...{ random, disk, ending, destinations: this.#destinations },
+      archive: () => api.stream({ method: "GET", path: "/wherry/v1/backup", accept: "*/*" }, ending),
+      decryptInTurn: (work) => {
+        const result = this.#decrypting.then(work);
+        // The chain must not retain a decrypted backup.
+        this.#decrypting = result.then(() => undefined).catch(() => undefined);
+        return result;
+      },
+    };
+  }
+
+  async #findDeletion({ identity, api }: Caller, operation: string, id: string) {
+    if (!this.#mayCreate(identity, "volumeoperations", operation)) {
+      const why = `"${identity.name}" may not create volumeoperations.wherry. Ask an administrator before it expires`;
+      throw new StatusError(403, "Forbidden", `Only cluster administrators can change the trash: ${why}.`);
+    }
+    const { deletions, unreachable } = await listDeletions(connectedCluster(api, this.#options.clock));
+    const deletion = deletions.find((each) => each.id === id);
+    if (deletion === undefined)
+      throw new StatusError(410, "Gone", "This is no longer in the trash: it expired, or was purged or undeleted.");
+    const isPartial = unreachable.size > 0 && deletion.entries.length < (deletion.kept?.claims.length ?? 0);
+    if (operation !== purgeFromTrash.name || !isPartial) return deletion;
+    const nodes = [...unreachable.keys()].join(", ");
+    throw new StatusError(409, "Conflict", `Nothing was purged, because an unreachable node may have data: ${nodes}.`);
+  }
+}

@@ -1,0 +1,87 @@
+import { expect, test } from "bun:test";
+import { sleep } from "../../env/clock.ts";
+import { simulate } from "../../sim/simulation.ts";
+import { Destinations } from "./destinations.ts";
+import { Jobs, type JobsOptions, type JobWork } from "./jobs.ts";
+
+const about = { kind: "restore", subject: "namespace shop", user: "ada" } as const;
+const forever: JobWork = () => new Promise(() => {});
+
+/** Servers that share a store with one key. */
+function cluster({ clock, random }: Pick<JobsOptions, "clock" | "random">) {
+  const state = { writes: 0, isDown: false, clusterId: "c1" };
+  const values = new Map<string, { value: Uint8Array; modRevision: number }>();
+  type Put = { key: Uint8Array; value: Uint8Array };
+  const store = {
+    range: async ({ key }: Put) => ({ kvs: [values.get(key.join()) ?? []].flat() }),
+    async txn({ compare: [{ operand }], success: [put] }: { compare: [{ operand: number }]; success: [Put] }) {
+      if (state.isDown) throw new Error("no quorum");
+      const succeeded = operand === (values.get(put.key.join())?.modRevision ?? 0);
+      if (succeeded) values.set(put.key.join(), { value: put.value, modRevision: ++state.writes });
+      return { succeeded };
+    },
+  };
+  const server = (nodeName: string) => {
+    const ending = new AbortController();
+    const options = { store, clock, random, nodeName, log: { info() {} }, clusterId: () => state.clusterId };
+    const jobs = new Jobs({ ...options, ending: ending.signal } as unknown as JobsOptions);
+    return { jobs, stop: () => ending.abort(), state: async () => (await jobs.list())[0]?.state };
+  };
+  return { state, server };
+}
+
+test("every server shows a job's progress and result, and nothing is written afterwards", async () => {
+  await simulate(1, async (sim) => {
+    const { server, state } = cluster(sim);
+    const [first, second] = [server("n1"), server("n2")];
+    await first.jobs.start(about, async ({ print, warn, showProgress }) => {
+      await warn("an early warning");
+      for (let line = 0; line < 150; line++) await print(`line ${line}`);
+      showProgress({ text: "copying" });
+      await sleep(sim.clock, 300_000);
+      return false;
+    });
+    await sim.clock.advance(200_000);
+    expect(await second.jobs.list()).toMatchObject([{ state: "running", progress: { text: "copying" } }]);
+    expect(await second.jobs.start(about, forever).catch(String)).toContain("started by ada) is running");
+    state.isDown = true;
+    await sim.clock.advance(110_000);
+    state.isDown = false;
+    await sim.clock.advance(10_000);
+    const [job] = await second.jobs.list();
+    expect([job?.state, job?.lines[0]?.text, job?.omittedLines]).toEqual(["incomplete", "an early warning", 51]);
+    const { writes } = state;
+    await sim.clock.advance(600_000);
+    expect(state.writes).toBe(writes);
+  });
+});
+
+test("a job whose server stopped is interrupted and can be started again; a restored cluster ignores it", async () => {
+  await simulate(1, async (sim) => {
+    const { server, state } = cluster(sim);
+    const [first, second] = [server("n1"), server("n2")];
+    await first.jobs.start(about, forever);
+    first.stop();
+    expect([await server("n1").state(), await second.state()]).toEqual(["interrupted", "running"]);
+    await sim.clock.advance(62_000);
+    expect(await second.state()).toBe("interrupted");
+    await second.jobs.start(about, () => Promise.reject(new Error("the disk is full")));
+    await sim.clock.advance(1000);
+    expect(await server("n1").jobs.list()).toMatchObject([{ state: "failed", error: "the disk is full" }]);
+    state.clusterId = "c2";
+    expect(await second.state()).toBeUndefined();
+  });
+});
+
+test("a destination that hangs fails in time, and is not called again until it responds", async () => {
+  await simulate(1, async ({ clock }) => {
+    const destinations = new Destinations({ clock } as never);
+    const use = (work: () => Promise<unknown>) => destinations.use({ to: "/mnt/share" }, work).catch(String);
+    const hung = use(() => sleep(clock, 60_000));
+    await clock.advance(21_000);
+    expect(await hung).toContain("did not respond within 20 s");
+    expect(await use(async () => "called")).toContain("still not responding");
+    await clock.advance(40_000);
+    expect(await use(async () => "called")).toBe("called");
+  });
+});

@@ -1,0 +1,160 @@
+/** Runs operations that outlive their request, and records their progress and result in the store. See DESIGN.md. */
+
+import { rfc3339, sleep } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import { describeError } from "../../env/log.ts";
+import { uuid } from "../../env/random.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { DataJob } from "../../kinds/storage/data_api.ts";
+import { abortedWith } from "../../lib/abort.ts";
+import { keyBytes } from "../../store/bytes.ts";
+import type { Store } from "../../store/store.ts";
+
+export interface JobsOptions extends Pick<Env, "clock" | "random" | "log"> {
+  readonly store: Pick<Store, "range" | "txn">;
+  readonly nodeName: string;
+  /** The store's cluster ID, which a restore of the cluster replaces. */
+  readonly clusterId: () => string;
+  readonly ending: AbortSignal;
+}
+
+export interface JobOutput {
+  print(line: string): Promise<void>;
+  warn(line: string): Promise<void>;
+  showProgress(progress: DataJob["progress"]): void;
+}
+
+/** Resolves to whether every part succeeded. */
+export type JobWork = (output: JobOutput) => Promise<boolean>;
+
+type Kind = DataJob["kind"];
+
+const kinds: readonly Kind[] = ["backup", "restore", "undelete"];
+const saveEveryMs = 5000;
+const staleMs = 60_000;
+const maxLines = 100;
+const maxLineLength = 1000;
+
+const keyOf = (kind: Kind) => keyBytes(`/wherry/data-jobs/${kind}`);
+
+export class Jobs {
+  readonly #options: JobsOptions;
+  /** This process's jobs, until their results are stored. They are newer than their records. */
+  readonly #own = new Map<string, DataJob>();
+
+  constructor(options: JobsOptions) {
+    this.#options = options;
+  }
+
+  async list(): Promise<DataJob[]> {
+    return (await Promise.all(kinds.map((kind) => this.#load(kind)))).flatMap(({ job }) => job ?? []);
+  }
+
+  /** Resolves once the job is recorded. Rejects with 409 if one of its kind is running. */
+  async start(about: Pick<DataJob, "kind" | "subject" | "user">, work: JobWork): Promise<DataJob> {
+    const { clock, random, nodeName: server } = this.#options;
+    const busy = (which: string) => new StatusError(409, "Conflict", `${which} is running. Wait until it has finished`);
+    const { job: last, revision } = await this.#load(about.kind);
+    if (last?.state === "running") throw busy(`another ${last.kind} (${last.subject}, started by ${last.user})`);
+    const startedAt = rfc3339(clock.now());
+    const times = { startedAt, updatedAt: startedAt };
+    const job: DataJob = { ...about, ...times, id: uuid(random), server, state: "running", lines: [], omittedLines: 0 };
+    this.#own.set(job.id, job);
+    try {
+      if (!(await this.#save(job, revision))) throw busy(`another ${about.kind}`);
+    } catch (error) {
+      this.#own.delete(job.id);
+      throw error;
+    }
+    void this.#run(job, work);
+    return job;
+  }
+
+  async #run(started: DataJob, work: JobWork): Promise<void> {
+    const { clock, log, ending } = this.#options;
+    let job = started;
+    const change = (changes: Partial<DataJob>) => {
+      job = { ...job, ...changes, updatedAt: rfc3339(clock.now()) };
+      this.#own.set(job.id, job);
+    };
+    const add = (isWarning: boolean) => async (text: string) =>
+      change(withLine(job, { text: text.slice(0, maxLineLength), isWarning }));
+    const finished = abortedWith(ending);
+    const recording = (async () => {
+      for (;;) {
+        await sleep(clock, saveEveryMs, finished.signal);
+        if (finished.signal.aborted) return;
+        change({});
+        await this.#update(job);
+      }
+    })();
+    try {
+      const output = {
+        print: add(false),
+        warn: add(true),
+        showProgress: (progress) => change({ progress }),
+      } satisfies JobOutput;
+      change({ state: (await work(output)) ? "succeeded" : "incomplete", progress: undefined });
+    } catch (error) {
+      if (ending.aborted) return;
+      change({ state: "failed", progress: undefined, error: describeError(error).slice(0, 4 * maxLineLength) });
+    } finally {
+      finished.abort();
+    }
+    await recording;
+    const { kind, subject, user, state } = job;
+    log.info("an operation from the console has finished", { kind, subject, user, state });
+    while (!ending.aborted && !(await this.#update(job))) await sleep(clock, saveEveryMs, ending);
+    this.#own.delete(job.id);
+  }
+
+  /** Resolves to false if it should be tried again. A later job's record is left as it is. */
+  async #update(job: DataJob): Promise<boolean> {
+    try {
+      const { job: stored, revision } = await this.#load(job.kind);
+      return stored?.id !== job.id || (await this.#save(job, revision));
+    } catch {
+      return false;
+    }
+  }
+
+  async #load(kind: Kind): Promise<{ readonly job: DataJob | undefined; readonly revision: number }> {
+    const { store, clock, nodeName, clusterId } = this.#options;
+    // A job that finishes during the read leaves `#own` before its older record arrives here.
+    const ownBefore = new Map(this.#own);
+    const [stored] = (await store.range({ key: keyOf(kind) })).kvs;
+    if (stored === undefined) return { job: undefined, revision: 0 };
+    const revision = stored.modRevision;
+    // Sound: only #save writes this key.
+    const record = JSON.parse(new TextDecoder().decode(stored.value)) as { clusterId: string; job: DataJob };
+    const { job } = record;
+    if (record.clusterId !== clusterId()) return { job: undefined, revision };
+    const own = this.#own.get(job.id) ?? ownBefore.get(job.id);
+    if (own !== undefined || job.state !== "running") return { job: own ?? job, revision };
+    const isLost = job.server === nodeName || clock.now() - Date.parse(job.updatedAt) > staleMs;
+    return { job: isLost ? { ...job, state: "interrupted", progress: undefined } : job, revision };
+  }
+
+  async #save(job: DataJob, revision: number): Promise<boolean> {
+    const { store, clusterId } = this.#options;
+    const key = keyOf(job.kind);
+    const value = new TextEncoder().encode(JSON.stringify({ clusterId: clusterId(), job }));
+    const { succeeded } = await store.txn({
+      compare: [{ key, target: "mod", result: "=", operand: revision }],
+      success: [{ type: "put", key, value }],
+      failure: [],
+    });
+    return succeeded;
+  }
+}
+
+/** Warnings are the last lines to be dropped. */
+function withLine({ lines, omittedLines }: DataJob, line: DataJob["lines"][number]): Partial<DataJob> {
+  const all = [...lines, line];
+  if (all.length <= maxLines) return { lines: all };
+  const oldest = Math.max(
+    0,
+    all.findIndex(({ isWarning }) => !isWarning),
+  );
+  return { lines: all.toSpliced(oldest, 1), omittedLines: omittedLines + 1 };
+}

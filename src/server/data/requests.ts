@@ -1,0 +1,80 @@
+/** The request bodies of `/wherry/v1/data/`. No message repeats a value, because a field may hold a misplaced secret. */
+import { z } from "zod";
+import { parseBackupName } from "../../backup/names.ts";
+import { scheduleProblem } from "../../kinds/batch/cron_schedule.ts";
+import { dnsLabelProblems, dnsSubdomainProblems } from "../../kinds/machinery/names.ts";
+import { InnerPath } from "../../volumes/restore/operations.ts";
+
+const checked = (problemOf: (text: string) => string | undefined) =>
+  z.string().superRefine((text, context) => {
+    const message = problemOf(text);
+    if (message !== undefined) context.addIssue({ code: "custom", message });
+  });
+
+const NamespaceName = checked((text) => dnsLabelProblems(text)[0]);
+const ObjectName = checked((text) => dnsSubdomainProblems(text)[0]);
+const Count = z.int().min(0).max(10_000);
+
+const Location = z
+  .string()
+  .trim()
+  .transform((text) => text.replace(/\/+$/, ""))
+  .refine(
+    (text) => /^s3:\/\/[^/]/.test(text) || (text.startsWith("/") && InnerPath.safeParse(text.slice(1)).success),
+    'must be s3://BUCKET/PREFIX, or an absolute path without "." or ".."',
+  );
+
+export const ScheduleRequest = z.strictObject({
+  schedule: checked(scheduleProblem),
+  to: Location,
+  createDirectory: z.boolean().default(false),
+  retention: z.strictObject({ last: Count.min(1), daily: Count, weekly: Count, monthly: Count }),
+  volumes: z.boolean(),
+  /** Default: the key of the current schedule. */
+  recipient: z
+    .string()
+    .regex(/^age1[0-9a-z]+$/, "must be an age public key, which starts with age1")
+    .optional(),
+  s3: z
+    .strictObject({
+      endpoint: z.url({ protocol: /^https?$/, error: "must be an http:// or https:// URL" }),
+      region: z.string().min(1),
+      accessKeyId: z.string().min(1),
+      /** Default: the stored one, if the endpoint and the key ID are unchanged. */
+      secretAccessKey: z.string().min(1).optional(),
+    })
+    .optional(),
+});
+export type ScheduleRequest = z.infer<typeof ScheduleRequest>;
+
+const SavedBackup = z.strictObject({
+  backup: z.string().refine((name) => parseBackupName(name) !== undefined, "must be the file name of a backup"),
+  /** An age identity file or a passphrase. Default: the schedule's passphrase. */
+  key: z.string().min(1).optional(),
+});
+export type SavedBackup = z.infer<typeof SavedBackup>;
+
+export const ContentsRequest = SavedBackup.extend({ namespace: NamespaceName.optional() });
+export const FilesRequest = SavedBackup.extend({ volume: ObjectName, path: InnerPath.optional() });
+
+export const RestoreRequest = SavedBackup.extend({
+  namespace: NamespaceName,
+  /** Restore only this claim's data, or only `path` in it. */
+  claim: ObjectName.optional(),
+  path: InnerPath.optional(),
+  /** Of the claim if one is given, and otherwise of the namespace. */
+  newName: ObjectName.optional(),
+  inPlace: z.boolean().default(false),
+})
+  .refine(({ claim, path }) => path === undefined || claim !== undefined, "a path requires a claim")
+  .refine(
+    ({ claim, newName }) => claim !== undefined || newName === undefined || NamespaceName.safeParse(newName).success,
+    "the new name of a namespace must have at most 63 lower-case letters, digits and hyphens",
+  );
+export type RestoreRequest = z.infer<typeof RestoreRequest>;
+
+export const PurgeRequest = z.strictObject({ id: z.string() });
+export const UndeleteRequest = PurgeRequest.extend({
+  replace: z.boolean().default(false),
+  partial: z.boolean().default(false),
+});

@@ -1,0 +1,59 @@
+/** `wherry backup now` on a server, with the schedule's destination and key. */
+import { saveBackup } from "../../backup/save.ts";
+import { sleep } from "../../env/clock.ts";
+import { formatFileSize } from "../../lib/byte_size.ts";
+import { describeProgress, describeResult, describeUnsupported } from "../../volumes/backup/report.ts";
+import { prepareVolumeBackup } from "../../volumes/backup/volume_backup.ts";
+import { serverWorkFactor } from "../datastore/scheduled_backup.ts";
+import { type BackupContext, requireSchedule } from "./context.ts";
+import type { JobWork } from "./jobs.ts";
+import { checkRestic } from "./schedule.ts";
+
+const archiveTimeoutMs = 20 * 60_000;
+
+/** Checks the destination and restic, and returns the backup as a job. */
+export async function prepareBackup(context: BackupContext): Promise<{ subject: string; work: JobWork }> {
+  const { clock, destinations, ending: signal } = context;
+  const schedule = await requireSchedule(context);
+  const { to, s3, seal, volumes } = schedule;
+  await destinations.use(schedule, (destination) => destination.list());
+  if (volumes) await checkRestic(context);
+  const encryption = "passphrase" in seal ? { ...seal, workFactor: serverWorkFactor } : seal;
+  const work: JobWork = async ({ print, warn, showProgress }) => {
+    showProgress({ text: "Saving the cluster's objects" });
+    const saveVolumes =
+      volumes &&
+      (await prepareVolumeBackup({
+        ...context,
+        target: { to, s3, memoryLimitBytes: volumes.memoryLimitBytes },
+        destination: destinations.open(schedule, signal),
+        encryption,
+        signal,
+        onProgress(progress) {
+          if (!("finished" in progress)) {
+            const { doneBytes, totalBytes } = progress;
+            showProgress({
+              text: describeProgress(progress),
+              fraction: totalBytes ? doneBytes / totalBytes : undefined,
+            });
+          } else if (progress.finished.problem === undefined) void print(describeResult(progress.finished));
+        },
+      }));
+    const yieldToOthers = () => sleep(clock, 0);
+    const { name, bytes } = await destinations.use(
+      schedule,
+      async (destination) =>
+        saveBackup({ archive: await context.archive(), encryption, destination, nowMs: clock.now(), yieldToOthers }),
+      archiveTimeoutMs,
+    );
+    await print(`${name} ${formatFileSize(bytes)}, read back and verified`);
+    if (!saveVolumes) return true;
+    showProgress({ text: "Saving volumes" });
+    const { items, unsupported } = await saveVolumes(name);
+    const failed = items.filter(({ problem }) => problem !== undefined);
+    for (const item of failed) await warn(describeResult(item));
+    if (unsupported.length > 0) await warn(describeUnsupported(unsupported));
+    return failed.length === 0;
+  };
+  return { subject: `to ${to}`, work };
+}

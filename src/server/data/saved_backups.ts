@@ -1,0 +1,144 @@
+/** Decrypts a backup in the schedule's destination, and lists what it contains. */
+import { readArchive } from "../../backup/archive.ts";
+import { BackupError } from "../../backup/backup_error.ts";
+import type { Destination } from "../../backup/destination.ts";
+import { type Decryption, decryptBackup, identitiesIn, WrongKeyError } from "../../backup/encryption.ts";
+import { namesIn, objectsOf } from "../../backup/objects.ts";
+import { restorableObjects } from "../../backup/restored_objects.ts";
+import type { BackupSchedule } from "../../backup/schedule.ts";
+import { sleep } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { BackupContentsSummary, FileListing } from "../../kinds/storage/data_api.ts";
+import { readKeyFile } from "../../volumes/backup/repository.ts";
+import type { RestoreContext, RestoreSource } from "../../volumes/restore/context.ts";
+import { parseNodeMap } from "../../volumes/restore/node_map.ts";
+import { describeProgress } from "../../volumes/restore/progress.ts";
+import { claimsInBackup, DataRestore } from "../../volumes/restore/restore_data.ts";
+import { nameOf } from "../../volumes/restore/restore_namespace.ts";
+import { serverWorkFactor } from "../datastore/scheduled_backup.ts";
+import { type BackupContext, requireSchedule } from "./context.ts";
+import type { JobOutput } from "./jobs.ts";
+import type { SavedBackup } from "./requests.ts";
+
+const readTimeoutMs = 50_000;
+const silent: JobOutput = { print: async () => {}, warn: async () => {}, showProgress: () => {} };
+
+/** The console asks for the key when it gets this code. */
+const needsKey = (message: string) => new StatusError(422, "Invalid", message);
+
+export function restoreContext(context: BackupContext, { print, warn, showProgress }: JobOutput): RestoreContext {
+  return {
+    ...{ ...context, print, warn },
+    formatError: (error, doing) => `${doing === undefined ? "" : `${doing}: `}${describeError(error)}`,
+    progress: (label) => ({
+      show: (progress) =>
+        showProgress({
+          text: `${label}: ${describeProgress(progress)}`,
+          fraction: progress.totalBytes > 0 ? progress.doneBytes / progress.totalBytes : undefined,
+        }),
+      clear: async () => showProgress(undefined),
+    }),
+  };
+}
+
+function decryptionFor({ seal }: BackupSchedule, key: string | undefined): Decryption {
+  if (key?.includes("AGE-SECRET-KEY-")) return { identities: identitiesIn(key) };
+  if (key !== undefined) return { passphrase: key.replace(/\r?\n$/, "") };
+  if ("passphrase" in seal) return seal;
+  throw needsKey("This backup is encrypted, and the cluster does not store its private key.");
+}
+
+/** Both the archive and its key file use the work factor that the archive's header names. */
+async function checkWorkFactor(destination: Destination, name: string): Promise<void> {
+  let header = "";
+  for await (const chunk of destination.read(name)) {
+    header += Buffer.from(chunk.subarray(0, 200)).toString("latin1");
+    if (header.length >= 200) break;
+  }
+  if (Number(/^-> scrypt \S+ (\d+)$/m.exec(header)?.[1] ?? 0) > serverWorkFactor)
+    throw new BackupError(
+      `${name} was encrypted with a passphrase by "wherry backup now", and decrypting it would stall the server. Use a terminal: wherry restore ${destination.name}/${name} --namespace NAME`,
+    );
+}
+
+async function unlock<T>(
+  context: BackupContext,
+  { backup: name, key }: SavedBackup,
+  read: (destination: Destination, decryption: Decryption) => Promise<T>,
+) {
+  const schedule = await requireSchedule(context);
+  const { to, s3 } = schedule;
+  const open = async (destination: Destination) => {
+    await checkWorkFactor(destination, name);
+    const decryption = decryptionFor(schedule, key);
+    const content = await read(destination, decryption);
+    const password = await readKeyFile(destination, name, decryption);
+    return { content, path: `${to}/${name}`, repository: password === undefined ? undefined : { to, s3, password } };
+  };
+  try {
+    return await context.decryptInTurn(() => context.destinations.use(schedule, open, readTimeoutMs));
+  } catch (error) {
+    if (!(error instanceof WrongKeyError)) throw error;
+    throw needsKey(
+      key === undefined
+        ? "This backup was not encrypted with the schedule's current passphrase."
+        : "This key does not decrypt the backup. Use the private key or passphrase that was set when it was taken.",
+    );
+  }
+}
+
+export async function openBackup(context: BackupContext, request: SavedBackup): Promise<RestoreSource> {
+  const name = request.backup;
+  const { content: backup, ...source } = await unlock(context, request, async (destination, decryption) => {
+    const paced = async function* () {
+      for await (const chunk of destination.read(name)) {
+        yield chunk;
+        await sleep(context.clock, 0);
+      }
+    };
+    return readArchive(name, await decryptBackup(name, paced(), decryption));
+  });
+  return { ...source, backup };
+}
+
+/** Undefined if the backup has no volume data. */
+export function openData(context: BackupContext, source: Omit<RestoreSource, "backup">, output = silent) {
+  return DataRestore.open(restoreContext(context, output), source, parseNodeMap([], []));
+}
+
+export async function backupContents(
+  context: BackupContext,
+  request: SavedBackup & { readonly namespace?: string | undefined },
+): Promise<BackupContentsSummary> {
+  const { namespace } = request;
+  const source = await openBackup(context, request);
+  const { backup } = source;
+  const namespaces = namesIn(backup, "namespaces").sort();
+  if (namespace === undefined) return { namespaces, objects: [], claims: [] };
+  const restorable = restorableObjects(objectsOf(backup, namespace, undefined, context.random).objects);
+  const saved = claimsInBackup(backup, namespace, undefined, context.random).claims;
+  let data: DataRestore | undefined;
+  let dataProblem: string | undefined;
+  try {
+    if (saved.length > 0) data = await openData(context, source);
+  } catch (error) {
+    dataProblem = describeError(error);
+  }
+  const claims = saved.map(({ metadata: { name }, spec: { volumeName: volume } }) => {
+    const chosen = data?.dataOf(volume ?? "");
+    return { name, volume, hasData: chosen !== undefined, warnings: chosen?.warnings ?? [] };
+  });
+  return { namespaces, objects: restorable.map((each) => `${each.plural}/${nameOf(each)}`), claims, dataProblem };
+}
+
+export async function backupFiles(
+  context: BackupContext,
+  request: SavedBackup & { readonly volume: string; readonly path?: string | undefined },
+): Promise<FileListing> {
+  const { volume, path = "" } = request;
+  const data = await openData(context, await unlock(context, request, async () => undefined));
+  if (data === undefined) throw new BackupError(`${request.backup} has no volume data`);
+  const { entries, omitted } = await data.files(volume, path);
+  return { entries: entries.filter((entry) => entry.path !== path), omitted };
+}
