@@ -1,12 +1,8 @@
 /** The API of upgrades. The state is also the stored format, which older and newer releases read: only add fields. */
 import { z } from "zod";
 
-/** GET returns an `UpgradeOverview`. POST takes an `UpgradeRequest` and returns an `Upgrade`. */
-export const upgradePath = "/wherry/v1/upgrade";
-/** PUT takes an `ArchiveChunk`, and returns the `node` that stores the archive. Send chunks in order. */
-export const archivePath = `${upgradePath}/archive`;
+export { archivePath, chunkBytes, isRunning, upgradePath } from "./paths.ts";
 
-export const chunkBytes = 1024 * 1024;
 export const Sha256 = z.string().regex(/^[0-9a-f]{64}$/, "must be a SHA-256 checksum in hexadecimal");
 export const ArchiveInfo = z.object({
   sha256: Sha256,
@@ -70,8 +66,6 @@ export type Upgrade = z.infer<typeof Upgrade>;
 /** `upgrade` is the running upgrade, or else the last one. */
 export const UpgradeOverview = z.object({ upgrade: Upgrade.optional() });
 export type UpgradeOverview = z.infer<typeof UpgradeOverview>;
-
-export const isRunning = ({ phase }: Upgrade): boolean => phase !== "succeeded" && phase !== "failed";
 
 /** The methods reject with StatusError. */
 export interface UpgradeService {

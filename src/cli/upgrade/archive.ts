@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import { z } from "zod";
 import { concatBytes } from "../../lib/bytes.ts";
+import { checksumInList } from "../../lib/checksum_list.ts";
 import { type ArchiveInfo, archivePath, chunkBytes, Sha256 } from "../../upgrade/status.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
@@ -41,7 +42,7 @@ async function listedChecksum({ env }: Cli, path: string): Promise<string> {
   const nameAt = path.lastIndexOf("/") + 1;
   const [list, name] = [`${path.slice(0, nameAt)}SHA256SUMS`, path.slice(nameAt)];
   const text = (await env.disk.exists(list)) ? new TextDecoder().decode(await env.disk.readFile(list)) : "";
-  const checksum = [...text.matchAll(/^([0-9a-f]{64}) [ *](.+?)\r?$/gim)].find((line) => line[2] === name)?.[1];
+  const checksum = checksumInList(text, name);
   if (checksum !== undefined) return checksum;
   throw new UsageError(
     `cannot verify ${name}, because ${list} does not list it: download the release's SHA256SUMS, or pass --sha256`,

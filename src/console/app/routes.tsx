@@ -43,9 +43,14 @@ export const routes: readonly Route[] = [
     View: lazyView<ViewProps>(async () => (await import("./views/sources/sources.tsx")).Sources),
   },
   {
+    name: "data",
+    nav: { title: "Data", icon: "data" },
+    View: lazyView<ViewProps>(async () => (await import("./views/data/data_page.tsx")).DataPage),
+  },
+  {
     name: "servers",
     nav: { title: "Servers", icon: "server" },
-    View: lazyView<ViewProps>(async () => (await import("./views/servers.tsx")).Servers),
+    View: lazyView<ViewProps>(async () => (await import("./views/cluster/servers_page.tsx")).ServersPage),
   },
   {
     name: "browse",

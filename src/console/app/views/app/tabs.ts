@@ -34,6 +34,7 @@ export const appTabs: readonly AppTab[] = [
     View: lazyTab(async () => (await import("../settings/domains_tab.tsx")).DomainsTab),
     appliesTo: ({ word }) => word !== "job" && word !== "cronjob",
   },
+  { name: "volumes", title: "Volumes", View: lazyTab(async () => (await import("../data/volumes.tsx")).VolumesTab) },
   { name: "history", title: "History", View: lazyTab(async () => (await import("./history_tab.tsx")).HistoryTab) },
   {
     name: "settings",

@@ -1,21 +1,23 @@
 import { useState } from "preact/hooks";
-import { isDone, isReady } from "../../../diagnosis/pod_view.ts";
-import type { Node } from "../../../kinds/core/node.ts";
-import type { Observed } from "../../../kinds/kind.ts";
-import { integerValue, milliValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
-import { type Forecast, legacyForecastPath } from "../../../kinds/metrics/forecast.ts";
-import { formatBytes } from "../../../lib/byte_size.ts";
-import { versionInKubelet } from "../../../lib/version.ts";
-import type { Cluster } from "../cluster.ts";
-import { Failure } from "../components.tsx";
-import { type Polled, useLive, usePolled } from "../hooks.ts";
-import type { App } from "../model/apps.ts";
-import { lagOf } from "../model/forecast.ts";
-import type { Members } from "../model/members.ts";
-import { pathOf } from "../model/paths.ts";
-import { cpuText, type UsageOfNode, usageOf } from "../model/usage.ts";
-import { strings } from "../strings.ts";
-import { keyOfApp, Traffic } from "./traffic.tsx";
+import { isDone, isReady } from "../../../../diagnosis/pod_view.ts";
+import { integerValue, milliValue, parseQuantity } from "../../../../kinds/machinery/quantity.ts";
+import { type Forecast, legacyForecastPath } from "../../../../kinds/metrics/forecast.ts";
+import { formatBytes } from "../../../../lib/byte_size.ts";
+import { versionInKubelet } from "../../../../lib/version.ts";
+import { isRunning, upgradePath } from "../../../../upgrade/paths.ts";
+import type { UpgradeOverview } from "../../../../upgrade/status.ts";
+import type { Cluster } from "../../cluster.ts";
+import { Failure } from "../../components.tsx";
+import { linkTo, type Polled, usePolled } from "../../hooks.ts";
+import type { App } from "../../model/apps.ts";
+import { lagOf } from "../../model/forecast.ts";
+import type { Members } from "../../model/members.ts";
+import { cpuText, type UsageOfNode, usageOf } from "../../model/usage.ts";
+import { strings } from "../../strings.ts";
+import { Badge, Icon, Notice, PageHeader } from "../../ui/index.ts";
+import { keyOfApp, Traffic } from "../traffic.tsx";
+import { isNodeReady, useNodes, versionsOf } from "./nodes.ts";
+import { strings as text } from "./strings.ts";
 
 interface ServersProps {
   readonly cluster: Cluster;
@@ -24,7 +26,9 @@ interface ServersProps {
 
 /** The servers: each one's Raft role, its pods and its free capacity. */
 export function Servers({ cluster, members }: ServersProps) {
-  const nodes = useLive<Observed<Node>>(pathOf("v1", "nodes", undefined));
+  const nodes = useNodes();
+  const versions = versionsOf(nodes.items);
+  const upgrade = usePolled<UpgradeOverview>(upgradePath, 10_000).value?.upgrade;
   const metrics = usePolled<{ readonly items: readonly UsageOfNode[] }>("/apis/metrics.k8s.io/v1beta1/nodes", 10_000);
   const { value: forecast } = usePolled<Forecast>(legacyForecastPath, 10_000);
   const others = members.value?.members.filter(
@@ -34,19 +38,39 @@ export function Servers({ cluster, members }: ServersProps) {
   const apps = cluster.apps;
   return (
     <>
+      <PageHeader title={text.title}>
+        <a class="button" href={linkTo("servers", "upgrade")}>
+          <Icon name="upgrade" />
+          {text.upgrade.title}
+        </a>
+        <a class="button primary" href={linkTo("servers", "add")}>
+          <Icon name="plus" />
+          {text.add.title}
+        </a>
+      </PageHeader>
       <Failure failure={nodes.failure} />
+      {upgrade !== undefined && isRunning(upgrade) ? (
+        <Notice tone="info">
+          {text.upgrade.inProgress} <a href={linkTo("servers", "upgrade")}>{text.upgrade.follow}</a>
+        </Notice>
+      ) : (
+        versions.length > 1 && <Notice tone="warning">{text.versions(versions)}</Notice>
+      )}
       <div class="servers">
         {nodes.items.map((node) => {
           const { name } = node.metadata;
           const usage = metrics.value?.items.find(({ metadata }) => metadata.name === name)?.usage;
           const pods = cluster.objects.pods.filter(({ spec }) => spec.nodeName === name);
-          const ready = node.status.conditions?.find(({ type }) => type === "Ready")?.status === "True";
+          const ready = isNodeReady(node);
           const { cpu = "0", memory = "0" } = node.status.allocatable ?? {};
           const version = versionInKubelet(node.status.nodeInfo?.kubeletVersion);
           const used = usage === undefined ? undefined : usageOf([usage]);
           return (
             <section class={`card server ${ready ? "" : "bad"}`} key={name}>
-              <h2>{name}</h2>
+              <div class="card-header">
+                <h2>{name}</h2>
+                <Badge tone={ready ? "good" : "bad"}>{ready ? text.ready : text.notReady}</Badge>
+              </div>
               <Role members={members.value} name={name} lag={forecast && lagOf(forecast, name)} />
               {version !== undefined && <p class="quiet">{strings.servers.version(version)}</p>}
               {used !== undefined && (

@@ -1,0 +1,33 @@
+/** The command that joins a node, and the tokens that admit one. Pure. */
+import type { JoinRole } from "../../../kinds/core/bootstrap_token.ts";
+import type { Members } from "./members.ts";
+
+export const roles: readonly JoinRole[] = ["agent", "server", "witness"];
+
+export function joinCommand(role: JoinRole, server: string, token: string): string {
+  const program = { agent: "up --agent", server: "up", witness: "witness" }[role];
+  return `wherry ${program} --server ${server} --token ${token}`;
+}
+
+/** The page's own origin may be a tunnel or an Ingress, which the new host cannot join through. */
+export function serverUrl(members: Members | undefined, origin: string): string {
+  const urls = (members?.members ?? []).flatMap(({ connected, clientUrls = [] }) => (connected ? clientUrls : []));
+  return urls.includes(origin) ? origin : (urls.find((url) => url.startsWith("https://")) ?? origin);
+}
+
+export interface TokenSummary {
+  readonly id: string;
+  readonly roles: readonly JoinRole[];
+  readonly expiresAt: string;
+  readonly description: string;
+}
+
+/** Undefined if the Secret's data is not that of a join token. */
+export function tokenSummary(data: Readonly<Record<string, string>> = {}): TokenSummary | undefined {
+  const field = (key: string) =>
+    new TextDecoder().decode(Uint8Array.from(atob(data[key] ?? ""), (byte) => byte.charCodeAt(0)));
+  const usage = "usage-bootstrap-wherry-join";
+  const admitted = roles.filter((role) => field(usage) === "true" || field(`${usage}-${role}`) === "true");
+  if (admitted.length === 0) return undefined;
+  return { id: field("token-id"), roles: admitted, expiresAt: field("expiration"), description: field("description") };
+}

@@ -1,0 +1,26 @@
+import type { ComponentChildren } from "preact";
+
+interface ChoiceProps {
+  /** The name of a radio group. Without it, this is a checkbox. */
+  readonly group?: string;
+  /** Undefined: the input holds its own state. */
+  readonly checked?: boolean;
+  readonly disabled?: boolean;
+  readonly set: (checked: boolean) => void;
+  readonly children: ComponentChildren;
+}
+
+export function Choice({ group, checked, disabled = false, set, children }: ChoiceProps) {
+  return (
+    <label class="option">
+      <input
+        type={group === undefined ? "checkbox" : "radio"}
+        name={group}
+        checked={checked}
+        disabled={disabled}
+        onChange={({ currentTarget }) => set(currentTarget.checked)}
+      />
+      <span>{children}</span>
+    </label>
+  );
+}

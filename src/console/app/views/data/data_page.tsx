@@ -1,0 +1,33 @@
+import { linkTo } from "../../hooks.ts";
+import { PageHeader, Tabs } from "../../ui/index.ts";
+import type { ViewProps } from "../../view_props.ts";
+import { BackupPage } from "./backup_page.tsx";
+import { Backups } from "./backups.tsx";
+import { SchedulePage } from "./schedule_page.tsx";
+import { strings } from "./strings.ts";
+import { Trash } from "./trash.tsx";
+import { Volumes } from "./volumes.tsx";
+
+const pages = { volumes: Volumes, backups: Backups, trash: Trash } as const;
+const names = ["volumes", "backups", "trash"] as const;
+
+export function DataPage(props: ViewProps) {
+  const [tab, part] = props.rest;
+  const current = names.find((name) => name === tab) ?? "volumes";
+  if (current === "backups" && part)
+    return part === "schedule" ? <SchedulePage /> : <BackupPage key={part} backup={part} />;
+  const Page = pages[current];
+  return (
+    <>
+      <PageHeader title={strings.title} />
+      <Tabs
+        tabs={names.map((name) => ({
+          title: strings[name].title,
+          href: linkTo("data", name),
+          isCurrent: name === current,
+        }))}
+      />
+      <Page {...props} />
+    </>
+  );
+}

@@ -1,0 +1,35 @@
+import { useEffect, useState } from "preact/hooks";
+import { dataPath } from "../../../../kinds/storage/data_api.ts";
+import { ApiFailure, read } from "../../api.ts";
+
+export function send<T>(method: "POST" | "PUT" | "DELETE", route: string, body: object = {}): Promise<T> {
+  return read<T>(`${dataPath}/${route}`, { method, body: JSON.stringify(body) });
+}
+
+interface Result<T> {
+  readonly value?: T;
+  readonly failure?: ApiFailure;
+}
+
+/** Reads with POST, because the body may contain a key. The result is empty until that body's response arrives. */
+export function useQuery<T>(route: string, request: object): Result<T> {
+  const body = JSON.stringify(request);
+  const [result, setResult] = useState<Result<T> & { readonly body?: string }>({});
+  useEffect(() => {
+    const stop = new AbortController();
+    const { signal } = stop;
+    const settle = (outcome: Result<T>) => signal.aborted || setResult({ ...outcome, body });
+    read<T>(`${dataPath}/${route}`, { method: "POST", body, signal }).then(
+      (value) => settle({ value }),
+      (error) => settle({ failure: error instanceof ApiFailure ? error : new ApiFailure(0, String(error)) }),
+    );
+    return () => stop.abort();
+  }, [route, body]);
+  return result.body === body ? result : {};
+}
+
+/** A backup, and the key that decrypts it unless the cluster has it. */
+export interface BackupAccess {
+  readonly backup: string;
+  readonly key: string | undefined;
+}

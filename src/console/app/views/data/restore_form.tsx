@@ -1,0 +1,135 @@
+import { useState } from "preact/hooks";
+import type { RestorePreview } from "../../../../kinds/storage/data_api.ts";
+import { Card, Failure } from "../../components.tsx";
+import { linkTo } from "../../hooks.ts";
+import { confirmAction, Field, Notice, useAction } from "../../ui/index.ts";
+import { Choice } from "./choice.tsx";
+import { type BackupAccess, send } from "./requests.ts";
+import { strings } from "./strings.ts";
+
+const text = strings.restore;
+
+export interface RestoreScope {
+  readonly namespace: string;
+  readonly claim?: string;
+  readonly path?: string;
+}
+
+interface RestoreFormProps {
+  readonly access: BackupAccess;
+  readonly scope: RestoreScope;
+  readonly cancel: () => void;
+}
+
+type ClaimPreview = RestorePreview["claims"][number];
+
+function consequence({ name, action, oldData, pods, warnings }: ClaimPreview, path: string | undefined): string {
+  const what = action === "replace" ? text.replace(text.dataOf(name, path), oldData) : text[action](name);
+  const notes = warnings.map((warning) => `Warning: ${warning}.`);
+  return [what, ...(pods.length > 0 ? [text.restarts(pods)] : []), ...notes].join(" ");
+}
+
+export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
+  const { namespace, claim, path } = scope;
+  const modes =
+    claim === undefined
+      ? { missing: text.missing, inPlace: text.namespaceInPlace, beside: text.namespaceBeside }
+      : { beside: text.beside, inPlace: text.inPlace };
+  const [mode, setMode] = useState(claim === undefined ? "missing" : "beside");
+  const [newName, setNewName] = useState(`${claim ?? namespace}-restored`);
+  const [previewed, setPreviewed] = useState<RestorePreview & { readonly choice: string }>();
+  const { run, isBusy, failure } = useAction();
+  const request = {
+    ...access,
+    ...scope,
+    inPlace: mode === "inPlace",
+    newName: mode === "beside" ? newName : undefined,
+  };
+  const choice = `${mode} ${newName}`;
+  // A preview counts only for the settings that it was computed with.
+  const preview = previewed?.choice === choice ? previewed : undefined;
+  const subject = [path, claim && `volume ${claim}`].filter(Boolean).join(" in ") || `namespace ${namespace}`;
+  const showPreview = (event: SubmitEvent) => {
+    event.preventDefault();
+    void run(async () => setPreviewed({ ...(await send<RestorePreview>("POST", "backups/preview", request)), choice }));
+  };
+  const restore = async ({ created, claims }: RestorePreview) => {
+    const replaces = claims.some(({ action }) => action === "replace");
+    const lines = [
+      ...(created.length > 0 ? [`${text.created(created.length)}.`] : []),
+      ...claims.map((each) => consequence(each, path)),
+    ];
+    const isConfirmed = await confirmAction({
+      title: text.confirm(subject),
+      text: lines.join("\n\n"),
+      verb: text.verb,
+      typeToConfirm: replaces ? (claim ?? namespace) : undefined,
+      button: replaces ? "danger" : "primary",
+    });
+    if (isConfirmed && (await run(() => send("POST", "backups/restore", request))))
+      location.hash = linkTo("data", "backups");
+  };
+  return (
+    <Card title={text.title(subject)}>
+      <form onSubmit={showPreview}>
+        <fieldset class="choices" aria-label={text.how}>
+          {Object.entries(modes).map(([name, label]) => (
+            <Choice key={name} group="mode" checked={mode === name} set={() => setMode(name)}>
+              {label}
+            </Choice>
+          ))}
+        </fieldset>
+        {mode === "beside" && (
+          <Field label={text.newName}>
+            <input required value={newName} onInput={({ currentTarget }) => setNewName(currentTarget.value)} />
+          </Field>
+        )}
+        {preview !== undefined && <Preview preview={preview} path={path} />}
+        <div class="buttons">
+          {preview !== undefined && (
+            <button type="button" class="primary" disabled={isBusy} onClick={() => restore(preview)}>
+              {text.run}
+            </button>
+          )}
+          <button type="submit" class={preview === undefined ? "primary" : undefined} disabled={isBusy}>
+            {text.preview}
+          </button>
+          <button type="button" onClick={cancel}>
+            {strings.cancel}
+          </button>
+        </div>
+        <Failure failure={failure} />
+      </form>
+    </Card>
+  );
+}
+
+function Preview({ preview, path }: { readonly preview: RestorePreview; readonly path: string | undefined }) {
+  const { created, unchanged, claims } = preview;
+  const isEmpty = created.length === 0 && claims.every(({ action }) => action === "keep" || action === "none");
+  const isRisky = ({ action, warnings }: ClaimPreview) =>
+    action === "replace" || action === "none" || warnings.length > 0;
+  const lists = [
+    [text.created(created.length), created],
+    [text.unchanged(unchanged.length), unchanged],
+  ] as const;
+  return (
+    <div class="restore-preview">
+      {isEmpty && <Notice tone="info">{text.nothing}</Notice>}
+      {claims.map((claim) => (
+        <Notice key={claim.name} tone={isRisky(claim) ? "warning" : "info"}>
+          {consequence(claim, path)}
+        </Notice>
+      ))}
+      {lists.map(
+        ([title, names]) =>
+          names.length > 0 && (
+            <details key={title} open={names === created}>
+              <summary>{title}</summary>
+              <div class="lines mono">{names.join("\n")}</div>
+            </details>
+          ),
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,157 @@
+import { useState } from "preact/hooks";
+import type { ScheduleSummary } from "../../../../kinds/storage/data_api.ts";
+import { Card, Failure } from "../../components.tsx";
+import { linkTo } from "../../hooks.ts";
+import { confirmAction, Field, PageHeader, useAction } from "../../ui/index.ts";
+import { useBackups } from "./backups.tsx";
+import { Choice } from "./choice.tsx";
+import { KeyCard, type NewKey } from "./keys.tsx";
+import { send } from "./requests.ts";
+import { strings } from "./strings.ts";
+
+const text = strings.schedule;
+const backupsLink = linkTo("data", "backups");
+const units = ["last", "daily", "weekly", "monthly"] as const;
+
+export function SchedulePage() {
+  const { value, failure } = useBackups(3_600_000);
+  return (
+    <>
+      <PageHeader title={text.title} back={{ title: strings.backups.title, href: backupsLink }} />
+      <Failure failure={failure} />
+      {value !== undefined && <ScheduleForm current={value.schedule} />}
+    </>
+  );
+}
+
+function initialValues(current: ScheduleSummary | undefined) {
+  const { last, daily, weekly, monthly } = current?.retention ?? { last: 7, daily: 0, weekly: 4, monthly: 3 };
+  const cron = current?.schedule ?? "0 3 * * *";
+  return {
+    type: current?.s3 === undefined ? "directory" : "bucket",
+    path: current?.s3 === undefined ? (current?.to ?? "") : "",
+    url: current?.s3 === undefined ? "" : current.to,
+    ...{ endpoint: "", region: "us-east-1", accessKeyId: "", ...current?.s3, secret: "" },
+    interval: Object.hasOwn(text.intervals, cron) ? cron : "custom",
+    cron,
+    ...{ last: `${last}`, daily: `${daily}`, weekly: `${weekly}`, monthly: `${monthly}` },
+  };
+}
+
+function ScheduleForm({ current }: { readonly current: ScheduleSummary | undefined }) {
+  const [values, setValues] = useState(initialValues(current));
+  const [createDirectory, setCreateDirectory] = useState(false);
+  const [volumes, setVolumes] = useState(current?.volumes ?? true);
+  const [key, setKey] = useState<NewKey>();
+  const { run, isBusy, failure } = useAction();
+  const bound = (name: keyof typeof values) => ({
+    value: values[name],
+    required: true,
+    onInput: ({ currentTarget: { value } }: { readonly currentTarget: { readonly value: string } }) =>
+      setValues((before) => ({ ...before, [name]: value })),
+  });
+  const isBucket = values.type === "bucket";
+  const hasKey = key === undefined ? current !== undefined : key.isStored;
+  const change = async (request: () => Promise<unknown>) => {
+    if (await run(request)) location.hash = backupsLink;
+  };
+  const save = async (event: SubmitEvent) => {
+    event.preventDefault();
+    const question = { title: text.changeTitle, text: text.changeText, verb: text.save, button: "primary" } as const;
+    if (!hasKey || (current !== undefined && !(await confirmAction(question)))) return;
+    const { endpoint, region, accessKeyId, secret } = values;
+    const destination = isBucket
+      ? { to: values.url, s3: { endpoint, region, accessKeyId, secretAccessKey: secret || undefined } }
+      : { to: values.path, createDirectory };
+    const schedule = values.interval === "custom" ? values.cron : values.interval;
+    const retention = Object.fromEntries(units.map((unit) => [unit, Number(values[unit])]));
+    const request = { ...destination, schedule, retention, volumes, recipient: key?.recipient };
+    await change(() => send("PUT", "backups/schedule", request));
+  };
+  const turnOff = async () => {
+    const consequences = text.offText(current?.recipients === undefined);
+    if (await confirmAction({ title: text.offTitle, text: consequences, verb: text.off }))
+      await change(() => send("DELETE", "backups/schedule"));
+  };
+  return (
+    <form onSubmit={save}>
+      <Card title={text.where}>
+        <Field label={text.type}>
+          <select {...bound("type")}>
+            <option value="directory">{text.directory}</option>
+            <option value="bucket">{text.bucket}</option>
+          </select>
+        </Field>
+        {isBucket ? (
+          <div class="fields" key="bucket">
+            <Field label={text.url}>
+              <input {...bound("url")} pattern="s3://.+" placeholder="s3://bucket/wherry" />
+            </Field>
+            <Field label={text.endpoint}>
+              <input {...bound("endpoint")} type="url" placeholder="https://s3.example.com" />
+            </Field>
+            <Field label={text.region}>
+              <input {...bound("region")} />
+            </Field>
+            <Field label={text.accessKeyId}>
+              <input {...bound("accessKeyId")} autocomplete="off" />
+            </Field>
+            <Field label={text.secret} hint={current?.s3 && text.secretHint}>
+              <input {...bound("secret")} type="password" autocomplete="new-password" required={!current?.s3} />
+            </Field>
+          </div>
+        ) : (
+          <div key="directory">
+            <Field label={text.path} hint={text.pathHint}>
+              <input {...bound("path")} placeholder="/mnt/backups" />
+            </Field>
+            <Choice checked={createDirectory} set={setCreateDirectory}>
+              {text.create}
+            </Choice>
+          </div>
+        )}
+      </Card>
+      <Card title={text.when}>
+        <div class="fields">
+          <Field label={text.interval} hint={text.timeZone}>
+            <select {...bound("interval")}>
+              {Object.entries({ ...text.intervals, custom: text.custom }).map(([value, title]) => (
+                <option key={value} value={value}>
+                  {title}
+                </option>
+              ))}
+            </select>
+          </Field>
+          {values.interval === "custom" && (
+            <Field label={text.cron}>
+              <input {...bound("cron")} class="mono" />
+            </Field>
+          )}
+        </div>
+        <div class="fields">
+          {units.map((unit) => (
+            <Field key={unit} label={text.retention[unit]}>
+              <input {...bound(unit)} type="number" min={unit === "last" ? 1 : 0} />
+            </Field>
+          ))}
+        </div>
+        <Choice checked={volumes} set={setVolumes}>
+          {text.volumes}
+        </Choice>
+      </Card>
+      <KeyCard current={current} generated={key} set={setKey} />
+      <div class="buttons">
+        <button type="submit" class="primary" disabled={isBusy || !hasKey}>
+          {text.save}
+        </button>
+        {current !== undefined && (
+          <button type="button" class="danger" disabled={isBusy} onClick={turnOff}>
+            {text.off}
+          </button>
+        )}
+        {!hasKey && <span class="quiet">{strings.key.needed}</span>}
+      </div>
+      <Failure failure={failure} />
+    </form>
+  );
+}
