@@ -7,11 +7,11 @@ interface EarlyRequest {
 const { earlyRequests } = globalThis as { earlyRequests?: Map<string, EarlyRequest> };
 
 /** A view that is opened later must not display such an old response. */
-const maxAgeMs = 10_000;
+const expiresAtMs = performance.now() + 10_000;
 
 /** Returns each response at most once. */
 export function takeEarlyResponse(path: string, signal: AbortSignal | undefined): Promise<Response> | undefined {
-  if (performance.now() > maxAgeMs) earlyRequests?.clear();
+  if (performance.now() > expiresAtMs) earlyRequests?.clear();
   const early = earlyRequests?.get(path);
   if (early === undefined) return undefined;
   earlyRequests?.delete(path);
