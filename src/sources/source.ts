@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { failureReasons } from "./source_error.ts";
 
-export const sourcesPath = "/wherry/v1/sources";
+export { sourcesPath } from "./sources_path.ts";
 
 const dnsLabel = z
   .string()

@@ -49,7 +49,14 @@ export const strings = {
       ]
         .filter(Boolean)
         .join(", "),
-    steps: { app: "See why", ingress: "Edit Ingress", backups: "Backups", volumes: "Volumes", servers: "Servers" },
+    steps: {
+      app: "See why",
+      ingress: "Edit Ingress",
+      backups: "Backups",
+      volumes: "Volumes",
+      servers: "Servers",
+      source: "Git source",
+    },
     showApps: "Show your apps",
     measuring: "not known yet",
     notGrowing: "not growing",

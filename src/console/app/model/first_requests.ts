@@ -2,6 +2,7 @@
 import { mountFailureSelector } from "../../../diagnosis/cluster_findings.ts";
 import { legacyForecastPath } from "../../../kinds/metrics/forecast.ts";
 import { closedRoutesPath } from "../../../kinds/networking/closed_route.ts";
+import { sourcesPath } from "../../../sources/sources_path.ts";
 import { anyState, pathOf } from "./paths.ts";
 
 export const membersPath = "/wherry/v1/members";
@@ -22,4 +23,5 @@ export const firstRequests = (): string[] => [
   mountFailuresPath,
   legacyForecastPath,
   closedRoutesPath,
+  sourcesPath,
 ];

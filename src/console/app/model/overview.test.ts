@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { ClusterApp } from "../../../diagnosis/apps.ts";
-import { nextStepOf, type OverviewInput, overviewFindings } from "./overview.ts";
+import type { Source } from "../../../sources/source.ts";
+import { headlineOf, nextStepOf, type OverviewInput, overviewFindings } from "./overview.ts";
 
 const empty = { nodes: [], leases: [], pods: [], claims: [], services: [], certificates: [] };
 const healthy: OverviewInput = {
@@ -8,6 +9,7 @@ const healthy: OverviewInput = {
   apps: [],
   objects: { services: [], ingresses: [] },
   closedRoutes: [],
+  sources: [],
   forecast: undefined,
 };
 const app = (name: string, state: string) =>
@@ -38,4 +40,18 @@ test("closed routes and the nodes' storage reports are findings, as in doctor", 
     ["high", "NoBackup", "data backups"],
     ["high", "PoolNearlyFull", undefined],
   ]);
+});
+
+test("a failing Git source is a warning that links to the source", () => {
+  const source = { name: "shop", status: { error: { message: "not found" } } } as unknown as Source;
+  expect(found({ sources: [source] })).toEqual([["medium", "SourceFails", "sources shop"]]);
+});
+
+test("a long finding gets a headline, and a name keeps its case", () => {
+  const detail = " x".repeat(50);
+  expect(headlineOf({ finding: `the Ingress shop is closed:${detail}` })).toEqual([
+    "The Ingress shop is closed:",
+    detail,
+  ]);
+  expect(headlineOf({ finding: "shop/web is down: no pods" })).toEqual(["shop/web is down: no pods"]);
 });

@@ -6,6 +6,8 @@ import { type Finding, severities } from "../../../diagnosis/finding.ts";
 import { healthFindings, isPodFinding } from "../../../diagnosis/health_findings.ts";
 import type { ClosedRoute } from "../../../diagnosis/observation.ts";
 import type { Forecast } from "../../../kinds/metrics/forecast.ts";
+import { sourceFindings } from "../../../sources/findings.ts";
+import type { Source } from "../../../sources/source.ts";
 import { forecastFindings } from "./forecast.ts";
 
 export interface OverviewInput {
@@ -14,15 +16,18 @@ export interface OverviewInput {
   readonly apps: readonly ClusterApp[] | undefined;
   readonly objects: Pick<ClusterObjects, "services" | "ingresses">;
   readonly closedRoutes: readonly ClosedRoute[];
+  readonly sources: readonly Source[];
   readonly forecast: Pick<Forecast, "nodes"> | undefined;
 }
 
 /** The most severe first. The first finding's severity is the cluster's overall health. */
-export function overviewFindings({ snapshot, apps, objects, closedRoutes, forecast }: OverviewInput): Finding[] {
+export function overviewFindings(input: OverviewInput): Finding[] {
+  const { snapshot, apps, objects, closedRoutes, sources, forecast } = input;
   return [
     ...(apps ? healthFindings(apps, objects, snapshot.nowMs) : []),
     ...closedRouteFindings(closedRoutes),
     ...(forecast ? forecastFindings(forecast) : []),
+    ...sourceFindings(sources),
     ...clusterFindings(snapshot).filter((finding) => apps === undefined || !isPodFinding(finding)),
   ].sort((a, b) => severities.indexOf(a.severity) - severities.indexOf(b.severity));
 }
@@ -37,7 +42,7 @@ export function headlineOf({ finding }: Pick<Finding, "finding">): readonly [hea
 }
 
 export interface NextStep {
-  readonly page: "app" | "ingress" | "backups" | "volumes" | "servers";
+  readonly page: "app" | "ingress" | "backups" | "volumes" | "servers" | "source";
   /** The parts of the page's URL. */
   readonly route: readonly string[];
 }
@@ -50,6 +55,7 @@ export function nextStepOf({ id, about = "", command }: Finding): NextStep | und
     return { page: "app", route: ["app", namespace, word, name] };
   if (id === "RouteClosed")
     return { page: "ingress", route: ["object", "networking.k8s.io/v1", "ingresses", namespace, name] };
+  if (id.startsWith("Source")) return { page: "source", route: ["sources", about] };
   if (/Backup|BackedUp/.test(id)) return { page: "backups", route: ["data", "backups"] };
   if (/^(Volume|Replica|Claim)/.test(id)) return { page: "volumes", route: ["data", "volumes"] };
   return /^(Node|Member|EvenMembers)|Pressure$/.test(id) ? { page: "servers", route: ["servers"] } : undefined;

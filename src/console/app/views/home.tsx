@@ -6,6 +6,8 @@ import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts"
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../../kinds/kind.ts";
 import { type Forecast, legacyForecastPath } from "../../../kinds/metrics/forecast.ts";
+import type { Source } from "../../../sources/source.ts";
+import { sourcesPath } from "../../../sources/sources_path.ts";
 import { Age, Failure, Stat } from "../components.tsx";
 import { linkTo, useLive, usePolled } from "../hooks.ts";
 import { backupStatePath, mountFailuresPath } from "../model/first_requests.ts";
@@ -29,6 +31,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   const mountFailures = usePolled<{ readonly items: readonly Observed<Event>[] }>(mountFailuresPath, 30_000);
   const backup = usePolled<{ readonly data?: BackupView }>(backupStatePath, 60_000);
   const { value: forecast, failure: forecastFailure } = usePolled<Forecast>(legacyForecastPath, 30_000);
+  const sources = usePolled<{ readonly items: readonly Source[] }>(sourcesPath, 30_000);
   const nodeStorage = useNodeStorage(nodes.items, volumes.items, nowMs);
   if (nodes.failure?.status === 403) return <Forbidden />;
   if (!nodes.loaded || !cluster.loaded || (members.value ?? members.failure) === undefined)
@@ -59,10 +62,13 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
     apps: cluster.failure === undefined ? cluster.apps : undefined,
     objects: cluster.objects,
     closedRoutes: cluster.checks.closedRoutes ?? [],
+    sources: sources.value?.items ?? [],
     forecast,
   });
   const isComplete =
-    [forecast ?? forecastFailure, backup.value ?? backup.failure, nodeStorage].every((one) => one !== undefined) &&
+    [forecast ?? forecastFailure, backup.value ?? backup.failure, sources.value ?? sources.failure, nodeStorage].every(
+      (one) => one !== undefined,
+    ) &&
     [claims, volumes].every(({ loaded, failure }) => loaded || failure !== undefined) &&
     cluster.isChecked &&
     members.failure?.status !== 0;
