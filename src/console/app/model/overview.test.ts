@@ -51,7 +51,7 @@ test("a long finding gets a headline, and a name keeps its case", () => {
   const detail = " x".repeat(50);
   expect(headlineOf({ finding: `the Ingress shop is closed:${detail}` })).toEqual([
     "The Ingress shop is closed:",
-    detail,
+    detail.trim(),
   ]);
   expect(headlineOf({ finding: "shop/web is down: no pods" })).toEqual(["shop/web is down: no pods"]);
 });
