@@ -4,7 +4,7 @@
  */
 
 import type { Namespace } from "../kinds/core/namespace.ts";
-import { dnsAliasesOf } from "../kinds/core/service/annotations.ts";
+import { dnsAliasesOf, networksAnnotation } from "../kinds/core/service/annotations.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -60,6 +60,10 @@ export interface NamedService {
   readonly alias?: string;
   /** Further names in its namespace. A Service of that name takes precedence. */
   readonly otherNames?: readonly string[];
+  /** Of a Compose service: its networks, in which it has short names (short_names.ts). */
+  readonly networks?: readonly string[];
+  /** Of a Compose service: its pods, ready or not. */
+  readonly pods?: readonly { readonly name: string; readonly address: string }[];
   /** Its own addresses; absent: it is headless, and its endpoints' addresses stand for it. */
   readonly addresses?: readonly string[];
   readonly ports: readonly NamedPort[];
@@ -100,12 +104,15 @@ export function clusterRecordsOf({
   slices,
 }: RecordSources): Pick<ClusterRecords, "namespaces" | "services"> {
   const groups = new Map<string, { readonly slice: string; readonly group: EndpointGroup }[]>();
+  const slicesOf = new Map<string, Observed<EndpointSlice>[]>();
   for (const slice of slices) {
     const { namespace = "", name, labels } = slice.metadata;
     const service = labels?.[serviceNameLabel];
-    const group = groupOf(slice);
-    if (service === undefined || group === undefined) continue;
+    if (service === undefined) continue;
     const key = `${namespace}/${service}`;
+    slicesOf.set(key, [...(slicesOf.get(key) ?? []), slice]);
+    const group = groupOf(slice);
+    if (group === undefined) continue;
     groups.set(key, [...(groups.get(key) ?? []), { slice: name, group }]);
   }
   const named: NamedService[] = [];
@@ -123,9 +130,11 @@ export function clusterRecordsOf({
     if (addresses.length === 0) continue;
     const own = groups.get(`${namespace}/${name}`) ?? [];
     const otherNames = dnsAliasesOf({ metadata });
+    const networks = metadata.annotations?.[networksAnnotation];
     named.push({
       namespace,
       name,
+      ...(networks ? { networks: networks.split(","), pods: podsIn(slicesOf.get(`${namespace}/${name}`) ?? []) } : {}),
       ...(otherNames.length === 0 ? {} : { otherNames }),
       ...(isHeadless ? {} : { addresses }),
       ports: portsOf(spec.ports ?? []),
@@ -137,6 +146,15 @@ export function clusterRecordsOf({
     namespaces: [...namespaces].map(({ metadata }) => metadata.name).sort(),
     services: named.sort((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)),
   };
+}
+
+function podsIn(slices: readonly Observed<EndpointSlice>[]): NonNullable<NamedService["pods"]> {
+  return slices
+    .flatMap(({ addressType, endpoints }) => (addressType === "IPv4" ? endpoints : []))
+    .flatMap(({ addresses: [address], targetRef }) =>
+      address && targetRef?.name ? { name: targetRef.name, address } : [],
+    )
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 /** Undefined: nobody in it is ready. */

@@ -73,6 +73,48 @@ describe("the resolver", () => {
     resolver.use(names, ["10.42.0.0/16", "10.43.0.0/16"]);
   });
 
+  describe("for a Compose service", () => {
+    const member = (namespace: string, name: string, host: number, ...networks: string[]): NamedService => ({
+      namespace,
+      name,
+      otherNames: [`${name}.example.com`],
+      networks,
+      pods: [{ name: `${name}-pod`, address: `10.42.0.${host}` }],
+      addresses: [`10.43.0.${host}`],
+      ports: [],
+      endpoints: [],
+    });
+    const proxy = member("edge", "proxy", 1, "shared:front");
+    const others = [
+      member("shop", "app", 2, "shared:front", "shop_default"),
+      member("shop", "db", 3, "shop_default"),
+      member("staging", "db", 4, "shop_default"),
+    ];
+    const use = (services: NamedService[]) =>
+      resolver.use({ ...names, namespaces: ["edge", "shop", "staging"], services }, []);
+    const ask = async (name: string, host: number) => {
+      const reply = Promise.resolve(resolver.answer(queryOf(name, "A"), "udp", `10.42.0.${host}`));
+      return shown((await clock.complete(reply, 5000)) ?? new Uint8Array())
+        .split(/[ ,]+/)
+        .at(-1);
+    };
+
+    test("resolves the names in its networks without the search list, and no others", async () => {
+      use([proxy, ...others]);
+      expect([await ask("db", 2), await ask("db", 4), await ask("db", 1)]).toEqual(["10.43.0.3", "10.43.0.4", "SOA"]);
+      expect([await ask("app", 1), await ask("app.edge.svc.cluster.local", 1)]).toEqual(["10.43.0.2", "10.43.0.2"]);
+      expect([await ask("app", 4), await ask("app", 99), await ask("db-pod", 2)]).toEqual(["SOA", "SOA", "10.42.0.3"]);
+      expect([await ask("app.example.com", 3), await ask("app.example.com", 1)]).toEqual(["10.43.0.2", "SOA"]);
+    });
+
+    test("waits briefly for the address of a pod that has just started", async () => {
+      use([{ ...proxy, pods: [] }, ...others]);
+      expect(await ask("app.edge.svc.cluster.local", 1)).toBe("SOA");
+      clock.schedule(300, () => use([proxy, ...others]));
+      expect(await ask("app.edge.svc.cluster.local", 1)).toBe("10.43.0.2");
+    });
+  });
+
   async function ask(
     name: string,
     type: RecordType = "A",

@@ -1,4 +1,4 @@
-import type { Clock } from "../env/clock.ts";
+import { type Clock, sleep } from "../env/clock.ts";
 import { type ClusterRecords, hostServers } from "./cluster_records.ts";
 import { ClusterZone, type ZoneAnswer } from "./cluster_zone.ts";
 import { CustomRules, type RuleResult } from "./custom_rules.ts";
@@ -17,6 +17,7 @@ import {
 } from "./message.ts";
 import { PacketCache } from "./packet_cache.ts";
 import { ReplyCache } from "./reply_cache.ts";
+import { ShortNames } from "./short_names.ts";
 import { StaticZone } from "./static_zone.ts";
 import { decodeUpstreamReply, type UpstreamReply, writeForwarded } from "./upstream_reply.ts";
 
@@ -31,6 +32,9 @@ export interface ResolverOptions {
 const mostTcpBytes = 65_535;
 /** The longest CNAME chain that is followed. */
 const mostAliases = 8;
+/** A query from a pod whose address is not known yet waits for it, so that the pod's first lookup works too. */
+const [earlyPollMs, earlyWaitMs, maxEarlyQueries] = [100, 2000, 64];
+const shortNameTtl = 5;
 
 /** Answers queries: the cluster's names from what it was told last, all others by asking. */
 export class Resolver {
@@ -40,6 +44,8 @@ export class Resolver {
   readonly #quick = new PacketCache();
   #zone: ClusterZone | undefined;
   #static: StaticZone | undefined;
+  #short: ShortNames | undefined;
+  #earlyQueries = 0;
   #forwards = "";
   #rules = new CustomRules([]);
   /** The source of `#rules`, which are compiled only when it changes. */
@@ -60,6 +66,7 @@ export class Resolver {
     if (rulesSource !== this.#rulesSource) this.#rules = new CustomRules(names.rules ?? [], names.aliases);
     this.#rulesSource = rulesSource;
     this.#static = new StaticZone(names);
+    this.#short = new ShortNames(names);
     this.#own = new Set(names.addresses.map((address) => `${address}:53`));
     this.#zone = new ClusterZone(names, { networks, serial: Math.floor(this.#options.clock.now() / 1000) });
   }
@@ -68,7 +75,10 @@ export class Resolver {
    * At once where nobody else needs to be asked; then it is to be sent before the next call, which may change it. Undefined: it was no query, and gets
    * no answer. `message` may be used again by its owner.
    */
-  answer(message: Uint8Array, over: "udp" | "tcp"): Uint8Array | Promise<Uint8Array> | undefined {
+  answer(message: Uint8Array, over: "udp" | "tcp", client?: string): Uint8Array | Promise<Uint8Array> | undefined {
+    // These replies depend on the client, so they must bypass the cache.
+    const short = client === undefined || this.#short?.isEmpty ? undefined : this.#answerShort(message, client);
+    if (short !== undefined) return short;
     const nowMs = this.#options.clock.monotonicMs();
     const quick = over === "udp" ? this.#quick.get(message, nowMs) : undefined;
     if (quick !== undefined) return quick;
@@ -87,6 +97,37 @@ export class Resolver {
     if (over === "udp" && !(reply instanceof Promise))
       this.#quick.put(query.bytes, query.questionEnd, reply, isFinal ? undefined : nowMs + 1000);
     return reply;
+  }
+
+  /** Undefined if the query is not for a name in one of the client's Compose networks. */
+  #answerShort(message: Uint8Array, client: string): Eventually<Uint8Array> | undefined {
+    const query = readQuery(new Uint8Array(message));
+    if (query === undefined || "code" in query) return undefined;
+    const { name, type, udpBytes } = query;
+    const isEarly = () => this.#short?.isEarly(name, client) === true;
+    const found = (): Reply | undefined => {
+      const addresses = this.#short?.find(name, client) ?? [];
+      const answers = addresses.map((address) => ({ name, ttl: shortNameTtl, type: "A" as const, address }));
+      if (answers.length === 0) return undefined;
+      return { code: responseCode.NOERROR, answers: type === recordType.A ? answers : [] };
+    };
+    const reply = found();
+    if (reply === undefined && !(isEarly() && this.#earlyQueries < maxEarlyQueries)) return undefined;
+    const own = this.#local(name, type);
+    if (own !== undefined && ("alias" in own || own.code !== responseCode.NXDOMAIN)) return undefined;
+    if (reply !== undefined) return writeReply(query, reply, udpBytes);
+    const later = async () => {
+      this.#earlyQueries++;
+      for (let waitedMs = 0; waitedMs < earlyWaitMs && isEarly(); waitedMs += earlyPollMs)
+        await sleep(this.#options.clock, earlyPollMs);
+      this.#earlyQueries--;
+      return writeReply(
+        query,
+        found() ?? (await this.#resolve(query, name, this.#rules.apply(name, type), 0)),
+        udpBytes,
+      );
+    };
+    return later();
   }
 
   /**

@@ -50,16 +50,23 @@ function checkDirective(value: unknown, at: string): Directive {
 }
 
 export function checkNamedService(value: unknown, at: string): NamedService {
-  const { namespace, name, alias, otherNames, addresses, ports, endpoints } = object(value, at);
+  const { namespace, name, alias, otherNames, networks, pods, addresses, ports, endpoints } = object(value, at);
   return {
     namespace: text(namespace, `${at}.namespace`),
     name: text(name, `${at}.name`),
     ...(alias === undefined ? {} : { alias: text(alias, `${at}.alias`) }),
     ...(otherNames === undefined ? {} : { otherNames: listOf(otherNames, `${at}.otherNames`, text) }),
+    ...(networks === undefined ? {} : { networks: listOf(networks, `${at}.networks`, text) }),
+    ...(pods === undefined ? {} : { pods: listOf(pods, `${at}.pods`, checkPod) }),
     ...(addresses === undefined ? {} : { addresses: listOf(addresses, `${at}.addresses`, address) }),
     ports: listOf(ports, `${at}.ports`, checkPort),
     endpoints: listOf(endpoints, `${at}.endpoints`, checkGroup),
   };
+}
+
+function checkPod(value: unknown, at: string) {
+  const pod = object(value, at);
+  return { name: text(pod.name, `${at}.name`), address: address(pod.address, `${at}.address`) };
 }
 
 function checkPort(value: unknown, at: string): NamedPort {

@@ -32,7 +32,7 @@ export async function startDnsServer(options: DnsServerOptions): Promise<DnsServ
   const streams = new Set<QueryStream>();
   const socket: UdpSocket = await udp.bind(address, ports.udp, {
     message(datagram, from) {
-      const reply = resolver.answer(datagram, "udp");
+      const reply = resolver.answer(datagram, "udp", from.address);
       if (reply instanceof Promise) reply.then((bytes) => socket.send(bytes, from));
       else if (reply !== undefined) socket.send(reply, from);
     },

@@ -1,0 +1,71 @@
+/**
+ * The names in Compose networks, whose meaning depends on the client. As Docker's DNS server does, these work without
+ * the search list (nginx and HAProxy ignore it), across projects that share a network, and for the hostnames of pods.
+ */
+import type { ClusterRecords, NamedService } from "./cluster_records.ts";
+
+/** A network that is external or has an explicit name is the same one in all namespaces. */
+const sharedPrefix = "shared:";
+const nameOf = (network: string) => (network.startsWith(sharedPrefix) ? network.slice(sharedPrefix.length) : network);
+
+interface Entry {
+  readonly service: NamedService;
+  readonly addresses: readonly string[];
+}
+
+function shareNetwork(one: NamedService, other: NamedService): boolean {
+  const isNear = one.namespace === other.namespace;
+  return (one.networks ?? []).some((own) =>
+    other.networks?.some(
+      (its) => nameOf(own) === nameOf(its) && (isNear || own !== nameOf(own) || its !== nameOf(its)),
+    ),
+  );
+}
+
+export class ShortNames {
+  readonly #suffix: string;
+  readonly #entries = new Map<string, Entry[]>();
+  /** By the addresses of their pods. */
+  readonly #clients = new Map<string, NamedService>();
+  readonly #namespaces = new Set<string>();
+
+  constructor({ domain, services }: ClusterRecords) {
+    this.#suffix = `.svc.${domain}`;
+    for (const service of services) {
+      if (service.networks === undefined) continue;
+      const add = (name: string, addresses: readonly string[]) =>
+        this.#entries.set(name, [...(this.#entries.get(name) ?? []), { service, addresses }]);
+      const ready = () => service.endpoints.flatMap(({ members }) => members.map(({ address }) => address));
+      for (const name of [service.name, ...(service.otherNames ?? [])]) add(name, service.addresses ?? ready());
+      for (const { name, address } of service.pods ?? []) {
+        add(name, [address]);
+        this.#clients.set(address, service);
+      }
+      this.#namespaces.add(service.namespace);
+    }
+  }
+
+  get isEmpty(): boolean {
+    return this.#entries.size === 0;
+  }
+
+  /** The addresses of `name` for the pod at `client`. `name` may end with the first domain of its search list. */
+  find(name: string, client: string): string[] {
+    const asking = this.#clients.get(client);
+    if (asking === undefined) return [];
+    const suffix = `.${asking.namespace}${this.#suffix}`;
+    const short = name.endsWith(suffix) ? name.slice(0, -suffix.length) : name;
+    const visible = (this.#entries.get(short) ?? []).filter(({ service }) => shareNetwork(asking, service));
+    const own = visible.filter(({ service }) => service.namespace === asking.namespace);
+    // Any namespace can join a shared network, and must not be able to take over a name such as example.com.
+    const found = own.length > 0 || short.includes(".") ? own : visible;
+    return [...new Set(found.flatMap(({ addresses }) => addresses))];
+  }
+
+  /** Whether the query may come from a Compose pod that has started so recently that its address is not known yet. */
+  isEarly(name: string, client: string): boolean {
+    if (this.#clients.has(client) || !name.endsWith(this.#suffix)) return false;
+    const [short = "", namespace = "", ...more] = name.slice(0, -this.#suffix.length).split(".");
+    return more.length === 0 && this.#namespaces.has(namespace) && this.#entries.has(short);
+  }
+}
