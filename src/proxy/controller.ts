@@ -273,9 +273,9 @@ class Controller implements ProxyController {
   async #applyState(): Promise<void> {
     const { link, log, serviceCidr, clusterCidr, nodePortRange } = this.#options;
     const observed = this.#observed;
-    const ofPods = await this.#hostPorts();
-    const keptPorts = ofPods.kept;
     const services = this.#observedServices.current();
+    const ofPods = await this.#hostPorts(services.everywhere);
+    const keptPorts = ofPods.kept;
     this.#reportServiceProblems(services.problems);
     const names = this.#names?.current(services.named, this.#ownDnsAddresses());
     const routes = this.#routes?.current();
@@ -318,15 +318,20 @@ class Controller implements ProxyController {
     return dnsAddressesOf(this.#observedServices.slicesOf("kube-system/kube-dns"), this.#options.nodeName);
   }
 
-  async #hostPorts(): Promise<Pick<HostPorts, "listeners" | "kept">> {
+  async #hostPorts(everywhere: readonly Listener[]): Promise<Pick<HostPorts, "listeners" | "kept">> {
     const { clock, pods, listeningPorts, serviceCidr, serverPorts } = this.#options;
     this.#lookAgain?.cancel();
     const asking = pods?.list().filter(hasHostPorts) ?? [];
-    const ofMachine = asking.length === 0 ? [] : await listeningPorts?.();
-    const { refused, ...found } = hostPorts(asking, { serviceCidr, serverPorts, listeningPorts: ofMachine });
+    const isNeeded = asking.length > 0 || everywhere.length > 0;
+    const ofMachine = isNeeded ? await listeningPorts?.() : [];
+    const { refused, ...found } = hostPorts(asking, {
+      serviceCidr,
+      serverPorts,
+      listeningPorts: ofMachine,
+      everywhere,
+    });
     this.#tell(refused);
-    if (asking.length > 0 && !this.#signal.aborted)
-      this.#lookAgain = clock.schedule(listeningPortsMs, () => this.#changed());
+    if (isNeeded && !this.#signal.aborted) this.#lookAgain = clock.schedule(listeningPortsMs, () => this.#changed());
     return found;
   }
 

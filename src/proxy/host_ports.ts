@@ -16,6 +16,8 @@ export interface HostPortOptions {
   /** TCP, where this server itself listens. */
   readonly serverPorts?: readonly number[] | undefined;
   readonly listeningPorts?: readonly HostListeningPort[] | undefined;
+  /** Listeners of Services on all addresses of the node. The host's processes keep theirs. */
+  readonly everywhere?: readonly Listener[] | undefined;
 }
 
 export interface RejectedHostPort {
@@ -41,7 +43,7 @@ export interface HostPorts {
  */
 export function hostPorts(
   pods: Iterable<Observed<Pod>>,
-  { serviceCidr, serverPorts = [], listeningPorts = [] }: HostPortOptions,
+  { serviceCidr, serverPorts = [], listeningPorts = [], everywhere = [] }: HostPortOptions,
 ): HostPorts {
   const services = parseCidr(serviceCidr);
   const isOfService = (address: string): boolean => {
@@ -78,6 +80,13 @@ export function hostPorts(
           });
         }
       }
+  }
+  for (const listener of everywhere) {
+    const { protocol, frontend } = listener;
+    const programs = listeningPorts.filter((one) => one.protocol === protocol && one.port === frontend.port);
+    if (programs.some(({ address }) => address === "0.0.0.0")) continue;
+    kept.push(...programs);
+    listeners.push(listener);
   }
   // The kernel lists them in any order, and another order is no other state.
   kept.sort((a, b) => (`${a.protocol}${a.port} ${a.address}` < `${b.protocol}${b.port} ${b.address}` ? -1 : 1));

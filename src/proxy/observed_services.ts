@@ -4,6 +4,7 @@ import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
 import {
+  allAddressListeners,
   healthCheckOf,
   ownEndpointsOf,
   portsOfServer,
@@ -18,6 +19,8 @@ import type { HealthCheck, Listener } from "./state.ts";
 /** The combined result for all Services. An unchanged part is the same object as before. */
 export interface ServicesView {
   readonly listeners: readonly Listener[];
+  /** Further listeners on all addresses of the node, which must give way to the host's processes. */
+  readonly everywhere: readonly Listener[];
   readonly ownEndpoints: readonly string[];
   readonly healthChecks: readonly HealthCheck[];
   readonly named: readonly NamedService[];
@@ -35,13 +38,14 @@ export interface ServiceProblem {
 /** What one Service comes to. */
 interface Known {
   readonly listeners: readonly Listener[];
+  readonly everywhere: readonly Listener[];
   readonly ownEndpoints: readonly string[];
   readonly healthChecks: readonly HealthCheck[];
   readonly named: readonly NamedService[];
   readonly problems: readonly ServiceProblem[];
 }
 
-const nothing: Known = { listeners: [], ownEndpoints: [], healthChecks: [], named: [], problems: [] };
+const nothing: Known = { listeners: [], everywhere: [], ownEndpoints: [], healthChecks: [], named: [], problems: [] };
 const byService = "service";
 
 /** Follows Services and their slices, and works out anew only those that changed: there may be thousands, and they change one by one. */
@@ -112,6 +116,7 @@ export class ObservedServices {
     };
     this.#view = {
       listeners: stale.has("listeners") ? all("listeners") : before.listeners,
+      everywhere: stale.has("everywhere") ? all("everywhere") : before.everywhere,
       ownEndpoints: stale.has("ownEndpoints") ? [...new Set(all("ownEndpoints"))].sort() : before.ownEndpoints,
       healthChecks: stale.has("healthChecks") ? all("healthChecks") : before.healthChecks,
       named: stale.has("named") ? all("named") : before.named,
@@ -122,8 +127,10 @@ export class ObservedServices {
 
   #workOut(service: Observed<Service>, slices: readonly Observed<EndpointSlice>[]): Known {
     const check = healthCheckOf(service, slices, this.#options);
+    const listeners = serviceListeners(service, slices, this.#options).sort((a, b) => (a.key < b.key ? -1 : 1));
     return {
-      listeners: serviceListeners(service, slices, this.#options).sort((a, b) => (a.key < b.key ? -1 : 1)),
+      listeners,
+      everywhere: allAddressListeners(service, listeners, this.#options),
       ownEndpoints: ownEndpointsOf(slices, this.#options.nodeName),
       healthChecks: check === undefined ? [] : [check],
       named: clusterRecordsOf({ namespaces: [], services: [service], slices }).services,
@@ -144,7 +151,7 @@ export class ObservedServices {
   }
 }
 
-const parts = ["listeners", "ownEndpoints", "healthChecks", "named", "problems"] as const;
+const parts = ["listeners", "everywhere", "ownEndpoints", "healthChecks", "named", "problems"] as const;
 
 function serviceKeyOf({ metadata }: Observed<EndpointSlice>): [string] | undefined {
   const name = metadata.labels?.[serviceNameLabel];

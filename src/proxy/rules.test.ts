@@ -7,6 +7,7 @@ import type { Endpoint, EndpointSlice } from "../kinds/discovery/endpoint_slice.
 import type { Live } from "../kinds/kind.ts";
 import { hostPorts } from "./host_ports.ts";
 import {
+  allAddressListeners,
   dnsAddressesOf,
   healthCheckOf,
   offersAsReady,
@@ -428,4 +429,39 @@ test("an address counts as offered only while a slice calls it ready and not ter
   const theirs = { ...endpoint("192.0.2.7"), targetRef: { kind: "Pod", uid: "theirs" } };
   expect(offersAsReady([slice("web", [theirs])], "192.0.2.7", "mine")).toBe(false);
   expect(offersAsReady([slice("web", [theirs, mine])], "192.0.2.7", "mine")).toBe(true);
+});
+
+describe("a load balancer on all addresses", () => {
+  const options = { nodeName: "a", nodeIp: "192.0.2.1" };
+  const listenersOf = (ip: string, nodeNames: readonly string[], more: NonNullable<Service["spec"]> = {}) => {
+    const plain = service("web", { type: "LoadBalancer", ...more });
+    const metadata = { ...plain.metadata, annotations: { "wherry.io/all-addresses": "true" } };
+    const balanced = { ...plain, metadata, status: { loadBalancer: { ingress: [{ ip }] } } };
+    const endpoints = nodeNames.map((nodeName, at) => ({ ...endpoint(`10.42.${at}.5`), nodeName }));
+    return allAddressListeners(balanced, proxyListeners([balanced], [slice("web", endpoints)], options), options);
+  };
+
+  test("preserves the client's address if all pods are on this node", () => {
+    expect(listenersOf("192.0.2.1", ["a"])).toMatchObject([
+      { frontend: { type: "nodePort", port: 80 }, exposure: "host" },
+    ]);
+    expect(listenersOf("192.0.2.1", ["a", "b"])).toMatchObject([{ exposure: "outside" }]);
+  });
+
+  test("needs this node's IP, an endpoint and unrestricted clients", () => {
+    expect(listenersOf("192.0.2.2", ["a"])).toEqual([]);
+    expect(listenersOf("192.0.2.1", [])).toEqual([]);
+    expect(listenersOf("192.0.2.1", ["a"], { loadBalancerSourceRanges: ["192.0.2.0/24"] })).toEqual([]);
+  });
+
+  test("leaves the host's processes their addresses", () => {
+    const beside = (address: string) =>
+      hostPorts([], {
+        serviceCidr: "10.43.0.0/16",
+        everywhere: listenersOf("192.0.2.1", ["a"]),
+        listeningPorts: [{ protocol: "TCP", address, port: 80 }],
+      });
+    expect(beside("127.0.0.53")).toMatchObject({ listeners: [{}], kept: [{ address: "127.0.0.53" }] });
+    expect(beside("0.0.0.0").listeners).toEqual([]);
+  });
 });

@@ -1,7 +1,7 @@
 /**
  * Computes the proxy's listeners from Services and their endpoints. Pure, and independent of the order of its input.
  */
-import { hasAllPorts } from "../kinds/core/service/annotations.ts";
+import { hasAllAddresses, hasAllPorts } from "../kinds/core/service/annotations.ts";
 import type { Service, ServicePort } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -24,6 +24,7 @@ export interface RuleOptions extends NodeTopology {
   readonly serverPorts?: readonly number[] | undefined;
   /** Where the proxy itself answers as DNS server, unless a Service has the address and selects pods that do. */
   readonly dnsAddress?: string | undefined;
+  readonly nodeIp?: string | undefined;
   /** Whether NetworkPolicies choose who calls the pod at `address`. */
   readonly restricts?: ((address: string) => boolean) | undefined;
 }
@@ -56,6 +57,22 @@ export function serviceListeners(
       relay === undefined || listener.protocol === "UDP" ? listener : { ...unrestricted(listener, options), relay },
     );
   return hasAllPorts(service) ? [...listeners, otherPortsListener(service, address, slices, options)] : listeners;
+}
+
+/**
+ * The Service's ports on all addresses of this node, as Docker publishes them. The load balancer must have this node's
+ * IP, which proves that the ports are free here. A port without endpoints is left out, because the kernel would also
+ * reject the clients of a process that listens only on loopback.
+ */
+export function allAddressListeners(
+  service: Observed<Service>,
+  own: readonly Listener[],
+  { nodeIp }: RuleOptions,
+): Listener[] {
+  if (!hasAllAddresses(service) || nodeIp === undefined || !loadBalancerAddresses(service).includes(nodeIp)) return [];
+  return own
+    .filter(({ key, sources, endpoints }) => key.endsWith(`/at/${nodeIp}`) && !sources && endpoints.length > 0)
+    .map((one) => ({ ...one, key: `${one.key}/all`, frontend: { type: "nodePort", port: one.frontend.port } }));
 }
 
 /** The discard port. The proxy of an earlier release can still read a saved state that contains it. */
@@ -123,10 +140,12 @@ function portListeners(
   /** Nobody here, though elsewhere: the caller's next try may reach another node. */
   const onlyHere =
     local.length === 0 && cluster.length > 0 ? ({ endpoints: local, isSilent: true } as const) : { endpoints: local };
+  // Replies then pass this node anyway, so the client's address can be preserved, as Docker does.
+  const isAllLocal = cluster.every(({ address }) => local.some((own) => own.address === address));
   const fromOutside =
     spec.externalTrafficPolicy === "Local"
       ? ({ exposure: "local", ...onlyHere, inside: cluster } as const)
-      : ({ exposure: "outside", endpoints: cluster } as const);
+      : ({ exposure: hasAllAddresses(service) && isAllLocal ? "host" : "outside", endpoints: cluster } as const);
   const listeners: Listener[] = [
     {
       ...shared,

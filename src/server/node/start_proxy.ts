@@ -54,6 +54,7 @@ export function startProxy(
       clusterCidr: config.clusterCidr,
       nodePortRange: config.nodePortRange,
       nodeName: config.nodeName,
+      nodeIp: config.nodeIp,
       apiServer: localServer && { address: config.nodeIp, port: localServer.apiPort },
       serverPorts: localServer?.ports ?? [],
       listeningPorts: env.listeningPorts,
