@@ -2,6 +2,7 @@ import { type ContainerSettings, healthProbes } from "../kinds/core/pod/compose_
 import { ComposeError } from "./compose_error.ts";
 import type { Context } from "./context.ts";
 import { type Environment, hasCredential, literal } from "./environment.ts";
+import { hostSettingsOf } from "./host_access.ts";
 import { hasHostIp } from "./ports.ts";
 import type { HealthCheck, PortSpec, ServiceSpec } from "./service_spec.ts";
 import { bytes, cpuQuantity, seconds } from "./units.ts";
@@ -43,7 +44,7 @@ export async function containerOf(
     ...fieldIfSet("workingDir", spec.working_dir),
     ...fieldIfSet("env", await environment.finish()),
     ...fieldIfSet("ports", containerPorts(spec, hostPorts)),
-    ...fieldIfSet("resources", resourcesOf(service, spec)),
+    ...fieldIfSet("resources", resourcesOf(context, service, spec)),
     ...(check === undefined ? {} : healthProbes(check, timingOf(service, spec.healthcheck), gatesStart)),
     ...fieldIfSet(
       "lifecycle",
@@ -59,10 +60,13 @@ export async function containerOf(
 const signalName = (signal: string) => (/^\d+$/.test(signal) ? signal : signal.toUpperCase().replace(/^(SIG)?/, "SIG"));
 const isNumber = (text: string | undefined): text is string => text !== undefined && /^\d+$/.test(text);
 
-/** What the node has to do for the container, besides its volumes and its restart policy. */
-export function settingsOf(service: string, spec: ServiceSpec): ContainerSettings {
+/**
+ * What the node has to do for the container, besides its volumes and its restart policy. `isAlone`: the pod has no other
+ * service.
+ */
+export function settingsOf(service: string, spec: ServiceSpec, isAlone: boolean): ContainerSettings {
   const { user = "", group_add: added = [], healthcheck } = spec;
-  const groups = added.filter((group) => !isNumber(group));
+  const groups = added.filter((group) => !isAlone || !isNumber(group));
   const pidsLimit = spec.deploy?.resources?.limits?.pids ?? spec.pids_limit ?? 0;
   const usesImageCheck = healthcheck?.disable !== true && (healthcheck?.test ?? []).length === 0;
   return {
@@ -70,6 +74,10 @@ export function settingsOf(service: string, spec: ServiceSpec): ContainerSetting
     ...(groups.length === 0 ? {} : { groups }),
     ...(usesImageCheck ? { imageHealthCheck: timingOf(service, healthcheck) } : {}),
     ...(pidsLimit > 0 ? { pidsLimit } : {}),
+    ...(spec.init === true ? { init: true } : {}),
+    ...(spec.entrypoint?.join("") === "" && !spec.command?.length ? { noEntrypoint: true } : {}),
+    ...(spec.network_mode === "none" && isAlone ? { noNetwork: true } : {}),
+    ...hostSettingsOf(service, spec),
   };
 }
 
@@ -109,7 +117,7 @@ function pullPolicy({ note }: Context, service: string, { pull_policy: policy = 
   return "Always";
 }
 
-function resourcesOf(service: string, spec: ServiceSpec): Fields | undefined {
+function resourcesOf({ note }: Context, service: string, spec: ServiceSpec): Fields | undefined {
   const where = `services.${service}`;
   const { limits, reservations } = spec.deploy?.resources ?? {};
   const amounts = (cpus: string | undefined, memory: string | undefined) => ({
@@ -119,7 +127,9 @@ function resourcesOf(service: string, spec: ServiceSpec): Fields | undefined {
   const { cpu_quota: quota = 0, cpu_period: period } = spec;
   const ofQuota = quota > 0 ? String(quota / (period || 100_000)) : undefined;
   const most = amounts(limits?.cpus ?? spec.cpus ?? ofQuota, limits?.memory ?? spec.mem_limit);
-  // Without a word of its own a limit would be reserved in full: compose reserves nothing.
+  if (most.memory !== undefined)
+    note(`${where}.mem_limit: unlike in Docker, the container cannot swap beyond its limit`);
+  // Without a request, Kubernetes would reserve the limit in full. Compose reserves nothing.
   const least = amounts(reservations?.cpus, reservations?.memory ?? spec.mem_reservation);
   const requests = { ...Object.fromEntries(Object.keys(most).map((key) => [key, "0"])), ...least };
   if (Object.keys(requests).length === 0) return undefined;

@@ -41,6 +41,8 @@ export interface Context {
   readonly labels: Readonly<Record<string, string>>;
   /** Objects beside the workload. One of the same name is the same one. */
   readonly add: (object: ComposedObject) => void;
+  /** What each claim, Secret and ConfigMap was named after, by "KIND/NAME". */
+  readonly origins: Map<string, string>;
   readonly note: (text: string) => void;
   /** Reports a difference that would lose data or remove a protection, so the project must not be applied. */
   readonly reject: (text: string) => void;

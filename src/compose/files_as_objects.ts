@@ -22,9 +22,17 @@ export function filesToObject(
   return filesToKind(context, { name, volumeName, isSecret }, files);
 }
 
+interface FileTarget {
+  readonly name: string;
+  readonly volumeName: string;
+  readonly isSecret: boolean;
+  /** Otherwise all users may read the files, because the copies are owned by root. */
+  readonly keepsMode?: boolean;
+}
+
 export function filesToKind(
   { add, labels }: Context,
-  { name, volumeName, isSecret }: { readonly name: string; readonly volumeName: string; readonly isSecret: boolean },
+  { name, volumeName, isSecret, keepsMode = false }: FileTarget,
   files: readonly LocalFile[],
 ): FileVolume {
   const data: Record<string, string> = {};
@@ -34,8 +42,8 @@ export function filesToKind(
     const text = isSecret ? undefined : textOf(bytes);
     if (text !== undefined) data[key] = text;
     else binaryData[key] = Buffer.from(bytes).toString("base64");
-    // Whoever the container runs as may read them, as on the machine.
-    return { key, path: path === "" ? key : path, mode: (mode & 0o111) === 0 ? 0o444 : 0o555 };
+    const readable = (mode & 0o111) === 0 ? 0o444 : 0o555;
+    return { key, path: path === "" ? key : path, mode: keepsMode ? mode & 0o777 : readable };
   });
   const metadata = { name, labels };
   if (isSecret) add({ apiVersion: "v1", kind: "Secret", metadata, type: "Opaque", data: binaryData });

@@ -1,6 +1,7 @@
 /** Compose networks as pod labels and NetworkPolicies. */
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
+import { isRecord } from "../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { ComposedObject, Context } from "./context.ts";
 import type { ServiceSpec } from "./service_spec.ts";
@@ -26,14 +27,27 @@ function labelName(name: string): string {
   return bytesToHex(sha256(new TextEncoder().encode(name))).slice(0, 20);
 }
 
-function networksOf({ project }: Context, service: string, spec: ServiceSpec): Network[] {
+/** Options of Docker's bridge driver whose values restrict access. */
+const restrictions: Readonly<Record<string, (value: string) => boolean>> = {
+  "com.docker.network.bridge.enable_icc": (value) => value === "false",
+  "com.docker.network.bridge.enable_ip_masquerade": (value) => value === "false",
+  "com.docker.network.bridge.host_binding_ipv4": (value) => value !== "0.0.0.0",
+};
+
+function networksOf({ project, reject }: Context, service: string, spec: ServiceSpec): Network[] {
   if (spec.network_mode === "none" || spec.network_mode === "host") return [];
   const keys = Object.keys(spec.networks ?? {});
   return (keys.length === 0 ? ["default"] : keys).map((key) => {
     const described = project.networks[key] ?? (key === "default" ? {} : undefined);
     if (described === undefined)
       throw new ComposeError(`services.${service}.networks: ${key} is not declared in the top-level networks`);
-    const { name, external, internal } = described;
+    const { external, internal, driver_opts: options } = described;
+    const name = isRecord(external) ? (external.name ?? described.name) : described.name;
+    for (const [option, value] of Object.entries(isRecord(options) ? options : {}))
+      if (Object.hasOwn(restrictions, option) && restrictions[option]?.(String(value)))
+        reject(
+          `networks.${key}.driver_opts: ${option} is not supported, so its restriction would not apply. Use separate or internal networks, or a host IP in ports, and remove the option`,
+        );
     const isExternal = external !== undefined && external !== null && String(external) !== "false";
     const given = typeof name === "string" ? name : isExternal ? key : undefined;
     return {
@@ -47,6 +61,11 @@ function networksOf({ project }: Context, service: string, spec: ServiceSpec): N
 /** Whether the service has no route to the host and the internet. Docker publishes no ports for it. */
 export function isCutOff(context: Context, service: string, spec: ServiceSpec): boolean {
   return spec.network_mode !== "host" && networksOf(context, service, spec).every(({ isInternal }) => isInternal);
+}
+
+/** For the cluster's DNS server, which resolves short names within these networks. */
+export function networkNames(context: Context, service: string, spec: ServiceSpec): string[] {
+  return networksOf(context, service, spec).map(({ name, isShared }) => (isShared ? `shared:${name}` : name));
 }
 
 export function networkLabels(context: Context, service: string, spec: ServiceSpec): Record<string, string> {
@@ -89,6 +108,10 @@ export function policyOf(
     ports: ["UDP", "TCP"].map((protocol) => ({ port: 53, protocol })),
   };
   const isClosed = isCutOff(context, service, spec);
+  if (isClosed && peers.length > 0)
+    context.note(
+      `services.${service}.networks: an internal network blocks other hosts, but not DNS queries or connections to the service's own node`,
+    );
   const ingress = [{ from: [...peers, others] }, ...(published.length === 0 ? [] : [{ ports: published }])];
   return [
     {

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { composeSettingsOf } from "../kinds/core/pod/compose_settings.ts";
 import { isRecord } from "../lib/record.ts";
 import type { ComposedObject, LocalFile } from "./context.ts";
 import { composedObjects } from "./objects.ts";
@@ -8,10 +9,11 @@ import type { Tree } from "./short_syntax.ts";
 interface Given {
   readonly files?: Readonly<Record<string, string>>;
   readonly node?: string;
+  readonly mode?: number;
 }
 
 /** What a compose file in the folder /app becomes. Of `files` those below a folder's name are in it. */
-async function composed(text: string, { files = {}, node }: Given = {}) {
+async function composed(text: string, { files = {}, node, mode = 0o644 }: Given = {}) {
   const reader = { readText: async (path: string) => files[path] };
   const project = await readProject([{ path: "/app/compose.yaml", text }], {
     environment: {},
@@ -21,7 +23,7 @@ async function composed(text: string, { files = {}, node }: Given = {}) {
   const read = async (path: string) => {
     const of = (name: string, content: string): LocalFile => ({
       path: name,
-      mode: 0o644,
+      mode,
       bytes: new TextEncoder().encode(content),
     });
     const one = files[path];
@@ -47,7 +49,11 @@ async function composed(text: string, { files = {}, node }: Given = {}) {
     return spec.template.spec;
   };
   const container = (name: string, kind?: string): Tree => ((pod(name, kind).containers as Tree[])[0] ?? {}) as Tree;
-  return { objects, notes, find, pod, container };
+  const settings = (name: string) => {
+    const { template } = find("Deployment", name).spec as { readonly template: object };
+    return composeSettingsOf(template)?.containers[name];
+  };
+  return { objects, notes, find, pod, container, settings };
 }
 
 const fails = (text: string) =>
@@ -183,7 +189,7 @@ secrets: {password: {file: ./password.txt}}
       { hostPath: { path: "/var/run/docker.sock" } },
       { persistentVolumeClaim: { claimName: "db-state" } },
       { emptyDir: { medium: "Memory" } },
-      { secret: { secretName: "password", items: [{ key: "content", path: "content", mode: 0o444 }] } },
+      { secret: { secretName: "password", items: [{ key: "content", path: "content", mode: 0o644 }] } },
     ]);
     expect(find("Deployment", "db").spec).toMatchObject({ strategy: { type: "Recreate" } });
     const mounts = container("db").volumeMounts as Tree[];
@@ -225,12 +231,13 @@ services:
 test("each key without a meaning here is named with the reason; a key that the specification has not is refused", async () => {
   const { notes } = await composed(`
 services:
-  my_web: {image: a, logging: {driver: syslog}, ulimits: {nofile: 9}, ports: ["127.0.0.1:80:80"], x-own: 1}
+  my_web: {image: a, logging: {driver: syslog}, cpuset: '0', ports: ["127.0.0.1:80:80"], x-own: 1}
 `);
   expect(notes).toEqual([
     "services.my_web.logging is not supported and is ignored: the node stores container logs; read them with wherry logs",
-    "services.my_web.ulimits is not supported and is ignored: the default ulimits of the node's Docker apply",
+    "services.my_web.cpuset is not supported and is ignored: containers cannot be pinned to CPUs",
     expect.stringContaining("services.my_web.restart is not set"),
+    expect.stringContaining("files outside volumes are also lost"),
     expect.stringContaining("a port with a host IP is published on the node that runs the pod"),
   ]);
   expect(await fails("services: {web: {image: a, prots: []}}")).toContain(
@@ -283,6 +290,14 @@ test("a difference that would lose data or a protection is rejected", async () =
     ["volumes_from: ['container:old']", "", "volumes_from"],
     ["volumes: ['v:/v']", "volumes: {v: {driver: rclone}}", "volumes.v.driver"],
     ["volumes: ['v:/v']", "volumes: {v: {driver_opts: {type: cifs}}}", "volumes.v.driver_opts"],
+    ["volumes: ['a_b:/v', 'a-b:/w']", "volumes: {a_b: , a-b: }", "a_b and a-b"],
+    ["volumes: ['/data', 'a_data:/w']", "volumes: {a_data: }", "/data of a and a_data"],
+    ["volumes: ['./d:/d']}, b: {image: b, volumes: ['./d/e:/e']", "", "is shared with b"],
+    [
+      "ports: ['80:80']",
+      "networks: {default: {driver_opts: {com.docker.network.bridge.host_binding_ipv4: 127.0.0.1}}}",
+      "host_binding_ipv4",
+    ],
   ] as const)
     expect(await fails(`services: {a: {image: a, ${service}}}\n${rest}`)).toMatch(
       new RegExp(`nothing was changed[^]*${key}`),
@@ -326,7 +341,9 @@ services:
   expect(find("Service", "page").spec).toMatchObject({ ports: [{ port: 3000 }] });
   expect(find("Ingress", "blog-routes").spec).toMatchObject({ rules: [{ http: { paths: paths("/", "blog", 8000) } }] });
   expect(objects.filter(({ kind }) => kind === "Ingress")).toHaveLength(2);
-  expect(notes.join("\n")).toMatch(/auth@file.*wherry expose deployment admin .*--port 80 --host admin.example.com/);
+  expect(notes.join("\n")).toMatch(
+    /auth@file.*wherry expose deployment admin --name admin-http --host admin.example.com/,
+  );
 });
 
 test("keys further down are named too, and those beside the services", async () => {
@@ -346,11 +363,11 @@ networks: {back: {driver: bridge, ipam: {}}}
     "networks.back.ipam",
     "services.web.build.ssh",
     "services.web.deploy.replica",
-    "services.web.deploy.resources.reservations.devices",
     "services.web.deploy.update_config.delay",
     "services.web.networks.back.ipv4_address",
     "services.web.ports: 9000",
     "services.web.ports: a port with a host IP",
+    "services.web.volumes: unlike in Docker, files outside volumes",
     "volume",
     "volumes.share.driver",
   ]);
@@ -406,4 +423,46 @@ test("a value that is wrong is named with its place", async () => {
   const deploying = (replicas: string) => fails(`services: {web: {image: a, deploy: {replicas: ${replicas}}}}`);
   expect(await deploying("")).toContain("services.web.deploy.replicas is empty: give it a value");
   expect(await deploying("two")).toContain('services.web.deploy.replicas cannot be "two"');
+});
+
+test("ulimits and GPUs are passed on, and Pod Security sees a hostPath if they exceed a container's rights", async () => {
+  const { settings, pod } = await composed(`
+services:
+  web: {image: a, ulimits: {nofile: {soft: 20000, hard: 65536}, nproc: 9}}
+  search: {image: a, ulimits: {memlock: -1}}
+  model: {image: a, gpus: all, devices: [nvidia.com/gpu=0]}
+  video: {image: a, deploy: {resources: {reservations: {devices: [{driver: nvidia, count: 1, capabilities: [gpu]}]}}}}
+`);
+  expect(settings("web")?.ulimits).toEqual([
+    { name: "nofile", soft: 20000, hard: 65536 },
+    { name: "nproc", soft: 9, hard: 9 },
+  ]);
+  expect(settings("model")?.deviceRequests).toEqual([
+    { count: -1, capabilities: ["gpu"] },
+    { driver: "cdi", ids: ["nvidia.com/gpu=0"] },
+  ]);
+  expect(settings("video")?.deviceRequests).toEqual([{ driver: "nvidia", count: 1, capabilities: ["gpu"] }]);
+  expect(pod("web").volumes).toBeUndefined();
+  for (const name of ["search", "model", "video"]) expect(pod(name).volumes).toMatchObject([{ hostPath: {} }]);
+  expect(await fails("services: {a: {image: a, ulimits: {nofile: {soft: 2, hard: 1}}}}")).toContain("above the hard");
+  expect(await fails("services: {a: {image: a, ulimits: {files: 1}}}")).toContain("services.a.ulimits.files");
+});
+
+test("an external volume is never created, however the file marks it", async () => {
+  const { objects, pod } = await composed(`
+services: {db: {image: a, volumes: ["one:/one", "two:/two"]}}
+volumes: {one: {external: {name: old_data}}, two: {external: "true"}}
+`);
+  expect(objects.filter(({ kind }) => kind === "PersistentVolumeClaim")).toEqual([]);
+  expect(pod("db").volumes).toMatchObject(
+    ["old-data", "two"].map((claimName) => ({ persistentVolumeClaim: { claimName } })),
+  );
+});
+
+test("a private secret file keeps its owner on a server, and a note reports a copy that all users can read", async () => {
+  const text = "services: {db: {image: a, secrets: [key]}}\nsecrets: {key: {file: key}}";
+  const given = { files: { "/app/key": "oar" }, mode: 0o600 };
+  const onServer = await composed(text, { ...given, node: "n1" });
+  expect(onServer.pod("db").volumes).toMatchObject([{ hostPath: { path: "/app/key" } }]);
+  expect((await composed(text, given)).notes.join()).toContain("key is owned by root and readable by all users");
 });

@@ -51,6 +51,7 @@ export async function composedObjects(
     names,
     labels: { [projectLabel]: objectName(project.name) },
     add: (object) => void beside.set(`${object.kind}/${object.metadata.name}`, object),
+    origins: new Map(),
     note,
     reject: (text) => void rejections.add(text),
   };

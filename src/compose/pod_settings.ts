@@ -1,10 +1,11 @@
 /** The settings that apply to a whole pod: its namespaces, hostname, DNS and sysctls. */
 import type { ComposeSettings } from "../kinds/core/pod/compose_settings.ts";
+import { isDnsAlias } from "../kinds/core/service/annotations.ts";
 import { ComposeError } from "./compose_error.ts";
 import { fieldIfSet } from "./container.ts";
 import type { Context } from "./context.ts";
 import type { ServiceSpec } from "./service_spec.ts";
-import { serviceNamesOf } from "./services.ts";
+import { knownNames, serviceNamesOf } from "./services.ts";
 import { seconds } from "./units.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -24,7 +25,8 @@ export function podSettings(
   const [spec = {}] = specs;
   for (const [member, own] of members) checkNamespaces(context, member, own, spec);
   const sysctls = Object.entries(Object.assign({}, ...specs.map((own) => own.sysctls)));
-  const groups = specs.flatMap(({ group_add: added = [] }) => added.filter((group) => /^\d+$/.test(group)).map(Number));
+  // These apply to all containers, so services that share a pod have their groups in the settings annotation.
+  const groups = members.length > 1 ? [] : (spec.group_add ?? []).filter((group) => /^\d+$/.test(group)).map(Number);
   const security = {
     seccompProfile: { type: "RuntimeDefault" },
     ...fieldIfSet(
@@ -36,19 +38,19 @@ export function podSettings(
   const graces = members.map(([member, own]) => seconds(own.stop_grace_period, `services.${member}.stop_grace_period`));
   const extra = Object.entries(spec.extra_hosts ?? {});
   const nodeHosts = extra.flatMap(([name, ip]) => (ip === "host-gateway" && /^[\w.-]+$/.test(name) ? [name] : []));
-  const aliases = extra.flatMap(([name, ip]) => {
+  const entries = extra.flatMap(([name, ip]) => {
     if (nodeHosts.includes(name)) return [];
-    if (ip !== null && /^[\d.]+$|:/.test(ip)) return [{ ip, hostnames: [name] }];
+    if (ip !== null && /^[\d.]+$|^[\da-f.]*:[\da-f.:]+$/i.test(ip)) return [[name, ip] as const];
     throw new ComposeError(`services.${service}.extra_hosts: ${name} is "${ip}", which is not an IP address`);
   });
+  const others = entries.filter(([name]) => /^[\w.-]+$/.test(name) && /[A-Z_]/.test(name));
+  const aliases = entries.filter((one) => !others.includes(one)).map(([name, ip]) => ({ ip, hostnames: [name] }));
   const hasOwnDns = (spec.dns ?? []).length > 0;
   const serviceHosts = hasOwnDns
     ? [...context.specs].flatMap(([other, own]) => serviceNamesOf(context, other, own))
     : [];
   const isHost = spec.network_mode === "host";
-  const sharesProcesses =
-    specs.some(({ pid }) => pid?.startsWith("service:") && members.some(([name]) => pid === `service:${name}`)) ||
-    (members.length === 1 && spec.init === true && spec.pid !== "host");
+  const sharesProcesses = specs.some(({ pid }) => members.some(([name]) => pid === `service:${name}`));
   const fields = {
     ...(isHost ? { hostNetwork: true } : hostnameOf(context, service, spec)),
     ...fieldIfSet("hostAliases", aliases),
@@ -63,7 +65,25 @@ export function podSettings(
     terminationGracePeriodSeconds: Math.max(...graces.map((grace) => grace ?? graceSeconds)),
     securityContext: security,
   };
-  return { fields, hosts: { ...fieldIfSet("nodeHosts", nodeHosts), ...fieldIfSet("serviceHosts", serviceHosts) } };
+  const hosts = {
+    ...fieldIfSet("nodeHosts", nodeHosts),
+    ...fieldIfSet(
+      "ownHosts",
+      ownHostsOf(context, service, spec).filter((name) => !(name in (spec.extra_hosts ?? {}))),
+    ),
+    ...fieldIfSet("otherHosts", others.length === 0 ? undefined : Object.fromEntries(others)),
+    ...fieldIfSet("serviceHosts", serviceHosts),
+  };
+  return { fields, hosts };
+}
+
+/** In Docker, the names of a single container are its own address, and servers such as Kafka bind to them. */
+function ownHostsOf(context: Context, service: string, spec: ServiceSpec): string[] {
+  const { deploy, scale, network_mode: mode } = spec;
+  if (mode === "host" || mode === "none" || deploy?.mode === "global" || (deploy?.replicas ?? scale ?? 1) > 1)
+    return [];
+  const names = [...serviceNamesOf(context, service, spec), ...knownNames(context, service, spec)];
+  return [...new Set(names.filter(isDnsAlias))];
 }
 
 /** `owner` is the service whose pod it is. */
@@ -80,6 +100,12 @@ function checkNamespaces({ note, reject }: Context, service: string, spec: Servi
   if (isGuest)
     note(
       `${where} runs as a container in the pod of the service whose network it uses, and is replaced and scaled with it`,
+    );
+  if (isGuest && owner.network_mode === "none")
+    note(`${where}.network_mode: the services have no network, except that they can connect to their own node`);
+  if (isGuest && owner.cap_add?.some((name) => /NET_ADMIN$/i.test(name)))
+    note(
+      `${where}.network_mode: other services and the DNS server are outside the pod's subnet, in the Service CIDR (default: 10.43.0.0/16). If a VPN routes or filters all traffic, exempt that range`,
     );
   if (users !== "" && users !== "host")
     reject(`${where}.userns_mode: user namespaces are not supported. Remove the key`);

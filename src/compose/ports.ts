@@ -40,6 +40,8 @@ export function portsOf(context: Context, service: string, spec: ServiceSpec): P
   const onHost = unique.filter((port) => port.mode === "host" || hasHostIp(port));
   const balanced = unique.filter((port) => !onHost.includes(port));
   if (balanced.length > 0)
-    note("they are published on the servers' IPv4 addresses, but not on localhost, and hide the client's address");
+    note(
+      "they are published on IPv4 only. A server that does not run the service forwards them, and hides the client's address",
+    );
   return { balanced, onHost };
 }

@@ -10,6 +10,7 @@ type Labels = ReadonlyMap<string, string>;
 export interface Route {
   readonly hosts: readonly string[];
   readonly path: string;
+  /** Undefined: the lowest port that the image exposes. */
   readonly port: number | undefined;
   readonly tls: TlsMode | undefined;
   /** Why it cannot become an Ingress. */
@@ -105,25 +106,32 @@ export function routesOf({ specs, names, note }: Context, service: string, spec:
     ...(spec.ports ?? []).map(({ target }) => target),
     ...(spec.expose ?? []).map((text) => Number.parseInt(text, 10)),
   ]);
-  const usual = /^(.*\/)?(nginx|httpd|caddy|whoami|wordpress|nextcloud)([:@]|$)/.test(spec.image ?? "")
-    ? 80
-    : undefined;
+  // Nodes report the image's ports only for the service whose pod it is.
+  const canAskImage = ownerOf(specs, service) === service;
   const routes = all.map((route) => {
-    const port = route.port ?? (declared.size > 0 ? Math.min(...declared) : usual);
+    const port = route.port ?? (declared.size > 0 ? Math.min(...declared) : undefined);
     const taken =
       proxy && `the service ${proxy} publishes port 80 or 443, and it cannot see the labels of pods. Remove it`;
-    return { ...route, port, obstacle: route.obstacle ?? taken ?? (port ? undefined : "no port is given") };
+    return {
+      ...route,
+      port,
+      obstacle: route.obstacle ?? taken ?? (port || canAskImage ? undefined : "no port is given"),
+    };
   });
   // Another route to the same host would bypass the restriction of one that is left out.
   const blocked = routes.filter(({ obstacle }) => obstacle !== undefined);
   if (blocked.length === 0) return routes;
   const name = names.get(ownerOf(specs, service));
+  const portFlag = (port: number | undefined) => (port === undefined && canAskImage ? "" : ` --port ${port ?? "PORT"}`);
   for (const { hosts, port, tls, obstacle } of blocked)
     note(
-      `services.${service}.labels: no Ingress is created, because ${obstacle}. To publish the service without these labels' options, run: wherry expose deployment ${name} --name ${name}-http --port ${port ?? "PORT"} --host ${hosts[0] ?? "HOSTNAME"}${tls ? ` --tls ${tls}` : ""}`,
+      `services.${service}.labels: no Ingress is created, because ${obstacle}. To publish the service without these labels' options, run: wherry expose deployment ${name} --name ${name}-http${portFlag(port)} --host ${hosts[0] ?? "HOSTNAME"}${tls ? ` --tls ${tls}` : ""}`,
     );
   return [];
 }
+
+/** The Service for routes without a port. Its port 80 is forwarded to the port of the image. */
+export const imagePortService = (backend: string) => `${backend.slice(0, 52).replace(/-+$/, "")}-image-port`;
 
 /** One Ingress for each TLS mode. A host that also has a route with TLS is redirected to that. */
 export function ingressesOf(
@@ -151,7 +159,7 @@ export function ingressesOf(
           paths: paths.map(({ path, port }) => ({
             path,
             pathType: "Prefix",
-            backend: { service: { name: backend, port: { number: port } } },
+            backend: { service: { name: port ? backend : imagePortService(backend), port: { number: port ?? 80 } } },
           })),
         },
       })),

@@ -8,6 +8,7 @@ const text = z.union([z.string(), z.number(), z.boolean()]).transform(String);
 const number = z.union([z.number(), z.string().regex(/^-?\d+(\.\d+)?$/)]).transform(Number);
 const truth = z.union([z.boolean(), z.enum(["true", "false"]).transform((word) => word === "true")]);
 const texts = z.array(text);
+const integer = number.pipe(z.number().int());
 const map = z.record(z.string(), text.nullable());
 
 export const PortSpec = z.object({
@@ -34,8 +35,26 @@ const FileSpec = z.object({
   source: z.string(),
   target: z.string().optional(),
   mode: z.union([z.number(), z.string().transform((digits) => Number.parseInt(digits, 8))]).optional(),
+  uid: text.optional(),
+  gid: text.optional(),
 });
 export type FileSpec = z.infer<typeof FileSpec>;
+
+const DeviceRequestSpec = z.object({
+  driver: z.string().optional(),
+  count: z.union([z.literal("all"), integer]).optional(),
+  device_ids: texts.optional(),
+  capabilities: texts.optional(),
+  options: z.record(z.string(), text).optional(),
+});
+export type DeviceRequestSpec = z.infer<typeof DeviceRequestSpec>;
+
+const Ulimits = z.record(
+  z
+    .string()
+    .regex(/^(as|core|cpu|data|fsize|locks|memlock|msgqueue|nice|nofile|nproc|rss|rtprio|rttime|sigpending|stack)$/),
+  z.union([integer, z.object({ soft: integer, hard: integer })]),
+);
 
 const Amounts = z.object({ cpus: text.optional(), memory: text.optional() });
 
@@ -47,7 +66,10 @@ const Deploy = z.object({
   endpoint_mode: z.string().optional(),
   placement: z.object({ constraints: texts.optional() }).optional(),
   resources: z
-    .object({ limits: Amounts.extend({ pids: number.optional() }).optional(), reservations: Amounts.optional() })
+    .object({
+      limits: Amounts.extend({ pids: number.optional() }).optional(),
+      reservations: Amounts.extend({ devices: z.array(DeviceRequestSpec).optional() }).optional(),
+    })
     .optional(),
   restart_policy: z.object({ condition: z.string().optional() }).optional(),
 });
@@ -95,6 +117,7 @@ const fields = {
     )
     .optional(),
   deploy: Deploy.optional(),
+  device_cgroup_rules: texts.optional(),
   devices: z
     .array(
       z.object({
@@ -118,6 +141,7 @@ const fields = {
   environment: map.optional(),
   expose: texts.optional(),
   extra_hosts: map.optional(),
+  gpus: z.union([z.literal("all"), z.array(DeviceRequestSpec)]).optional(),
   group_add: texts.optional(),
   healthcheck: HealthCheck.optional(),
   hostname: text.optional(),
@@ -159,6 +183,7 @@ const fields = {
   sysctls: map.optional(),
   tmpfs: texts.optional(),
   tty: truth.optional(),
+  ulimits: Ulimits.optional(),
   user: text.optional(),
   userns_mode: text.optional(),
   volumes: z.array(VolumeSpec).optional(),

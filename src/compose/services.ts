@@ -1,15 +1,18 @@
+import { imagePortName } from "../kinds/core/pod/image_ports.ts";
 import {
+  allAddressesAnnotation,
   allPortsAnnotation,
   dnsAliasesAnnotation,
   isDnsAlias,
+  networksAnnotation,
   serveUnreadyAnnotation,
 } from "../kinds/core/service/annotations.ts";
 import { type ComposedObject, type Context, selectorOf } from "./context.ts";
 import { objectName } from "./names.ts";
-import { policyOf } from "./networks.ts";
+import { networkNames, policyOf } from "./networks.ts";
 import { membersOf, ownerOf } from "./pod_groups.ts";
 import { isLoopback, portsOf } from "./ports.ts";
-import { ingressesOf, routesOf } from "./routes.ts";
+import { imagePortService, ingressesOf, routesOf } from "./routes.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 import { range } from "./short_syntax.ts";
 
@@ -52,6 +55,8 @@ export function networkObjectsOf(
   const aliases = [...new Set(known.map((one) => one.toLowerCase()))].filter((one) => !serviceNames.includes(one));
   for (const alias of aliases.filter((one) => !isDnsAlias(one)))
     note(`services.${service}: ${alias} is not a valid DNS name, so other services must use ${name}`);
+  const networks = networkNames(context, service, spec);
+  noteNameDifferences(context, service, spec);
   const inner = (called: string): ComposedObject => ({
     apiVersion: "v1",
     kind: "Service",
@@ -61,6 +66,7 @@ export function networkObjectsOf(
       annotations: {
         [allPortsAnnotation]: "true",
         [serveUnreadyAnnotation]: "true",
+        ...(networks.length === 0 ? {} : { [networksAnnotation]: networks.join(",") }),
         ...(called === name ? { [dnsAliasesAnnotation]: aliases.filter(isDnsAlias).join(",") } : {}),
       },
     },
@@ -74,13 +80,28 @@ export function networkObjectsOf(
   const published: ComposedObject = {
     apiVersion: "v1",
     kind: "Service",
-    metadata: { name: `${name.slice(0, 53)}-published`, labels, annotations: { [serveUnreadyAnnotation]: "true" } },
+    metadata: {
+      name: `${name.slice(0, 53)}-published`,
+      labels,
+      annotations: { [serveUnreadyAnnotation]: "true", [allAddressesAnnotation]: "true" },
+    },
     spec: {
       type: "LoadBalancer",
+      // A node port would publish the service on a port that the file does not list.
+      allocateLoadBalancerNodePorts: false,
       selector,
       ports: balanced.map(({ target, published: port = target, protocol }) => portOf({ port, protocol }, target)),
     },
   };
+  const toImagePort: ComposedObject = {
+    apiVersion: "v1",
+    kind: "Service",
+    metadata: { name: imagePortService(name), labels, annotations: { [serveUnreadyAnnotation]: "true" } },
+    spec: { selector, ports: [{ name: "http", port: 80, targetPort: imagePortName, protocol: "TCP" }] },
+  };
+  const usesImagePort = routes.some(([, own]) => own.some(({ port }) => port === undefined));
+  if (usesImagePort)
+    note(`services.${service}.labels: no port is given, so requests go to the lowest port that the image exposes`);
   const open = [...balanced, ...onHost.filter((port) => !isLoopback(port))].map(({ target, protocol }) => ({
     port: target,
     protocol: protocol.toUpperCase(),
@@ -89,8 +110,26 @@ export function networkObjectsOf(
     ...policyOf(context, service, spec, selector, open),
     ...serviceNames.map(inner),
     ...(balanced.length === 0 ? [] : [published]),
+    ...(usesImagePort ? [toImagePort] : []),
     ...routes.flatMap(([member, own]) => ingressesOf(context, member, name, own)),
   ];
+}
+
+function noteNameDifferences(context: Context, service: string, spec: ServiceSpec): void {
+  const { specs, note } = context;
+  if ((spec.deploy?.replicas ?? spec.scale ?? 1) > 1 && spec.deploy?.endpoint_mode !== "dnsrr")
+    note(
+      `services.${service}.deploy.replicas: the service's name is one address for all replicas, which have no numbered names. For one address per replica, set deploy.endpoint_mode: dnsrr`,
+    );
+  const networksOf = (name: string, own: ServiceSpec) => networkNames(context, name, own).sort().join();
+  for (const alias of aliasesOf(context, service, spec))
+    for (const [other, its] of specs) {
+      const isShared = other !== service && [other, ...aliasesOf(context, other, its)].includes(alias);
+      if (isShared && (other === alias || networksOf(other, its) !== networksOf(service, spec)))
+        note(
+          `services.${service}: ${alias} is also a name of ${other}, and it does not depend on the client's networks or links as in Docker. Use distinct names`,
+        );
+    }
 }
 
 /** The names of the service's ClusterIP Services. An alias gets one unless it is invalid or another service has it too. */
@@ -107,7 +146,7 @@ export function serviceNamesOf(context: Context, service: string, spec: ServiceS
 }
 
 /** All names under which Docker's DNS server would know the service. */
-function knownNames(context: Context, service: string, spec: ServiceSpec): string[] {
+export function knownNames(context: Context, service: string, spec: ServiceSpec): string[] {
   const { hostname, domainname, container_name: containerName } = spec;
   return [
     service,

@@ -133,12 +133,14 @@ function volume(value: unknown, where: string, resolve: (path: string) => string
   const readOnly = mode.split(",").includes("ro") ? { read_only: true } : {};
   const isPath = /^[./~]/.test(first);
   const propagation = mode.split(",").find((option) => /^r?(shared|slave)$/.test(option));
+  const selinux = isPath ? mode.split(",").find((option) => /^z$/i.test(option)) : undefined;
+  const bind = { ...(propagation === undefined ? {} : { propagation }), ...(selinux === undefined ? {} : { selinux }) };
   return {
     type: isPath ? "bind" : "volume",
     source: isPath ? resolve(first) : first,
     target: second,
     ...readOnly,
     ...(mode.split(",").includes("nocopy") ? { volume: { nocopy: true } } : {}),
-    ...(propagation === undefined ? {} : { bind: { propagation } }),
+    ...(Object.keys(bind).length === 0 ? {} : { bind }),
   };
 }

@@ -18,9 +18,7 @@ export const unsupportedKeys: Readonly<Record<string, string>> = {
   cpuset: "containers cannot be pinned to CPUs",
   credential_spec: "it applies only to Windows",
   develop: "it is for local development; rebuild the image instead",
-  device_cgroup_rules: "list the devices under devices",
   external_links: "reach Services in other namespaces as NAME.NAMESPACE",
-  gpus: "install a device plugin, and add its resource to the container's limits",
   isolation: "it applies only to Windows",
   logging: "the node stores container logs; read them with wherry logs",
   mac_address: "the node assigns each pod's MAC address",
@@ -36,13 +34,11 @@ export const unsupportedKeys: Readonly<Record<string, string>> = {
   provider: "run it as a service",
   pull_refresh_after: "use pull_policy: always to pull at every start",
   storage_opt: "set an ephemeral-storage limit in the Deployment",
-  ulimits: "the default ulimits of the node's Docker apply",
   use_api_socket: "mount /var/run/docker.sock if the container needs it",
   uts: "each pod has its own hostname",
 };
 
 const oneNetwork = "all pods use the cluster network and get their IP addresses from it";
-const owner = "the file is owned by root and readable by all users";
 
 /** Keys further down, by their path without the names and numbers of entries. The first that fits counts. */
 const below: readonly (readonly [RegExp, string])[] = [
@@ -50,15 +46,19 @@ const below: readonly (readonly [RegExp, string])[] = [
     /^build\./,
     "--build supports only context, dockerfile, target and args; for other options, use docker build and wherry push",
   ],
-  [/^(configs|secrets)\.(uid|gid)$/, owner],
   [/^depends_on\.restart$/, "a service is not restarted with its dependencies; use wherry rollout restart"],
   [/^deploy\.placement\./, "set affinity and topologySpreadConstraints in the Deployment"],
   [/^deploy\.resources\./, "install a device plugin, and add its resource to the container's limits"],
-  [/^deploy\.restart_policy\./, "a container that exits is restarted with a back-off of up to five minutes"],
+  [/^deploy\.restart_policy\./, "a container that exits is restarted without a limit, after a delay of up to a minute"],
   [/^deploy\.rollback_config$/, "there is no automatic rollback; use wherry rollout undo"],
   [/^deploy\.update_config\./, "only order is used"],
+  [
+    /^networks\.ipv[46]_address$/,
+    "nothing responds at that address. Use the service's name instead, wherever a setting refers to the address",
+  ],
   [/^networks\./, oneNetwork],
   [/^ports\.(name|app_protocol)$/, "ports are named after their numbers"],
+  [/^volumes\.bind\.selinux$/, "the files are not relabelled. If Docker uses SELinux, label them with chcon"],
   [/^volumes\.bind\./, "the directory is mounted unchanged"],
   [/^volumes\.consistency$/, "it applies only to Docker Desktop"],
 ];
@@ -109,8 +109,7 @@ export function ignoredProjectKeyNotes(project: Project): string[] {
     ...Object.entries(project.networks)
       .filter(([, { external }]) => Boolean(external) && external !== "false")
       .map(
-        ([name]) =>
-          `networks.${name} connects to other projects in this cluster, but not to plain Docker containers. Reach a service in another namespace as NAME.NAMESPACE`,
+        ([name]) => `networks.${name} connects to other projects in this cluster, but not to plain Docker containers`,
       ),
     ...project.otherKeys.map((key) => `${key} is not supported and is ignored: ${unsupportedKeys[key] ?? unknown}`),
   ];

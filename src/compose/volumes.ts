@@ -1,11 +1,12 @@
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
-import { type ContainerSettings, tmpfsOption } from "../kinds/core/pod/compose_settings.ts";
+import { type ContainerSettings, composeVolumeAnnotation, tmpfsOption } from "../kinds/core/pod/compose_settings.ts";
 import { isRecord } from "../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { Context } from "./context.ts";
 import { slowDigest } from "./environment.ts";
 import { type FileVolume, filesToKind, filesToObject } from "./files_as_objects.ts";
+import { isCdiDevice } from "./host_access.ts";
 import { objectName } from "./names.ts";
 import type { FileSpec, ServiceSpec, VolumeSpec } from "./service_spec.ts";
 import type { Tree } from "./short_syntax.ts";
@@ -89,6 +90,7 @@ export async function mountsOf(
   }
   if (spec.shm_size !== undefined) found.add({ emptyDir: memory(spec.shm_size, service) }, { mountPath: "/dev/shm" });
   for (const { source, target = source, permissions } of spec.devices ?? []) {
+    if (isCdiDevice(source)) continue;
     if (!source.startsWith("/")) {
       context.note(`services.${service}.devices: ${source} is not supported and is ignored: give the device's path`);
       continue;
@@ -177,8 +179,11 @@ async function mount(
   const subPath = inner?.subpath === undefined ? {} : { subPath: inner.subpath };
   if (source === undefined) {
     // Without a name it still outlives its container.
-    const claim = objectName(`${serviceNames.name}${target}`);
-    claimOf(context, claim, undefined);
+    const claim = nameFor(context, "volume", `${serviceNames.name}${target}`, `${target} of ${service}`);
+    claimOf(context, claim, { volume: target });
+    const { deploy, scale } = context.specs.get(service) ?? {};
+    if ((deploy?.replicas ?? scale ?? 1) > 1)
+      context.note(`services.${service}.volumes: unlike in Docker, all replicas share the volume at ${target}`);
     found.pod.isSingle = true;
     return found.add({ persistentVolumeClaim: { claimName: claim } }, mountOf);
   }
@@ -200,10 +205,33 @@ async function mount(
     context.reject(
       `volumes.${source}.driver: ${String(described.driver)} is not supported, so ${instead}. Use a CSI driver with driver_opts.class, or remove the key`,
     );
-  const claim = objectName(String(described.name ?? source));
-  if (described.external !== true) claimOf(context, claim, options.size, storageClassOf(source, options));
+  const claim = nameFor(context, "volume", givenName(described, source));
+  if (!isExternal(described))
+    claimOf(context, claim, { volume: source, size: options.size, storageClassName: storageClassOf(source, options) });
   found.pod.isSingle = true;
   found.add({ persistentVolumeClaim: { claimName: claim } }, { ...mountOf, ...subPath });
+}
+
+const isExternal = ({ external }: Tree) => isRecord(external) || String(external) === "true";
+/** Older files write `external: {name: NAME}`. */
+const givenName = ({ external, name }: Tree, key: string) =>
+  String((isRecord(external) && external.name) || name || key);
+
+/** The object name for `text`. Rejects if another origin has it too, as db_data and db-data would. */
+function nameFor({ origins, reject }: Context, kind: string, text: string, origin = text): string {
+  const name = objectName(text);
+  const other = origins.get(`${kind}/${name}`) ?? origin;
+  if (other !== origin)
+    reject(`the ${kind}s ${other} and ${origin} would both be named ${name}, and share their data. Rename one of them`);
+  origins.set(`${kind}/${name}`, other);
+  return name;
+}
+
+export function noteDockerDns({ note }: Context, where: string, content: string | Uint8Array): void {
+  if (Buffer.from(content).includes("127.0.0.11"))
+    note(
+      `${where} refers to Docker's DNS server 127.0.0.11, which pods do not have. Replace it with kube-dns.kube-system, or with the server in the pod's /etc/resolv.conf`,
+    );
 }
 
 function propagationOf({ specs, note }: Context, service: string, { bind, target }: VolumeSpec): Fields {
@@ -227,12 +255,19 @@ function ofDriver({ type, o, device }: Tree): Fields | undefined {
   return undefined;
 }
 
-function claimOf({ add, labels }: Context, name: string, size: unknown, storageClassName?: string): void {
+interface ClaimOptions {
+  /** The volume that Docker would create. Absent for a claim that replaces a directory. */
+  readonly volume?: string;
+  readonly size?: unknown;
+  readonly storageClassName?: string | undefined;
+}
+
+function claimOf({ add, labels }: Context, name: string, { volume, size, storageClassName }: ClaimOptions): void {
   const storage = size === undefined ? claimSize : bytes(String(size), `volumes.${name}`);
   add({
     apiVersion: "v1",
     kind: "PersistentVolumeClaim",
-    metadata: { name, labels },
+    metadata: { name, labels, ...(volume === undefined ? {} : { annotations: { [composeVolumeAnnotation]: volume } }) },
     spec: {
       accessModes: ["ReadWriteOnce"],
       resources: { requests: { storage } },
@@ -261,22 +296,22 @@ async function bind(
   const node = await context.directories.node();
   const local = await context.directories.read(source);
   const files = local?.files === "large" ? undefined : local?.files;
-  if (files?.some(({ bytes: content }) => Buffer.from(content).includes("127.0.0.11")))
-    context.note(
-      `${where} refers to Docker's DNS server 127.0.0.11, which pods do not have. Use the server in the pod's /etc/resolv.conf, and names such as SERVICE.NAMESPACE.svc.cluster.local`,
-    );
+  for (const file of files ?? []) noteDockerDns(context, where, file.bytes);
   const isFile = local?.kind === "file";
   if (local === undefined && options?.create_host_path === false) context.reject(`${where} does not exist`);
   // A writable file that is not text is a program's data, such as an SQLite database.
   const isData = readOnly !== true && files?.some((one) => one.bytes.includes(0)) === true;
-  const mustStay = !isFile || files === undefined || isData || !found.isMobile;
+  // A socket, a pipe or a symbolic link.
+  const isSpecial = isFile && files?.length === 0;
+  const mustStay = !isFile || isSpecial || files === undefined || isData || !found.isMobile;
   if (node !== undefined && mustStay) {
     found.pod.node = node;
     found.pod.isSingle ||= readOnly !== true;
     // An editor replaces the file, and the container would go on seeing the old one. A writable file changes by itself.
     const content = isFile && readOnly === true ? files?.[0]?.bytes : undefined;
     if (content !== undefined) found.pod.digests.push(await slowDigest(content, target));
-    return found.add({ hostPath: { path: source, type: isFile ? "File" : "DirectoryOrCreate" } }, mountOf);
+    const type = isSpecial ? {} : { type: isFile ? "File" : "DirectoryOrCreate" };
+    return found.add({ hostPath: { path: source, ...type } }, mountOf);
   }
   if (files !== undefined && files.length > 0) {
     if (readOnly !== true)
@@ -291,8 +326,21 @@ async function bind(
     return context.note(`${where} is too large to copy to the cluster, and is not mounted: add it to the image`);
   if (local?.files === "large")
     context.note(`${where} is too large to copy to the cluster, so its volume starts empty: fill it with wherry cp`);
-  const claim = objectName(`${name}${target}`);
-  claimOf(context, claim, undefined);
+  else
+    context.note(
+      `${where} is not mounted from the server, because the file is not applied there: a volume that starts empty replaces it`,
+    );
+  const overlaps = (path = "") => `${path}/`.startsWith(`${source}/`) || source.startsWith(`${path}/`);
+  for (const [other, { volumes = [] }] of context.specs)
+    if (
+      other !== service &&
+      volumes.some((one) => one.type === "bind" && !hostPaths.test(one.source ?? "") && overlaps(one.source))
+    )
+      context.reject(
+        `${where} is shared with ${other}, but each service would get a separate volume. Use a named volume, or apply the file on the server`,
+      );
+  const claim = nameFor(context, "volume", `${name}${target}`, `${target} of ${service}`);
+  claimOf(context, claim, {});
   found.pod.isSingle = true;
   found.add({ persistentVolumeClaim: { claimName: claim } }, mountOf);
 }
@@ -309,7 +357,7 @@ async function mountFile(
   context: Context,
   found: Collected,
   { service, kind }: { readonly service: string; readonly kind: "configs" | "secrets" },
-  { source, target, mode }: FileSpec,
+  { source, target, mode, uid = "0", gid = "0" }: FileSpec,
 ): Promise<void> {
   const where = `${kind}.${source}`;
   const described = context.project[kind][source];
@@ -317,33 +365,42 @@ async function mountFile(
   const isSecret = kind === "secrets";
   const path = target === undefined ? (isSecret ? `/run/secrets/${source}` : `/${source}`) : target;
   const mountPath = path.startsWith("/") ? path : isSecret ? `/run/secrets/${path}` : `/${path}`;
-  const name = objectName(String(described.name ?? source));
-  if (described.external === true) {
+  const name = nameFor(context, kind.slice(0, -1), givenName(described, source));
+  if (isExternal(described)) {
     // Its only key, or one that is called as it is.
     const volume = isSecret ? { secret: { secretName: name } } : { configMap: { name } };
     return found.add(volume, { mountPath, subPath: source, readOnly: true });
   }
-  const content = await contentOf(context, described, where);
-  const files = [{ path: "", mode: mode ?? 0o444, bytes: content }];
-  if (mode !== undefined && (mode & 0o004) === 0)
-    context.note(
-      `services.${service}.${kind}.mode: the file is owned by root and readable by all users of the container`,
-    );
-  await found.addCopy(filesToKind(context, { name, volumeName: found.next(), isSecret }, files), mountPath);
+  const { file } = described;
+  const local = typeof file === "string" ? await context.directories.read(file) : undefined;
+  const only = local?.kind === "file" && local.files !== "large" ? local.files[0] : undefined;
+  const isPublic = (bits: number) => (bits & 0o004) !== 0;
+  // Compose mounts a file where it is, with its owner and mode. A copy is equivalent only if all users may read it.
+  const needsOriginal = local !== undefined && (only === undefined || (!isPublic(only.mode) && !found.isMobile));
+  if (typeof file === "string" && needsOriginal && (await context.directories.node()) !== undefined) {
+    const names = { service, name: context.names.get(service) ?? service };
+    const volume = { type: "bind", source: file, target: mountPath, read_only: true } as const;
+    return bind(context, found, names, volume, { mountPath, readOnly: true });
+  }
+  if (local?.files === "large") throw new ComposeError(`${where}: ${String(file)} is too large to copy to the cluster`);
+  const content = only?.bytes ?? inlineContent(context, described, where);
+  noteDockerDns(context, where, content);
+  const wanted = only?.mode ?? mode ?? 0o444;
+  const hasOwner = only !== undefined || uid !== "0" || gid !== "0";
+  const keepsMode = isPublic(wanted) || !hasOwner;
+  if (!keepsMode || (only === undefined && hasOwner))
+    context.note(`services.${service}.${kind}: ${source} is owned by root and readable by all users of the container`);
+  if (only === undefined) context.note(`services.${service}.${kind}: unlike with Compose, ${source} is read-only`);
+  const copy = filesToKind(context, { name, volumeName: found.next(), isSecret, keepsMode }, [
+    { path: "", mode: wanted, bytes: content },
+  ]);
+  await found.addCopy(copy, mountPath);
 }
 
-async function contentOf({ project, directories }: Context, described: Tree, where: string): Promise<Uint8Array> {
-  const { file, environment, content } = described;
-  const text = (words: string) => new TextEncoder().encode(words);
-  if (typeof content === "string") return text(content);
-  if (typeof environment === "string") {
-    const value = project.environment[environment];
-    if (value === undefined) throw new ComposeError(`${where}: the variable ${environment} is not set`);
-    return text(value);
-  }
-  const found = typeof file === "string" ? await directories.read(file) : undefined;
-  const only = found?.kind === "file" && found.files !== "large" ? found.files[0] : undefined;
-  if (found?.files === "large") throw new ComposeError(`${where}: ${String(file)} is too large to copy to the cluster`);
-  if (only === undefined) throw new ComposeError(`${where}: file ${String(file)} does not exist`);
-  return only.bytes;
+function inlineContent({ project }: Context, { file, environment, content }: Tree, where: string): Uint8Array {
+  if (typeof content === "string") return Buffer.from(content);
+  if (typeof environment !== "string") throw new ComposeError(`${where}: file ${String(file)} does not exist`);
+  const value = project.environment[environment];
+  if (value === undefined) throw new ComposeError(`${where}: the variable ${environment} is not set`);
+  return Buffer.from(value);
 }

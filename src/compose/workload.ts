@@ -2,17 +2,19 @@ import {
   type ComposeSettings,
   type ContainerSettings,
   composeSettingsAnnotation,
+  needsHostAccess,
 } from "../kinds/core/pod/compose_settings.ts";
 import { containerOf, fieldIfSet, settingsOf } from "./container.ts";
 import { type ComposedObject, type Context, dependsOnAnnotation, filesAnnotation, selectorOf } from "./context.ts";
 import { Environment, hasCredential } from "./environment.ts";
+import { hostAccessVolume } from "./host_access.ts";
 import { networkLabels } from "./networks.ts";
 import { membersOf, ownerOf } from "./pod_groups.ts";
 import { podSettings } from "./pod_settings.ts";
 import { hasHostIp, portsOf } from "./ports.ts";
 import type { ProjectFiles } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
-import { mountsOf, PodVolumes } from "./volumes.ts";
+import { mountsOf, noteDockerDns, PodVolumes } from "./volumes.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -49,13 +51,17 @@ export async function workloadOf(
     const parts = { environment, mounts, hostPorts: isOwner ? onHost : [], gatesStart: isOwner && isSidecar };
     containers.push(await containerOf(context, member, own, parts));
     settings[context.names.get(member) ?? member] = {
-      ...settingsOf(member, own),
+      ...settingsOf(member, own, members.length === 1),
       ...ofMounts,
       ...(isJob ? {} : exitPolicy(context, member, own)),
-      ...(own.init === true && members.length > 1 ? { init: true } : {}),
     };
-    words.push(environment.text, ...(own.entrypoint ?? []), ...(own.command ?? []));
+    const text = [environment.text, ...(own.entrypoint ?? []), ...(own.command ?? [])].join("\n");
+    noteDockerDns(context, `services.${member}.environment or command`, text);
+    noteRestarts(context, member, own, isJob);
+    words.push(text);
   }
+  if (Object.values(settings).some(needsHostAccess) && !volumes.volumes.some(({ hostPath }) => hostPath))
+    volumes.volumes.push(hostAccessVolume);
   const labels = selectorOf(context, service);
   const needs = dependenciesOf(context, service, members);
   const metadata = {
@@ -72,8 +78,9 @@ export async function workloadOf(
     [composeSettingsAnnotation]: JSON.stringify({ containers: settings, ...hosts } satisfies ComposeSettings),
   };
   const isPlaced = spec.deploy?.mode === "global" || spec.deploy?.placement !== undefined;
-  // An address in `ports` is one of the host on which the file is applied.
-  const node = volumes.node ?? (onHost.some(hasHostIp) && !isPlaced ? await context.directories.node() : undefined);
+  // An address in `ports` and a GPU belong to the host on which the file is applied.
+  const needsHost = onHost.some(hasHostIp) || Object.values(settings).some(({ deviceRequests }) => deviceRequests);
+  const node = volumes.node ?? (needsHost && !isPlaced ? await context.directories.node() : undefined);
   if (node === undefined && onHost.some(hasHostIp))
     context.note(`services.${service}.ports: a port with a host IP is published on the node that runs the pod`);
   const nodeSelector = { ...fieldIfSet("kubernetes.io/hostname", node), ...placement(context, service, spec) };
@@ -136,13 +143,30 @@ function dependenciesOf(context: Context, owner: string, members: readonly [stri
   return needs;
 }
 
+function noteRestarts({ note }: Context, service: string, spec: ServiceSpec, isJob: boolean): void {
+  const where = `services.${service}`;
+  if (isJob)
+    note(
+      `${where}.restart: unlike with Compose, a service that has completed runs again only if it changes, or after: wherry delete job NAME`,
+    );
+  if (isJob && spec.restart === "on-failure") note(`${where}.restart: the service is retried at most 6 times`);
+  if (!isJob && spec.read_only !== true)
+    note(
+      `${where}.volumes: unlike in Docker, files outside volumes are also lost when the container or the node restarts`,
+    );
+}
+
 /** What happens when a container of a Deployment or a DaemonSet exits. */
 function exitPolicy(context: Context, service: string, spec: ServiceSpec): Pick<ContainerSettings, "staysExited"> {
   const policy =
     spec.deploy?.restart_policy === undefined ? spec.restart : (spec.deploy.restart_policy.condition ?? "any");
   const where = `services.${service}.restart`;
   if (runsToCompletion(context, service, spec)) return { staysExited: "always" };
-  if (spec.deploy?.mode === "global" || (policy && !policy.startsWith("on-failure"))) return {};
+  if (policy && !policy.startsWith("on-failure")) return {};
+  if (spec.deploy?.mode === "global") {
+    context.note(`${where}: a global service is restarted whenever it exits`);
+    return {};
+  }
   if (!policy)
     context.note(`${where} is not set: unlike with Compose, the service is restarted if it fails or the node reboots`);
   else if (policy.includes(":"))

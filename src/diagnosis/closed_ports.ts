@@ -1,4 +1,5 @@
 /** Decides which ports of which pods to probe. The CLI and the console each provide the probe. */
+import { imagePortsOf } from "../kinds/core/pod/image_ports.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -56,7 +57,7 @@ export async function probeTargetPorts(
       (one) => isNear(one) && isReady(one) && !isDone(one) && selects(service, one.metadata.labels),
     );
     if (pod === undefined) return [];
-    const declared = pod.spec.containers.flatMap(({ ports = [] }) => ports);
+    const declared = [...pod.spec.containers.flatMap(({ ports = [] }) => ports), ...imagePortsOf(pod)];
     const targets = expectedPorts(service, ingresses.filter(isNear))
       .filter(({ protocol = "TCP" }) => protocol === "TCP")
       .map(({ targetPort, port }) => targetPort ?? port)

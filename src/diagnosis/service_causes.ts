@@ -1,3 +1,4 @@
+import { imagePortsOf } from "../kinds/core/pod/image_ports.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { command } from "./command_text.ts";
@@ -100,9 +101,12 @@ function wrongPorts({ pods, closedPorts = [], ingresses = [] }: Reachability, se
   const { name, namespace } = service.metadata;
   const behind = pods.filter((pod) => selects(service, pod.metadata.labels) && isReady(pod) && !isDone(pod));
   if (behind.length === 0) return [];
-  const declared = behind
-    .flatMap(({ spec }) => [...spec.containers, ...(spec.initContainers ?? [])])
-    .flatMap(({ ports = [] }) => ports);
+  const declared = [
+    ...behind
+      .flatMap(({ spec }) => [...spec.containers, ...(spec.initContainers ?? [])])
+      .flatMap(({ ports = [] }) => ports),
+    ...behind.flatMap(imagePortsOf),
+  ];
   const isClosed = (port: number) =>
     closedPorts.some((closed) => closed.port === port && behind.some(({ metadata }) => metadata.name === closed.pod));
   return expectedPorts(service, ingresses).flatMap((port) => {

@@ -6,6 +6,9 @@ import { backendsOf } from "../../diagnosis/routing.ts";
 import { sleep } from "../../env/clock.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
+import { imagePortsOf } from "../../kinds/core/pod/image_ports.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { hasAllPorts } from "../../kinds/core/service/annotations.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
@@ -18,10 +21,12 @@ import {
 } from "../../kinds/networking/host_ingress.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import { internalCaConfigMap, type TlsMode, tlsAnnotation } from "../../kinds/networking/tls_annotation.ts";
+import { composeProjectLabel } from "../../kinds/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { printChange } from "../output/formats.ts";
 import { type CreateFlags, createObject } from "./create.ts";
+import { selectorOf } from "./pod_owner.ts";
 
 /** Resolves a bare name such as "web" to the Service of that name if it exists, otherwise to the Deployment. */
 export async function resolveExposeTarget(
@@ -55,12 +60,48 @@ export function httpPort(owner: string, ports: readonly NamedPort[], wanted: num
   return found.port;
 }
 
+/** The ports that the image of a Compose service exposes, as its running pods report them. */
+export async function imagePortsBehind(cli: Cli, object: AnyObject): Promise<{ port: number; protocol: string }[]> {
+  const { api, namespace } = await cli.session();
+  const selector = selectorOf(object) ?? {};
+  if (selector[composeProjectLabel] === undefined) return [];
+  const labelSelector = Object.entries(selector)
+    .map((pair) => pair.join("="))
+    .join(",");
+  const pods = await readList(api, podKind, namespace, { labelSelector });
+  const numbers = new Set(pods.flatMap(imagePortsOf).map(({ containerPort }) => containerPort));
+  return [...numbers].map((port) => ({ port, protocol: "TCP" }));
+}
+
+/** A Compose service is reachable on all ports, but an Ingress can use only one that its Service lists. */
+async function listComposePort(cli: Cli, service: AnyObject, listed: readonly NamedPort[], flags: HostFlags) {
+  const { api, namespace } = await cli.session();
+  const name = service.metadata?.name ?? "";
+  const tcp = listed.filter(({ protocol = "TCP" }) => protocol === "TCP");
+  const known = tcp.length > 0 || flags.port !== undefined ? tcp : await imagePortsBehind(cli, service);
+  if (known.length === 0 && flags.port === undefined)
+    throw new UsageError(`neither the Service ${name} nor its image lists a TCP port: give the HTTP port with --port`);
+  const port = flags.port ?? httpPort(`Service ${name}`, known, undefined);
+  if (tcp.some((one) => one.port === port) || (flags.dryRun ?? "none") !== "none") return port;
+  const ports = [...listed, { name: `tcp-${port}`, port, targetPort: port, protocol: "TCP" }];
+  await api.json({
+    method: "PATCH",
+    path: resourcePath(serviceKind, namespace, name),
+    query: query({ fieldManager: "kubectl-expose" }),
+    contentType: "application/merge-patch+json",
+    body: { metadata: { resourceVersion: service.metadata?.resourceVersion }, spec: { ports } },
+  });
+  return port;
+}
+
 /** Makes the Ingress that leads from a host to a Service, and says how it goes with its certificate. */
 export async function exposeHost(cli: Cli, service: AnyObject, host: string, flags: HostFlags): Promise<void> {
   const name = service.metadata?.name ?? "";
   // Sound: a Service's ports are as published.
   const ports = (service.spec as { readonly ports?: readonly NamedPort[] } | undefined)?.ports ?? [];
-  const number = httpPort(`Service ${name}`, ports, flags.port);
+  const number = hasAllPorts(service)
+    ? await listComposePort(cli, service, ports, flags)
+    : httpPort(`Service ${name}`, ports, flags.port);
   const created = createObject(
     cli,
     ingressKind,

@@ -1,6 +1,7 @@
 import type { Informer } from "../../client/informer.ts";
 import { keyOf } from "../../client/object.ts";
 import type { WorkQueue } from "../../client/workqueue.ts";
+import { imagePortsOf } from "../../kinds/core/pod/image_ports.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Service, ServicePort } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -65,7 +66,8 @@ export function targetPort(pod: ObservedPod, port: DeepReadonly<ServicePort>): n
     for (const { name, containerPort, protocol = "TCP" } of container.ports ?? [])
       if (name === target && protocol === (port.protocol ?? "TCP")) return containerPort;
   }
-  return undefined;
+  return imagePortsOf(pod).find(({ name, protocol }) => name === target && protocol === (port.protocol ?? "TCP"))
+    ?.containerPort;
 }
 
 /** A pod's own DNS name under a headless Service. */

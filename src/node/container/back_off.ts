@@ -8,9 +8,11 @@ import { nextBackoffMs } from "../../lib/backoff.ts";
 export class BackOff {
   readonly #firstMs: number;
   readonly #longestMs: number;
+  readonly #resetMs: number;
   readonly #entries = new Map<string, { delayMs: number; updatedMs: number }>();
 
-  constructor(firstMs = 10_000, longestMs = 300_000) {
+  constructor(firstMs = 10_000, longestMs = 300_000, resetMs = 2 * longestMs) {
+    this.#resetMs = resetMs;
     this.#firstMs = firstMs;
     this.#longestMs = longestMs;
   }
@@ -18,7 +20,7 @@ export class BackOff {
   /** The pause that holds now for something that failed at `failedMs`; 0 when it may be repeated. */
   waitMs(key: string, failedMs: number, nowMs: number): number {
     const entry = this.#entries.get(key);
-    if (entry === undefined || failedMs - entry.updatedMs > 2 * this.#longestMs) return 0;
+    if (entry === undefined || failedMs - entry.updatedMs > this.#resetMs) return 0;
     return Math.min(Math.max(0, failedMs + entry.delayMs - nowMs), entry.delayMs);
   }
 
@@ -30,7 +32,7 @@ export class BackOff {
   /** It is being repeated: the next pause is twice as long. */
   repeated(key: string, failedMs: number, nowMs: number): void {
     const entry = this.#entries.get(key);
-    const fresh = entry === undefined || failedMs - entry.updatedMs > 2 * this.#longestMs;
+    const fresh = entry === undefined || failedMs - entry.updatedMs > this.#resetMs;
     const delayMs = fresh ? this.#firstMs : nextBackoffMs(entry.delayMs, this.#longestMs);
     this.#entries.set(key, { delayMs, updatedMs: nowMs });
   }
@@ -39,6 +41,9 @@ export class BackOff {
     this.#entries.delete(key);
   }
 }
+
+/** As Docker restarts containers: within a minute at most, and at once after a run of ten seconds. */
+export const dockerBackOff = () => new BackOff(1000, 60_000, 10_000);
 
 /** "1m20s", as Go prints a duration of whole seconds. */
 export function goSeconds(milliseconds: number): string {

@@ -5,23 +5,31 @@ import {
   composeSettingsAnnotation,
   HealthTiming,
   healthProbes,
+  needsHostAccess,
   readComposeSettings,
 } from "../../kinds/core/pod/compose_settings.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { hostnameOf } from "./config.ts";
 import { type AnyContainer, ConfigError } from "./environment.ts";
 import type { ContainerConfig, Mount, ObservedContainer, ObservedImage } from "./runtime.ts";
 
 /** On a container: the health check of its image, so that a restarted kubelet goes on probing it. */
 const healthCheckLabel = "io.wherry.health-check";
+/** On a container: the ports that its image exposes, for the pod's status. */
+const imagePortsLabel = "io.wherry.image-ports";
+const maxImagePorts = 32;
 const HealthCheck = HealthTiming.extend({ command: z.array(z.string()) });
 
-/** Throws ConfigError if the annotation is invalid, because it may name the user or a limit. */
-export function containerSettings(pod: Observed<Pod>, container: AnyContainer): ContainerSettings {
+/**
+ * Undefined if the container is not a Compose service. Throws ConfigError if the annotation is invalid, because it may
+ * name the user or a limit.
+ */
+export function containerSettings(pod: Observed<Pod>, container: AnyContainer): ContainerSettings | undefined {
   const settings = readComposeSettings(pod);
   if (settings === "invalid")
     throw new ConfigError(`the annotation ${composeSettingsAnnotation} is invalid: apply the Compose file again`);
-  return settings?.containers[container.name] ?? {};
+  return settings?.containers[container.name];
 }
 
 export interface ComposeInput {
@@ -35,7 +43,9 @@ export interface ComposeInput {
 export function withComposeSettings(config: ContainerConfig, input: ComposeInput): ContainerConfig {
   const { pod, container, image } = input;
   const settings = containerSettings(pod, container);
-  if (Object.keys(settings).length === 0) return config;
+  if (settings === undefined) return config;
+  if (needsHostAccess(settings) && !pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined))
+    throw new ConfigError("raised ulimits and GPUs need a pod with a hostPath volume: apply the Compose file again");
   const devices = [...(config.devices ?? [])];
   const mounts = config.mounts.flatMap((mount): Mount[] => {
     const { hostPath, containerPath } = mount;
@@ -52,18 +62,45 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
     if (tmpfs !== undefined && volume.emptyDir?.medium === "Memory") return [{ ...mount, tmpfs }];
     const isData = (volume.persistentVolumeClaim ?? volume.hostPath ?? volume.nfs) !== undefined;
     const isFilled = isData && settings.fill?.includes(containerPath) && input.isEmpty(volume.name);
-    return [isFilled ? { ...mount, fillFromImage: true } : mount];
+    if (isFilled) return [{ ...mount, fillFromImage: true }];
+    return [isData && mount.readOnly && !mount.recursiveReadOnly ? { ...mount, defaultReadOnly: true } : mount];
   });
   const check = settings.imageHealthCheck &&
     image.healthCheck && { ...image.healthCheck, ...settings.imageHealthCheck };
+  const { ulimits, deviceRequests, deviceCgroupRules } = settings;
   return {
     ...config,
+    env: withoutApiVariables(config.env, input),
     mounts,
+    ...(settings.noEntrypoint && config.command === undefined ? { command: [] } : {}),
+    ...(settings.noNetwork ? { noNetwork: { hostname: hostnameOf(pod) } } : {}),
+    ...(ulimits ? { ulimits } : {}),
+    ...(deviceRequests ? { deviceRequests } : {}),
+    ...(deviceCgroupRules ? { deviceCgroupRules } : {}),
     ...(devices.length > 0 ? { devices } : {}),
     ...(settings.pidsLimit === undefined ? {} : { pidsLimit: settings.pidsLimit }),
     ...(settings.init ? { init: true } : {}),
-    labels: { ...config.labels, ...(check ? { [healthCheckLabel]: JSON.stringify(check) } : {}) },
+    labels: {
+      ...config.labels,
+      ...(check ? { [healthCheckLabel]: JSON.stringify(check) } : {}),
+      [imagePortsLabel]: (image.exposedPorts ?? []).slice(0, maxImagePorts).join(","),
+    },
   };
+}
+
+/** Many programs take KUBERNETES_SERVICE_HOST as the sign to use the API, for which the container has no token. */
+function withoutApiVariables(env: ContainerConfig["env"], { pod, container }: ComposeInput): ContainerConfig["env"] {
+  if (pod.spec.automountServiceAccountToken !== false) return env;
+  const isDeclared = (name: string) => container.env?.some((variable) => variable.name === name) === true;
+  return env.filter(({ name }) => !/^KUBERNETES_(SERVICE_|PORT)/.test(name) || isDeclared(name));
+}
+
+/** The message of the condition that lists the ports of a Compose service's image. Undefined if there are none. */
+export function imagePortsMessage(pod: Observed<Pod>, containers: readonly ObservedContainer[]): string | undefined {
+  if (pod.metadata.annotations?.[composeSettingsAnnotation] === undefined) return undefined;
+  const service = pod.metadata.labels?.["app.kubernetes.io/name"];
+  const [latest] = containers.filter(({ name }) => name === service).sort((a, b) => b.attempt - a.attempt);
+  return latest?.labels[imagePortsLabel] || undefined;
 }
 
 /** The container's spec, with the probes for the health check of its image. */

@@ -1,4 +1,4 @@
-import type { HealthTiming } from "../../kinds/core/pod/compose_settings.ts";
+import type { DeviceRequest, HealthTiming, Ulimit } from "../../kinds/core/pod/compose_settings.ts";
 
 /**
  * What the kubelet needs from a container runtime: CRI's operations, with one sandbox for each pod. It is implemented
@@ -124,7 +124,7 @@ export interface ContainerConfig {
   /** How often this container of this pod has been started before. */
   readonly attempt: number;
   readonly image: string;
-  /** The image's ENTRYPOINT and CMD are kept where these are absent. */
+  /** The image's ENTRYPOINT and CMD are kept where these are absent. An empty command leaves only CMD. */
   readonly command?: readonly string[];
   readonly args?: readonly string[];
   readonly workingDir?: string;
@@ -140,7 +140,12 @@ export interface ContainerConfig {
   readonly devices?: readonly (Pick<Mount, "hostPath" | "containerPath"> & { readonly permissions?: string })[];
   /** Names in the Container Device Interface, such as "nvidia.com/gpu=0". */
   readonly cdiDevices?: readonly string[];
+  readonly deviceRequests?: readonly DeviceRequest[];
+  readonly deviceCgroupRules?: readonly string[];
   readonly pidsLimit?: number;
+  readonly ulimits?: readonly Ulimit[];
+  /** The container gets a network namespace with only a loopback interface, instead of the sandbox's. */
+  readonly noNetwork?: { readonly hostname: string };
   /** The runtime's init process runs as PID 1. */
   readonly init?: true;
   readonly stdin: boolean;
@@ -160,6 +165,8 @@ export interface Mount {
   readonly readOnly: boolean;
   /** Mounts below a read-only mount are read-only too. Absent: they stay as they are on the host. */
   readonly recursiveReadOnly?: true;
+  /** Mounts below a read-only mount are read-only too if the runtime supports that, as with `docker run`. */
+  readonly defaultReadOnly?: true;
   /** Absent: what is mounted on either side later stays there. */
   readonly propagation?: "rslave" | "rshared";
   /** If `hostPath` is empty, it first gets the files, owner and mode that the image has at `containerPath`. */
@@ -245,6 +252,8 @@ export interface ObservedImage {
   readonly hasRegistryDigest: boolean;
   /** The image's USER: a number, a name, or "". */
   readonly user: string;
+  /** The TCP ports of the image's EXPOSE, in ascending order. */
+  readonly exposedPorts?: readonly number[];
   readonly healthCheck?: HealthTiming & { readonly command: readonly string[] };
 }
 

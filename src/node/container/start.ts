@@ -142,7 +142,7 @@ export class ContainerStarts {
       nodeMemoryBytes: hostInfo.memoryBytes,
       profileRoot,
       seccompDefault: settings.seccompDefault,
-      imageUser: compose.user ?? outcome.image.user,
+      imageUser: compose?.user ?? outcome.image.user,
       overrides: compose,
       accounts,
       runtimeHandler,
@@ -151,7 +151,7 @@ export class ContainerStarts {
     });
     const empty = new Set<string>();
     for (const { name: volume, mountPath } of container.volumeMounts ?? []) {
-      const storage = compose.fill?.includes(mountPath) ? volumeStorage.get(volume) : undefined;
+      const storage = compose?.fill?.includes(mountPath) ? volumeStorage.get(volume) : undefined;
       if (storage?.readOnly === false && (await context.files.list(storage.path)).length === 0) empty.add(volume);
     }
     const isEmpty = (volume: string) => empty.has(volume);

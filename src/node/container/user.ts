@@ -46,7 +46,7 @@ function entriesOf(text: string) {
  * wherever a group or the policy Strict is involved, the IDs are resolved here and passed as numbers. Throws
  * ConfigError.
  */
-export function resolveUser({ pod, container, imageUser, accounts, overrides = {} }: UserInput): ResolvedUser {
+export function resolveUser({ pod, container, imageUser, accounts, overrides }: UserInput): ResolvedUser {
   const shared = pod.spec.securityContext ?? {};
   const runAsUser = container.securityContext?.runAsUser ?? shared.runAsUser;
   const runAsGroup = container.securityContext?.runAsGroup ?? shared.runAsGroup;
@@ -57,8 +57,8 @@ export function resolveUser({ pod, container, imageUser, accounts, overrides = {
   const wantedGroup = runAsGroup === undefined ? imageGroup : String(runAsGroup);
 
   const groups = entriesOf(accounts?.group ?? "");
-  for (const wanted of overrides.groups ?? []) {
-    const group = groups.find(({ name }) => name === wanted);
+  for (const wanted of overrides?.groups ?? []) {
+    const group = isNumber(wanted) ? { id: Number(wanted) } : groups.find(({ name }) => name === wanted);
     if (group === undefined) throw new ConfigError(`cannot find the group "${wanted}" in the image's /etc/group`);
     podGroups.push(group.id);
   }
@@ -75,7 +75,7 @@ export function resolveUser({ pod, container, imageUser, accounts, overrides = {
     supplementalGroups: podGroups.map(Number),
   };
   if (uid === undefined || gid === undefined) {
-    if (overrides.user !== undefined)
+    if (overrides?.user !== undefined)
       throw new ConfigError(`cannot find the user "${overrides.user}" in the image's /etc/passwd and /etc/group`);
     if (!isStrict && runAsGroup === undefined) return { request: leftToDocker };
     const what = uid === undefined ? `user "${wantedUser}"` : `the group of user "${wantedUser}"`;
@@ -85,8 +85,10 @@ export function resolveUser({ pod, container, imageUser, accounts, overrides = {
     );
   }
   const memberships = groups.filter(({ fourth }) => account !== undefined && fourth.split(",").includes(account.name));
-  const added = [...new Set([...(isStrict ? [] : memberships.map(({ id }) => id)), ...podGroups.map(Number)])];
-  const isExplicit = isStrict || wantedGroup !== "" || overrides.user !== undefined;
+  // A Compose service follows Docker's rule.
+  const skipsMemberships = isStrict || (overrides !== undefined && wantedGroup !== "");
+  const added = [...new Set([...(skipsMemberships ? [] : memberships.map(({ id }) => id)), ...podGroups.map(Number)])];
+  const isExplicit = isStrict || wantedGroup !== "" || overrides?.user !== undefined;
   return {
     request: isExplicit ? { runAsUser: uid, runAsGroup: gid, supplementalGroups: added } : leftToDocker,
     user: { uid, gid, supplementalGroups: [...new Set([gid, ...added])] },

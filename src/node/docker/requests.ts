@@ -99,15 +99,31 @@ function deviceBody({ hostPath, containerPath, permissions }: NonNullable<Contai
   return { PathOnHost: hostPath, PathInContainer: containerPath, CgroupPermissions: permissions || "rwm" };
 }
 
-function mountBody({ hostPath, containerPath, readOnly, recursiveReadOnly, propagation }: Mount) {
+function mountBody({ hostPath, containerPath, readOnly, recursiveReadOnly, defaultReadOnly, propagation }: Mount) {
   const options = {
     // The default is rprivate, or what Docker needs for a directory that contains its own data.
     ...(propagation === undefined ? {} : { Propagation: propagation }),
     // Docker 25 and later make read-only mounts recursive where they can; Kubernetes does so only on request.
-    ...(readOnly ? { [recursiveReadOnly ? "ReadOnlyForceRecursive" : "ReadOnlyNonRecursive"]: true } : {}),
+    ...(readOnly && !defaultReadOnly
+      ? { [recursiveReadOnly ? "ReadOnlyForceRecursive" : "ReadOnlyNonRecursive"]: true }
+      : {}),
   };
   const mount = { Type: "bind", Source: hostPath, Target: containerPath, ReadOnly: readOnly };
   return Object.keys(options).length === 0 ? mount : { ...mount, BindOptions: options };
+}
+
+function deviceRequestsBody({ cdiDevices = [], deviceRequests = [] }: ContainerConfig): Record<string, unknown> {
+  const requests = [
+    ...(cdiDevices.length > 0 ? [{ Driver: "cdi", DeviceIDs: cdiDevices }] : []),
+    ...deviceRequests.map(({ driver, count, ids, capabilities, options }) => ({
+      Driver: driver,
+      Count: count,
+      DeviceIDs: ids,
+      Capabilities: capabilities && [capabilities],
+      Options: options,
+    })),
+  ];
+  return requests.length === 0 ? {} : { DeviceRequests: requests };
 }
 
 /** The whole body of an update. */
@@ -167,6 +183,7 @@ export function containerBody(
   const tmpfs = config.mounts.flatMap((mount) => (mount.tmpfs ? [[mount.containerPath, mount.tmpfs.join(",")]] : []));
   return {
     Image: config.image,
+    ...(config.noNetwork ? { Hostname: config.noNetwork.hostname } : {}),
     ...(config.command ? { Entrypoint: config.command } : {}),
     ...(config.args ? { Cmd: config.args } : {}),
     ...(config.workingDir ? { WorkingDir: config.workingDir } : {}),
@@ -188,7 +205,7 @@ export function containerBody(
     },
     HostConfig: {
       ...(config.runtimeHandler ? { Runtime: config.runtimeHandler } : {}),
-      NetworkMode: joined,
+      NetworkMode: config.noNetwork ? "none" : joined,
       IpcMode: namespaces.hostIpc ? "host" : joined,
       PidMode: namespaces.hostPid ? "host" : namespaces.shareProcessNamespace ? joined : processes,
       LogConfig: { Type: "json-file", Config: { "max-size": "10m", "max-file": "5" } },
@@ -202,7 +219,11 @@ export function containerBody(
         })),
       ],
       ...(config.devices ? { Devices: config.devices.map(deviceBody) } : {}),
-      ...(config.cdiDevices?.length ? { DeviceRequests: [{ Driver: "cdi", DeviceIDs: config.cdiDevices }] } : {}),
+      ...deviceRequestsBody(config),
+      ...(config.deviceCgroupRules ? { DeviceCgroupRules: config.deviceCgroupRules } : {}),
+      ...(config.ulimits
+        ? { Ulimits: config.ulimits.map(({ name, soft, hard }) => ({ Name: name, Soft: soft, Hard: hard })) }
+        : {}),
       ...(tmpfs.length > 0 ? { Tmpfs: Object.fromEntries(tmpfs) } : {}),
       ...(config.pidsLimit === undefined ? {} : { PidsLimit: config.pidsLimit }),
       ...(config.init ? { Init: true } : {}),

@@ -96,7 +96,12 @@ export const InspectedImage = z.object({
     .transform((value) => value ?? []),
   Size: z.number(),
   Config: z
-    .object({ User: z.string().default(""), Healthcheck: Healthcheck.nullish(), Shell: z.array(z.string()).nullish() })
+    .object({
+      User: z.string().default(""),
+      Healthcheck: Healthcheck.nullish(),
+      Shell: z.array(z.string()).nullish(),
+      ExposedPorts: z.record(z.string(), z.unknown()).nullish(),
+    })
     .nullish(),
   // Newer Engines name a digest for every image, and say here where it came from.
   Identity: z.object({ Pull: z.array(z.unknown()).nullish() }).nullish(),
@@ -186,12 +191,17 @@ export function observedContainer(inspected: Inspected): ObservedContainer {
 export function observedImage(inspected: z.infer<typeof InspectedImage>, reportsOrigins: boolean): ObservedImage {
   const pulled = inspected.Identity?.Pull ?? [];
   const isOfContainerd = inspected.Identity || inspected.Descriptor;
+  const exposedPorts = Object.keys(inspected.Config?.ExposedPorts ?? {})
+    .filter((port) => /^\d+(\/tcp)?$/i.test(port))
+    .map((port) => Number.parseInt(port, 10))
+    .sort((a, b) => a - b);
   return {
     id: inspected.Id,
     tags: inspected.RepoTags,
     sizeBytes: inspected.Size,
     hasRegistryDigest: reportsOrigins && isOfContainerd ? pulled.length > 0 : inspected.RepoDigests.length > 0,
     user: inspected.Config?.User ?? "",
+    ...(exposedPorts.length === 0 ? {} : { exposedPorts }),
     ...healthCheckOf(inspected.Config),
   };
 }

@@ -107,7 +107,8 @@ export class PodDirectory {
     const { namespace } = this.#podContext.identity;
     const listed = composeSettingsOf(pod)?.serviceHosts && (await context.client.list(serviceKind, { namespace }));
     const hosts =
-      hostsFile(pod, podIp, hostInfo.hosts, dns.clusterDomain) + composeHosts(pod, context.nodeIp, listed?.items ?? []);
+      hostsFile(pod, podIp, hostInfo.hosts, dns.clusterDomain) +
+      composeHosts(pod, { nodeIp: context.nodeIp, podIp }, listed?.items ?? []);
     await Promise.all([
       files.writeFile(`${root}/etc-hosts`, encoder.encode(hosts), 0o644),
       files.writeFile(`${root}/resolv.conf`, encoder.encode(resolver.text), 0o644),

@@ -125,13 +125,22 @@ export function hostsFile(
 }
 
 /** The lines that a Compose service adds to /etc/hosts. ClusterIPs do not change, so the lines stay true. */
-export function composeHosts(pod: Observed<Pod>, nodeIp: string, services: readonly Observed<Service>[]): string {
-  const { nodeHosts = [], serviceHosts = [] } = composeSettingsOf(pod) ?? {};
-  const lines = nodeHosts.map((name) => `${nodeIp}\t${name}\n`);
+export function composeHosts(
+  pod: Observed<Pod>,
+  { nodeIp, podIp }: { readonly nodeIp: string; readonly podIp: string },
+  services: readonly Observed<Service>[],
+): string {
+  const { nodeHosts = [], ownHosts = [], otherHosts = {}, serviceHosts = [] } = composeSettingsOf(pod) ?? {};
+  const lines = [
+    ...nodeHosts.map((name) => `${nodeIp}\t${name}\n`),
+    ...Object.entries(otherHosts).map(([name, address]) => `${address}\t${name}\n`),
+    ...ownHosts.filter((name) => name !== hostnameOf(pod)).map((name) => `${podIp}\t${name}\n`),
+  ];
   for (const service of services) {
     const { clusterIP = "None" } = service.spec;
-    if (clusterIP !== "None" && serviceHosts.includes(service.metadata.name))
-      lines.push(`${[clusterIP, service.metadata.name, ...dnsAliasesOf(service)].join("\t")}\n`);
+    const { name } = service.metadata;
+    if (clusterIP !== "None" && serviceHosts.includes(name) && !ownHosts.includes(name))
+      lines.push(`${[clusterIP, name, ...dnsAliasesOf(service)].join("\t")}\n`);
   }
   return lines.join("");
 }

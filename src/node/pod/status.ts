@@ -1,11 +1,13 @@
 /** Computes a pod's status from its observed containers. Pure. The messages match Kubernetes'. */
 import { rfc3339 } from "../../env/clock.ts";
 import type { ResourceRequirements } from "../../kinds/core/pod/container.ts";
+import { imagePortsCondition } from "../../kinds/core/pod/image_ports.ts";
 import type { ContainerState, ContainerStatus, PodCondition, PodStatus } from "../../kinds/core/pod/status.ts";
 import { sameValue } from "../../kinds/machinery/equality.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { copyJson, equalJson, type Fields } from "../../lib/json/fields.ts";
 import { appliedSettings, reportedSettings } from "../container/applied_settings.ts";
+import { imagePortsMessage } from "../container/compose.ts";
 import type { AnyContainer } from "../container/environment.ts";
 import { lostReason } from "../container/removed_containers.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
@@ -304,6 +306,8 @@ export function podStatus(input: StatusInput): PodStatus {
   } else put("Ready", containersReady, ...why);
   put("ContainersReady", containersReady, ...why);
   put("PodScheduled", true);
+  const imagePorts = imagePortsMessage(pod, observed.containers);
+  if (imagePorts !== undefined) put(imagePortsCondition, true, "Exposed", imagePorts);
   if (input.verdict?.isDisruption) put("DisruptionTarget", true, "TerminationByKubelet", input.verdict.message);
   const { pending, refusal } = input.resize;
   if (pending !== undefined) put("PodResizePending", true, pending.reason, pending.message);

@@ -4,11 +4,12 @@
  */
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import { composeSettingsOf } from "../../kinds/core/pod/compose_settings.ts";
 import type { PodStatus } from "../../kinds/core/pod/status.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { backoffDelayMs } from "../../lib/backoff.ts";
-import { BackOff } from "../container/back_off.ts";
+import { BackOff, dockerBackOff } from "../container/back_off.ts";
 import type { PodIdentity } from "../container/names.ts";
 import { ContainerResizes } from "../container/resize.ts";
 import type { ObservedContainer } from "../container/runtime.ts";
@@ -51,7 +52,7 @@ export class PodWorker {
   readonly #messages: TerminationMessages;
   readonly #resizes: ContainerResizes;
   readonly #prober: Prober;
-  readonly #backOff = new BackOff();
+  readonly #backOff: BackOff;
   #backingOff: readonly string[] = [];
   /** The API has it no more, or never had: only ending is left. */
   #gone: boolean;
@@ -85,6 +86,7 @@ export class PodWorker {
     const podContext = new PodContext(context, identity, pod, reporter);
     this.#podContext = podContext;
     this.#context = context;
+    this.#backOff = pod !== undefined && composeSettingsOf(pod) ? dockerBackOff() : new BackOff();
     this.#directory = new PodDirectory(podContext);
     this.#sandboxes = new PodSandboxes(podContext);
     this.#starts = new ContainerStarts(podContext, this.#directory, this.#backOff);

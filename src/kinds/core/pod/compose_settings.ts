@@ -20,10 +20,26 @@ export const HealthTiming = z.object({
 });
 export type HealthTiming = z.infer<typeof HealthTiming>;
 
+/** -1 is unlimited. */
+const Ulimit = z.object({ name: z.string().regex(/^[a-z]+$/), soft: z.number().int(), hard: z.number().int() });
+export type Ulimit = z.infer<typeof Ulimit>;
+
+/** Docker's request for GPUs or CDI devices. A count of -1 is all of them. */
+const DeviceRequest = z.object({
+  driver: z.string().optional(),
+  count: z.number().int().optional(),
+  ids: z.array(z.string()).optional(),
+  capabilities: z.array(z.string()).optional(),
+  options: z.record(z.string(), z.string()).optional(),
+});
+export type DeviceRequest = z.infer<typeof DeviceRequest>;
+
+const hostName = z.string().regex(/^[\w.-]+$/);
+
 const ContainerSettings = z.object({
   /** Replaces the image's USER. The spec's runAsUser takes precedence. */
   user: z.string().optional(),
-  /** Names of supplementary groups in the image. */
+  /** Supplementary groups: numbers, or names in the image. */
   groups: z.array(z.string()).optional(),
   /** The image's HEALTHCHECK applies, with these overrides. */
   imageHealthCheck: HealthTiming.optional(),
@@ -38,13 +54,43 @@ const ContainerSettings = z.object({
   pidsLimit: positive.optional(),
   /** Docker's init process runs as PID 1. */
   init: z.boolean().optional(),
+  /** The image's CMD runs without its ENTRYPOINT. */
+  noEntrypoint: z.boolean().optional(),
+  /** The container has only a loopback interface, instead of the pod's network. */
+  noNetwork: z.boolean().optional(),
+  ulimits: z.array(Ulimit).optional(),
+  deviceRequests: z.array(DeviceRequest).optional(),
+  deviceCgroupRules: z.array(z.string()).optional(),
 });
 export type ContainerSettings = z.infer<typeof ContainerSettings>;
+
+/** The hard limits that containers have by default on every supported host. The others are unlimited. */
+const defaultUlimits: Readonly<Record<string, number>> = {
+  memlock: 65_536,
+  msgqueue: 819_200,
+  nice: 0,
+  nofile: 524_288,
+  rtprio: 0,
+  sigpending: 0,
+};
+
+/**
+ * Whether the settings grant something that otherwise takes a capability or a device. The node applies them only to a
+ * pod with a hostPath volume, so that Pod Security's baseline level denies them.
+ */
+export function needsHostAccess({ ulimits = [], deviceRequests = [], deviceCgroupRules = [] }: ContainerSettings) {
+  const isRaised = ({ name, hard }: Ulimit) => (hard < 0 ? Infinity : hard) > (defaultUlimits[name] ?? Infinity);
+  return deviceRequests.length > 0 || deviceCgroupRules.length > 0 || ulimits.some(isRaised);
+}
 
 const ComposeSettings = z.object({
   containers: z.record(z.string(), ContainerSettings).default({}),
   /** Names that /etc/hosts resolves to the node. */
-  nodeHosts: z.array(z.string().regex(/^[\w.-]+$/)).optional(),
+  nodeHosts: z.array(hostName).optional(),
+  /** The service's own names, which /etc/hosts resolves to the pod, so that a server can bind to them. */
+  ownHosts: z.array(hostName).optional(),
+  /** Entries of /etc/hosts whose names `hostAliases` does not accept. */
+  otherHosts: z.record(hostName, z.string().regex(/^[\da-f.:]+$/i)).optional(),
   /** Services that /etc/hosts lists, for a pod that does not use the cluster's DNS server. */
   serviceHosts: z.array(z.string()).optional(),
 });
@@ -67,6 +113,9 @@ export function composeSettingsOf(pod: Annotated): ComposeSettings | undefined {
   const settings = readComposeSettings(pod);
   return settings === "invalid" ? undefined : settings;
 }
+
+/** On a claim: the name of the Compose volume. Its directory gets the mode of a Docker volume. */
+export const composeVolumeAnnotation = "compose.wherry.io/volume";
 
 /** The probes that stand for a Docker health check. Docker restarts nothing because of one, and neither do these. */
 export function healthProbes(command: readonly string[], timing: HealthTiming, mustGateStart = false) {

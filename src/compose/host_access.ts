@@ -1,0 +1,44 @@
+/** Ulimits, GPUs and device rules: settings that the node passes to Docker as they are. */
+import type { ContainerSettings, DeviceRequest } from "../kinds/core/pod/compose_settings.ts";
+import { ComposeError } from "./compose_error.ts";
+import type { DeviceRequestSpec, ServiceSpec } from "./service_spec.ts";
+
+/** Never mounted. Its only purpose is that Pod Security denies the pod if the settings need access to the host. */
+export const hostAccessVolume = { name: "raised-ulimits-or-devices", hostPath: { path: "/dev/null" } };
+
+/** "nvidia.com/gpu=all", as opposed to a path. */
+export const isCdiDevice = (source: string) => /^[\w.-]+\/[\w.-]+=\S+$/.test(source);
+
+export function hostSettingsOf(service: string, spec: ServiceSpec): ContainerSettings {
+  const ulimits = Object.entries(spec.ulimits ?? {}).map(([name, limit]) => {
+    const { soft, hard } = typeof limit === "number" ? { soft: limit, hard: limit } : limit;
+    if (hard >= 0 && (soft < 0 || soft > hard))
+      throw new ComposeError(`services.${service}.ulimits.${name}: the soft limit is above the hard limit ${hard}`);
+    return { name, soft, hard };
+  });
+  const { gpus = [], devices = [], device_cgroup_rules: deviceCgroupRules = [] } = spec;
+  const ids = devices.map(({ source }) => source).filter(isCdiDevice);
+  const deviceRequests = [
+    ...(spec.deploy?.resources?.reservations?.devices ?? []).map(requestOf),
+    ...(gpus === "all" ? [{}] : gpus).map((one: DeviceRequestSpec) =>
+      requestOf({ ...one, capabilities: [...new Set([...(one.capabilities ?? []), "gpu"])] }),
+    ),
+    ...(ids.length === 0 ? [] : [{ driver: "cdi", ids }]),
+  ];
+  return {
+    ...(ulimits.length === 0 ? {} : { ulimits }),
+    ...(deviceRequests.length === 0 ? {} : { deviceRequests }),
+    ...(deviceCgroupRules.length === 0 ? {} : { deviceCgroupRules }),
+  };
+}
+
+function requestOf({
+  driver,
+  count = "all",
+  device_ids: ids,
+  capabilities,
+  options,
+}: DeviceRequestSpec): DeviceRequest {
+  const which = ids === undefined ? { count: count === "all" ? -1 : count } : { ids };
+  return { driver, ...which, capabilities, options };
+}

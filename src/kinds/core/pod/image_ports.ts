@@ -1,0 +1,28 @@
+/** The ports that the image of a Compose service exposes. Only the node has the image, so it reports them. */
+
+/** A pod condition whose message lists the TCP ports in ascending order: "80,443". */
+export const imagePortsCondition = "compose.wherry.io/ImagePorts";
+/** As a Service's `targetPort`: the lowest TCP port that the image exposes, which Traefik would choose too. */
+export const imagePortName = "image-port";
+
+interface PodView {
+  readonly status: {
+    readonly conditions?: readonly { readonly type: string; readonly message?: string | undefined }[] | undefined;
+  };
+}
+
+export interface ImagePort {
+  readonly name?: string;
+  readonly containerPort: number;
+  readonly protocol: "TCP";
+}
+
+/** Empty until the pod's container has been created, and for pods that are not from a Compose file. */
+export function imagePortsOf({ status }: PodView): ImagePort[] {
+  const message = status.conditions?.find(({ type }) => type === imagePortsCondition)?.message ?? "";
+  return message
+    .split(",")
+    .map(Number)
+    .filter((port) => Number.isInteger(port) && port >= 1 && port <= 65535)
+    .map((containerPort, at) => ({ ...(at === 0 ? { name: imagePortName } : {}), containerPort, protocol: "TCP" }));
+}
