@@ -67,7 +67,9 @@ export async function reportSync(
     throw new Error(`timed out, but the server continues the apply. To check it, run: wherry source show ${name}`);
   }
   const { applied, error, notes, removed } = source.status;
-  for (const note of notes) await cli.warn(printableLines(`note: ${note}`));
+  // The notes describe the last apply, so they do not belong to an error that prevented this one.
+  for (const note of applied?.revision === source.revision ? notes : [])
+    await cli.warn(printableLines(`note: ${note}`));
   if (removed.length > 0) await cli.warn(printableLines(`note: no longer in Git, but kept: ${removedText(source)}`));
   if (error !== undefined) {
     const commit = error.commit === undefined ? "" : `commit ${shortCommit(error.commit)}: `;
