@@ -48,7 +48,8 @@ export async function applyBundle(
   const steps =
     project === undefined ? undefined : new ProjectApply(context, { namespace, project, manifests }, options);
   // The preview has reported the server's warnings.
-  const applyOne = (manifest: Manifest) => applyObject(context, manifest, { warn: () => undefined });
+  const applyOne = (manifest: Manifest) =>
+    applyObject(context, manifest, { resetsVariables: true, warn: () => undefined });
   let isComplete = true;
   for (const manifest of manifests.filter((one) => options.only?.(one) !== false && !created.includes(one))) {
     try {

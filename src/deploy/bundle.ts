@@ -26,6 +26,8 @@ export interface Bundle {
   /** The project's exact name (default: `project`). */
   readonly projectName?: string | undefined;
   readonly notes: readonly string[];
+  /** The relative paths that the project mounts and that were not among its files. */
+  readonly missingFiles?: readonly string[] | undefined;
 }
 
 /** Other objects cannot be created without these kinds, so they are applied first, in this order. */
@@ -91,7 +93,14 @@ export async function resolveBundle(
   const notes = isElsewhere
     ? [`the project ${project} already runs in the namespace ${namespace}, and stays there`]
     : [];
-  return { namespace, manifests, project: objectName(project), projectName: project, notes: [...notes, ...read.notes] };
+  return {
+    namespace,
+    manifests,
+    project: objectName(project),
+    projectName: project,
+    missingFiles: read.missingFiles,
+    notes: [...notes, ...read.notes],
+  };
 }
 
 /** The bundle of a project that the caller has read and converted. */

@@ -2,6 +2,7 @@
 import type { AnyObject } from "../client/rest/object.ts";
 import { stringifyJson } from "../lib/json/text.ts";
 import { isRecord } from "../lib/record.ts";
+import { serverFields } from "./manifest.ts";
 import { lastAppliedAnnotation } from "./patch/last_applied.ts";
 
 export interface FieldChange {
@@ -14,7 +15,6 @@ export interface FieldChange {
 }
 
 const [maxFields, maxValueLength] = [200, 2000];
-const serverFields = ["managedFields", "resourceVersion", "generation", "uid", "creationTimestamp"];
 
 /** Ignores the status and the fields that the server maintains. The values of a Secret are masked. */
 export function fieldChanges(before: AnyObject | undefined, after: AnyObject): FieldChange[] {

@@ -21,6 +21,15 @@ export interface Manifest extends Target {
   readonly lines?: Readonly<Record<string, number>> | undefined;
 }
 
+/** The metadata that the server maintains. The output of `get -o yaml` has it, and cannot be created with it. */
+export const serverFields: readonly string[] = [
+  "managedFields",
+  "resourceVersion",
+  "generation",
+  "uid",
+  "creationTimestamp",
+];
+
 /** A Target as JSON. */
 export interface ObjectRef {
   readonly apiVersion: string;

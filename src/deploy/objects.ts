@@ -6,6 +6,7 @@ import { isRecord } from "../lib/record.ts";
 import type { DeployContext } from "./context.ts";
 import type { Manifest, Target } from "./manifest.ts";
 import { lastApplied, lastAppliedAnnotation, withLastApplied } from "./patch/last_applied.ts";
+import { withSwitchedVariables } from "./patch/switched_variables.ts";
 import { patchType, threeWayPatch } from "./patch/three_way_patch.ts";
 import { waitForDeletion } from "./wait.ts";
 
@@ -17,6 +18,8 @@ export interface ApplyOptions {
   readonly dryRun?: "none" | "client" | "server";
   readonly manager?: string | undefined;
   readonly fieldValidation?: string;
+  /** Restores a variable that was switched between `value` and `valueFrom` by hand, where kubectl fails. */
+  readonly resetsVariables?: boolean;
   /** Receives the server's warnings, and turns off the warning about an object that `apply` did not create. */
   readonly warn?: (text: string) => void;
 }
@@ -64,7 +67,8 @@ export async function applyObject(
         type: "progress",
         text: `Warning: resource ${kind.plural}/${name} is missing the ${lastAppliedAnnotation} annotation which is required by wherry apply. wherry apply should only be used on resources created declaratively by wherry apply or kubectl apply. The missing annotation will be patched automatically.`,
       });
-    const body = threeWayPatch(original, modified, before, kind.schema);
+    const base = options.resetsVariables ? withSwitchedVariables(original, before) : original;
+    const body = threeWayPatch(base, modified, before, kind.schema);
     if (body === undefined) return { object: before, before, word: "unchanged" };
     if (dryRun === "client") return { object: before, before, word: "configured" };
     try {

@@ -11,6 +11,8 @@ import { secretKind } from "../kinds/core/secret.ts";
 import { isAlreadyExists, isForbidden, isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import { KindRegistry } from "../kinds/registry.ts";
 import { type Bundle, implicitNamespace, prerequisiteKinds } from "./bundle.ts";
+import { checkHostData } from "./compose/checks.ts";
+import { withChangedVariables } from "./compose/environment_diff.ts";
 import { withStrategyKept } from "./compose/image_volumes.ts";
 import { isWorkload } from "./compose/outcome.ts";
 import {
@@ -119,7 +121,11 @@ class PreviewRun {
   }
 
   #dryRun({ kind, name }: Target) {
-    return { dryRun: "server", warn: (text: string) => void this.#notes.add(`${kind.kind} ${name}: ${text}`) } as const;
+    return {
+      dryRun: "server",
+      resetsVariables: true,
+      warn: (text: string) => void this.#notes.add(`${kind.kind} ${name}: ${text}`),
+    } as const;
   }
 
   async #previewObject(manifest: Manifest): Promise<void> {
@@ -127,7 +133,10 @@ class PreviewRun {
     try {
       const { before, object } = await applyObject(this.#context, manifest, this.#dryRun(manifest));
       if (before !== undefined) {
-        const fields = fieldChanges(before, object);
+        const { project, manifests } = this.#bundle;
+        const all = fieldChanges(before, object);
+        const fields =
+          project === undefined ? all : await withChangedVariables(this.#context.api, manifest, manifests, all);
         if (before.metadata?.deletionTimestamp !== undefined)
           throw new DeployError("it is being deleted. Deploy again after it is gone");
         return this.#add(manifest, fields.length === 0 ? "unchanged" : "change", fields);
@@ -159,6 +168,7 @@ class PreviewRun {
   async #previewProjectObject(given: Manifest): Promise<void> {
     const context = this.#context;
     const manifest = await withStrategyKept(context, given);
+    await checkHostData(context, manifest, this.#bundle.missingFiles ?? []);
     const mustRecreate = isWorkload(manifest) && (await this.#options.mustRecreate?.(manifest)) === true;
     if (mustRecreate && manifest.kind !== jobKind) this.#rights.push(["patch", manifest.kind]);
     for (const other of await supersededWorkloads(context, manifest)) {

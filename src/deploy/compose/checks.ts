@@ -6,6 +6,7 @@ import { projectLabel } from "../../compose/context.ts";
 import { dnsAliasesOf } from "../../kinds/core/service/annotations.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { type DeployContext, DeployError } from "../context.ts";
+import { type Manifest, podSpecOf } from "../manifest.ts";
 import type { ProjectManifests } from "./project_objects.ts";
 
 const labelOf = (object: AnyObject | undefined) => object?.metadata?.labels?.[projectLabel];
@@ -53,4 +54,26 @@ export async function checkOwners(
   throw new DeployError(
     `${shortName(first.kind, first.name)} in the namespace ${namespace} ${owner}, so nothing was changed. Apply the project ${project} in a separate namespace:\n  wherry create namespace ${project}; wherry apply -n ${project} -f ...${ifRenamed}`,
   );
+}
+
+/**
+ * A project that was applied on a node mounts that node's directories. Rejects if one of them would be replaced by an
+ * empty volume, only because the project is now read from files that do not include it.
+ */
+export async function checkHostData(
+  { api }: DeployContext,
+  manifest: Manifest,
+  missingFiles: readonly string[],
+): Promise<void> {
+  if (missingFiles.length === 0 || podSpecOf(manifest.object) === undefined) return;
+  const present = await findObject(api, resourcePath(manifest.kind, manifest.namespace, manifest.name));
+  const hostPaths = (object: AnyObject) =>
+    podSpecOf(object)?.volumes?.flatMap(({ hostPath }) => hostPath?.path ?? []) ?? [];
+  const lost = hostPaths(present ?? {}).find(
+    (path) => missingFiles.some((name) => path.endsWith(`/${name}`)) && !hostPaths(manifest.object).includes(path),
+  );
+  if (lost !== undefined)
+    throw new DeployError(
+      `it uses ${lost} on its node, and would start with an empty volume instead. Apply the project on that node, or move the data to a named volume first`,
+    );
 }

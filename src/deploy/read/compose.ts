@@ -2,6 +2,7 @@ import { ComposeError } from "../../compose/compose_error.ts";
 import { normalisedProjectName } from "../../compose/namespace.ts";
 import { composedObjects } from "../../compose/objects.ts";
 import { type Project, readProject } from "../../compose/project.ts";
+import { pasteMistake } from "../../lib/yaml/documents.ts";
 import { DeployError } from "../context.ts";
 import { locationOf } from "../location.ts";
 import { type DeployInput, type ReadResult, unreadable } from "./input.ts";
@@ -17,7 +18,11 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
   const envFile = (paths[0] ?? "").replace(/[^/]*$/, ".env");
   const result = await convert(input, texts, files).catch((error: unknown) => {
     if (!(error instanceof ComposeError || error instanceof DeployError)) throw error;
-    return unreadable(located(withRelativePaths(error.message), texts));
+    for (const [path, text] of texts) {
+      const mistake = pasteMistake(text);
+      if (mistake !== undefined) return unreadable(`${path} is not valid YAML: ${mistake}`);
+    }
+    return unreadable(located(withRelativePaths(error.message).replace(/:$/, ""), texts));
   });
   const included = [...files.texts].flatMap(([path, text]) => (/\.ya?ml$/.test(path) ? [text] : []));
   const missingTexts = [...files.missingTexts].filter((path) => result.problem?.includes(path));
@@ -25,6 +30,7 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
     ...result,
     variables: variablesIn([...texts.values(), ...included], files.texts.get(envFile) ?? ""),
     missingFiles: [...missingTexts, ...files.missingMounts],
+    unusedFiles: [...input.files.keys()].filter((path) => !texts.has(path) && !files.isUsed(path)),
   };
 }
 

@@ -49,6 +49,8 @@ export interface ReadResult {
   readonly variables: readonly Variable[];
   /** Paths that the project refers to and that are not in the tree. */
   readonly missingFiles: readonly string[];
+  /** The files of the tree that were not read. */
+  readonly unusedFiles?: readonly string[] | undefined;
 }
 
 /** Reports bad input in `problem`, and rejects only if it cannot run. */

@@ -3,6 +3,7 @@ import { isRecord } from "../../lib/record.ts";
 import { yamlDocuments } from "../../lib/yaml/documents.ts";
 import { DeployError } from "../context.ts";
 import { locationOf } from "../location.ts";
+import { serverFields } from "../manifest.ts";
 import type { ReadObject } from "./input.ts";
 import { fieldLines, itemLines } from "./lines.ts";
 
@@ -29,6 +30,8 @@ function checked(source: string, value: unknown, lines: Record<string, number>):
   const reject = (field: string, cause: string) => new DeployError(`${locationOf({ source, lines }, field)}: ${cause}`);
   if (!isRecord(value) || (value.apiVersion === undefined && value.kind === undefined))
     throw reject("", "expected a manifest with apiVersion and kind, or a Compose file with services");
+  if (Array.isArray(value.items) && value.metadata === undefined)
+    throw reject("kind", `a document with items must have kind List, not ${JSON.stringify(value.kind ?? "")}`);
   const metadata = isRecord(value.metadata) ? value.metadata : {};
   if (metadata.generateName && !metadata.name)
     throw reject("metadata.generateName", "an object with generateName cannot be applied again: set metadata.name");
@@ -41,5 +44,6 @@ function checked(source: string, value: unknown, lines: Record<string, number>):
   }
   for (const field of ["labels", "annotations"])
     if (!isRecord(metadata[field] ?? {})) throw reject(`metadata.${field}`, `metadata.${field} must be a map`);
-  return { source, object: anyObject(value), lines };
+  const own = Object.entries(metadata).filter(([field]) => !serverFields.includes(field));
+  return { source, object: anyObject({ ...value, metadata: Object.fromEntries(own) }), lines };
 }

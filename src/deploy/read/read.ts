@@ -27,7 +27,13 @@ async function readAllManifests({ files }: DeployInput, paths: readonly string[]
   for (const path of paths)
     objects.push(...(await readManifests(path, textOf(path, files.get(path)?.bytes ?? new Uint8Array()))));
   if (objects.length === 0) throw new DeployError(`there are no objects in ${paths.join(", ")}`);
-  return { objects, notes: [], variables: [], missingFiles: [] };
+  return {
+    objects,
+    notes: [],
+    variables: [],
+    missingFiles: [],
+    unusedFiles: [...files.keys()].filter((path) => !paths.includes(path)),
+  };
 }
 
 function checkSize(objects: readonly ReadObject[]): void {

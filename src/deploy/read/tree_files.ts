@@ -11,6 +11,9 @@ const root = `${parent}/files`;
 /** As for the CLI: the last applied configuration is also stored in an annotation, which is limited to 256 KiB. */
 const [maxCopiedBytes, maxCopiedFiles] = [150_000, 500];
 
+/** Git keeps an empty data directory only if it has such a file. */
+const placeholder = /(^|\/)\.(gitkeep|keep|gitignore)$/;
+
 export const absolute = (path: string) => `${root}/${path}`;
 
 /** Replaces the converter's absolute paths in a message with those that the user knows. */
@@ -21,6 +24,8 @@ export const withRelativePaths = (text: string) =>
 export class TreeFiles implements ProjectFiles, LocalDirectories {
   /** The text files that were read, by relative path. */
   readonly texts = new Map<string, string>();
+  /** The files and directories that were mounted. */
+  readonly #mounted = new Set<string>();
   readonly missingTexts = new Set<string>();
   readonly missingMounts = new Set<string>();
   readonly #tree: FileTree;
@@ -42,11 +47,12 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
   async read(path: string): ReturnType<LocalDirectories["read"]> {
     const name = relative(path);
     const file = this.#tree.get(name);
+    this.#mounted.add(name);
     const prefix = name === "" ? "" : `${name}/`;
     const files =
       file === undefined
         ? [...this.#tree]
-            .filter(([other]) => other.startsWith(prefix))
+            .filter(([other]) => other.startsWith(prefix) && !placeholder.test(other))
             .sort(([a], [b]) => (a < b ? -1 : 1))
             .map(([other, entry]) => localFile(other.slice(prefix.length), other, entry))
         : [localFile("", name, file)];
@@ -54,6 +60,10 @@ export class TreeFiles implements ProjectFiles, LocalDirectories {
     const isLarge =
       files.length > maxCopiedFiles || files.reduce((sum, one) => sum + one.bytes.length, 0) > maxCopiedBytes;
     return { kind: file === undefined ? "directory" : "file", files: isLarge ? "large" : files };
+  }
+
+  isUsed(path: string): boolean {
+    return this.texts.has(path) || [...this.#mounted].some((name) => name === "" || `${path}/`.startsWith(`${name}/`));
   }
 
   async node(): Promise<undefined> {

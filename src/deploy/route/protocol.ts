@@ -39,6 +39,7 @@ export interface Inspection {
   readonly project?: string | undefined;
   readonly variables: readonly Variable[];
   readonly missingFiles: readonly string[];
+  readonly unusedFiles?: readonly string[] | undefined;
 }
 
 /** The response to `preview`. Without `preview`, `problem` gives the reason. */

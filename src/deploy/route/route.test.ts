@@ -17,10 +17,10 @@ async function startCluster(sim: Simulation) {
   await clock.complete(node.start(), 10_000);
   await clock.complete(node.server.ready, 60_000);
   const token = new TextDecoder().decode(await node.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
-  const send = (path: string, body?: unknown, headers: Record<string, string> = {}) => {
+  const send = (path: string, body?: unknown, headers: Record<string, string> = {}, method = "POST") => {
     const request = new Request(`https://boat:6443${path}`, {
       headers: { authorization: `Bearer ${token}`, "content-type": "application/json", ...headers },
-      ...(body === undefined ? {} : { method: "POST", body: JSON.stringify(body) }),
+      ...(body === undefined ? {} : { method, body: JSON.stringify(body) }),
     });
     return clock.complete(node.http.fetch(6443, request), 60_000);
   };
@@ -60,7 +60,7 @@ volumes: {data: }
 
 test("a Compose project is previewed, applied in its own namespace in order, saved and changed", async () => {
   await simulate(1, async (sim) => {
-    const { apply, preview, names } = await startCluster(sim);
+    const { apply, preview, names, send } = await startCluster(sim);
     const first = oneFile(shop("nginx:1", '  old: {image: "nginx:1"}'));
     const planned = await preview(first);
     expect(planned.preview).toMatchObject({ namespace: "shop", problems: [] });
@@ -85,10 +85,23 @@ test("a Compose project is previewed, applied in its own namespace in order, sav
     ]);
     expect(await apply(oneFile(shop("nginx:2")))).toContain("configured Deployment/web");
     expect(await names(deployments("shop"))).toEqual(["db", "old", "web"]);
+
+    const withMode = oneFile(shop("nginx:2", '  old: {image: "nginx:1", environment: [MODE=live]}'));
+    await apply(withMode);
+    const value = { name: "MODE", valueFrom: { secretKeyRef: { name: "other", key: "MODE" } } };
+    const patch = [{ op: "replace", path: "/spec/template/spec/containers/0/env/0", value }];
+    const patched = await send(
+      `${deployments("shop")}/old`,
+      patch,
+      { "content-type": "application/json-patch+json" },
+      "PATCH",
+    );
+    expect(patched.status).toBe(200);
+    expect(await apply(withMode)).toEqual(expect.arrayContaining(["configured Deployment/old", "ok"]));
   });
 });
 
-test("a project stays in the namespace that has its data, and a changed Job is replaced", async () => {
+test("a project stays with its namespace and its data, and a changed Job is replaced", async () => {
   await simulate(2, async (sim) => {
     const { apply, preview } = await startCluster(sim);
     const text = (word: string) =>
@@ -97,6 +110,14 @@ test("a project stays in the namespace that has its data, and a changed Job is r
     const { changed, preview: planned } = await preview(oneFile(text("two")));
     expect(planned).toMatchObject({ namespace: "default", problems: [] });
     expect(changed).toEqual(["replace Job/init"]);
+
+    const onNode = (volume: string) =>
+      oneFile(`name: db\nservices: {db: {image: "nginx:1", volumes: ["data:/data"]}}\nvolumes: {data: ${volume}}`);
+    expect((await apply(onNode("{driver_opts: {o: bind, device: /srv/db/data}}"))).at(-1)).toBe("ok");
+    const pasted = oneFile('name: db\nservices: {db: {image: "nginx:1", volumes: ["./data:/data"]}}');
+    expect((await apply(pasted))[0]).toContain(
+      "it uses /srv/db/data on its node, and would start with an empty volume",
+    );
   });
 });
 
@@ -109,7 +130,7 @@ test("manifests are applied after their prerequisites, and a preview masks Secre
     const documents = [
       "{apiVersion: example.com/v1, kind: Boat, metadata: {name: skiff}}",
       `{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {serviceAccountName: crew, priorityClassName: high, containers: [{name: c, image: "nginx:1"}]}}`,
-      "{apiVersion: v1, kind: ServiceAccount, metadata: {name: crew}}",
+      "{apiVersion: v1, kind: ServiceAccount, metadata: {name: crew, resourceVersion: '7', uid: exported}}",
       "{apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: high}, value: 5}",
       `{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: boats.example.com}, spec: {group: example.com, scope: Namespaced, names: {kind: Boat, plural: boats}, versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]}}`,
       secret("hunter2"),
@@ -183,7 +204,7 @@ test("an apply goes on after its client disconnects, and one user cannot start m
       for await (const _ of bodyChunks(response.body)) break;
     }
     expect(statuses).toEqual([200, 200, 200, 429]);
-    await sim.clock.advance(60_000);
+    await sim.clock.advance(20_000);
     expect(await names(deployments("c"))).toEqual(["db", "web"]);
   });
 });

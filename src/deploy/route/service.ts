@@ -45,7 +45,12 @@ export class DeployService {
   }
 
   inspect(caller: Caller, request: DeployRequest): Promise<Inspection> {
-    return this.#admit(caller, previewTimeoutMs)(async () => inspectionOf(await this.#read(request)));
+    const run = this.#admit(caller, previewTimeoutMs);
+    return run(async () => {
+      // The user may not have entered a name yet, and the needed files are known only after a complete conversion.
+      const read = await this.#read(request, "unnamed");
+      return { ...inspectionOf(read), project: read.project === "unnamed" ? undefined : read.project };
+    });
   }
 
   preview(caller: Caller, request: DeployRequest): Promise<PreviewResponse> {
@@ -103,8 +108,8 @@ export class DeployService {
     }
   }
 
-  #read(request: DeployRequest): Promise<ReadResult> {
-    return (this.#options.read ?? readInThisProcess)(inputOf(request));
+  #read(request: DeployRequest, defaultProject?: string): Promise<ReadResult> {
+    return (this.#options.read ?? readInThisProcess)({ ...inputOf(request), defaultProject });
   }
 
   /** Takes a slot, which the returned function releases. It must be called exactly once. */
@@ -144,8 +149,8 @@ export function paced(api: RestClient, clock: Clock, stop: AbortSignal): RestCli
   };
 }
 
-function inspectionOf({ problem, project, variables, missingFiles }: ReadResult): Inspection {
-  return { problem, project, variables, missingFiles };
+function inspectionOf({ problem, project, variables, missingFiles, unusedFiles }: ReadResult): Inspection {
+  return { problem, project, variables, missingFiles, unusedFiles };
 }
 
 async function resolve(api: RestClient, read: ReadResult, request: DeployRequest) {

@@ -28,6 +28,12 @@ export async function yamlDocuments(text: string): Promise<YamlDocument[]> {
   return documents;
 }
 
+/** A likely cause if the text is invalid: a Markdown fence or a no-break space that was copied from a web page. */
+export function pasteMistake(text: string): string | undefined {
+  const lines = withLineFeeds(text).split("\n");
+  return fence(text) ?? lines.map((line, at) => oddSpace(line.trimStart(), at + 1)).find(Boolean);
+}
+
 /** What people copy from a page of documentation, with the marks around it. */
 function fence(text: string): string | undefined {
   const before = /^\s*(```|~~~).*$/m.exec(text);

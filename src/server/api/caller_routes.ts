@@ -48,14 +48,14 @@ const isNotUser = (group: string) => /^system:(unauthenticated|nodes|bootstrappe
 export function actingAsCaller(routes: readonly CallerRoute[], clientAs: ClientAs): SignedInRoute[] {
   return routes.map(({ path, handle }) => ({
     path,
-    handle: (request, identity, { address }) => {
+    handle: (request, identity, { address, forwardedFor }) => {
       if (identity.groups.some(isNotUser))
         throw new StatusError(
           403,
           "Forbidden",
           `only users and ServiceAccounts may use this route, not ${identity.name}`,
         );
-      return handle(request, { identity, api: clientAs(identity, { address }) });
+      return handle(request, { identity, api: clientAs(identity, { address, forwardedFor }) });
     },
   }));
 }

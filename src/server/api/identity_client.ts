@@ -11,6 +11,8 @@ export interface IdentityClientOptions {
   readonly userAgent?: string | undefined;
   /** The source IP in the audit log (default: 127.0.0.1). */
   readonly address?: string | undefined;
+  /** The client's address, if `address` is that of the ingress proxy. */
+  readonly forwardedFor?: string | undefined;
   /** Makes all further requests fail, and ends the open streams. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -26,33 +28,34 @@ const server = "https://localhost";
 export function identityClient(
   handler: Pick<ApiHandler, "fetchAs">,
   identity: Identity,
-  { userAgent = "wherry", address = "127.0.0.1", signal: lifetime }: IdentityClientOptions = {},
+  { userAgent = "wherry", address = "127.0.0.1", forwardedFor, signal: lifetime }: IdentityClientOptions = {},
 ): RestClient {
   /** Reading the body to its end releases the request's seat, and completes its audit event. */
   const textOf = (response: Response) => response.text().finally(() => notifyWritten(response));
 
-  const send = async (request: ApiRequest, given: AbortSignal | undefined) => {
-    const signal = AbortSignal.any([lifetime, given].filter((one) => one !== undefined));
-    signal.throwIfAborted();
+  const send = async (request: ApiRequest, signal: AbortSignal | undefined) => {
+    lifetime?.throwIfAborted();
+    signal?.throwIfAborted();
     const { method, path, query = [], accept = "application/json", contentType = "application/json", body } = request;
     const search = query.map((pair) => pair.map(encodeURIComponent).join("=")).join("&");
     const outgoing = new Request(`${server}${path}${search === "" ? "" : `?${search}`}`, {
       method,
-      signal,
+      signal: signal ?? null,
       headers: { accept, "user-agent": userAgent, ...(body === undefined ? {} : { "content-type": contentType }) },
       ...(body === undefined ? {} : { body: stringifyJson(body) }),
     });
-    const response = await handler.fetchAs(identity, outgoing, { address });
+    const response = await handler.fetchAs(identity, outgoing, { address, ...(forwardedFor ? { forwardedFor } : {}) });
     for (const text of parseWarningHeader(response.headers.get("warning") ?? "")) request.warn?.(text);
     if (!response.ok) throw readStatus(response.status, await textOf(response));
-    return { response, signal };
+    return response;
   };
 
   return {
     server,
-    json: async (request, signal) => parseJson(await textOf((await send(request, signal)).response)),
+    json: async (request, signal) => parseJson(await textOf(await send(request, signal))),
     stream: async (request, given) => {
-      const { response, signal } = await send(request, given);
+      const signal = AbortSignal.any([lifetime, given].filter((one) => one !== undefined));
+      const response = await send(request, signal);
       return (async function* () {
         try {
           yield* bodyChunks(response.body?.pipeThrough(new TransformStream(), { signal }) ?? null);

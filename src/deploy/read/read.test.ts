@@ -1,0 +1,111 @@
+import { expect, test } from "bun:test";
+import type { DeployInput } from "./input.ts";
+import { readInput } from "./read.ts";
+
+function read(files: Readonly<Record<string, string | Uint8Array>>, options: Partial<DeployInput> = {}) {
+  const tree = Object.entries(files).map(([path, content]) => [path, { bytes: Buffer.from(content) }] as const);
+  return readInput({ files: new Map(tree), defaultProject: "shop", ...options });
+}
+
+const web = (lines: string) => ({ "compose.yaml": `services:\n  web:\n    image: nginx\n${lines}\n` });
+const configMap = (name: string) => `apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: ${name}\n`;
+const variable = (expression: string) => `$\{${expression}}`;
+
+test("mounted files become a ConfigMap, or a Secret if they hold a key", async () => {
+  const files = {
+    "nginx.conf": "events {}",
+    "tls/a.pem": "-----BEGIN PRIVATE KEY-----",
+    "notes.txt": "",
+    "data/.gitkeep": "",
+  };
+  const result = await read({ ...web('    volumes: ["./nginx.conf:/a:ro", "./tls:/b:ro", "./data:/c"]'), ...files });
+  expect(result.objects.slice(0, 3).map(({ object }) => object.kind)).toEqual([
+    "ConfigMap",
+    "Secret",
+    "PersistentVolumeClaim",
+  ]);
+  expect(result).toMatchObject({ project: "shop", missingFiles: ["data"], unusedFiles: ["notes.txt"] });
+  expect(JSON.stringify(result)).not.toContain("/.deploy");
+});
+
+test.each([
+  ['    volumes: ["../other:/data"]', "../other"],
+  ['    volumes: ["/srv/data:/data"]', "/srv/data"],
+  ["    env_file: /etc/os-release", "/etc/os-release"],
+  ["    extends: {file: ../../base.yaml, service: web}", "/base.yaml"],
+  ["include: [../other.yaml]", "../.env"],
+  ["    secrets: [key]\nsecrets: {key: {file: /etc/hostname}}", "/etc/hostname"],
+])("a path outside the tree is rejected: %j", async (lines, path) => {
+  expect((await read(web(lines))).problem).toStartWith(`${path} is outside the project's files`);
+});
+
+test("variables come from the input and .env, never from the process", async () => {
+  const values = [`A=${variable("PATH")}`, `B=${variable("B:-two")}`, "C=$C", "D=$$D", "E"];
+  const files = { ...web(`    environment: ${JSON.stringify(values)} # $F`), ".env": "\uFEFFC=three\r\n" };
+  const { variables, notes } = await read(files, { variables: { B: "given" } });
+  expect(notes).toContain("the variable PATH is not set, so an empty string is used");
+  expect(variables).toEqual([
+    { name: "E", isNeeded: false, isInEnvFile: false },
+    { name: "PATH", isNeeded: true, isInEnvFile: false },
+    { name: "B", isNeeded: false, fallback: "two", isInEnvFile: false },
+    { name: "C", isNeeded: true, isInEnvFile: true },
+  ]);
+  expect(await read(web(`    user: ${variable("UID:?}").slice(0, -1)}`))).toMatchObject({
+    problem: "compose.yaml, line 4: services.web.user: the variable UID is not set",
+    variables: [{ name: "UID", isNeeded: true }],
+  });
+});
+
+test("the project is named by the option, then by its files, then by the default", async () => {
+  const named = { "compose.yaml": `name: My.App\n${web("")["compose.yaml"]}` };
+  expect((await read(named, { project: "other" })).project).toBe("other");
+  expect((await read(named)).project).toBe("myapp");
+  expect((await read({ "ops/compose.yaml": web("")["compose.yaml"] }, { paths: ["ops"] })).project).toBe("shop");
+  expect((await read(web(""), { defaultProject: undefined })).problem).toContain("the project has no name");
+});
+
+test("a directory's manifests are read in order, with Lists, a byte order mark and CRLF", async () => {
+  const list = {
+    apiVersion: "v1",
+    kind: "List",
+    items: [{ apiVersion: "v1", kind: "Secret", metadata: { name: "c" } }],
+  };
+  const { objects, notes } = await read({
+    "sub/c.json": JSON.stringify(list, null, "\t"),
+    "a.yaml": `\uFEFF${configMap("a")}---\n---\n${configMap("b")}`.replaceAll("\n", "\r\n"),
+    "package.json": "{}",
+    ".github/ci.yaml": "kind: workflow",
+  });
+  expect(objects.map(({ object, lines }) => [object.metadata?.name, lines?.[""]])).toEqual([
+    ["a", 1],
+    ["b", 7],
+    ["c", 5],
+  ]);
+  expect(notes).toEqual(["package.json is skipped, because it has no apiVersion and no kind"]);
+});
+
+test.each<[Readonly<Record<string, string | Uint8Array>>, string]>([
+  [web("    prots: [80]"), "compose.yaml, line 4: services.web.prots: the Compose specification has no such key"],
+  [web("   ports: [80]"), "at line 4"],
+  [web("    user:\u00a0root"), 'line 4: "user:" is followed by a no-break space'],
+  [{ "compose.yaml": "```yaml\nservices: {}\n```" }, "line 1 is a Markdown fence"],
+  [
+    { "compose.yaml": "services:\n  web:\n    build: ." },
+    "compose.yaml, line 3: services.web.build: the cluster does not",
+  ],
+  [{ "a.yaml": `${configMap("a")}---\nkind: Secret\n` }, "a.yaml, line 6: apiVersion is missing"],
+  [{ "a.yaml": configMap("..") }, 'a.yaml, line 4: metadata.name cannot be ".."'],
+  [{ "a.yaml": `${configMap("a")}data: *other` }, "a.yaml is not valid YAML: Unresolved alias"],
+  [{ "a.yaml": Buffer.from(configMap("a"), "utf16le") }, "a.yaml is UTF-16 or binary"],
+  [{ "a.yaml": Buffer.from(configMap("é"), "latin1") }, "a.yaml, line 4: the text is not UTF-8"],
+  [{ "a.yaml": `${configMap("a")}x: ${"[".repeat(200)}${"]".repeat(200)}` }, "nested more than 100 levels"],
+  [
+    { "a.yaml": `kind: List\nitems: [${"{apiVersion: v1, kind: Pod, metadata: {name: a}},".repeat(501)}]` },
+    "the limit is 500",
+  ],
+  [{ "kustomization.yaml": "resources: []" }, "needs Kustomize"],
+  [{ "../a.yaml": "" }, "not a valid file name"],
+  [{ "README.md": "" }, "there is no Compose file and no manifest"],
+])("bad input %# gives its cause, and no objects", async (files, cause) => {
+  expect(await read(files)).toMatchObject({ problem: expect.stringContaining(cause), objects: [] });
+});
