@@ -43,7 +43,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     "volumes",
     "upgrade",
   ],
-  console: ["compose", "client", "kinds", "env", "diagnosis", "backup", "sources", "upgrade"],
+  console: ["compose", "client", "kinds", "env", "diagnosis", "backup", "sources", "upgrade", "deploy"],
 };
 const pureModules = ["lib", "raft", "kinds", "cel"];
 const entryPoints = ["src/main.ts", "src/console/app/main.tsx"];

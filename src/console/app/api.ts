@@ -103,6 +103,9 @@ export async function read<T>(path: string, options?: Call): Promise<T> {
 
 let manager = "console";
 
+/** Names the user in the `managedFields` of what the page writes. */
+export const fieldManager = () => manager;
+
 /** Returns the user's name, which later changes use as their field manager. */
 export async function whoAmI(): Promise<string> {
   const body = JSON.stringify({ apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" });

@@ -34,10 +34,6 @@ export const routes: readonly Route[] = [
     ),
   },
   {
-    name: "deploy",
-    View: lazyView<ViewProps>(async () => (await import("./views/sources/add_source.tsx")).AddSource),
-  },
-  {
     name: "sources",
     nav: { title: "Git", icon: "git" },
     View: lazyView<ViewProps>(async () => (await import("./views/sources/sources.tsx")).Sources),
@@ -58,6 +54,15 @@ export const routes: readonly Route[] = [
     View: ({ rest: [group, plural], namespace, nowMs }) => (
       <Browse namespace={namespace} group={group || "v1"} plural={plural || "pods"} nowMs={nowMs} />
     ),
+  },
+  {
+    name: "deploy",
+    View: lazyView<ViewProps>(async () => (await import("./views/deploy/deploy_page.tsx")).DeployPage),
+  },
+  {
+    name: "create",
+    nav: "browse",
+    View: lazyView<ViewProps>(async () => (await import("./views/deploy/create_object.tsx")).CreateObject),
   },
   {
     name: "object",

@@ -1,14 +1,15 @@
 import { useMemo, useState } from "preact/hooks";
 import { command } from "../../../diagnosis/command_text.ts";
 import { Command, Failure, Search, useFirst } from "../components.tsx";
-import { linkTo, useLive, usePolled } from "../hooks.ts";
+import { linkTo, useLive } from "../hooks.ts";
 import { nameOf } from "../model/actions.ts";
-import { type Discovery, discoveryMediaType, kindsOf, type ServedKind } from "../model/discovery.ts";
+import type { ServedKind } from "../model/discovery.ts";
 import { pathOf } from "../model/paths.ts";
 import { cellOf, keyOfRow, type Order, type Row, rowsOf } from "../model/table.ts";
 import { strings } from "../strings.ts";
 import { Empty, Icon, PageHeader } from "../ui/index.ts";
 import { Bulk } from "./bulk.tsx";
+import { KindSelect, useKinds } from "./kind_select.tsx";
 
 interface BrowseProps {
   readonly namespace: string | undefined;
@@ -21,37 +22,21 @@ const { browse: texts } = strings;
 
 /** A live table of any resource type, including custom resources. */
 export function Browse({ namespace, group, plural, nowMs }: BrowseProps) {
-  const core = usePolled<Discovery>("/api", 60_000, discoveryMediaType);
-  const groups = usePolled<Discovery>("/apis", 60_000, discoveryMediaType);
+  const { kinds, isLoaded, failure } = useKinds();
   const [filter, setFilter] = useState("");
   const [selector, setSelector] = useState("");
-  const kinds = useMemo(() => kindsOf(core.value, groups.value), [core.value, groups.value]);
   const chosen = kinds.find((kind) => kind.group === group && kind.plural === plural);
-  const isUnknown = chosen === undefined && core.value !== undefined && groups.value !== undefined;
+  const isUnknown = chosen === undefined && isLoaded;
   return (
     <div class="browse">
       <PageHeader title={texts.title}>
-        <a class="button" href={linkTo("create")}>
+        <a class="button" href={chosen?.verbs.includes("create") ? linkTo("create", group, plural) : linkTo("create")}>
           <Icon name="plus" />
           {texts.create}
         </a>
       </PageHeader>
       <div class="bar">
-        <select
-          class="kinds"
-          aria-label={texts.kinds}
-          value={`${group} ${plural}`}
-          onChange={({ currentTarget }) => {
-            location.hash = linkTo("browse", ...currentTarget.value.split(" "));
-          }}
-        >
-          {chosen === undefined && <option value={`${group} ${plural}`} />}
-          {kinds.map((kind) => (
-            <option key={`${kind.group} ${kind.plural}`} value={`${kind.group} ${kind.plural}`}>
-              {kind.kind} {kind.group === "v1" ? "" : `(${kind.group})`}
-            </option>
-          ))}
-        </select>
+        <KindSelect route="browse" kinds={kinds} group={group} plural={plural} />
         <Search name={texts.filter} value={filter} set={setFilter} />
         <input
           type="search"
@@ -60,7 +45,7 @@ export function Browse({ namespace, group, plural, nowMs }: BrowseProps) {
           onChange={({ currentTarget }) => setSelector(currentTarget.value.trim())}
         />
       </div>
-      <Failure failure={core.failure} />
+      <Failure failure={failure} />
       {isUnknown && <Empty icon="search" title={texts.noKind(plural, group)} />}
       {chosen !== undefined && (
         <KindTable

@@ -1,0 +1,30 @@
+import { expect, test } from "bun:test";
+import { emptyFileForm, positionOf, requestOf, uploadedFile, withFiles } from "./deploy_files.ts";
+
+test("an upload keeps its bytes, and replaces the file of the same name", () => {
+  const script = uploadedFile("a.sh", Buffer.from("#!/bin/sh\r\n"));
+  expect(script).toEqual({ path: "a.sh", text: "#!/bin/sh\r\n", isExecutable: true });
+  expect(uploadedFile("a.png", Uint8Array.of(0xff, 1)).base64).toBe("/wE=");
+  const compose = uploadedFile("compose.yaml", Buffer.from("\uFEFFservices:"));
+  expect(withFiles([{ path: "", text: "services:" }, script], [compose])).toEqual([compose, script]);
+  expect(compose.text).toStartWith("\uFEFF");
+});
+
+test("a request names the pasted text after its contents, and omits empty and unused variables", () => {
+  expect(requestOf(emptyFileForm)).toBeUndefined();
+  const form = { ...emptyFileForm, files: [{ path: "", text: "kind: Pod" }], variables: { A: "1", B: "", C: "3" } };
+  const request = requestOf(
+    form,
+    ["A", "B"].map((name) => ({ name, isNeeded: true, isInEnvFile: false })),
+  );
+  expect([request?.paths, request?.variables]).toEqual([["manifest.yaml"], { A: "1" }]);
+});
+
+test("a message's line is found in a file with CRLF", () => {
+  const files = [
+    { path: ".env", text: "" },
+    { path: "", text: "services:\r\n  web: 1\r\n" },
+  ];
+  expect(positionOf(files, "compose.yaml, line 2: ...")).toEqual({ index: 1, line: 2, from: 10, to: 18 });
+  expect(positionOf(files, "compose.yaml has no services")).toBeUndefined();
+});

@@ -1,0 +1,92 @@
+/** The files of the Deploy form, and the request that they become. Pure. */
+import type { DeployRequest, Inspection, RequestFile } from "../../../deploy/route/protocol.ts";
+
+export interface FileForm {
+  /** The file with the path "" is the pasted text, which is named after its contents. */
+  readonly files: readonly RequestFile[];
+  readonly variables: Readonly<Record<string, string>>;
+  readonly name: string;
+  readonly namespace: string;
+  /** Separated by commas or spaces. */
+  readonly profiles: string;
+}
+
+export const emptyFileForm: FileForm = {
+  files: [{ path: "", text: "" }],
+  variables: {},
+  name: "",
+  namespace: "",
+  profiles: "",
+};
+
+const pastedManifest = "manifest.yaml";
+
+export function fileName({ path, text = "" }: RequestFile): string {
+  return (
+    path ||
+    (/^\W*(apiVersion|kind)["']?\s*:/m.test(text) && !/^services:/m.test(text) ? pastedManifest : "compose.yaml")
+  );
+}
+
+export const baseName = (path: string) => path.slice(path.lastIndexOf("/") + 1);
+
+const isBlank = ({ path, text = "" }: RequestFile) => path === "" && text.trim() === "";
+
+/** Keeps the exact bytes, including a byte order mark and CRLF. A browser does not know the mode of a file. */
+export function uploadedFile(path: string, bytes: Uint8Array): RequestFile {
+  const isExecutable = bytes[0] === 0x23 && bytes[1] === 0x21;
+  try {
+    if (!bytes.includes(0))
+      return { path, text: new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes), isExecutable };
+  } catch {
+    // The file is not UTF-8.
+  }
+  return { path, base64: btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join("")), isExecutable };
+}
+
+/** An added file replaces one with the same name. */
+export function withFiles(files: readonly RequestFile[], added: readonly RequestFile[]): RequestFile[] {
+  const all = [...files.filter((file) => !isBlank(file)), ...added];
+  return [...new Map(all.map((file) => [fileName(file), file])).values()];
+}
+
+/** Undefined if there are no files. With `known`, the values of variables that the files no longer use are omitted. */
+export function requestOf(form: FileForm, known?: Inspection["variables"]): DeployRequest | undefined {
+  const files = form.files.filter((file) => !isBlank(file)).map((file) => ({ ...file, path: fileName(file) }));
+  if (files.length === 0) return undefined;
+  const isUsed = (name: string) => known?.some((variable) => variable.name === name) ?? true;
+  const paths = files.map(({ path }) => path);
+  return {
+    files,
+    // Otherwise a Compose file would be preferred, and a malformed manifest would be skipped.
+    ...(paths.includes(pastedManifest) ? { paths: paths.filter((path) => /\.(ya?ml|json)$/.test(path)) } : {}),
+    ...(paths.length === 1 ? { paths } : {}),
+    variables: Object.fromEntries(Object.entries(form.variables).filter(([name, value]) => value && isUsed(name))),
+    profiles: form.profiles.split(/[\s,]+/).filter(Boolean),
+    name: form.name.trim(),
+    namespace: form.namespace.trim(),
+  };
+}
+
+export function formOf({ files, variables = {}, name = "", namespace = "", profiles = [] }: DeployRequest): FileForm {
+  return { files, variables, name, namespace, profiles: profiles.join(", ") };
+}
+
+export interface TextPosition {
+  readonly index: number;
+  readonly line: number;
+  /** Offsets in the text as a textarea has it, with LF line endings. */
+  readonly from: number;
+  readonly to: number;
+}
+
+/** The line that a message such as "compose.yaml, line 3: ..." refers to. */
+export function positionOf(files: readonly RequestFile[], message: string): TextPosition | undefined {
+  const index = files.findIndex((file) => [",", ":", " "].some((next) => message.startsWith(fileName(file) + next)));
+  const line = Number(/\bline (\d+)/.exec(message)?.[1]);
+  const lines = files[index]?.text?.split(/\r\n?|\n/) ?? [];
+  const text = lines[line - 1];
+  if (text === undefined) return undefined;
+  const from = lines.slice(0, line - 1).reduce((sum, { length }) => sum + length + 1, 0);
+  return { index, line, from, to: from + text.length };
+}

@@ -1,0 +1,21 @@
+import { expect, test } from "bun:test";
+import { emptyImageForm, imageErrors, imageObjects } from "./deploy_image.ts";
+
+test("an image with a volume is re-created, and its passwords go into a Secret", () => {
+  const environment = "# comment\r\nDB_PASSWORD='a b'\r\nURL=postgres://u:p@db/x\nGREETING=$(HOME)\n";
+  const form = { ...emptyImageForm, image: "ghcr.io/acme/my_shop:1", environment, mountPath: "/data" };
+  expect(imageErrors(form)).toEqual({});
+  const env = [{ name: "DB_PASSWORD", valueFrom: {} }, { name: "URL", valueFrom: {} }, { value: "$$(HOME)" }];
+  expect(imageObjects(form)).toMatchObject([
+    { kind: "Secret", stringData: { DB_PASSWORD: "a b", URL: "postgres://u:p@db/x" } },
+    { kind: "PersistentVolumeClaim", metadata: { name: "my-shop-data" } },
+    { kind: "Deployment", spec: { strategy: { type: "Recreate" }, template: { spec: { containers: [{ env }] } } } },
+  ]);
+});
+
+test("each invalid field has its own error", () => {
+  const form = { image: "nginx", name: "My App", domain: "https://a.test", environment: "A=1\nB", mountPath: "data" };
+  const errors = imageErrors({ ...emptyImageForm, ...form, sizeGi: "1.5" });
+  expect(Object.keys(errors)).toEqual(["name", "port", "domain", "environment", "mountPath", "sizeGi"]);
+  expect(errors.environment).toStartWith("Line 2 ");
+});

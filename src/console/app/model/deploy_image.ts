@@ -1,0 +1,120 @@
+/** Turns the form for deploying an image into objects. Pure. */
+import { hostIngress, hostnameProblem, serviceBackend } from "../../../kinds/networking/host_ingress.ts";
+import type { TlsMode } from "../../../kinds/networking/tls_annotation.ts";
+
+export interface ImageForm {
+  readonly image: string;
+  /** Empty: derived from the image. */
+  readonly name: string;
+  readonly namespace: string;
+  readonly port: string;
+  readonly domain: string;
+  readonly tls: TlsMode | "none";
+  /** One NAME=value on each line. */
+  readonly environment: string;
+  readonly mountPath: string;
+  readonly sizeGi: string;
+}
+
+export const emptyImageForm: ImageForm = {
+  image: "",
+  name: "",
+  namespace: "",
+  port: "",
+  domain: "",
+  tls: "auto",
+  environment: "",
+  mountPath: "",
+  sizeGi: "10",
+};
+
+export type ImageErrors = Partial<Record<keyof ImageForm, string>>;
+
+export const isSecretName = (name: string) => /PASS|SECRET|TOKEN|KEY|AUTH|CREDENTIAL|_PWD?$|DSN/i.test(name);
+
+/** "shop" for "ghcr.io/acme/shop:1.2". */
+export function appNameOf({ name, image }: Pick<ImageForm, "name" | "image">): string {
+  const repository = image.trim().split("@")[0]?.split("/").at(-1)?.split(":")[0] ?? "";
+  return name.trim() || repository.toLowerCase().replaceAll(/[^a-z0-9]+/g, "-");
+}
+
+/** Values are literal, except that quotes around a whole value are removed. A later line overrides an earlier one. */
+function parseEnvironment(text: string): { readonly values: Map<string, string>; readonly badLine?: number } {
+  const values = new Map<string, string>();
+  for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
+    if (/^\s*(#|$)/.test(line)) continue;
+    const [, name, value = ""] = /^(?:export\s+)?([A-Za-z_][\w.-]*)\s*=\s*(.*)$/.exec(line.trim()) ?? [];
+    if (name === undefined) return { values, badLine: at + 1 };
+    values.set(name, /^(["'])(.*)\1$/.exec(value)?.[2] ?? value);
+  }
+  return { values };
+}
+
+export function imageErrors(form: ImageForm): ImageErrors {
+  const [image, port, domain, mountPath] = [
+    form.image.trim(),
+    form.port.trim(),
+    form.domain.trim(),
+    form.mountPath.trim(),
+  ];
+  const { badLine } = parseEnvironment(form.environment);
+  const domainProblem = domain && hostnameProblem(domain.toLowerCase());
+  const errors: ImageErrors = {};
+  if (!/^[\w][\w./:@-]*$/.test(image) || image.includes("://")) errors.image = "Enter an image, such as nginx:1.27.";
+  else if (!/^[a-z]([a-z0-9-]{0,56}[a-z0-9])?$/.test(appNameOf(form)))
+    errors.name = "Use at most 58 lower-case letters, digits and hyphens, and start with a letter.";
+  if (port === "" ? domain !== "" : !/^\d+$/.test(port) || Number(port) < 1 || Number(port) > 65_535)
+    errors.port = "Enter the port on which the app listens, from 1 to 65535.";
+  if (domainProblem) errors.domain = `"${domain}" ${domainProblem}.`;
+  if (badLine !== undefined) errors.environment = `Line ${badLine} is not of the form NAME=value.`;
+  if (mountPath !== "" && !/^\/[^/]/.test(mountPath)) errors.mountPath = "Enter an absolute path, such as /data.";
+  if (mountPath !== "" && !/^[1-9]\d{0,5}$/.test(form.sizeGi.trim())) errors.sizeGi = "Enter a whole number of GiB.";
+  return errors;
+}
+
+/** The form must have no errors. */
+export function imageObjects(form: ImageForm): object[] {
+  const name = appNameOf(form);
+  const [port, domain, mountPath] = [Number(form.port), form.domain.trim().toLowerCase(), form.mountPath.trim()];
+  const labels = { app: name };
+  const object = (apiVersion: string, kind: string, own: string, rest: object) => ({
+    apiVersion,
+    kind,
+    metadata: { name: own, labels },
+    ...rest,
+  });
+  const values = [...parseEnvironment(form.environment).values];
+  const secrets = new Map(values.filter(([key, value]) => isSecretName(key) || /:\/\/[^/]*:[^/]*@/.test(value)));
+  const [secretName, claimName] = [`${name}-env`, `${name}-data`];
+  const env = values.map(([key, value]) =>
+    secrets.has(key)
+      ? { name: key, valueFrom: { secretKeyRef: { name: secretName, key } } }
+      : // Kubernetes would expand $(NAME) and $$.
+        { name: key, value: /\$[($]/.test(value) ? value.split("$").join("$$") : value },
+  );
+  const container = {
+    name,
+    image: form.image.trim(),
+    ...(port ? { ports: [{ containerPort: port }] } : {}),
+    ...(env.length > 0 ? { env } : {}),
+    ...(mountPath ? { volumeMounts: [{ name: "data", mountPath }] } : {}),
+  };
+  const volumes = mountPath ? { volumes: [{ name: "data", persistentVolumeClaim: { claimName } }] } : {};
+  const claim = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: `${form.sizeGi.trim()}Gi` } } };
+  const deployment = {
+    selector: { matchLabels: labels },
+    // During a rolling update, two pods would use the same files.
+    ...(mountPath ? { strategy: { type: "Recreate" } } : {}),
+    // Variables such as REDIS_PORT=tcp://... confuse images that were written for Docker.
+    template: { metadata: { labels }, spec: { enableServiceLinks: false, containers: [container], ...volumes } },
+  };
+  const ingress = hostIngress(name, domain, serviceBackend(name, port), form.tls === "none" ? undefined : form.tls);
+  return [
+    secrets.size > 0 && object("v1", "Secret", secretName, { stringData: Object.fromEntries(secrets) }),
+    mountPath !== "" && object("v1", "PersistentVolumeClaim", claimName, { spec: claim }),
+    object("apps/v1", "Deployment", name, { spec: deployment }),
+    port > 0 && object("v1", "Service", name, { spec: { selector: labels, ports: [{ port }] } }),
+    domain !== "" &&
+      object("networking.k8s.io/v1", "Ingress", name, { ...ingress, metadata: { ...ingress.metadata, labels } }),
+  ].filter((one) => one !== false);
+}

@@ -1,0 +1,90 @@
+import { useState } from "preact/hooks";
+import { parse } from "yaml";
+import { fieldManager, read } from "../../api.ts";
+import { Failure } from "../../components.tsx";
+import { linkTo } from "../../hooks.ts";
+import { lazyView } from "../../lazy.tsx";
+import type { ServedKind } from "../../model/discovery.ts";
+import { pathOf } from "../../model/paths.ts";
+import { templateOf } from "../../model/templates.ts";
+import { Notice, PageHeader, useAction } from "../../ui/index.ts";
+import type { ViewProps } from "../../view_props.ts";
+import { KindSelect, useKinds } from "../kind_select.tsx";
+import { strings } from "./strings.ts";
+
+const Editor = lazyView(async () => (await import("../editor.tsx")).Editor);
+const { create: texts } = strings;
+
+interface NewObject {
+  readonly apiVersion?: unknown;
+  readonly kind?: unknown;
+  readonly metadata?: { readonly name?: string; readonly namespace?: string };
+}
+
+/** #/create/GROUP/PLURAL */
+export function CreateObject({ rest, namespace = "default" }: ViewProps) {
+  const [group, plural] = [rest[0] || "apps/v1", rest[1] || "deployments"];
+  const { kinds: all, isLoaded, failure } = useKinds();
+  const kinds = all.filter(({ verbs }) => verbs.includes("create"));
+  const chosen = kinds.find((kind) => kind.group === group && kind.plural === plural);
+  return (
+    <>
+      <PageHeader title={texts.title} back={{ title: texts.objects, href: linkTo("browse", group, plural) }}>
+        <KindSelect route="create" kinds={kinds} group={group} plural={plural} />
+      </PageHeader>
+      <Failure failure={failure} />
+      {chosen === undefined ? (
+        isLoaded && <Notice tone="warning">{texts.unknown(plural)}</Notice>
+      ) : (
+        <Draft key={`${group} ${plural}`} kind={chosen} namespace={namespace} />
+      )}
+    </>
+  );
+}
+
+function Draft({ kind, namespace }: { readonly kind: ServedKind; readonly namespace: string }) {
+  const [draft, setDraft] = useState({ text: templateOf(kind, namespace), isSound: true });
+  const { run, isBusy, failure } = useAction();
+  const send = async (text: string, query = "") => {
+    const object: NewObject = parse(text);
+    if (object.apiVersion !== kind.group || object.kind !== kind.kind)
+      throw new Error(texts.otherKind(kind.group, kind.kind));
+    const path = pathOf(
+      kind.group,
+      kind.plural,
+      kind.isNamespaced ? object.metadata?.namespace || namespace : undefined,
+    );
+    return read<NewObject>(
+      `${path}?fieldValidation=Strict&fieldManager=${encodeURIComponent(fieldManager())}${query}`,
+      {
+        method: "POST",
+        body: JSON.stringify(object),
+      },
+    );
+  };
+  const create = () =>
+    run(async () => {
+      const { metadata } = await send(draft.text);
+      location.hash = linkTo("object", kind.group, kind.plural, metadata?.namespace ?? "", metadata?.name ?? "");
+    });
+  return (
+    <>
+      <div class="bar">
+        <button type="button" class="primary" disabled={!draft.isSound || isBusy} onClick={create}>
+          {texts.create}
+        </button>
+        <a class="button quiet" href={linkTo("deploy", "file")}>
+          {texts.several}
+        </a>
+      </div>
+      <Failure failure={failure} />
+      <Editor
+        resource={kind}
+        kind={kind.kind}
+        initial={draft.text}
+        changed={(text, isSound) => setDraft({ text, isSound })}
+        tryOut={(text) => send(text, "&dryRun=All")}
+      />
+    </>
+  );
+}

@@ -1,0 +1,177 @@
+import { useEffect, useRef, useState } from "preact/hooks";
+import { type Inspection, savedFilesLabel } from "../../../../deploy/route/protocol.ts";
+import { metadataList } from "../../../../diagnosis/ingress_causes.ts";
+import { Card, Failure } from "../../components.tsx";
+import { linkTo, usePolled } from "../../hooks.ts";
+import { emptyFileForm, type FileForm, formOf, positionOf, requestOf } from "../../model/deploy_files.ts";
+import { pathOf } from "../../model/paths.ts";
+import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
+import type { ViewProps } from "../../view_props.ts";
+import { inspectFiles, previewFiles, readSavedRequest } from "./deploy_api.ts";
+import { FileEditor } from "./file_editor.tsx";
+import { literal, PreviewButton } from "./preview_button.tsx";
+import { type Plan, Review } from "./review.tsx";
+import { strings } from "./strings.ts";
+import { lacksValue, Variables } from "./variables.tsx";
+
+const { file: texts } = strings;
+const typingPauseMs = 600;
+
+/** #/deploy/file, or #/deploy/file/NAMESPACE/NAME to edit the files of an earlier deployment. */
+export function DeployFile({ rest: [, savedIn, savedName], namespace, nowMs }: ViewProps) {
+  const [saved, setSaved] = useState<FileForm>();
+  const { run, failure } = useAction();
+  useEffect(() => {
+    if (savedIn && savedName) void run(async () => setSaved(formOf(await readSavedRequest(savedIn, savedName))));
+  }, []);
+  if (savedName) return saved ? <FileFormView initial={saved} nowMs={nowMs} /> : <Failure failure={failure} />;
+  return <FileFormView initial={{ ...emptyFileForm, namespace: namespace ?? "" }} nowMs={nowMs} filter={namespace} />;
+}
+
+interface FileFormProps {
+  readonly initial: FileForm;
+  readonly nowMs: number;
+  readonly filter?: string | undefined;
+}
+
+function FileFormView({ initial, nowMs, filter }: FileFormProps) {
+  const [form, setForm] = useState(initial);
+  const [selected, setSelected] = useState(0);
+  const [inspection, setInspection] = useInspection(form);
+  const [problems, setProblems] = useState<readonly string[]>([]);
+  const [hasNewVariables, setHasNewVariables] = useState(false);
+  const [plan, setPlan] = useState<Plan>();
+  const action = useAction();
+  const textarea = useRef<HTMLTextAreaElement>(null);
+  if (plan !== undefined) return <Review {...plan} nowMs={nowMs} back={() => setPlan(undefined)} />;
+
+  const update = (fields: Partial<FileForm>) => setForm((before) => ({ ...before, ...fields }));
+  const submit = (event: Event) => {
+    event.preventDefault();
+    setProblems([]);
+    void action.run(async () => {
+      const request = requestOf(form);
+      if (request === undefined) throw new Error(texts.empty);
+      const response = await previewFiles(request);
+      const { preview, problem = "", variables } = response;
+      const wasShown = (name: string) => inspection?.variables.some((one) => one.name === name);
+      const isNew = variables.some((one) => lacksValue(one) && !wasShown(one.name) && !request.variables?.[one.name]);
+      setInspection(response);
+      setHasNewVariables(isNew);
+      if (preview === undefined || preview.problems.length > 0) setProblems(preview?.problems ?? [problem]);
+      else if (!isNew) setPlan({ request: requestOf(form, variables) ?? request, preview });
+    });
+  };
+  const lineButton = (problem: string) => {
+    const position = positionOf(form.files, problem);
+    if (position === undefined) return null;
+    const show = () => {
+      setSelected(position.index);
+      // The textarea shows that file after the next render.
+      requestAnimationFrame(() => {
+        const area = textarea.current;
+        area?.focus();
+        area?.setSelectionRange(position.from, position.to);
+        area?.scrollTo(0, (position.line - 4) * Number.parseFloat(getComputedStyle(area).lineHeight));
+      });
+    };
+    return (
+      <button type="button" onClick={show}>
+        {strings.goToLine(position.line)}
+      </button>
+    );
+  };
+  const bind = (key: "name" | "namespace" | "profiles") => ({
+    ...literal,
+    value: form[key],
+    onInput: ({ currentTarget }: { readonly currentTarget: HTMLInputElement }) =>
+      update({ [key]: currentTarget.value }),
+  });
+  return (
+    <form onSubmit={submit}>
+      {requestOf(form) === undefined && <SavedList namespace={filter} />}
+      <FileEditor
+        files={form.files}
+        selected={selected}
+        inspection={inspection}
+        textarea={textarea}
+        change={(files, index) => {
+          update({ files });
+          setSelected(index);
+        }}
+      />
+      <Variables
+        variables={inspection?.variables ?? []}
+        values={form.variables}
+        set={(name, value) => setForm((before) => ({ ...before, variables: { ...before.variables, [name]: value } }))}
+      />
+      <Card title={texts.project}>
+        <div class="fields">
+          <Field label={texts.name} hint={texts.nameHint}>
+            <input {...bind("name")} maxLength={63} placeholder={inspection?.project} />
+          </Field>
+          <Field label={strings.namespace} hint={texts.namespaceHint}>
+            <input {...bind("namespace")} />
+          </Field>
+          <Field label={texts.profiles} hint={texts.profilesHint}>
+            <input {...bind("profiles")} />
+          </Field>
+        </div>
+      </Card>
+      {hasNewVariables && <Notice tone="info">{texts.newVariables}</Notice>}
+      <PreviewButton action={action} problems={problems} extra={lineButton} />
+    </form>
+  );
+}
+
+/** Asks the server which variables and files the project needs, with one request at a time, when typing pauses. */
+function useInspection(form: FileForm) {
+  const [inspection, setInspection] = useState<Inspection>();
+  const queue = useRef<Promise<unknown>>(Promise.resolve());
+  useEffect(() => {
+    const request = requestOf(form);
+    if (request === undefined) return setInspection(undefined);
+    let isCurrent = true;
+    const inspect = async () => {
+      // The preview reports any failure.
+      const result = isCurrent && (await inspectFiles(request).catch(() => undefined));
+      if (result && isCurrent) setInspection(result);
+    };
+    const timer = setTimeout(() => {
+      queue.current = queue.current.then(inspect);
+    }, typingPauseMs);
+    return () => {
+      isCurrent = false;
+      clearTimeout(timer);
+    };
+  }, [form.files, form.profiles]);
+  return [inspection, setInspection] as const;
+}
+
+interface SecretList {
+  readonly items?: readonly {
+    readonly metadata: { readonly namespace: string; readonly labels: Readonly<Record<string, string>> };
+  }[];
+}
+
+/** Shows nothing to a user who may not list Secrets. */
+function SavedList({ namespace }: { readonly namespace: string | undefined }) {
+  const path = `${pathOf("v1", "secrets", namespace)}?labelSelector=${savedFilesLabel}`;
+  const items = usePolled<SecretList>(path, 60_000, metadataList).value?.items ?? [];
+  if (items.length === 0) return null;
+  return (
+    <Card title={texts.saved}>
+      <div class="buttons">
+        {items.map(({ metadata: { namespace: where, labels } }) => {
+          const name = labels[savedFilesLabel] ?? "";
+          return (
+            <a key={`${where}/${name}`} class="button" href={linkTo("deploy", "file", where, name)}>
+              <Icon name="edit" />
+              {texts.edit(where === name ? name : `${name} (${where})`)}
+            </a>
+          );
+        })}
+      </div>
+    </Card>
+  );
+}

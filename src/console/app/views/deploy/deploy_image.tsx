@@ -1,0 +1,107 @@
+import type { TargetedEvent } from "preact";
+import { useState } from "preact/hooks";
+import { Card } from "../../components.tsx";
+import {
+  appNameOf,
+  emptyImageForm,
+  type ImageErrors,
+  type ImageForm,
+  imageErrors,
+  imageObjects,
+} from "../../model/deploy_image.ts";
+import { Field, useAction } from "../../ui/index.ts";
+import type { ViewProps } from "../../view_props.ts";
+import { previewFiles } from "./deploy_api.ts";
+import { literal, PreviewButton } from "./preview_button.tsx";
+import { type Plan, Review } from "./review.tsx";
+import { strings } from "./strings.ts";
+
+const { image: texts } = strings;
+const path = "app.json";
+
+export function DeployImage({ namespace = "", nowMs }: ViewProps) {
+  const [form, setForm] = useState<ImageForm>({ ...emptyImageForm, namespace });
+  const [errors, setErrors] = useState<ImageErrors>({});
+  const [problems, setProblems] = useState<readonly string[]>([]);
+  const [plan, setPlan] = useState<Plan>();
+  const action = useAction();
+  if (plan !== undefined) return <Review {...plan} nowMs={nowMs} back={() => setPlan(undefined)} />;
+
+  const submit = (event: TargetedEvent<HTMLFormElement>) => {
+    event.preventDefault();
+    const found = imageErrors(form);
+    setErrors(found);
+    setProblems([]);
+    const [invalid] = Object.keys(found);
+    if (invalid !== undefined) return event.currentTarget.querySelector<HTMLElement>(`[name=${invalid}]`)?.focus();
+    void action.run(async () => {
+      const text = JSON.stringify({ apiVersion: "v1", kind: "List", items: imageObjects(form) });
+      const request = { files: [{ path, text }], namespace: form.namespace.trim() };
+      const { preview, problem = "" } = await previewFiles(request);
+      const all = preview?.problems ?? [problem];
+      if (preview?.changes.some(({ object, action: verb }) => object.kind === "Deployment" && verb !== "create"))
+        setProblems([texts.exists(appNameOf(form), preview.namespace)]);
+      else if (preview === undefined || all.length > 0)
+        setProblems(all.map((one) => one.replace(`${path}, line 1: `, "")));
+      else setPlan({ request, preview });
+    });
+  };
+  const bind = (key: keyof ImageForm) => ({
+    name: key,
+    value: form[key],
+    onInput: ({ currentTarget: { value } }: { readonly currentTarget: { readonly value: string } }) => {
+      setForm((before) => ({ ...before, [key]: value }));
+      setErrors(({ [key]: _, ...others }) => others);
+    },
+  });
+  return (
+    <form onSubmit={submit}>
+      <Card title={texts.app}>
+        <div class="fields">
+          <Field label={texts.image} error={errors.image}>
+            <input {...literal} {...bind("image")} placeholder="nginx:1.27" />
+          </Field>
+          <Field label={texts.name} error={errors.name}>
+            <input {...literal} {...bind("name")} placeholder={appNameOf(form)} />
+          </Field>
+          <Field label={strings.namespace} hint={texts.namespaceHint}>
+            <input {...literal} {...bind("namespace")} placeholder="default" />
+          </Field>
+        </div>
+      </Card>
+      <Card title={texts.network}>
+        <div class="fields">
+          <Field label={texts.port} hint={texts.portHint} error={errors.port}>
+            <input {...literal} {...bind("port")} inputMode="numeric" />
+          </Field>
+          <Field label={texts.domain} hint={texts.domainHint} error={errors.domain}>
+            <input {...literal} {...bind("domain")} placeholder="app.example.com" />
+          </Field>
+          <Field label={texts.tls}>
+            <select {...bind("tls")} disabled={form.domain.trim() === ""}>
+              {Object.entries(texts.tlsModes).map(([mode, title]) => (
+                <option key={mode} value={mode}>
+                  {title}
+                </option>
+              ))}
+            </select>
+          </Field>
+        </div>
+      </Card>
+      <Card title={texts.data}>
+        <Field label={texts.environment} hint={texts.environmentHint} error={errors.environment}>
+          <textarea {...literal} {...bind("environment")} rows={4} />
+        </Field>
+        <div class="fields">
+          <Field label={texts.mountPath} hint={texts.mountPathHint} error={errors.mountPath}>
+            <input {...literal} {...bind("mountPath")} placeholder="/data" />
+          </Field>
+          <Field label={texts.size} error={errors.sizeGi}>
+            <input {...literal} {...bind("sizeGi")} inputMode="numeric" disabled={form.mountPath.trim() === ""} />
+          </Field>
+        </div>
+      </Card>
+      <PreviewButton action={action} problems={problems} />
+    </form>
+  );
+}

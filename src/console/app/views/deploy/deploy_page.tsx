@@ -1,0 +1,37 @@
+import type { ComponentType } from "preact";
+import { linkTo } from "../../hooks.ts";
+import { lazyView } from "../../lazy.tsx";
+import { PageHeader, Tabs } from "../../ui/index.ts";
+import type { ViewProps } from "../../view_props.ts";
+import { DeployFile } from "./deploy_file.tsx";
+import { DeployImage } from "./deploy_image.tsx";
+import { strings } from "./strings.ts";
+
+interface Way {
+  readonly name: keyof typeof strings.ways;
+  readonly View: ComponentType<ViewProps>;
+}
+
+const fromFile: Way = { name: "file", View: DeployFile };
+const ways: readonly Way[] = [
+  fromFile,
+  { name: "image", View: DeployImage },
+  { name: "git", View: lazyView<ViewProps>(async () => (await import("../sources/add_source.tsx")).AddSource) },
+];
+
+export function DeployPage(props: ViewProps) {
+  const current = ways.find(({ name }) => name === props.rest[0]) ?? fromFile;
+  return (
+    <div class="deploy">
+      <PageHeader title={strings.title} />
+      <Tabs
+        tabs={ways.map(({ name }) => ({
+          title: strings.ways[name],
+          href: linkTo("deploy", name),
+          isCurrent: name === current.name,
+        }))}
+      />
+      <current.View key={props.rest.slice(1).join("/")} {...props} />
+    </div>
+  );
+}

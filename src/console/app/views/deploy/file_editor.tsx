@@ -1,0 +1,160 @@
+import type { RefObject, TargetedEvent } from "preact";
+import { useRef } from "preact/hooks";
+import { type Inspection, maxRequestBytes, type RequestFile } from "../../../../deploy/route/protocol.ts";
+import { Card, Failure } from "../../components.tsx";
+import { baseName, emptyFileForm, fileName, uploadedFile, withFiles } from "../../model/deploy_files.ts";
+import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
+import { tooLarge } from "./deploy_api.ts";
+import { literal } from "./preview_button.tsx";
+import { strings } from "./strings.ts";
+
+interface FileEditorProps {
+  readonly files: readonly RequestFile[];
+  readonly selected: number;
+  readonly inspection: Inspection | undefined;
+  readonly textarea: RefObject<HTMLTextAreaElement | null>;
+  readonly change: (files: readonly RequestFile[], selected: number) => void;
+}
+
+const { file: texts } = strings;
+
+/** The pasted and uploaded files, one of which is shown for editing. */
+export function FileEditor({ files, selected, inspection, textarea, change }: FileEditorProps) {
+  const uploading = useAction();
+  const file = files[selected] ?? { path: "", text: "" };
+  const isPasted = files.length === 1 && file.path === "";
+  const edit = (fields: Partial<RequestFile>, index = selected) =>
+    change(
+      files.map((one, at) => (at === index ? { ...one, ...fields } : one)),
+      index,
+    );
+  const add = (added: readonly RequestFile[]) => {
+    const all = withFiles(files, added);
+    const shown = added.find(({ path }) => /compose\.ya?ml$/.test(path)) ?? added[0];
+    if (shown !== undefined) change(all, all.indexOf(shown));
+  };
+  const upload = (chosen: readonly File[]) =>
+    uploading.run(async () => {
+      const pathOf = (one: File) => one.webkitRelativePath.replace(/^[^/]*\//, "") || one.name;
+      const wanted = chosen.filter((one) => !/(^|\/)(\.git|node_modules)\//.test(pathOf(one)));
+      if (wanted.reduce((sum, { size }) => sum + size, 0) > maxRequestBytes) throw tooLarge();
+      add(
+        await Promise.all(
+          wanted.map(async (one) => uploadedFile(pathOf(one), new Uint8Array(await one.arrayBuffer()))),
+        ),
+      );
+    });
+  const create = () => {
+    const names = files.map(fileName);
+    add([{ path: names.includes(".env") ? `file-${files.length + 1}` : ".env", text: "" }]);
+  };
+  const unused = inspection?.unusedFiles ?? [];
+  return (
+    <Card
+      title={texts.files}
+      actions={
+        <>
+          <UploadButton title={texts.upload} upload={upload} />
+          <UploadButton title={texts.uploadDirectory} upload={upload} isDirectory />
+          <button type="button" disabled={isPasted && !file.text?.trim()} onClick={create}>
+            <Icon name="plus" />
+            {texts.newFile}
+          </button>
+        </>
+      }
+    >
+      <Failure failure={uploading.failure} />
+      {!isPasted && (
+        <div class="bar file-list">
+          {files.map((one, at) => (
+            <button key={at} type="button" aria-pressed={at === selected} onClick={() => change(files, at)}>
+              <Icon name="file" />
+              {fileName(one)}
+              {!inspection?.problem && unused.includes(fileName(one)) && <small>{texts.unused}</small>}
+            </button>
+          ))}
+        </div>
+      )}
+      {file.text === undefined ? (
+        <p class="quiet">{texts.binary}</p>
+      ) : (
+        <div class="field">
+          <textarea
+            {...literal}
+            ref={textarea}
+            aria-label={isPasted ? texts.pasted : texts.contents(fileName(file))}
+            placeholder={isPasted ? texts.placeholder : undefined}
+            rows={16}
+            wrap="off"
+            value={file.text.replaceAll(/\r\n?/g, "\n")}
+            onInput={({ currentTarget }) => edit({ text: currentTarget.value })}
+          />
+        </div>
+      )}
+      {!isPasted && (
+        <div class="file-name">
+          <Field label={texts.fileName} hint={texts.fileNameHint}>
+            <input
+              {...literal}
+              value={file.path}
+              placeholder={fileName(file)}
+              onInput={({ currentTarget }) => edit({ path: currentTarget.value })}
+            />
+          </Field>
+          <button
+            type="button"
+            class="danger"
+            onClick={() => change(files.length > 1 ? files.toSpliced(selected, 1) : emptyFileForm.files, 0)}
+          >
+            {texts.remove}
+          </button>
+        </div>
+      )}
+      {inspection !== undefined && inspection.missingFiles.length > 0 && (
+        <Notice tone="info">
+          {inspection.missingFiles.map((path) => {
+            const match = files.findIndex((one) => unused.includes(one.path) && baseName(one.path) === baseName(path));
+            return (
+              <p key={path}>
+                {texts.missing(path)}{" "}
+                <button type="button" onClick={() => (match < 0 ? add([{ path, text: "" }]) : edit({ path }, match))}>
+                  {match < 0 ? texts.add(path) : texts.use(files[match]?.path ?? "")}
+                </button>
+              </p>
+            );
+          })}
+          <p>{texts.missingHint}</p>
+        </Notice>
+      )}
+    </Card>
+  );
+}
+
+interface UploadButtonProps {
+  readonly title: string;
+  readonly isDirectory?: boolean;
+  readonly upload: (files: readonly File[]) => unknown;
+}
+
+function UploadButton({ title, isDirectory = false, upload }: UploadButtonProps) {
+  const input = useRef<HTMLInputElement>(null);
+  const open = () => {
+    if (input.current === null) return;
+    input.current.webkitdirectory = isDirectory;
+    input.current.click();
+  };
+  const chosen = ({ currentTarget }: TargetedEvent<HTMLInputElement>) => {
+    upload([...(currentTarget.files ?? [])]);
+    // Otherwise choosing the same file again would not be a change.
+    currentTarget.value = "";
+  };
+  return (
+    <>
+      <button type="button" onClick={open}>
+        <Icon name={isDirectory ? "directory" : "upload"} />
+        {title}
+      </button>
+      <input ref={input} type="file" multiple hidden aria-label={title} onChange={chosen} />
+    </>
+  );
+}

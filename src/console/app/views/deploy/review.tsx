@@ -1,0 +1,145 @@
+import { useEffect, useRef, useState } from "preact/hooks";
+import type { FieldChange } from "../../../../deploy/field_diff.ts";
+import type { Change, Preview } from "../../../../deploy/preview.ts";
+import type { ApplyEvent, DeployRequest } from "../../../../deploy/route/protocol.ts";
+import { Card, Failure } from "../../components.tsx";
+import { Badge, confirmAction, Icon, Notice, useAction } from "../../ui/index.ts";
+import { applyFiles } from "./deploy_api.ts";
+import { Progress } from "./progress.tsx";
+import { strings } from "./strings.ts";
+
+/** A request, and its preview without problems. */
+export interface Plan {
+  readonly request: DeployRequest;
+  readonly preview: Preview;
+}
+
+interface ReviewProps extends Plan {
+  readonly nowMs: number;
+  readonly back: () => void;
+}
+
+const { review: texts } = strings;
+/** In the order in which the changes are listed. */
+const tones = {
+  delete: "bad",
+  replace: "warning",
+  change: "info",
+  orphan: "warning",
+  create: "good",
+  unchanged: "neutral",
+} as const;
+const rank = ({ action }: Change) => Object.keys(tones).indexOf(action);
+const titleOf = ({ object }: Change) => `${object.kind} ${object.name}`;
+
+/** Shows a preview, and applies it if the user agrees. */
+export function Review({ request, preview, nowMs, back }: ReviewProps) {
+  const [events, setEvents] = useState<readonly ApplyEvent[]>();
+  const { run, isBusy, failure } = useAction();
+  const top = useRef<HTMLDivElement>(null);
+  // The button that had the focus is gone.
+  useEffect(() => {
+    top.current?.focus({ preventScroll: true });
+    scrollTo(0, 0);
+  }, [events === undefined]);
+  const deploy = async () => {
+    const removed = preview.changes.filter(({ action }) => action === "delete" || action === "replace").map(titleOf);
+    const question = { title: texts.confirmTitle, text: texts.confirmText(removed), verb: texts.deploy };
+    if (removed.length > 0 && !(await confirmAction(question))) return;
+    setEvents([]);
+    const hasStarted = await run(() => applyFiles(request, (event) => setEvents((all = []) => [...all, event])));
+    if (!hasStarted) setEvents(undefined);
+  };
+  return (
+    <div class="review" ref={top} tabIndex={-1}>
+      {events === undefined ? (
+        <>
+          <Changes preview={preview} />
+          <Failure failure={failure} />
+          <div class="buttons">
+            <button type="button" class="primary" onClick={deploy}>
+              <Icon name="deploy" />
+              {texts.deploy}
+            </button>
+            <button type="button" onClick={back}>
+              {texts.back}
+            </button>
+          </div>
+        </>
+      ) : (
+        <Progress preview={preview} events={events} isRunning={isBusy} nowMs={nowMs} back={back} />
+      )}
+    </div>
+  );
+}
+
+function Changes({ preview: { namespace, changes, notes } }: { readonly preview: Preview }) {
+  const changed = changes.filter(({ action }) => action !== "unchanged").sort((a, b) => rank(a) - rank(b));
+  return (
+    <>
+      {notes.length > 0 && (
+        <Notice tone="warning">
+          <strong>{texts.notes}</strong>
+          <ul>
+            {notes.map((note) => (
+              <li key={note}>{note}</li>
+            ))}
+          </ul>
+        </Notice>
+      )}
+      <Card title={texts.title(namespace)}>
+        {changed.length === 0 && <p>{texts.nothing}</p>}
+        <ul class="deploy-changes">
+          {changed.map((change) => (
+            <li key={JSON.stringify(change.object)}>
+              <ChangeRow change={change} namespace={namespace} />
+            </li>
+          ))}
+        </ul>
+        {changed.length < changes.length && <p class="quiet">{texts.unchanged(changes.length - changed.length)}</p>}
+        {changed.some(({ action }) => action === "orphan") && <p class="quiet">{texts.orphans}</p>}
+      </Card>
+    </>
+  );
+}
+
+function ChangeRow({ change, namespace }: { readonly change: Change; readonly namespace: string }) {
+  const { action, object, fields } = change;
+  const title = (
+    <>
+      <Badge tone={tones[action]}>{texts.actions[action]}</Badge>
+      <span>
+        {object.kind} <strong>{object.name}</strong>
+        {(object.namespace ?? namespace) !== namespace && ` (${object.namespace})`}
+      </span>
+    </>
+  );
+  if (fields.length === 0) return <div class="row">{title}</div>;
+  return (
+    <details open={action !== "create"}>
+      <summary class="row">
+        {title}
+        <Icon name="chevron" />
+      </summary>
+      <dl>{fields.map(fieldRows)}</dl>
+    </details>
+  );
+}
+
+function fieldRows({ path, before, after }: FieldChange) {
+  return (
+    <div key={path}>
+      <dt>{path}</dt>
+      {before !== undefined && (
+        <dd class="before">
+          <del title={texts.before}>{before}</del>
+        </dd>
+      )}
+      {after !== undefined && (
+        <dd class="after">
+          <ins title={texts.after}>{after}</ins>
+        </dd>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,40 @@
+import { useMemo } from "preact/hooks";
+import { linkTo, usePolled } from "../hooks.ts";
+import { type Discovery, discoveryMediaType, kindsOf, type ServedKind } from "../model/discovery.ts";
+import { strings } from "../strings.ts";
+
+/** The kinds that the cluster serves, including custom resources. */
+export function useKinds() {
+  const core = usePolled<Discovery>("/api", 60_000, discoveryMediaType);
+  const groups = usePolled<Discovery>("/apis", 60_000, discoveryMediaType);
+  const kinds = useMemo(() => kindsOf(core.value, groups.value), [core.value, groups.value]);
+  return { kinds, isLoaded: core.value !== undefined && groups.value !== undefined, failure: core.failure };
+}
+
+interface KindSelectProps {
+  /** Choosing a kind opens #/ROUTE/GROUP/PLURAL. */
+  readonly route: string;
+  readonly kinds: readonly ServedKind[];
+  readonly group: string;
+  readonly plural: string;
+}
+
+export function KindSelect({ route, kinds, group, plural }: KindSelectProps) {
+  return (
+    <select
+      class="kinds"
+      aria-label={strings.browse.kinds}
+      value={`${group} ${plural}`}
+      onChange={({ currentTarget }) => {
+        location.hash = linkTo(route, ...currentTarget.value.split(" "));
+      }}
+    >
+      {!kinds.some((kind) => kind.group === group && kind.plural === plural) && <option value={`${group} ${plural}`} />}
+      {kinds.map((kind) => (
+        <option key={`${kind.group} ${kind.plural}`} value={`${kind.group} ${kind.plural}`}>
+          {kind.kind} {kind.group === "v1" ? "" : `(${kind.group})`}
+        </option>
+      ))}
+    </select>
+  );
+}

@@ -1,0 +1,127 @@
+import { expect } from "bun:test";
+import Docker from "dockerode";
+import { consoleUnderTest, shows, until } from "./support/console_browser.ts";
+import { loadPostgresImage } from "./support/database_images.ts";
+
+const ui = consoleUnderTest({
+  name: "wherry-dp",
+  images: ["busybox:1.36"],
+  setUp: ({ server }) => loadPostgresImage(new Docker({ socketPath: server.socket })),
+});
+
+const compose = `name: shop
+services:
+  web:
+    image: postgres:test
+    command: [sh, /start.sh]
+    init: true
+    environment: {PGPASSWORD: "\${DB_PASSWORD:?}", GREETING: "\${GREETING:-hello}"}
+    volumes: [./scripts/start.sh:/start.sh:ro]
+    ports: ["8080:80"]
+    depends_on: {db: {condition: service_healthy}}
+  db:
+    image: postgres:test
+    user: postgres
+    environment: {POSTGRES_USER: shop, POSTGRES_PASSWORD: "\${DB_PASSWORD}", PGDATA: /data/pg}
+    volumes: [data:/data]
+    healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1], interval: 1s, retries: 120}
+volumes:
+  data:
+`;
+const start = `mkdir -p /tmp/www
+psql -h db -U shop postgres -Atc "select '$GREETING from ' || current_user" >/tmp/www/index.html
+exec httpd -f -h /tmp/www
+`;
+
+const upload = (name: string, text: string) => ({ name, mimeType: "text/plain", buffer: Buffer.from(text) });
+const serves = (text: string) =>
+  until(`the page "${text}"`, async () => {
+    const { stdout } = await ui.server.client("curl", ["-sm", "5", "http://192.0.2.11:8080/"]);
+    return stdout.trim() === text;
+  });
+
+ui.test("a pasted Compose file is checked, previewed, deployed and edited again", async () => {
+  const { page } = ui;
+  await page.getByRole("link", { name: "Deploy", exact: true }).click();
+  await page.getByLabel("Compose file or manifest").fill(compose.replace("ports:", "prots:"));
+  await page.getByLabel("DB_PASSWORD").fill("s3cret-word");
+  await ui.button("Preview").click();
+  await shows(page.getByRole("alert"), "compose.yaml, line 9: services.web.prots");
+  await ui.button("Go to line 9").click();
+  await page.waitForFunction(() => (document.activeElement as HTMLTextAreaElement).value?.includes("prots"));
+  await page.keyboard.insertText('    ports: ["8080:80"]');
+
+  await page
+    .getByLabel("Upload files")
+    .setInputFiles([upload("start.sh", start), upload(".env", "\uFEFFGREETING=ahoy\r\n")]);
+  await ui.button("Preview").click();
+  await shows(page.locator(".notice"), "scripts/start.sh is not among the files");
+  await ui.button("Back").click();
+  await ui.button("Use start.sh").waitFor();
+  await ui.checkLayout("deploy file");
+  await ui.button("Use start.sh").click();
+  await ui.button("Preview").click();
+  await shows(ui.card("Changes in the namespace shop"), "ConfigMap shop-start-sh");
+  expect(await page.textContent("main")).not.toMatch(new RegExp(`s3cret-word|${btoa("s3cret-wo")}`));
+  expect(await ui.kubectl(["get", "namespaces"])).not.toContain("shop");
+  await ui.checkLayout("deploy preview");
+  await ui.button("Deploy").click();
+  await shows(page.getByRole("log"), "waiting for db");
+  await shows(page.getByRole("status"), "Deployed.");
+  await ui.card("Apps").getByRole("link", { name: "web", exact: true }).waitFor();
+  await ui.checkLayout("deploy done");
+  await serves("ahoy from shop");
+
+  await page.reload();
+  await page.getByRole("link", { name: "Edit shop" }).click();
+  await page.getByLabel("GREETING").fill("<b>moin</b>");
+  await ui.button("Preview").click();
+  await shows(page.locator("details[open]"), "Deployment web");
+  expect(await page.locator("details[open] dt").allTextContents()).toEqual([expect.stringContaining("env[GREETING]")]);
+  await ui.checkLayout("deploy change");
+  await ui.button("Deploy").click();
+  await page.getByRole("log").waitFor();
+  await page.reload();
+  await serves("<b>moin</b> from shop");
+});
+
+ui.test("an image is deployed with a domain and a volume, but not by a user without the right", async () => {
+  await ui.kubectl(["create", "serviceaccount", "viewer"]);
+  await ui.kubectl(["create", "clusterrolebinding", "viewer", "--clusterrole=view", "--serviceaccount=default:viewer"]);
+  const viewer = await ui.signedIn(await ui.kubectl(["create", "token", "viewer"]));
+  for (const page of [viewer, ui.page]) {
+    await ui.open("deploy/image", page);
+    await page.getByLabel("Image", { exact: true }).fill("busybox:1.36");
+    await page.getByLabel("Domain").fill("box.example.test");
+    await page.getByLabel("Certificate").selectOption("internal");
+    await page.getByLabel("Volume path").fill("/data");
+    await ui.button("Preview", page).click();
+    await shows(page.getByRole("alert"), "Enter the port");
+    await page.keyboard.type("80\n");
+  }
+  await shows(viewer.getByRole("alert"), "you do not have the right to create deployments in the namespace default");
+  await ui.checkLayout("deploy image", viewer);
+  await ui.button("Deploy").click();
+  await ui
+    .card("Apps")
+    .getByRole("link", { name: /box\.example\.test/ })
+    .waitFor();
+  expect(await ui.field("ingress/busybox", ".metadata.annotations.wherry\\.io/tls")).toBe("internal");
+  expect(await ui.field("pvc/busybox-data", ".spec.resources.requests.storage")).toBe("10Gi");
+});
+
+ui.test("the Git form is a tab, and the object browser creates an object from a template", async () => {
+  const { page } = ui;
+  await ui.open("deploy/image");
+  await page.getByRole("link", { name: "Git repository" }).click();
+  await page.getByLabel("Repository URL").waitFor();
+  await ui.picture("deploy git");
+  await ui.open("browse/v1/configmaps");
+  await page.getByRole("link", { name: "Create" }).click();
+  await shows(page.locator(".editor"), "kind: ConfigMap");
+  await page.locator(".problems.fine").waitFor();
+  await ui.checkLayout("create");
+  await ui.button("Create").click();
+  await shows(page.locator(".manifest"), "key: value");
+  expect(await ui.field("configmap/example", ".data.key")).toBe("value");
+});
