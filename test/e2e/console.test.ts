@@ -12,7 +12,7 @@ import { realPki } from "../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../src/env/real/random.ts";
 import type { TimeSeries } from "../../src/kinds/metrics/forecast.ts";
 import { browserOn } from "./support/browser_host.ts";
-import { consoleUnderTest, consoleUrl as home, screens, shows, until } from "./support/console_browser.ts";
+import { consoleUnderTest, consoleUrl as home, screens, shows, timeoutMs, until } from "./support/console_browser.ts";
 import { boat, consoleObjects, markup, markupName } from "./support/console_objects.ts";
 import type { DockerInNamespace } from "./support/docker_in_namespace.ts";
 
@@ -40,7 +40,7 @@ const ui = consoleUnderTest({
   async setUp({ server, apply, field }) {
     const token = (await server.wherry("token", "create")).stdout.trim();
     for (const other of servers.slice(1))
-      await other.startNode({ flags: ["--server", "https://192.0.2.11:6443", "--token", token] });
+      await other.startNode({ flags: ["--server", "https://192.0.2.11:6443", "--token", token], timeoutMs });
     await until("three voters", async () => (await server.wherry("member", "list")).stdout.includes("loss of 1 more"));
     await apply(...consoleObjects(server.name));
     for (const app of ["deployment/web", "statefulset/shop"])
@@ -485,7 +485,7 @@ test("if its own server is killed, the page reports it, links to the others, and
     const made = await servers[1]?.kubectl(["create", "configmap", "meanwhile"]);
     return made?.code === 0 || made?.stderr.includes("already exists") === true;
   });
-  await ui.server.startNode({ flags: firstFlags });
+  await ui.server.startNode({ flags: firstFlags, timeoutMs });
   await ui.page.getByRole("link", { name: "meanwhile" }).waitFor();
   await alert.waitFor({ state: "detached" });
 });

@@ -68,7 +68,7 @@ export class ConsoleFixture {
     this.network = this.#cleanup.adopt(await TestNetwork.create(`${name}-wharf`), (made) => made.destroy());
     this.server = await this.addHost(1);
     for (const image of images) await this.server.importImage(image);
-    await this.server.startNode({ flags: (await prepare?.(this)) ?? [] });
+    await this.server.startNode({ flags: (await prepare?.(this)) ?? [], timeoutMs });
     await setUp?.(this);
     this.host = this.#cleanup.adopt(await browserHost(`${name}-browser`, this.network), (made) => made.destroy());
     this.browser = this.#cleanup.adopt(await browserOn(this.host.name), (made) => made.close());
