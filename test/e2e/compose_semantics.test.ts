@@ -1,40 +1,14 @@
-/** What the containers of a Compose project observe on real Docker (test/fixtures/compose/semantics). */
+/** What Wherry does for Compose projects beyond compose_differential.test.ts: failures, routes and upgrades. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import { cp, writeFile } from "node:fs/promises";
+import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 import { UserShell } from "./support/user_shell.ts";
 
 setDefaultTimeout(600_000);
 
-/** The output of observe.sh under Docker Compose. */
-const observed = `my_store:9000 1
-shop_store:9000 1
-warehouse:9000 1
-one.shop:9000 1
-sick:80 ok
-hidden:80 
-tunnel:80 ok
-uid=1234(app) gid=1235(app) groups=1235(app),1236(extra)
-/seed 1234:1235 750
-/seed/file 1234:1235 644
-/key 1234:0 600
-/run 0:0 755
-Seccomp:\t2
-written
-apart
-3
-1
-swordfish swordfish
-done
-`;
-
 let machine: DockerInNamespace;
 let shell: UserShell;
-const inProject = () => ({ cwd: join(machine.directory, "semantics") });
-const page = (address: string) => `curl -fsS --max-time 3 http://${address}/`;
-const fromPod = (from: string, host: string, port: number) =>
-  `wherry exec deployment/${from} -- sh -c 'printf "GET / HTTP/1.0\\n\\n" | nc -w 2 ${host} ${port} | tail -1'`;
 
 /** Applies a project in its own namespace. */
 async function apply(name: string, text: string) {
@@ -48,36 +22,40 @@ beforeAll(async () => {
   await machine.startEngine();
   await machine.importImage("busybox:1.36");
   shell = await UserShell.at(machine);
-  await cp(join(import.meta.dirname, "..", "fixtures", "compose", "semantics"), inProject().cwd, { recursive: true });
-  const prepare = "chown 1234:0 key state.json; chmod 600 key; docker build --quiet --tag semantics:1 .";
-  await Promise.all([shell.startNode(), shell.run(prepare, inProject())]);
+  await shell.startNode();
 }, 600_000);
 
 afterAll(() => machine?.destroy(), 400_000);
 
-test("a container observes what it does under Docker Compose", async () => {
-  expect(await shell.try("wherry apply -f compose.yaml", inProject())).toMatchObject({ code: 0 });
-  expect(await shell.until("wherry logs job/observer", "done")).toBe(observed);
-  expect(await shell.run("cat state.json", inProject())).toBe("{}\nmore\n");
-  expect(await shell.run("wherry get deployments,jobs -o json | grep -c 'value.*swordfish' || true")).toBe("0\n");
-});
-
-test("an unhealthy service gets traffic, and a port on 127.0.0.1 is reachable only there", async () => {
-  await shell.until(page("192.0.2.10:8092"), "ok");
-  await shell.until(page("127.0.0.1:8091"), "1");
-  expect((await shell.try(page("192.0.2.10:8091"))).code).not.toBe(0);
-});
-
-test("a service with its own DNS server still finds the others, at addresses that outlive their pods", async () => {
-  expect(await shell.run("wherry exec deployment/own-dns -- cat /etc/resolv.conf")).toBe("nameserver 127.0.0.1\n");
-  const { code, stderr } = await shell.try("STEP=2 wherry apply -f compose.yaml", inProject());
-  expect([code, stderr]).toEqual([0, expect.stringContaining("seed has completed and is not run again")]);
-  await shell.until(fromPod("own-dns", "shop_store", 9000), /^2\n$/);
-  expect(await shell.run("cat runs/log", inProject())).toBe("seed\n");
+test("routes and expose use the image's port, and projects on a shared network find each other", async () => {
+  await shell.run("printf 'FROM busybox:1.36\\nEXPOSE 53/udp 9000 3000\\n' | docker build --quiet --tag page:1 -");
+  const page = `
+services:
+  page:
+    image: page:1
+    init: true
+    command: sh -c 'mkdir /w; echo ok > /w/index.html; httpd -p 9000 -h /w; exec httpd -f -p 3000 -h /w'
+    labels: {traefik.http.routers.page.rule: "Host(\`page.example.com\`)"}
+    networks: [front]
+networks: {front: {name: front}}`;
+  expect(await apply("page", page)).toMatchObject({ code: 0 });
+  const get = (host: string) => `curl -fsS --max-time 3 -H 'Host: ${host}' http://192.0.2.10/`;
+  await shell.until(get("page.example.com"), "ok");
+  expect((await shell.try("wherry expose page -n page --host a.example.com")).stderr).toContain("(3000, 9000)");
+  await shell.run("wherry expose page -n page --host a.example.com --port 9000");
+  await shell.until(get("a.example.com"), "ok");
+  const visitor = `
+services:
+  visitor: {image: "busybox:1.36", restart: on-failure, command: "nc -w 9 page 3000 -e echo GET /", networks: [front]}
+networks: {front: {external: true}}`;
+  expect(await apply("visitor", visitor)).toMatchObject({ code: 0 });
+  await shell.until("wherry get pods -n visitor", "Completed");
+  expect((await apply("visitor", visitor)).stderr).toContain("visitor has completed and is not run again");
 });
 
 test("apply fails for a port that is taken and for a pod that the node rejects, which is retried slowly", async () => {
   const service = "image: busybox:1.36, init: true, command: sleep 3600";
+  expect(await apply("first", `services: {edge: {${service}, ports: ["8092:80"]}}`)).toMatchObject({ code: 0 });
   const [taken, rejected] = await Promise.all([
     apply("taken", `services: {edge: {${service}, ports: ["8092:80"]}}`),
     apply("rejected", `services: {search: {${service}, sysctls: {vm.max_map_count: 262144}}}`),

@@ -12,21 +12,9 @@ import { z } from "zod";
 import { ComposeError } from "../../src/compose/compose_error.ts";
 import { composedObjects } from "../../src/compose/objects.ts";
 import { readProject } from "../../src/compose/project.ts";
-import { capture } from "./support/command.ts";
-
-async function installedCompose(): Promise<string | null> {
-  const prefix = join(tmpdir(), "wherry-docker-compose");
-  const found = () => Bun.which("docker-compose", { PATH: join(prefix, "bin") });
-  if (found() === null && Bun.which("micromamba") !== null) {
-    const create = ["create", "-y", "-p", prefix, "-c", "conda-forge", "docker-compose>=5"];
-    await capture("micromamba", create, { timeoutMs: 120_000 }).catch(console.warn);
-  }
-  return found();
-}
+import { installedCompose } from "./support/docker_compose.ts";
 
 const compose = await installedCompose();
-if (compose === null)
-  console.warn("skipped: comparison with Docker Compose (micromamba cannot install docker-compose)");
 
 const directory = await mkdtemp(join(tmpdir(), "wherry-compose-values-"));
 afterAll(() => rm(directory, { recursive: true, force: true }));
