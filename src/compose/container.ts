@@ -77,6 +77,9 @@ export function settingsOf(service: string, spec: ServiceSpec, isAlone: boolean)
     ...(spec.init === true ? { init: true } : {}),
     ...(spec.entrypoint?.join("") === "" && !spec.command?.length ? { noEntrypoint: true } : {}),
     ...(spec.network_mode === "none" && isAlone ? { noNetwork: true } : {}),
+    ...(spec.privileged === true && spec.security_opt?.some((option) => /^no-new-privileges(?![:=]false)/.test(option))
+      ? { noNewPrivileges: true }
+      : {}),
     ...hostSettingsOf(service, spec),
   };
 }
@@ -183,7 +186,7 @@ function securityOf({ note, reject }: Context, service: string, spec: ServiceSpe
     const [, part, text = ""] = /^(user|role|type|level):(.+)$/.exec(value) ?? [];
     const where = `services.${service}.security_opt: ${option}`;
     if (key === "no-new-privileges") {
-      if (value !== "false") found.allowPrivilegeEscalation = false;
+      if (value !== "false" && privileged !== true) found.allowPrivilegeEscalation = false;
     } else if (key === "seccomp" && value === "unconfined") found.seccompProfile = { type: "Unconfined" };
     else if (key === "apparmor" && value === "unconfined") found.appArmorProfile = { type: "Unconfined" };
     else if (key === "apparmor") {

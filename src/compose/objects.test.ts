@@ -448,6 +448,13 @@ services:
   expect(await fails("services: {a: {image: a, ulimits: {files: 1}}}")).toContain("services.a.ulimits.files");
 });
 
+test("a privileged service keeps no-new-privileges, which its spec may not have", async () => {
+  const { container, settings } = await composed(
+    "services: {a: {image: a, privileged: true, security_opt: ['no-new-privileges:true']}}",
+  );
+  expect([container("a").securityContext, settings("a")?.noNewPrivileges]).toEqual([{ privileged: true }, true]);
+});
+
 test("an external volume is never created, however the file marks it", async () => {
   const { objects, pod } = await composed(`
 services: {db: {image: a, volumes: ["one:/one", "two:/two"]}}

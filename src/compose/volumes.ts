@@ -1,6 +1,6 @@
 import { sha256 } from "@noble/hashes/sha2.js";
 import { bytesToHex } from "@noble/hashes/utils.js";
-import { type ContainerSettings, composeVolumeAnnotation, tmpfsOption } from "../kinds/core/pod/compose_settings.ts";
+import { type ContainerSettings, tmpfsOption } from "../kinds/core/pod/compose_settings.ts";
 import { isRecord } from "../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
 import type { Context } from "./context.ts";
@@ -180,7 +180,7 @@ async function mount(
   if (source === undefined) {
     // Without a name it still outlives its container.
     const claim = nameFor(context, "volume", `${serviceNames.name}${target}`, `${target} of ${service}`);
-    claimOf(context, claim, { volume: target });
+    claimOf(context, claim);
     const { deploy, scale } = context.specs.get(service) ?? {};
     if ((deploy?.replicas ?? scale ?? 1) > 1)
       context.note(`services.${service}.volumes: unlike in Docker, all replicas share the volume at ${target}`);
@@ -206,8 +206,7 @@ async function mount(
       `volumes.${source}.driver: ${String(described.driver)} is not supported, so ${instead}. Use a CSI driver with driver_opts.class, or remove the key`,
     );
   const claim = nameFor(context, "volume", givenName(described, source));
-  if (!isExternal(described))
-    claimOf(context, claim, { volume: source, size: options.size, storageClassName: storageClassOf(source, options) });
+  if (!isExternal(described)) claimOf(context, claim, options.size, storageClassOf(source, options));
   found.pod.isSingle = true;
   found.add({ persistentVolumeClaim: { claimName: claim } }, { ...mountOf, ...subPath });
 }
@@ -255,19 +254,12 @@ function ofDriver({ type, o, device }: Tree): Fields | undefined {
   return undefined;
 }
 
-interface ClaimOptions {
-  /** The volume that Docker would create. Absent for a claim that replaces a directory. */
-  readonly volume?: string;
-  readonly size?: unknown;
-  readonly storageClassName?: string | undefined;
-}
-
-function claimOf({ add, labels }: Context, name: string, { volume, size, storageClassName }: ClaimOptions): void {
+function claimOf({ add, labels }: Context, name: string, size?: unknown, storageClassName?: string): void {
   const storage = size === undefined ? claimSize : bytes(String(size), `volumes.${name}`);
   add({
     apiVersion: "v1",
     kind: "PersistentVolumeClaim",
-    metadata: { name, labels, ...(volume === undefined ? {} : { annotations: { [composeVolumeAnnotation]: volume } }) },
+    metadata: { name, labels },
     spec: {
       accessModes: ["ReadWriteOnce"],
       resources: { requests: { storage } },
@@ -340,7 +332,7 @@ async function bind(
         `${where} is shared with ${other}, but each service would get a separate volume. Use a named volume, or apply the file on the server`,
       );
   const claim = nameFor(context, "volume", `${name}${target}`, `${target} of ${service}`);
-  claimOf(context, claim, {});
+  claimOf(context, claim);
   found.pod.isSingle = true;
   found.add({ persistentVolumeClaim: { claimName: claim } }, mountOf);
 }

@@ -74,6 +74,7 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
     mounts,
     ...(settings.noEntrypoint && config.command === undefined ? { command: [] } : {}),
     ...(settings.noNetwork ? { noNetwork: { hostname: hostnameOf(pod) } } : {}),
+    ...(settings.noNewPrivileges ? { security: { ...config.security, noNewPrivileges: true } } : {}),
     ...(ulimits ? { ulimits } : {}),
     ...(deviceRequests ? { deviceRequests } : {}),
     ...(deviceCgroupRules ? { deviceCgroupRules } : {}),

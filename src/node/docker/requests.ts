@@ -149,7 +149,7 @@ function securityOptions(security: ContainerSecurity, seccomp: string | undefine
  * A privileged container has all rights of the machine's root. Where the machine lacks one (a container, a small VM), the Engine starts none that is asked for by
  * that word: then it gets all that there are, one by one.
  */
-function privileges(limits: DockerLimits, devices: ContainerConfig["devices"] = []): Record<string, unknown> {
+function privileges(limits: DockerLimits, { devices = [], security }: ContainerConfig): Record<string, unknown> {
   if (limits.missingCapabilities.length === 0) return { Privileged: true };
   return {
     CapAdd: ["ALL"],
@@ -160,7 +160,12 @@ function privileges(limits: DockerLimits, devices: ContainerConfig["devices"] = 
     DeviceCgroupRules: ["a *:* rwm"],
     MaskedPaths: [],
     ReadonlyPaths: [],
-    SecurityOpt: ["seccomp=unconfined", "apparmor=unconfined", "label=disable"],
+    SecurityOpt: [
+      ...(security.noNewPrivileges ? ["no-new-privileges"] : []),
+      "seccomp=unconfined",
+      "apparmor=unconfined",
+      "label=disable",
+    ],
   };
 }
 
@@ -236,7 +241,7 @@ export function containerBody(
       GroupAdd: security.supplementalGroups.map(String),
       SecurityOpt: securityOptions(security, seccomp),
       // As with containerd: node agents need the host's cgroups. Docker's default on cgroup v2 is a private namespace.
-      ...(security.privileged ? { CgroupnsMode: "host", ...privileges(limits, config.devices) } : {}),
+      ...(security.privileged ? { CgroupnsMode: "host", ...privileges(limits, config) } : {}),
     },
   };
 }

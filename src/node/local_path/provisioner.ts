@@ -13,7 +13,6 @@ import {
   persistentVolumeClaimKind,
   storageClassAnnotation,
 } from "../../kinds/core/persistent_volume_claim.ts";
-import { composeVolumeAnnotation } from "../../kinds/core/pod/compose_settings.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
 import { compareQuantities, integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
@@ -124,7 +123,7 @@ export async function runLocalPathProvisioner(options: LocalPathOptions, signal:
     );
     const path = volume.spec?.local?.path ?? "";
     try {
-      await directories.make(path, claim.metadata.annotations?.[composeVolumeAnnotation] ? 0o755 : 0o777);
+      await directories.make(path);
       await directories.limit(path, integerValue(parseQuantity(volume.spec?.capacity?.storage ?? "0")));
     } catch (error) {
       fail(describeError(error));

@@ -6,9 +6,8 @@ export interface StorageDirectories {
   /**
    * Makes the folder, open to every user (mode 0777), and those above it, closed to others (0700) where they are new. What is there already
    * stays as it is. When it resolves no power cut takes it away.
-   * `mode` is 0777 by default.
    */
-  make(path: string, mode?: number): Promise<void>;
+  make(path: string): Promise<void>;
   /** Removes the folder with all that is in it; no error when it is absent. Rejects, and removes nothing, while something is mounted there or below. */
   remove(path: string): Promise<void>;
   /** Renames a directory within its file system, durably. Rejects while something is mounted at or below it. */

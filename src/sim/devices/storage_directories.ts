@@ -14,9 +14,9 @@ export class SimStorageDirectories implements StorageDirectories {
     this.#files = files;
   }
 
-  async make(path: string, mode = 0o777): Promise<void> {
+  async make(path: string): Promise<void> {
     if (this.problem !== undefined) throw new Error(this.problem);
-    if (!this.#files.directories.has(path)) await this.#files.makeDirectory(path, mode);
+    if (!this.#files.directories.has(path)) await this.#files.makeDirectory(path, 0o777);
   }
 
   async remove(path: string): Promise<void> {

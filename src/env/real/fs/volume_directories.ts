@@ -16,13 +16,13 @@ async function syncDirectory(path: string): Promise<void> {
 }
 
 export const realVolumeDirectories = {
-  async make(path: string, mode = 0o777): Promise<void> {
+  async make(path: string): Promise<void> {
     const above = dirname(path);
     const first = await mkdir(above, { recursive: true, mode: 0o700 });
     try {
       await mkdir(path);
       // The umask may have taken bits away.
-      await chmod(path, mode);
+      await chmod(path, 0o777);
     } catch (error) {
       if (codeOf(error) !== "EEXIST") throw error;
     }

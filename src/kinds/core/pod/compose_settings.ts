@@ -58,6 +58,8 @@ const ContainerSettings = z.object({
   noEntrypoint: z.boolean().optional(),
   /** The container has only a loopback interface, instead of the pod's network. */
   noNetwork: z.boolean().optional(),
+  /** For a privileged container, whose spec cannot have allowPrivilegeEscalation: false. */
+  noNewPrivileges: z.boolean().optional(),
   ulimits: z.array(Ulimit).optional(),
   deviceRequests: z.array(DeviceRequest).optional(),
   deviceCgroupRules: z.array(z.string()).optional(),
@@ -113,9 +115,6 @@ export function composeSettingsOf(pod: Annotated): ComposeSettings | undefined {
   const settings = readComposeSettings(pod);
   return settings === "invalid" ? undefined : settings;
 }
-
-/** On a claim: the name of the Compose volume. Its directory gets the mode of a Docker volume. */
-export const composeVolumeAnnotation = "compose.wherry.io/volume";
 
 /** The probes that stand for a Docker health check. Docker restarts nothing because of one, and neither do these. */
 export function healthProbes(command: readonly string[], timing: HealthTiming, mustGateStart = false) {
