@@ -3,7 +3,7 @@ import { type Inspection, savedFilesLabel } from "../../../../deploy/route/proto
 import { metadataList } from "../../../../diagnosis/ingress_causes.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
-import { emptyFileForm, type FileForm, formOf, positionOf, requestOf } from "../../model/deploy_files.ts";
+import { emptyFileForm, type FileForm, formOf, positionOf, requestOf } from "../../model/deploy/file_form.ts";
 import { pathOf } from "../../model/paths.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";

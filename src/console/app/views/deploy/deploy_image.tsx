@@ -8,7 +8,7 @@ import {
   type ImageForm,
   imageErrors,
   imageObjects,
-} from "../../model/deploy_image.ts";
+} from "../../model/deploy/image_form.ts";
 import { Field, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { previewFiles } from "./deploy_api.ts";

@@ -2,7 +2,7 @@ import type { RefObject, TargetedEvent } from "preact";
 import { useRef } from "preact/hooks";
 import { type Inspection, maxRequestBytes, type RequestFile } from "../../../../deploy/route/protocol.ts";
 import { Card, Failure } from "../../components.tsx";
-import { baseName, emptyFileForm, fileName, uploadedFile, withFiles } from "../../model/deploy_files.ts";
+import { baseName, emptyFileForm, fileName, uploadedFile, withFiles } from "../../model/deploy/file_form.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import { tooLarge } from "./deploy_api.ts";
 import { literal } from "./preview_button.tsx";

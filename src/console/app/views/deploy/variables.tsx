@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import type { Variable } from "../../../../deploy/read/input.ts";
 import { Card } from "../../components.tsx";
-import { isSecretName } from "../../model/deploy_image.ts";
+import { isSecretName } from "../../model/deploy/image_form.ts";
 import { Field } from "../../ui/index.ts";
 import { literal } from "./preview_button.tsx";
 import { strings } from "./strings.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { parse } from "yaml";
-import { startControlPlane } from "../../../sim/scenarios/control_plane.test_support.ts";
-import { simulate } from "../../../sim/simulation.ts";
+import { startControlPlane } from "../../../../sim/scenarios/control_plane.test_support.ts";
+import { simulate } from "../../../../sim/simulation.ts";
 import { templateKinds, templateOf } from "./templates.ts";
 
 test("the API accepts every template as it is", async () => {

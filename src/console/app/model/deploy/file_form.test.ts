@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { emptyFileForm, positionOf, requestOf, uploadedFile, withFiles } from "./deploy_files.ts";
+import { emptyFileForm, positionOf, requestOf, uploadedFile, withFiles } from "./file_form.ts";
 
 test("an upload keeps its bytes, and replaces the file of the same name", () => {
   const script = uploadedFile("a.sh", Buffer.from("#!/bin/sh\r\n"));

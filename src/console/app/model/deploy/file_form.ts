@@ -1,5 +1,5 @@
 /** The files of the Deploy form, and the request that they become. Pure. */
-import type { DeployRequest, Inspection, RequestFile } from "../../../deploy/route/protocol.ts";
+import type { DeployRequest, Inspection, RequestFile } from "../../../../deploy/route/protocol.ts";
 
 export interface FileForm {
   /** The file with the path "" is the pasted text, which is named after its contents. */

@@ -1,6 +1,6 @@
 /** The starting point for a new object of each kind. Pure. */
-import type { ServedKind } from "./discovery.ts";
-import { yamlOf } from "./manifest.ts";
+import type { ServedKind } from "../discovery.ts";
+import { yamlOf } from "../manifest.ts";
 
 const name = "example";
 const labels = { app: name };

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { emptyImageForm, imageErrors, imageObjects } from "./deploy_image.ts";
+import { emptyImageForm, imageErrors, imageObjects } from "./image_form.ts";
 
 test("an image with a volume is re-created, and its passwords go into a Secret", () => {
   const environment = "# comment\r\nDB_PASSWORD='a b'\r\nURL=postgres://u:p@db/x\nGREETING=$(HOME)\n";
