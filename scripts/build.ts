@@ -88,7 +88,14 @@ try {
   const built = join(directory, "wherry");
   const result = await Bun.build({
     entrypoints: ["./src/main.ts"],
-    compile: values.baseline ? { outfile: built, target: "bun-linux-x64-baseline" } : { outfile: built },
+    compile: {
+      outfile: built,
+      ...(values.baseline ? { target: "bun-linux-x64-baseline" } : {}),
+      // Otherwise Bun reads these files from the working directory. A project's .env would count as the shell's
+      // variables and override --env-file, and a bunfig.toml could run a script.
+      autoloadDotenv: false,
+      autoloadBunfig: false,
+    },
     target: "bun",
     format: "esm",
     minify: true,
