@@ -145,6 +145,12 @@ async function commandLine(): Promise<number> {
     workingDirectory: process.cwd(),
     version,
     runningNode: async () => (await import("./server/process/host.ts")).runningNode(),
+    onSignal: (signals, callback) => {
+      for (const signal of signals) process.on(signal, callback);
+      return () => {
+        for (const signal of signals) process.off(signal, callback);
+      };
+    },
     restoreFiles: {
       list: async (path) => (await import("./volumes/restore/real/files.ts")).realRestoreFiles.list(path),
       freeBytes: async (path) => (await import("./volumes/restore/real/files.ts")).realRestoreFiles.freeBytes(path),

@@ -1,5 +1,6 @@
 import { nodeCommands } from "./command_table/admin.ts";
 import { clusterCommands } from "./command_table/cluster.ts";
+import { composeCommands } from "./command_table/compose.ts";
 import type { CommandEntry } from "./command_table/entry.ts";
 import { nodesCommands } from "./command_table/nodes.ts";
 import { objectsCommands } from "./command_table/objects.ts";
@@ -12,6 +13,7 @@ export const commandTable: readonly CommandEntry[] = [
   ...nodeCommands,
   ...clusterCommands,
   ...objectsCommands,
+  ...composeCommands,
   ...workloadsCommands,
   ...sourcesCommands,
   ...podsCommands,

@@ -8,7 +8,7 @@ const no = new Set(["false", "0", "f", "F", "FALSE", "False"]);
  * Rewrites kubectl's flag syntax for commander: `--wait=false`, `-l=app=web`, and optional values (`--dry-run`), which
  * are accepted only after "=". Arguments after "--" are left unchanged.
  */
-export function normaliseFlags(argv: readonly string[], command: CommandUnknownOpts): string[] {
+export function normaliseFlags(argv: readonly string[], command: CommandUnknownOpts, endsEarly = false): string[] {
   const words: string[] = [];
   const byName = new Map<string, Option>();
   for (const option of command.options) {
@@ -17,7 +17,7 @@ export function normaliseFlags(argv: readonly string[], command: CommandUnknownO
   }
   for (let at = 0; at < argv.length; at++) {
     const word = argv[at] ?? "";
-    if (word === "--") return [...words, ...argv.slice(at)];
+    if (word === "--" || (endsEarly && !word.startsWith("-"))) return [...words, ...argv.slice(at)];
     const equals = /^(--[^=]+|-[A-Za-z])=([\s\S]*)$/.exec(word);
     const name = equals?.[1] ?? word;
     const option = byName.get(name);

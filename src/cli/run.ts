@@ -1,4 +1,4 @@
-import { CommanderError, type CommandUnknownOpts } from "@commander-js/extra-typings";
+import { CommanderError, type CommandUnknownOpts, Option } from "@commander-js/extra-typings";
 import { DeployError } from "../deploy/context.ts";
 import { BrokenPipe } from "../env/terminal.ts";
 import { allKinds } from "../kinds/all.ts";
@@ -88,8 +88,9 @@ async function execute(
     warn: (line) => terminal.writeError(`${line}\n`),
   };
   const command = define(cli).name(path).exitOverride().showSuggestionAfterError();
-  const own = new Set(command.options.map(({ long }) => long));
-  for (const option of globalOptions) if (!own.has(option.long)) command.addOption(option);
+  const own = new Set(command.options.flatMap(({ long, short }) => [long, short ?? long]));
+  for (const option of globalOptions.filter(({ long }) => !own.has(long)))
+    command.addOption(own.has(option.short) ? new Option(`${option.long} <value>`).hideHelp() : option);
   // Commander prints nothing: help is rendered below, and errors are printed by report().
   command.configureOutput({ writeOut: () => undefined, writeErr: () => undefined });
   command.hook("preAction", (current) => {
@@ -102,7 +103,7 @@ async function execute(
       if (surplus.length > 0 && registeredArguments.at(-1)?.variadic !== true)
         throw new UsageError(`unexpected argument "${surplus.join(" ")}"\nSee ${path} --help.`);
     });
-    await command.parseAsync(normaliseFlags(choice.rest, command), { from: "user" });
+    await command.parseAsync(normaliseFlags(choice.rest, command, choice.entry.endsFlagsEarly), { from: "user" });
   } catch (error) {
     if (error instanceof CommanderError && error.code === "commander.helpDisplayed")
       return await terminal.write(renderHelp(commandPage(path, choice.entry, command), textWidth(terminal)));
@@ -128,20 +129,27 @@ function choose(argv: readonly string[]): Choice {
   for (let at = 0; at < argv.length; at++) {
     const word = argv[at] ?? "";
     if (word === "--") return finish(entry, path, [...rest, ...argv.slice(at)]);
-    if (globalValueFlags.includes(word)) {
+    const [, flag = "", value] = /^(--[^=]+|-[a-z])=?(.+)?$/s.exec(word) ?? [];
+    const long = entry?.leadingFlags?.[flag];
+    if (long !== undefined) rest.push(long, ...(value === undefined ? argv.slice(++at, at + 1) : [value]));
+    else if (globalValueFlags.includes(word)) {
       rest.push(word, ...argv.slice(at + 1, at + 2));
       at++;
     } else if (word.startsWith("-")) {
       rest.push(word);
       // A flag of the command itself: what follows it may be its value, so no more words are looked for.
-      if (entry !== undefined) return finish(entry, path, [...rest, ...argv.slice(at + 1)]);
+      if (entry !== undefined && entry.leadingFlags === undefined)
+        return finish(entry, path, [...rest, ...argv.slice(at + 1)]);
     } else {
       const found = table.find(({ name, aliases }) => name === word || aliases?.includes(word) === true);
+      if (entry?.missing !== undefined && Object.hasOwn(entry.missing, word))
+        throw new UsageError(`wherry ${path.join(" ")} has no "${word}" command. Instead, use: ${entry.missing[word]}`);
       if (found === undefined) throw unknownCommand(word, path, table);
       entry = found;
       path.push(found.name);
       if (found.subcommands === undefined) return finish(entry, path, [...rest, ...argv.slice(at + 1)]);
       table = found.subcommands;
+      for (const [index, before] of rest.entries()) rest[index] = found.leadingFlags?.[before] ?? before;
     }
   }
   return finish(entry, path, rest);

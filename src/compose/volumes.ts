@@ -213,7 +213,7 @@ async function mount(
 
 const isExternal = ({ external }: Tree) => isRecord(external) || String(external) === "true";
 /** Older files write `external: {name: NAME}`. */
-const givenName = ({ external, name }: Tree, key: string) =>
+export const givenName = ({ external, name }: Tree, key: string) =>
   String((isRecord(external) && external.name) || name || key);
 
 /** The object name for `text`. Rejects if another origin has it too, as db_data and db-data would. */

@@ -14,5 +14,14 @@ export interface CommandEntry {
   readonly load?: () => Promise<{ readonly define: DefineCommand }>;
   /** For a command that is only a group: its own `--help` shows it. */
   readonly example?: string;
+  /**
+   * For a group: flags with a value that may precede the subcommand, each with its long name. The subcommand gets the
+   * long name, because it may use the letter for something else.
+   */
+  readonly leadingFlags?: Readonly<Record<string, string>>;
+  /** For a group: the commands of the tool that it imitates that it lacks, each with an alternative. */
+  readonly missing?: Readonly<Record<string, string>>;
+  /** The first argument ends the flags, because the rest is another program's command line. */
+  readonly endsFlagsEarly?: boolean;
   readonly subcommands?: readonly Omit<CommandEntry, "group">[];
 }

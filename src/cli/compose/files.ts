@@ -73,7 +73,7 @@ async function isApplied(cli: Cli, project: string): Promise<boolean> {
   }
 }
 
-function projectFiles({ env }: Cli): ProjectFiles {
+export function projectFiles({ env }: Cli): ProjectFiles {
   return {
     readText: async (path) => {
       try {
@@ -90,7 +90,7 @@ function projectFiles({ env }: Cli): ProjectFiles {
 const maxBytes = 150_000;
 const maxFiles = 500;
 
-function localDirectories(cli: Cli): LocalDirectories {
+export function localDirectories(cli: Cli): LocalDirectories {
   const { files } = cli.env;
   let here: Promise<string | undefined> | undefined;
   return {
@@ -117,7 +117,7 @@ function localDirectories(cli: Cli): LocalDirectories {
 }
 
 /** The name of the node on this host. The file's bind mounts refer to this node's directories. */
-async function localNodeName(cli: Cli): Promise<string | undefined> {
+export async function localNodeName(cli: Cli): Promise<string | undefined> {
   const { disk, machine } = cli.env;
   const dataDir = await cli.env.runningNode();
   if (dataDir === undefined) return undefined;

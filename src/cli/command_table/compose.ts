@@ -1,0 +1,63 @@
+import type { CommandEntry } from "./entry.ts";
+
+export const composeCommands: readonly CommandEntry[] = [
+  {
+    name: "compose",
+    example: "wherry compose up -d",
+    group: "workloads",
+    summary: "Run a Docker Compose project in a namespace of its own",
+    leadingFlags: {
+      "-f": "--file",
+      "-p": "--project-name",
+      "-n": "--namespace",
+      "--file": "--file",
+      "--project-name": "--project-name",
+      "--project-directory": "--project-directory",
+      "--env-file": "--env-file",
+      "--profile": "--profile",
+      "--ansi": "--ansi",
+      "--progress": "--progress",
+      "--parallel": "--parallel",
+    },
+    missing: {
+      build: "wherry compose up --build",
+      cp: "wherry cp -n NAMESPACE, with a pod's name from wherry compose ps",
+      events: "wherry events -n NAMESPACE",
+      kill: "wherry compose stop --timeout 1",
+      rm: "wherry compose down SERVICE",
+      run: 'wherry compose exec, or wherry compose up SERVICE for a service with restart: "no"',
+      stats: "wherry top pods -n NAMESPACE",
+    },
+    subcommands: [
+      { name: "up", summary: "Create or update the services", load: () => import("../commands/compose/up.ts") },
+      {
+        name: "down",
+        summary: "Remove the services, and keep their volumes",
+        load: () => import("../commands/compose/down.ts"),
+      },
+      { name: "ps", summary: "List the containers", load: () => import("../commands/compose/ps.ts") },
+      { name: "logs", summary: "Print the services' logs", load: () => import("../commands/compose/logs.ts") },
+      {
+        name: "exec",
+        summary: "Run a command in a service's container",
+        endsFlagsEarly: true,
+        load: () => import("../commands/compose/exec.ts"),
+      },
+      { name: "pull", summary: "Pull the services' images", load: () => import("../commands/compose/pull.ts") },
+      { name: "restart", summary: "Restart services", load: () => import("../commands/compose/restart.ts") },
+      { name: "stop", summary: "Stop services", load: () => import("../commands/compose/stop.ts") },
+      { name: "start", summary: "Start stopped services", load: () => import("../commands/compose/start.ts") },
+      {
+        name: "config",
+        summary: "Check the Compose files, and print them merged",
+        load: () => import("../commands/compose/config.ts"),
+      },
+      { name: "ls", summary: "List the projects in the cluster", load: () => import("../commands/compose/ls.ts") },
+      {
+        name: "import",
+        summary: "Take over a project from Docker Compose, with its volumes",
+        load: () => import("../commands/compose/import.ts"),
+      },
+    ],
+  },
+];

@@ -1,0 +1,74 @@
+import { Option } from "@commander-js/extra-typings";
+import { imageOf } from "../../../compose/container.ts";
+import type { LocalDirectories } from "../../../compose/context.ts";
+import { composedObjects } from "../../../compose/objects.ts";
+import type { Cli } from "../../cli.ts";
+import { canonicalForm, serviceSpec } from "../../compose/canonical_form.ts";
+import { profilesOf, requireDefinition, withDependencies } from "../../compose/definition.ts";
+import { projectFiles } from "../../compose/files.ts";
+import { composeCommand } from "../../compose/project_flags.ts";
+import { absolutePath } from "../../path.ts";
+
+const resolved = "Wherry prints only the resolved project";
+const unsupported = {
+  ...Object.fromEntries(
+    ["no-interpolate", "no-normalize", "no-path-resolution", "no-env-resolution", "no-consistency", "variables"].map(
+      (name) => [`--${name}`, resolved],
+    ),
+  ),
+  "--hash <services>": "Wherry compares objects, not hashes. To see what would change, use up --dry-run",
+  "--resolve-image-digests": "this command does not contact registries",
+  "--lock-image-digests": "this command does not contact registries",
+};
+
+/** As in Compose, the check needs neither a cluster nor the mounted files. */
+const anyFiles: LocalDirectories = {
+  read: async () => ({ kind: "file", files: [{ path: "", mode: 0o644, bytes: new Uint8Array() }] }),
+  node: async () => "local",
+};
+
+export function define(cli: Cli) {
+  return composeCommand("Check the Compose files, and print them merged and with their variables resolved", unsupported)
+    .argument("[service...]", "Services to print, with their dependencies (default: all)")
+    .addOption(new Option("--format <format>", "Output format").choices(["yaml", "json"]).default("yaml"))
+    .option("-o, --output <file>", "Write to this file")
+    .option("-q, --quiet", "Only check the files")
+    .option("--services", "Print the names of the services")
+    .option("--volumes", "Print the names of the volumes")
+    .option("--networks", "Print the names of the networks")
+    .option("--profiles", "Print the names of the profiles")
+    .option("--images", "Print the names of the images")
+    .option("--environment", "Print the variables that are used for interpolation")
+    .addHelpText("after", "\nExample:\n  wherry compose --env-file prod.env config")
+    .action(async (wanted, flags) => {
+      const definition = await requireDefinition(cli, flags);
+      const project = await definition.enabled(wanted);
+      const files = projectFiles(cli);
+      const names = withDependencies(project, wanted.length > 0 ? wanted : Object.keys(project.services));
+      if (names.length > 0) await composedObjects(project, { files, directories: anyFiles }, { isLenient: true });
+      for (const note of project.notes) await cli.warn(`note: ${note}`);
+      if (flags.quiet) return;
+      const form = await canonicalForm(project, files, names);
+      const { whole } = definition;
+      const list = [
+        flags.services && names,
+        flags.volumes && Object.keys(form.volumes ?? {}),
+        flags.networks && Object.keys(form.networks ?? {}),
+        flags.profiles && [...new Set(Object.keys(whole.services).flatMap((name) => profilesOf(whole, name)))].sort(),
+        flags.images && names.map((name) => imageOf({ project }, name, serviceSpec(project, name))),
+        flags.environment && Object.entries(project.environment).map(([name, value]) => `${name}=${value}`),
+      ].find((one) => one !== undefined);
+      const { stringify } = await import("yaml");
+      const document =
+        flags.format === "json"
+          ? `${JSON.stringify(form, null, 2)}\n`
+          : stringify(form, { version: "1.1", lineWidth: 0, aliasDuplicateObjects: false });
+      // The result is a Compose file again, in which "$" starts a variable.
+      const text = list?.map((line) => `${line}\n`).join("") ?? document.replaceAll("$", () => "$$");
+      if (flags.output === undefined) return cli.env.terminal.write(text);
+      const content = (async function* () {
+        yield new TextEncoder().encode(text);
+      })();
+      await cli.env.files.write(absolutePath(cli.env.workingDirectory, flags.output), content, 0o600);
+    });
+}

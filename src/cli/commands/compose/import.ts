@@ -1,0 +1,199 @@
+import { Option } from "@commander-js/extra-typings";
+import { describeError } from "../../../env/log.ts";
+import type { Cli } from "../../cli.ts";
+import { checkedProjectName, findDefinition, requireDefinition } from "../../compose/definition.ts";
+import { localNodeName } from "../../compose/files.ts";
+import { type DockerContainer, projectContainers } from "../../compose/import/docker_project.ts";
+import { describePlan, importedServices, planImport } from "../../compose/import/plan.ts";
+import { type ImportRecord, RecordStore } from "../../compose/import/record.ts";
+import {
+  type ImportOptions,
+  performImport,
+  revertImport,
+  startedSince,
+  startServices,
+} from "../../compose/import/steps.ts";
+import { importedClaims } from "../../compose/import/volume_copy.ts";
+import { composeCommand, type ProjectFlags, parseCount } from "../../compose/project_flags.ts";
+import {
+  type DefinedTarget,
+  exists,
+  findTarget,
+  listObjects,
+  locate,
+  type Target,
+  workloadKinds,
+} from "../../compose/target.ts";
+import { UsageError } from "../../errors.ts";
+import { absolutePath } from "../../path.ts";
+import { isConfirmed } from "../../volumes/replica_prompts.ts";
+
+export function define(cli: Cli) {
+  return composeCommand(
+    "Take over a project from Docker Compose on this host: stop it, copy its volumes and start it in Wherry",
+  )
+    .argument("[project]", "Name of the project, as in docker compose ls (default: the project in this directory)")
+    .option("-y, --yes", "Do not ask for confirmation")
+    .option("--dry-run", "Check everything and print the plan, but change nothing")
+    .option(
+      "-t, --timeout <seconds>",
+      "Time that the containers get to shut down (default: their stop_grace_period)",
+      parseCount,
+    )
+    .option("--wait-timeout <seconds>", "Time that the services get to become healthy (default: 300)", parseCount)
+    .addOption(
+      new Option("--cancel", "Undo an import: start the original containers, and move the copies to the trash"),
+    )
+    .addHelpText(
+      "after",
+      "\nThe files are taken from the containers' labels unless you name them. Docker's containers and volumes are kept.\n\nExample:\n  wherry compose import shop",
+    )
+    .action(async (given, flags) => {
+      if (given !== undefined && (flags.projectName ?? given) !== given)
+        throw new UsageError("name the project only once");
+      const [dataDir, nodeName] = [await cli.env.runningNode(), await localNodeName(cli)];
+      if (dataDir === undefined || nodeName === undefined)
+        throw new Error(
+          "no node runs on this host. Run the command as root on the host of the project, after installing Wherry there",
+        );
+      const name = checkedProjectName(given ?? flags.projectName ?? (await requireDefinition(cli, flags)).name);
+      const isAllowed = async (lines: readonly string[]) => {
+        for (const line of lines) await cli.print(line);
+        if (flags.dryRun) return false;
+        if (flags.yes || (await isConfirmed(cli))) return true;
+        throw new Error("the import was not confirmed, so nothing was changed");
+      };
+      if (flags.cancel) return cancel(cli, await findTarget(cli, { projectName: name }), isAllowed);
+      const containers = await projectContainers(cli, name);
+      const target = await findSource(cli, name, flags, containers);
+      const store = new RecordStore(cli, target);
+      const record = await store.read();
+      const interrupt = new AbortController();
+      const options: ImportOptions = {
+        host: { dataDir, nodeName },
+        stopSeconds: flags.timeout,
+        waitMs: flags.waitTimeout === undefined ? undefined : (flags.waitTimeout || Number.POSITIVE_INFINITY) * 1000,
+        signal: interrupt.signal,
+        earlier: record,
+      };
+      const isPresent = await exists(cli, target);
+      if (record?.phase === "starting" && (await importedClaims(cli, target, record.claims)).length >= record.copies) {
+        if (
+          !(await isAllowed([
+            `The volumes of ${name} are already copied, and are kept. Finish the import by starting the services.`,
+          ]))
+        )
+          return;
+        await finish(cli, target, record, containers, options);
+        await store.write({ ...record, phase: "done" });
+        return printResult(cli, target, record);
+      }
+      if (record?.phase === "done" && isPresent && (await startedSince(cli, target, record)).length === 0)
+        return cli.print(`the project ${name} is already imported into the namespace ${target.namespace}`);
+      const isInterrupted = record?.phase === "copying" || record?.phase === "reverting";
+      if (isInterrupted) {
+        await checkUnused(cli, target, record);
+        if (
+          !(await isAllowed([
+            `An import of ${name} was interrupted. Undo it, which starts the original containers, and import again.`,
+          ]))
+        )
+          return;
+        await revertImport(cli, store, target, record);
+      } else if (isPresent)
+        throw new Error(
+          `the project ${name} already exists in the namespace ${target.namespace}, and an import never overwrites data. To move its volumes to the trash first, run: wherry compose -p ${name} down -v`,
+        );
+      const plan = await planImport(cli, target, await projectContainers(cli, name), options.host);
+      // Standard input can be read only once, and the user has agreed to import again.
+      if (isInterrupted) for (const line of describePlan(plan)) await cli.print(line);
+      else if (!(await isAllowed(describePlan(plan)))) return;
+      // Further signals are ignored, because the original containers are being started.
+      const stopListening = cli.env.onSignal?.(["SIGINT", "SIGTERM", "SIGHUP"], () => interrupt.abort());
+      await performImport(cli, store, plan, options).finally(stopListening);
+      await printResult(cli, target, plan);
+    });
+}
+
+/** Reads the files that the containers were created from, unless flags name others. */
+async function findSource(
+  cli: Cli,
+  projectName: string,
+  flags: ProjectFlags,
+  containers: readonly DockerContainer[],
+): Promise<DefinedTarget> {
+  // A container that `up` left unchanged keeps the labels of an earlier command.
+  const latest = containers
+    .filter(({ isOneOff }) => !isOneOff)
+    .reduce<DockerContainer | undefined>((a, b) => (a && a.createdMs >= b.createdMs ? a : b), undefined);
+  if (latest === undefined && flags.file === undefined && (await findDefinition(cli, flags)) === undefined)
+    throw new Error(
+      `Docker has no containers of the project ${projectName}. To list its projects, run: docker compose ls -a`,
+    );
+  const projectDirectory = flags.projectDirectory ?? latest?.directory;
+  const inProject = (path: string) => absolutePath(projectDirectory ?? cli.env.workingDirectory, path);
+  const file = flags.file ?? latest?.files?.map(inProject);
+  const envFile = flags.envFile ?? latest?.envFiles?.map(inProject);
+  const definition = await requireDefinition(cli, { ...flags, projectName, projectDirectory, file, envFile }).catch(
+    (error: unknown) => {
+      throw new Error(
+        `cannot read the files of ${projectName}: ${describeError(error)}. If they have moved, use -f, --env-file and --project-directory`,
+      );
+    },
+  );
+  return locate(cli, definition);
+}
+
+/** Never copies and never reverts, because the services may have run for days since the interruption. */
+async function finish(
+  cli: Cli,
+  target: DefinedTarget,
+  record: ImportRecord,
+  containers: readonly DockerContainer[],
+  options: ImportOptions,
+): Promise<void> {
+  const started = await startedSince(cli, target, record);
+  const toCancel = `To go back to Docker's data, run: wherry compose import --cancel ${target.name}`;
+  if (started.length > 0)
+    throw new Error(
+      `${started.join(", ")} ran after the volumes were copied, so both sides may have newer data, and nothing was changed. To keep Wherry's data, stop the containers and run: wherry compose up -d. ${toCancel}`,
+    );
+  const { deployment } = await importedServices(cli, target, containers);
+  await startServices(cli, deployment, record, options).catch((error: unknown) => {
+    throw new Error(`${describeError(error)}. The project stays in Wherry. ${toCancel}`);
+  });
+}
+
+/** `wherry apply` does not know about imports, so it may have started services on the partial copies. */
+async function checkUnused(cli: Cli, target: Target, { phase }: ImportRecord): Promise<void> {
+  if (phase === "copying" && (await listObjects(cli, target, workloadKinds)).length > 0)
+    throw new Error(
+      `${target.name} was started in Wherry after its import was interrupted, so its volumes may have newer data. To move them to the trash, run: wherry compose import --cancel ${target.name}`,
+    );
+}
+
+async function cancel(cli: Cli, target: Target, isAllowed: (lines: readonly string[]) => Promise<boolean>) {
+  const store = new RecordStore(cli, target);
+  const record = await store.read();
+  if (record === undefined) throw new Error(`there is no import of ${target.name} to cancel`);
+  const present = await projectContainers(cli, target.name);
+  if (
+    record.phase === "done" &&
+    !(record.containers.length > 0 && record.containers.every(({ id }) => present.some((one) => one.id === id)))
+  )
+    throw new Error(`the original containers of ${target.name} no longer exist, so nothing was changed`);
+  const plan = `Remove ${target.name} from Wherry, move its volumes to the trash, and start the original containers. They have the data from before the import.`;
+  if (await isAllowed([plan])) await revertImport(cli, store, target, { ...record, phase: "reverting" });
+}
+
+async function printResult(
+  cli: Cli,
+  { name, namespace }: Target,
+  { containers }: { readonly containers: readonly unknown[] },
+) {
+  await cli.print(
+    `the project ${name} now runs in the namespace ${namespace}. Use "wherry compose" in place of "docker compose"`,
+  );
+  if (containers.length > 0)
+    await cli.print(`to go back to the data from before the import, run: wherry compose import --cancel ${name}`);
+}

@@ -1,0 +1,61 @@
+import { InvalidArgumentError } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { findServices } from "../../compose/containers.ts";
+import { haveAllExited } from "../../compose/lifecycle.ts";
+import { LogPrinter } from "../../compose/log_lines.ts";
+import { composeCommand, parseCount } from "../../compose/project_flags.ts";
+import { findTarget } from "../../compose/target.ts";
+import { ExitError } from "../../errors.ts";
+import { durationMs } from "../../flags.ts";
+
+export function define(cli: Cli) {
+  const timeMs = (text: string): number => {
+    if (/^\d+(\.\d+)?$/.test(text)) return Number(text) * 1000;
+    if (/^[\d.]+[hms]/.test(text)) return cli.env.clock.now() - durationMs(text);
+    if (/^\d{4}-/.test(text) && !Number.isNaN(Date.parse(text))) return Date.parse(text);
+    throw new InvalidArgumentError("It must be a time such as 2026-01-02T13:23:37Z, or a duration such as 42m.");
+  };
+  const lineCount = (text: string) => (text === "all" || text === "-1" ? -1 : parseCount(text));
+  return composeCommand("Print the logs of a project's containers", {}, { hasOwnF: true })
+    .argument("[service...]", "Services whose logs to print (default: all)")
+    .option("-f, --follow", "Stream the logs, also of containers that start later")
+    .option(
+      "-n, --tail <lines>",
+      "Number of recent lines per container. For a namespace, use --namespace (default: all)",
+      lineCount,
+    )
+    .option("--since <time>", "Print only lines after this time or this long ago, such as 42m", timeMs)
+    .option("--until <time>", "Print only lines before this time or this long ago", timeMs)
+    .option("-t, --timestamps", "Print each line's timestamp")
+    .option("--index <number>", "Print only this replica, counted from 1", parseCount)
+    .option("--no-color", "Do not colour the prefixes")
+    .option("--no-log-prefix", "Do not prefix the lines with their service")
+    .addHelpText("after", "\nExample:\n  wherry compose logs -f --tail 50 web")
+    .action(async (wanted, flags) => {
+      const { clock, terminal, environment } = cli.env;
+      const target = await findTarget(cli, flags);
+      const services = await findServices(cli, target, wanted);
+      const printer = new LogPrinter(cli, target, services, {
+        hasPrefix: flags.logPrefix,
+        hasColor: flags.color && flags.ansi !== "never" && terminal.outputIsTerminal && !environment.NO_COLOR,
+        hasTimestamps: flags.timestamps === true,
+        tail: flags.tail === -1 ? undefined : flags.tail,
+        sinceMs: flags.since,
+        untilMs: flags.until,
+        index: flags.index || undefined,
+      });
+      if (!flags.follow) {
+        if (await printer.printAll()) return;
+        throw new ExitError(1);
+      }
+      const untilMs = flags.until ?? Number.POSITIVE_INFINITY;
+      if (untilMs < clock.now()) return void (await printer.printAll());
+      const ending = new AbortController();
+      await printer
+        .follow(
+          async (containers) => clock.now() > untilMs || haveAllExited(cli, target, services.selected, containers),
+          ending.signal,
+        )
+        .finally(() => ending.abort());
+    });
+}

@@ -1,0 +1,76 @@
+import { Option } from "@commander-js/extra-typings";
+import { readList } from "../../../client/rest/object.ts";
+import { objectName } from "../../../compose/names.ts";
+import { serviceKind } from "../../../kinds/core/service.ts";
+import type { Cli } from "../../cli.ts";
+import { containerRow, type Row, stoppedRows } from "../../compose/container_rows.ts";
+import { findServices, listContainers } from "../../compose/containers.ts";
+import { composeCommand } from "../../compose/project_flags.ts";
+import { findTarget, projectSelector } from "../../compose/target.ts";
+import { UsageError } from "../../errors.ts";
+import { collect } from "../../flags.ts";
+import { goTemplate } from "../../output/go_template.ts";
+import { alignTabs } from "../../output/tab_writer.ts";
+
+const states = ["paused", "restarting", "removing", "running", "dead", "created", "exited"];
+const table = "table {{.Name}}\t{{.Image}}\t{{.Command}}\t{{.Service}}\t{{.RunningFor}}\t{{.Status}}\t{{.Ports}}";
+
+export function define(cli: Cli) {
+  return composeCommand("List a project's containers, each under the name of its pod")
+    .argument("[service...]", "Services to list (default: all)")
+    .option("-a, --all", "Also list exited containers and stopped services")
+    .option("-q, --quiet", "Print only Docker's container IDs")
+    .option("--services", "Print only the names of the services")
+    .option("--status <state>", "List only containers in this state, such as running or exited; repeatable", collect)
+    .option("--filter <status=state>", "Same as --status")
+    .option(
+      "--format <format>",
+      "Output format: table, json, or a Go template, optionally after the word table",
+      "table",
+    )
+    .option("--no-trunc", "Do not shorten IDs and commands")
+    .option("--orphans", "List services that are no longer in the Compose file; --orphans=false hides them", true)
+    .addOption(new Option("--no-orphans").hideHelp())
+    .addHelpText("after", "\nExample:\n  wherry compose ps --format json")
+    .action(async (wanted, flags) => {
+      const filters = [
+        ...(flags.status ?? []),
+        ...(flags.filter === undefined ? [] : [flags.filter.replace(/^status=/, "")]),
+      ];
+      const invalid = filters.find((state) => !states.includes(state));
+      if (invalid !== undefined)
+        throw new UsageError(`"${invalid}" is not a container state: use ${states.join(", ")}`);
+      const format = flags.format === "table" ? table : flags.format.replaceAll("\\t", "\t");
+      if (format !== "json" && !format.includes("{{"))
+        throw new UsageError(`--format must be table, json or a template such as {{.Name}}, not "${format}"`);
+      const target = await findTarget(cli, flags);
+      const { api } = await cli.session();
+      const services = await findServices(cli, target, wanted, { isLimitedToFile: !flags.orphans });
+      const published = await readList(api, serviceKind, target.namespace, {
+        labelSelector: projectSelector(target.name),
+      });
+      const view = { target, services, published, nowMs: cli.env.clock.now(), isShortened: flags.trunc };
+      const containers = await listContainers(cli, target);
+      const isListed = ({ State, Service }: Row) =>
+        services.selected.has(objectName(Service)) &&
+        (filters.length > 0 ? filters.includes(State) : flags.all || State !== "exited");
+      const rows = [...containers.map((one) => containerRow(view, one)), ...stoppedRows(view, containers)]
+        .filter(isListed)
+        .sort((a, b) => a.Service.localeCompare(b.Service));
+      let lines: string[];
+      if (flags.quiet)
+        lines = containers.filter((one) => one.id && isListed(containerRow(view, one))).map(({ id }) => id);
+      else if (flags.services) lines = [...new Set(rows.map(({ Service }) => Service))];
+      else if (format === "json") lines = rows.map((row) => JSON.stringify(row));
+      else if (format.startsWith("table ")) lines = [tableOf(format.slice("table ".length), rows)];
+      else lines = rows.map(goTemplate(format));
+      for (const line of lines) await cli.print(line);
+    });
+}
+
+function tableOf(template: string, rows: readonly Row[]): string {
+  const header = template.replaceAll(/\{\{\s*\.(\w+)\s*\}\}/g, (_, key: string) =>
+    key === "RunningFor" ? "CREATED" : key.toUpperCase(),
+  );
+  return alignTabs([header, ...rows.map(goTemplate(template))].join("\n"), { minWidth: 10, padding: 3 });
+}

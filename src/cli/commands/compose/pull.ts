@@ -1,0 +1,44 @@
+import { Option } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { serviceSpec } from "../../compose/canonical_form.ts";
+import { requireDefinition, withDependencies } from "../../compose/definition.ts";
+import { reportStep } from "../../compose/lifecycle.ts";
+import { pullImages } from "../../compose/node_images.ts";
+import { composeCommand } from "../../compose/project_flags.ts";
+import { ExitError } from "../../errors.ts";
+import { collect } from "../../flags.ts";
+import { nodeDockerHosts } from "../../images/docker_hosts.ts";
+
+export function define(cli: Cli) {
+  return composeCommand(
+    "Pull the services' images with the nodes' Docker. The next up replaces the outdated containers",
+  )
+    .argument("[service...]", "Services whose images to pull (default: all)")
+    .option("--include-deps", "Also pull the images of their dependencies")
+    .option("--ignore-buildable", "Skip images that can be built")
+    .option("--ignore-pull-failures", "Exit with 0 even if an image cannot be pulled")
+    .addOption(new Option("--policy <policy>", "Which images to pull (default: always)").choices(["always", "missing"]))
+    .option("-q, --quiet", "Print only errors")
+    .option(
+      "--to <user@host>",
+      "Node to pull on, over SSH; repeatable (default: this node, or else all nodes)",
+      collect,
+    )
+    .addHelpText("after", "\nExample:\n  wherry compose pull && wherry compose up -d")
+    .action(async (wanted, flags) => {
+      const project = await (await requireDefinition(cli, flags)).enabled(wanted);
+      const chosen = wanted.length > 0 ? wanted : Object.keys(project.services);
+      const images: string[] = [];
+      const required = new Set<string>();
+      for (const name of flags.includeDeps ? withDependencies(project, chosen) : chosen) {
+        const { image, build, pull_policy: policy } = serviceSpec(project, name);
+        const isLocal = policy === "never" || policy === "build" || (build !== undefined && flags.ignoreBuildable);
+        if (image !== undefined && !isLocal) images.push(image);
+        else if (!flags.quiet) await reportStep(cli, "Service", name, "Skipped: no image to be pulled");
+        if (image !== undefined && build === undefined) required.add(image);
+      }
+      const options = { isQuiet: flags.quiet === true, onlyMissing: flags.policy === "missing" };
+      const failed = await pullImages(cli, await nodeDockerHosts(cli, flags.to), images, options);
+      if (!flags.ignorePullFailures && failed.some((image) => required.has(image))) throw new ExitError(1);
+    });
+}

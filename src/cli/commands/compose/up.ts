@@ -1,0 +1,186 @@
+import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
+import { z } from "zod";
+import { objectName } from "../../../compose/names.ts";
+import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import type { Cli } from "../../cli.ts";
+import { runAttached } from "../../compose/attached.ts";
+import { listContainers } from "../../compose/containers.ts";
+import { checkServices, withDependencies } from "../../compose/definition.ts";
+import {
+  applyDeployment,
+  checkDeployment,
+  type Deployment,
+  planDeployment,
+  withReplicas,
+} from "../../compose/deployment.ts";
+import { noteDockerProject } from "../../compose/import/docker_project.ts";
+import { checkNoImportInProgress } from "../../compose/import/record.ts";
+import { isStopped, resume, workloadOf } from "../../compose/lifecycle.ts";
+import { outdatedContainers, reachableHosts } from "../../compose/node_images.ts";
+import { serviceNamesIn } from "../../compose/ownership.ts";
+import { composeCommand, parseCount } from "../../compose/project_flags.ts";
+import { awaitWorkloads } from "../../compose/readiness.ts";
+import { removeWorkloads } from "../../compose/removal.ts";
+import { exists, findDefinedTarget, listObjects, workloadKinds } from "../../compose/target.ts";
+import { prepareImages } from "../../compose/up_images.ts";
+import { ExitError, UsageError } from "../../errors.ts";
+import { collect } from "../../flags.ts";
+
+const unsupported = {
+  "--no-start": "a pod starts as soon as it exists. To check the project, use --dry-run",
+  "-V, --renew-anon-volumes": "it would discard data. Use down -v SERVICE, which moves the volumes to the trash",
+  "-t, --timeout <seconds>": "the cluster replaces the pods. Set stop_grace_period in the Compose file",
+  "-w, --watch": "Wherry does not watch source files. Run up --build after a change",
+  "--menu": "Wherry has no interactive menu",
+  "--quiet-build": "Docker prints the build's progress. Redirect standard error instead",
+};
+
+function parseScale(text: string, before: ReadonlyMap<string, number> | undefined): ReadonlyMap<string, number> {
+  const [, service, count] = /^([^=]+)=(\d+)$/.exec(text) ?? [];
+  if (service === undefined) throw new InvalidArgumentError("It must be SERVICE=NUMBER.");
+  return new Map([...(before ?? []), [service, Number(count)]]);
+}
+
+const whileAttached = <Flags extends string>(flags: Flags, description: string) =>
+  new Option(flags, description).conflicts(["detach", "wait"]);
+
+const noAttachOption = new Option(
+  "--no-attach <service>",
+  "Do not print the logs of this service; repeatable",
+).argParser(collect);
+// Commander would take it for the negation of --attach.
+noAttachOption.negate = false;
+
+function upCommand() {
+  return composeCommand(
+    "Create or update a project's services in the project's namespace, and print their logs",
+    unsupported,
+  )
+    .argument("[service...]", "Services to start, with their dependencies (default: all)")
+    .option("-d, --detach", "Exit when the containers have started. Without it, Ctrl-C stops the services")
+    .option("--wait", "Like -d, but wait until the services are running or healthy")
+    .option("--wait-timeout <seconds>", "How long --wait waits (default: no limit)", parseCount)
+    .option("--build", "Build the images first (default: only those that are missing)")
+    .option("--no-build", "Do not build images")
+    .addOption(
+      new Option("--pull <policy>", "When to pull images (default: policy)").choices([
+        "always",
+        "missing",
+        "never",
+        "policy",
+      ]),
+    )
+    .option("--quiet-pull", "Do not print the progress of pulls")
+    .option("--force-recreate", "Replace the pods even if nothing has changed")
+    .option("--always-recreate-deps", "Also replace the pods of the dependencies")
+    .addOption(
+      new Option("--no-recreate", "Do not update services that exist").conflicts([
+        "forceRecreate",
+        "alwaysRecreateDeps",
+      ]),
+    )
+    .option("--no-deps", "Do not start the dependencies")
+    .option("--remove-orphans", "Remove services that are no longer in the Compose file, but not their volumes")
+    .option("--scale <service=number>", "Number of replicas, until the next up; repeatable", parseScale)
+    .option("--dry-run", "Print what would change, and change nothing")
+    .addOption(whileAttached("--abort-on-container-exit", "Stop all services when a container exits"))
+    .addOption(whileAttached("--abort-on-container-failure", "Stop all services when a container fails"))
+    .addOption(
+      whileAttached("--exit-code-from <service>", "Like --abort-on-container-exit, and exit with this service's code"),
+    )
+    .addOption(
+      whileAttached("--attach <service>", "Print the logs of only this service; repeatable").argParser(collect),
+    )
+    .addOption(noAttachOption)
+    .addOption(whileAttached("--attach-dependencies", "Also print the logs of the dependencies"))
+    .option("--timestamps", "Print each log line's timestamp")
+    .option("--no-color", "Do not colour the prefixes of log lines")
+    .option("--no-log-prefix", "Do not prefix log lines with their service")
+    .addOption(new Option("-y, --yes").hideHelp())
+    .addHelpText(
+      "after",
+      "\nExamples:\n  wherry compose up -d\n  wherry compose -p shop --env-file prod.env up -d --build web",
+    );
+}
+
+export function define(cli: Cli) {
+  const command = upCommand();
+  return command.action(async (wanted, flags) => {
+    const { terminal, environment } = cli.env;
+    const hidden = z.array(z.string()).default([]).parse(command.getOptionValue("noAttach"));
+    if (flags.waitTimeout !== undefined && !flags.wait) throw new UsageError("--wait-timeout needs --wait");
+    const target = await findDefinedTarget(cli, flags);
+    const enabled = await target.definition.enabled(wanted);
+    const all = Object.keys(enabled.services);
+    const named = wanted.length > 0 ? wanted : all;
+    const services = flags.deps ? withDependencies(enabled, named) : named;
+    const shown = Array.isArray(flags.attach) ? flags.attach : flags.attachDependencies ? services : named;
+    checkServices([...(flags.scale?.keys() ?? []), ...hidden], all);
+    checkServices([...shown, ...(flags.exitCodeFrom === undefined ? [] : [flags.exitCodeFrom])], services);
+    const project = withReplicas(enabled, flags.scale ?? new Map());
+    const planned = await planDeployment(cli, target, project, services);
+    const present = await listObjects(cli, target, workloadKinds);
+    const names = planned.workloads.map(({ name }) => name);
+    const isKept = (name: string) => !flags.recreate && present.some((one) => one.name === name);
+    const deployment: Deployment = { ...planned, workloads: planned.workloads.filter(({ name }) => !isKept(name)) };
+    const declared = Object.keys(target.definition.whole.services).map(objectName);
+    const orphans = present.filter(({ name }) => !declared.includes(name));
+    const removesOrphans = flags.removeOrphans ?? /^(1|true)$/i.test(environment.COMPOSE_REMOVE_ORPHANS ?? "");
+
+    await checkNoImportInProgress(cli, target);
+    const { changes } = await checkDeployment(cli, deployment);
+    for (const note of planned.composed.notes) await cli.warn(`note: ${note}`);
+    if (cli.flags.namespace === undefined && target.namespace !== planned.composed.ownNamespace)
+      await cli.warn(`note: the project ${target.name} stays in the namespace ${target.namespace}, which has its data`);
+    if (!(await exists(cli, target))) await noteDockerProject(cli, target.name);
+    if (orphans.length > 0 && !removesOrphans)
+      await cli.warn(
+        `warning: found orphan services (${orphans.map(({ name }) => name).join(", ")}) that are no longer in the Compose file. To remove them, add --remove-orphans`,
+      );
+    if (flags.dryRun) {
+      for (const { object, action } of changes.filter(({ action }) => action !== "orphan"))
+        await cli.print(`${object.kind} ${object.name}: ${action}`);
+      for (const { kind, name } of removesOrphans ? orphans : []) await cli.print(`${kind.kind} ${name}: delete`);
+      return;
+    }
+
+    const hosts = await reachableHosts(cli);
+    await prepareImages(cli, hosts, { project, services }, flags);
+    const outdated = await outdatedContainers(hosts, await listContainers(cli, target));
+    const forced = services.filter((name) => (named.includes(name) ? flags.forceRecreate : flags.alwaysRecreateDeps));
+    const recreated = planned.workloads
+      .filter(({ object }) => forced.some((service) => serviceNamesIn(object).includes(objectName(service))))
+      .map(({ name }) => name)
+      .concat(outdated.flatMap(({ container }) => workloadOf(container) ?? []));
+
+    const start = async (signal?: AbortSignal) => {
+      // An orphan may hold a port that its renamed successor needs.
+      if (removesOrphans && orphans.length > 0) await removeWorkloads(cli, target, orphans);
+      // Applying a Deployment restores its replicas.
+      for (const workload of present.filter((one) => names.includes(one.name) && isStopped(one)))
+        if (workload.kind !== deploymentKind || isKept(workload.name)) await resume(cli, workload);
+      if (!(await applyDeployment(cli, deployment, { recreated, signal }))) throw new ExitError(1);
+    };
+    if (flags.detach || flags.wait) {
+      await start();
+      const timeoutMs = (flags.waitTimeout || Number.POSITIVE_INFINITY) * 1000;
+      if (flags.wait) await awaitWorkloads(cli, target, names, { level: "healthy", timeoutMs });
+      return;
+    }
+    const isExit = flags.abortOnContainerExit || flags.exitCodeFrom !== undefined;
+    const isShown = (name: string) => !hidden.includes(name) && project.services[name]?.attach !== false;
+    const hasColor = flags.color && flags.ansi !== "never" && terminal.outputIsTerminal && !environment.NO_COLOR;
+    await runAttached(
+      cli,
+      target,
+      {
+        services: names,
+        attached: [...shown.filter(isShown), ...(flags.exitCodeFrom ? [flags.exitCodeFrom] : [])].map(objectName),
+        logs: { hasPrefix: flags.logPrefix, hasColor, hasTimestamps: flags.timestamps === true },
+        abortOn: flags.abortOnContainerFailure ? "failure" : isExit ? "exit" : undefined,
+        exitCodeFrom: flags.exitCodeFrom && objectName(flags.exitCodeFrom),
+      },
+      start,
+    );
+  });
+}

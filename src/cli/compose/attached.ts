@@ -1,0 +1,82 @@
+/** `up` without -d: prints the logs while the services run, and stops them on Ctrl-C. */
+import type { Cli } from "../cli.ts";
+import { ExitError } from "../errors.ts";
+import { type Container, findServices, listContainers } from "./containers.ts";
+import { haveAllExited, stopWorkloads } from "./lifecycle.ts";
+import { type LogOptions, LogPrinter } from "./log_lines.ts";
+import type { Target } from "./target.ts";
+
+export interface Attachment {
+  /** Object names of the services that are stopped at the end, and of those whose logs are printed. */
+  readonly services: readonly string[];
+  readonly attached: readonly string[];
+  readonly logs: LogOptions;
+  readonly abortOn: "exit" | "failure" | undefined;
+  readonly exitCodeFrom: string | undefined;
+}
+
+const interruptedCode = 130;
+
+/** `start` applies the project. If it fails, the services that have started keep running, as in Compose. */
+export async function runAttached(
+  cli: Cli,
+  target: Target,
+  attachment: Attachment,
+  start: (signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const { services, abortOn, exitCodeFrom } = attachment;
+  const { nameOf } = await findServices(cli, target, []);
+  const earlier = (await listContainers(cli, target)).filter(({ state }) => state !== "running").map(({ id }) => id);
+  const [interrupt, ending] = [new AbortController(), new AbortController()];
+  // The handler is removed at once, so that a second Ctrl-C exits.
+  const stopListening = cli.env.onSignal?.(["SIGINT", "SIGTERM"], () => {
+    stopListening?.();
+    interrupt.abort();
+  });
+  const selected = new Set(attachment.attached);
+  const printer = new LogPrinter(
+    cli,
+    target,
+    { nameOf, selected },
+    { ...attachment.logs, sinceMs: cli.env.clock.now() },
+  );
+  printer.ignore(earlier);
+  const exits = new Map<string, number>();
+  let cause: Container | undefined;
+  let isStarted = false;
+  const isOver = async (containers: readonly Container[]) => {
+    const exited = containers.filter(({ state, id }) => /^(exited|restarting)$/.test(state) && !earlier.includes(id));
+    for (const { name, exitCode = 0 } of exited.filter(({ pod }) => !pod.metadata.deletionTimestamp))
+      exits.set(name, exitCode);
+    if (abortOn !== undefined)
+      cause = exited.find(
+        ({ pod, exitCode }) => !pod.metadata.deletionTimestamp && (abortOn === "exit" || exitCode !== 0),
+      );
+    if (interrupt.signal.aborted || cause !== undefined) return true;
+    return isStarted && selected.size > 0 && haveAllExited(cli, target, selected, containers);
+  };
+  const starting = start(AbortSignal.any([interrupt.signal, ending.signal])).then(() => {
+    isStarted = true;
+  });
+  const following = printer.follow(isOver, ending.signal);
+  try {
+    await Promise.race([following, starting.then(() => following)]).catch((error: unknown) => {
+      if (!interrupt.signal.aborted) throw error;
+    });
+  } finally {
+    ending.abort();
+    stopListening?.();
+  }
+  // An object that is applied after the services were stopped would keep running.
+  await starting.catch(() => undefined);
+  if (!interrupt.signal.aborted && cause === undefined) return;
+  await cli.warn(
+    cause ? "Aborting on container exit..." : "Gracefully stopping... press Ctrl+C again to exit without waiting",
+  );
+  const { workloads } = await findServices(cli, target, []);
+  const running = workloads.filter(({ name }) => services.includes(name));
+  await stopWorkloads(cli, target, running);
+  if (cause === undefined) throw new ExitError(interruptedCode);
+  // A service that had to be stopped counts as terminated by SIGTERM.
+  throw new ExitError(exits.get(exitCodeFrom ?? cause.name) ?? 143);
+}

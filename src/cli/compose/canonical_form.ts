@@ -1,0 +1,104 @@
+/** A project in the form that `docker compose config` prints. */
+import { parseEnvFile, parseRawEnvFile } from "../../compose/env_file.ts";
+import type { Project, ProjectFiles } from "../../compose/project.ts";
+import { readService, type ServiceSpec } from "../../compose/service_spec.ts";
+import type { Tree } from "../../compose/short_syntax.ts";
+import { isRecord } from "../../lib/record.ts";
+
+export const serviceSpec = ({ services }: Project, name: string) => readService(name, services[name] ?? {}, () => {});
+
+/** The service's variables, with those of its `env_file`. A variable without a value is null. */
+export async function environmentOf(project: Project, files: ProjectFiles, spec: ServiceSpec) {
+  const own = Object.entries(spec.environment ?? {}).map(
+    ([name, value]) =>
+      [name, value ?? (Object.hasOwn(project.environment, name) ? project.environment[name] : null) ?? null] as const,
+  );
+  const outer = {
+    ...Object.fromEntries(own.map(([name, value]) => [name, value ?? undefined])),
+    ...project.environment,
+  };
+  let earlier: Record<string, string> = {};
+  for (const { path, format } of spec.env_file ?? []) {
+    const parse = format === "raw" ? parseRawEnvFile : parseEnvFile;
+    earlier = { ...earlier, ...parse((await files.readText(path)) ?? "", path, outer, { earlier }) };
+  }
+  const all: Record<string, string | null> = { ...earlier, ...Object.fromEntries(own) };
+  return all;
+}
+
+/** The name that Docker has for a volume or a network of the project. */
+export function dockerName({ name }: Project, key: string, entry: Tree): string {
+  const external = isRecord(entry.external) ? entry.external.name : undefined;
+  return String(entry.name ?? external ?? (entry.external ? key : `${name}_${key}`));
+}
+
+const mapValues = <T>(tree: Readonly<Record<string, T>>, change: (value: T, key: string) => unknown) =>
+  Object.fromEntries(Object.entries(tree).map(([key, value]) => [key, change(value, key)]));
+const listOf = (value: unknown): Tree[] => (Array.isArray(value) ? value.filter(isRecord) : []);
+const isEmpty = (value: unknown) => value === null || (typeof value === "object" && Object.keys(value).length === 0);
+
+async function canonicalService(project: Project, files: ProjectFiles, name: string): Promise<Tree> {
+  const { env_file: _, ...given } = project.services[name] ?? {};
+  const spec = serviceSpec(project, name);
+  const { build, healthcheck, networks, depends_on: needs } = given;
+  const service: Tree = {
+    ...given,
+    ...(isRecord(build)
+      ? { build: { ...(build.dockerfile_inline ? {} : { dockerfile: "Dockerfile" }), ...build } }
+      : {}),
+    ...(isRecord(healthcheck) && typeof healthcheck.test === "string"
+      ? { healthcheck: { ...healthcheck, test: ["CMD-SHELL", healthcheck.test] } }
+      : {}),
+    depends_on: mapValues(isRecord(needs) ? needs : {}, (how) => ({
+      condition: "service_started",
+      required: true,
+      ...(isRecord(how) ? how : {}),
+    })),
+    environment: sorted(await environmentOf(project, files, spec)),
+    networks: isRecord(networks)
+      ? mapValues(networks, (value) => (isEmpty(value) ? null : value))
+      : given.network_mode
+        ? {}
+        : { default: null },
+    ports: listOf(given.ports).map(({ published, ...port }) => ({
+      mode: "ingress",
+      protocol: "tcp",
+      ...port,
+      ...(published === undefined ? {} : { published: String(published) }),
+    })),
+    secrets: listOf(given.secrets).map((secret) => ({ target: `/run/secrets/${secret.source}`, ...secret })),
+  };
+  // An empty command or entrypoint replaces the image's.
+  const isKept = ([key, value]: [string, unknown]) =>
+    !isEmpty(value) || (value !== null && /^(command|entrypoint)$/.test(key));
+  return sorted(Object.fromEntries(Object.entries(service).filter(isKept)));
+}
+
+const sorted = (tree: Tree): Tree => Object.fromEntries(Object.entries(tree).sort(([a], [b]) => (a < b ? -1 : 1)));
+
+export interface CanonicalForm {
+  readonly name: string;
+  readonly services: Tree;
+  readonly networks?: Tree;
+  readonly volumes?: Tree;
+}
+
+/** Has only `names` of the services, and only the networks, volumes, secrets and configs that they use. */
+export async function canonicalForm(
+  project: Project,
+  files: ProjectFiles,
+  names: readonly string[],
+): Promise<CanonicalForm> {
+  const services: Record<string, Tree> = {};
+  for (const name of names.toSorted()) services[name] = await canonicalService(project, files, name);
+  const sections = (["networks", "volumes", "secrets", "configs"] as const).flatMap((part) => {
+    const used = Object.values(services).flatMap(({ [part]: value }) =>
+      isRecord(value) ? Object.keys(value) : listOf(value).map(({ source }) => source),
+    );
+    const declared: Record<string, Tree> = { ...(part === "networks" ? { default: {} } : {}), ...project[part] };
+    const kept = Object.fromEntries(Object.entries(declared).filter(([key]) => used.includes(key)));
+    const named = mapValues(kept, (entry, key) => ({ name: dockerName(project, key, entry), ...entry }));
+    return isEmpty(named) ? [] : [[part, sorted(named)]];
+  });
+  return { name: project.name, services, ...Object.fromEntries(sections) };
+}

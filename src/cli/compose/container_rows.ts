@@ -1,0 +1,111 @@
+/** The rows of `wherry compose ps`, with the field names and the wording of Docker Compose. */
+import type { Service } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
+import { type Container, healthOf, type Services, specOf } from "./containers.ts";
+import { isFinishedJob, isStopped, workloadOf } from "./lifecycle.ts";
+import { containersIn, serviceNamesIn } from "./ownership.ts";
+import { startPeriodMs } from "./readiness.ts";
+import type { Target } from "./target.ts";
+
+export interface View {
+  readonly target: Target;
+  readonly services: Services;
+  readonly published: readonly Observed<Service>[];
+  readonly nowMs: number;
+  readonly isShortened: boolean;
+}
+
+export type Row = ReturnType<typeof containerRow>;
+
+function dockerDuration(ms: number): string {
+  const seconds = Math.floor(ms / 1000);
+  const [minutes, hours] = [Math.floor(seconds / 60), Math.round(seconds / 3600)];
+  if (seconds < 1) return "Less than a second";
+  if (seconds < 60) return seconds === 1 ? "1 second" : `${seconds} seconds`;
+  if (minutes < 60) return minutes === 1 ? "About a minute" : `${minutes} minutes`;
+  if (hours < 48) return hours === 1 ? "About an hour" : `${hours} hours`;
+  const days = Math.floor(hours / 24);
+  if (days < 60) return days < 14 ? `${days} days` : `${Math.floor(days / 7)} weeks`;
+  return days < 730 ? `${Math.floor(days / 30)} months` : `${Math.floor(days / 365)} years`;
+}
+
+function statusOf({ state, exitCode, sinceMs, reason }: Container, health: string, nowMs: number): string {
+  const age = dockerDuration(nowMs - sinceMs);
+  if (state === "running")
+    return `Up ${age}${health === "" ? "" : ` (${health.replace("starting", "health: starting")})`}`;
+  if (state === "removing") return "Removal In Progress";
+  if (state === "created") return reason === "" ? "Created" : `Created (${reason})`;
+  return `${state === "exited" ? "Exited" : "Restarting"} (${exitCode ?? reason}) ${age} ago`;
+}
+
+function publishersOf({ published }: View, container: Container) {
+  const publisher = (URL: string, TargetPort: number, PublishedPort: number, protocol = "TCP") => ({
+    URL,
+    TargetPort,
+    PublishedPort,
+    Protocol: protocol.toLowerCase(),
+  });
+  const balanced = published
+    .filter(({ spec }) => spec.type === "LoadBalancer" && spec.selector?.[composeServiceLabel] === container.name)
+    .filter(({ status }) => status.loadBalancer?.ingress?.length)
+    .flatMap(({ spec }) => spec.ports ?? [])
+    .map(({ port, targetPort, protocol }) => publisher("0.0.0.0", Number(targetPort), port, protocol));
+  const onHost = (specOf(container)?.ports ?? []).flatMap(({ hostIP, hostPort, containerPort, protocol }) =>
+    hostPort ? [publisher(hostIP || "0.0.0.0", containerPort, hostPort, protocol)] : [],
+  );
+  return container.state === "running" ? [...balanced, ...onHost] : [];
+}
+
+export function containerRow(view: View, container: Container) {
+  const { target, services, nowMs, isShortened } = view;
+  const { pod, name, id, state } = container;
+  const spec = specOf(container);
+  const command = [...(spec?.command ?? []), ...(spec?.args ?? [])].join(" ").replaceAll(/\s/g, " ");
+  const health = healthOf(container, nowMs, startPeriodMs(target, name));
+  const publishers = publishersOf(view, container);
+  const createdAt = pod.metadata.creationTimestamp ?? "";
+  return {
+    Command: JSON.stringify(isShortened && command.length > 20 ? `${command.slice(0, 19)}…` : command),
+    CreatedAt: createdAt.replace("T", " ").replace("Z", " +0000 UTC"),
+    ExitCode: state === "running" ? 0 : (container.exitCode ?? 0),
+    Health: health,
+    ID: isShortened ? id.slice(0, 12) : id,
+    Image: spec?.image ?? "",
+    Name: pod.metadata.name,
+    Names: pod.metadata.name,
+    Namespace: target.namespace,
+    Node: pod.spec.nodeName ?? "",
+    Ports: publishers.map((one) => `${one.URL}:${one.PublishedPort}->${one.TargetPort}/${one.Protocol}`).join(", "),
+    Project: target.name,
+    Publishers: publishers,
+    RunningFor: `${dockerDuration(nowMs - Date.parse(createdAt))} ago`,
+    Service: services.nameOf(name),
+    State: state,
+    Status: statusOf(container, health, nowMs),
+  };
+}
+
+/** A row for each service that has no pod: it is stopped, or its pod cannot be created. */
+export function stoppedRows({ target, services, nowMs }: View, containers: readonly Container[]): Row[] {
+  return services.workloads
+    .filter(({ name }) => !containers.some((one) => workloadOf(one) === name))
+    .flatMap((workload) => {
+      const { object } = workload;
+      const isOver = isStopped(workload) || isFinishedJob(workload);
+      return serviceNamesIn(object).map(
+        (name): Row => ({
+          ...{ Command: '""', CreatedAt: "", ExitCode: 0, Health: "", ID: "", Node: "", Ports: "", Publishers: [] },
+          Image: containersIn(object).find((one) => one.name === name)?.image ?? "",
+          Name: workload.name,
+          Names: workload.name,
+          Namespace: target.namespace,
+          Project: target.name,
+          RunningFor: `${dockerDuration(nowMs - Date.parse(object.metadata?.creationTimestamp ?? ""))} ago`,
+          Service: services.nameOf(name),
+          State: isOver ? "exited" : "created",
+          Status: isOver ? "Stopped" : "Created (no pod)",
+        }),
+      );
+    });
+}

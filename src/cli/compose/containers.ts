@@ -1,0 +1,145 @@
+/** A project's pods, seen as Compose's containers. */
+import { readList } from "../../client/rest/object.ts";
+import { objectName } from "../../compose/names.ts";
+import { type Pod, podKind } from "../../kinds/core/pod.ts";
+import { dnsAliasesOf } from "../../kinds/core/service/annotations.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
+import type { Cli } from "../cli.ts";
+import { checkServices } from "./definition.ts";
+import { serviceNamesIn } from "./ownership.ts";
+import { listObjects, type ProjectObject, projectSelector, type Target, workloadKinds } from "./target.ts";
+
+export type ContainerState = "created" | "running" | "restarting" | "removing" | "exited";
+
+export interface Container {
+  readonly pod: Observed<Pod>;
+  /** In the pod. It is the service's object name. */
+  readonly name: string;
+  /** Counts a service's replicas from 1, oldest first. */
+  readonly index: number;
+  readonly state: ContainerState;
+  /** Docker's ID of the latest run; empty before the first one. */
+  readonly id: string;
+  readonly imageId: string;
+  readonly restarts: number;
+  /** When the current state began. */
+  readonly sinceMs: number;
+  /** Of the latest run that has finished. */
+  readonly exitCode: number | undefined;
+  readonly isReady: boolean;
+  /** Why it is not running, such as ImagePullBackOff. */
+  readonly reason: string;
+}
+
+export function containersOf(pods: readonly Observed<Pod>[]): Container[] {
+  const isOver = ({ metadata, status }: Observed<Pod>) =>
+    Number(metadata.deletionTimestamp !== undefined || status.phase === "Failed");
+  const ageKey = (pod: Observed<Pod>) => `${isOver(pod)} ${pod.metadata.creationTimestamp} ${pod.metadata.name}`;
+  const counts = new Map<string, number>();
+  return pods
+    .toSorted((a, b) => (ageKey(a) < ageKey(b) ? -1 : 1))
+    .flatMap((pod) => {
+      const owner = pod.metadata.labels?.[composeServiceLabel];
+      return serviceNamesIn({ metadata: { name: owner }, spec: { template: pod } }).map((name) => {
+        const index = (counts.get(name) ?? 0) + 1;
+        counts.set(name, index);
+        return containerOf(pod, name, index);
+      });
+    })
+    .sort((a, b) => a.name.localeCompare(b.name) || a.index - b.index);
+}
+
+function containerOf(pod: Observed<Pod>, name: string, index: number): Container {
+  const { initContainerStatuses = [], containerStatuses = [], phase } = pod.status;
+  const status = [...initContainerStatuses, ...containerStatuses].find((one) => one.name === name);
+  const { running, terminated, waiting } = status?.state ?? {};
+  const exit = terminated ?? status?.lastState?.terminated;
+  const isFinished = phase === "Succeeded" || phase === "Failed";
+  let state: ContainerState = "created";
+  if (isFinished || terminated !== undefined) state = "exited";
+  else if (pod.metadata.deletionTimestamp !== undefined) state = "removing";
+  else if (running !== undefined) state = "running";
+  else if (exit !== undefined) state = "restarting";
+  return {
+    pod,
+    name,
+    index,
+    state,
+    id: (status?.containerID ?? exit?.containerID ?? "").replace("docker://", ""),
+    imageId: status?.imageID?.replace("docker://", "") ?? "",
+    restarts: status?.restartCount ?? 0,
+    sinceMs: Date.parse(running?.startedAt ?? exit?.finishedAt ?? pod.metadata.creationTimestamp ?? ""),
+    exitCode: exit?.exitCode,
+    isReady: status?.ready === true,
+    reason:
+      waiting?.reason ??
+      pod.status.reason ??
+      pod.status.conditions?.find(({ reason }) => reason === "Unschedulable")?.reason ??
+      "",
+  };
+}
+
+export const specOf = ({ pod, name }: Container) =>
+  [...(pod.spec.initContainers ?? []), ...pod.spec.containers].find((one) => one.name === name);
+
+/** The timing of an image's own HEALTHCHECK is known only to the node. */
+const imageCheckMs = 300_000;
+
+/** Docker's health status. Empty if the spec has no health check and the container is ready. */
+export function healthOf(
+  container: Container,
+  nowMs: number,
+  startPeriodMs = 0,
+): "" | "starting" | "healthy" | "unhealthy" {
+  const probe = specOf(container)?.readinessProbe;
+  if (container.state !== "running") return "";
+  if (container.isReady) return probe === undefined ? "" : "healthy";
+  const { periodSeconds = 10, failureThreshold = 3, timeoutSeconds = 1 } = probe ?? {};
+  // One check may be slow, and the pod's status lags a little.
+  const checksMs = probe === undefined ? imageCheckMs : (periodSeconds * failureThreshold + timeoutSeconds + 5) * 1000;
+  return nowMs - container.sinceMs > startPeriodMs + checksMs ? "unhealthy" : "starting";
+}
+
+export async function listContainers(cli: Cli, { name, namespace }: Target): Promise<Container[]> {
+  const { api } = await cli.session();
+  return containersOf(await readList(api, podKind, namespace, { labelSelector: projectSelector(name) }));
+}
+
+/** What the cluster has of a project, and which services a command refers to. */
+export interface Services {
+  readonly workloads: readonly ProjectObject[];
+  /** The name in the Compose file, for a service's object name. */
+  nameOf(objectName: string): string;
+  /** The object names of the services that were asked for, or of all. */
+  readonly selected: ReadonlySet<string>;
+  readonly selectedWorkloads: readonly ProjectObject[];
+}
+
+/**
+ * Rejects for an unknown service. With `isLimitedToFile`, "all" leaves out orphans and the services of disabled
+ * profiles.
+ */
+export async function findServices(
+  cli: Cli,
+  target: Target,
+  wanted: readonly string[],
+  { isLimitedToFile = false } = {},
+): Promise<Services> {
+  const { definition } = target;
+  const objects = await listObjects(cli, target, [...workloadKinds, serviceKind]);
+  const workloads = objects.filter(({ kind }) => kind !== serviceKind);
+  const present = workloads.flatMap(({ object }) => serviceNamesIn(object));
+  // Without the file, a name such as my_db is known from the DNS aliases of the Service my-db.
+  const aliases = objects.flatMap(({ object }) =>
+    dnsAliasesOf({ metadata: object.metadata ?? {} }).filter((alias) => /[a-z\d]/.test(alias)),
+  );
+  const declared = Object.keys(definition?.whole.services ?? {});
+  const nameOf = (name: string) => [...declared, ...aliases].find((one) => objectName(one) === name) ?? name;
+  checkServices(wanted, [...declared, ...present, ...present.map(nameOf)]);
+  const all = isLimitedToFile && definition ? Object.keys((await definition.enabled()).services) : present;
+  const selected = new Set((wanted.length > 0 ? wanted : all).map(objectName));
+  const selectedWorkloads = workloads.filter(({ object }) => serviceNamesIn(object).some((one) => selected.has(one)));
+  return { workloads, nameOf, selected, selectedWorkloads };
+}

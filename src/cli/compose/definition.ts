@@ -1,0 +1,147 @@
+/** Finds and reads a project's files, by the rules of Docker Compose. */
+import { parseEnvFile } from "../../compose/env_file.ts";
+import { normalisedProjectName } from "../../compose/namespace.ts";
+import { type Project, readProject, type Source } from "../../compose/project.ts";
+import { isRecord } from "../../lib/record.ts";
+import type { Cli } from "../cli.ts";
+import { absolutePath, directoryOf } from "../path.ts";
+import { projectFiles } from "./files.ts";
+import type { ProjectFlags } from "./project_flags.ts";
+
+/** Of each list, the first file that exists is used. */
+const defaultNames = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+const overrideNames = ["compose", "docker-compose"].flatMap((base) => [
+  `${base}.override.yml`,
+  `${base}.override.yaml`,
+]);
+
+export interface Definition {
+  readonly name: string;
+  /** The names that `wherry apply` may have given to the same project. */
+  readonly formerNames: readonly string[];
+  readonly paths: readonly string[];
+  /** With the services of all profiles. */
+  readonly whole: Project;
+  /** With the services of the enabled profiles, and of the profiles of `services`. Rejects for an unknown service. */
+  enabled(services?: readonly string[]): Promise<Project>;
+  renamed(name: string): Promise<Definition>;
+}
+
+export function checkedProjectName(name: string): string {
+  if (name !== "" && name === normalisedProjectName(name)) return name;
+  throw new Error(
+    `invalid project name "${name}": must consist only of lowercase alphanumeric characters, hyphens, and underscores as well as start with a letter or number`,
+  );
+}
+
+export const noFileError = () =>
+  new Error(
+    "no configuration file provided: not found. Run the command in the project's directory, or name the file with -f",
+  );
+
+/** Undefined if no file is named and none is found. */
+export async function findDefinition(cli: Cli, flags: ProjectFlags): Promise<Definition | undefined> {
+  const { workingDirectory, environment: shell } = cli.env;
+  const absolute = (path: string) => absolutePath(workingDirectory, path);
+  const files = projectFiles(cli);
+  const envFiles = (flags.envFile ?? (shell.COMPOSE_ENV_FILES || undefined)?.split(","))?.map(absolute);
+  const directory = flags.projectDirectory === undefined ? undefined : absolute(flags.projectDirectory);
+  const start = directory ?? workingDirectory;
+  // These variables are read before the project's directory is known, because they may name its files.
+  const early: Record<string, string> = {};
+  if (flags.file === undefined)
+    for (const path of envFiles ?? [`${start}/.env`])
+      Object.assign(early, parseEnvFile((await files.readText(path)) ?? "", path, shell, { earlier: early }));
+  const { COMPOSE_FILE: listed, COMPOSE_PATH_SEPARATOR: separator } = { ...early, ...shell };
+  const paths = flags.file ?? (listed ? listed.split(separator || ":") : await searchUpwards(cli, start));
+  const sources: Source[] = [];
+  for (const path of paths) sources.push(await readSource(cli, path));
+  if (sources[0] === undefined) return undefined;
+  const isElsewhere = (directory ?? directoryOf(sources[0].path)) !== start;
+  // --profile replaces COMPOSE_PROFILES.
+  const environment = { ...(isElsewhere ? early : {}), ...shell, ...(flags.profile ? { COMPOSE_PROFILES: "" } : {}) };
+  const read = (name: string | undefined, profiles: readonly string[]) =>
+    readProject(sources, {
+      environment: name === undefined ? environment : { ...environment, COMPOSE_PROJECT_NAME: name },
+      profiles,
+      files,
+      directory,
+      envFiles,
+    });
+
+  async function named(name: string, formerNames: readonly string[]): Promise<Definition> {
+    const whole = await read(name, ["*"]);
+    const enabled = (services: readonly string[] = []) => {
+      checkServices(services, Object.keys(whole.services));
+      const own = services.flatMap((service) => profilesOf(whole, service));
+      return read(name, [...(flags.profile ?? []), ...own]);
+    };
+    const found = sources.map(({ path }) => path);
+    return { name, formerNames, paths: found, whole, enabled, renamed: (other) => named(other, []) };
+  }
+
+  if (flags.projectName !== undefined) return named(checkedProjectName(flags.projectName), []);
+  if (shell.COMPOSE_PROJECT_NAME) return named(checkedProjectName(shell.COMPOSE_PROJECT_NAME), []);
+  const given = await read(undefined, ["*"]);
+  const name = normalisedProjectName(given.name);
+  if (name === "") throw new Error(`"${given.name}" is not a valid project name: choose one with -p`);
+  const formerNames = [given.name, given.formerName ?? name].filter((one) => one !== name);
+  return named(name, formerNames);
+}
+
+export async function requireDefinition(cli: Cli, flags: ProjectFlags): Promise<Definition> {
+  const definition = await findDefinition(cli, flags);
+  if (definition === undefined) throw noFileError();
+  return definition;
+}
+
+export function checkServices(wanted: readonly string[], known: readonly string[]): void {
+  const unknown = wanted.find((service) => !known.includes(service));
+  if (unknown !== undefined) throw new Error(`no such service: ${unknown}`);
+}
+
+export function profilesOf({ services }: Project, service: string): string[] {
+  const profiles = services[service]?.profiles;
+  return Array.isArray(profiles) ? profiles.map(String) : [];
+}
+
+/** `wanted` and every service that they need, each after those that it needs. */
+export function withDependencies({ services }: Project, wanted: readonly string[]): string[] {
+  const [seen, ordered] = [new Set<string>(), new Set<string>()];
+  const visit = (name: string) => {
+    const service = services[name];
+    if (service === undefined || seen.has(name)) return;
+    seen.add(name);
+    const { depends_on: needs, links, volumes_from: lenders, network_mode: network } = service;
+    if (isRecord(needs)) Object.keys(needs).forEach(visit);
+    for (const entry of [links, lenders, String(network).startsWith("service:") ? network : []].flat())
+      if (typeof entry === "string") visit(entry.replace(/^service:/, "").split(":")[0] ?? "");
+    ordered.add(name);
+  };
+  wanted.forEach(visit);
+  return [...ordered];
+}
+
+async function searchUpwards(cli: Cli, directory: string): Promise<string[]> {
+  const firstOf = async (names: readonly string[]) => {
+    for (const path of names.map((name) => absolutePath(directory, name)))
+      if (await cli.env.disk.exists(path)) return [path];
+    return [];
+  };
+  const main = await firstOf(defaultNames);
+  if (main.length > 0) return [...main, ...(await firstOf(overrideNames))];
+  return directory === "/" ? [] : searchUpwards(cli, directoryOf(directory));
+}
+
+async function readSource(cli: Cli, given: string): Promise<Source> {
+  const { workingDirectory, terminal } = cli.env;
+  if (given === "-") {
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of terminal.input()) chunks.push(chunk);
+    return { path: absolutePath(workingDirectory, "-"), text: Buffer.concat(chunks).toString() };
+  }
+  const path = absolutePath(workingDirectory, given);
+  const text = await projectFiles(cli).readText(path);
+  if (text === undefined) throw new Error(`the Compose file ${path} does not exist, or is a directory`);
+  return { path, text };
+}

@@ -1,0 +1,59 @@
+import { expect, test } from "bun:test";
+import { composedObjects } from "../../../compose/objects.ts";
+import { readProject } from "../../../compose/project.ts";
+import { isWorkloadObject } from "../ownership.ts";
+import { planCopies } from "./copies.ts";
+
+const files = { readText: async () => undefined };
+const directories = { read: async () => ({ kind: "directory", files: [] }) as const, node: async () => "boat" };
+const [first, second] = ["a".repeat(64), "b".repeat(64)];
+
+/** Each container is "SERVICE NUMBER SOURCE TARGET". A source that starts with a slash is a bind mount. */
+async function plan(text: string, ...lines: string[]) {
+  const project = await readProject([{ path: "/shop/compose.yaml", text }], { environment: {}, profiles: [], files });
+  const { objects } = await composedObjects(project, { files, directories });
+  const containers = lines.map((line) => {
+    const [service = "", number, source = "", target = ""] = line.split(" ");
+    const mount = {
+      Type: source.startsWith("/") ? "bind" : "volume",
+      Name: source,
+      Source: source,
+      Destination: target,
+    };
+    return { name: `${service}-${number}`, service, number: Number(number), mounts: [mount] };
+  });
+  return planCopies(containers, objects.filter(isWorkloadObject), []);
+}
+
+test("a volume that two services share is copied once, and a bind mount is not copied", async () => {
+  const text =
+    "services: {a: {image: x, volumes: ['d:/d/', './b:/b']}, b: {image: x, volumes: ['d:/e']}}\nvolumes: {d: }";
+  expect(await plan(text, "a 1 shop_d /d", "a 1 /shop/b /b", "b 1 shop_d /e")).toEqual({
+    copies: [{ volume: "shop_d", to: { claim: "d" } }],
+    shared: ["/shop/b"],
+    problems: [],
+  });
+});
+
+test("each replica keeps its image volume, also in the pod of another service", async () => {
+  const text = "services: {my_db: {image: x}, side: {image: x, network_mode: 'service:my_db'}}";
+  const { copies } = await plan(text, `my_db 2 ${first} /db`, `side 2 ${second} /db`);
+  expect(copies.map(({ to }) => to)).toEqual([
+    { workload: "my-db", path: "/db", replica: 2 },
+    { workload: "my-db", path: "side:/db", replica: 2 },
+  ]);
+});
+
+test.each([
+  ["a named volume that the file no longer mounts", "{image: x}", ["a 1 shop_d /d"], "has the volume shop_d at /d"],
+  ["a bind mount from another directory", "{image: x, volumes: ['./new:/d']}", ["a 1 /old /d"], "has /old at /d"],
+  ["a volume that became a bind mount", "{image: x, volumes: ['./d:/d']}", [`a 1 ${first} /d`], "has the volume"],
+  [
+    "replicas that would share a claim",
+    "{image: x, volumes: [/d]}",
+    [`a 1 ${first} /d`, `a 2 ${second} /d`],
+    "one volume",
+  ],
+])("%s is a problem, because its data would be left behind", async (_, service, containers, text) => {
+  expect((await plan(`services: {a: ${service}}`, ...containers)).problems).toEqual([expect.stringContaining(text)]);
+});

@@ -1,0 +1,84 @@
+/** Decides, without I/O, where the data of each Docker volume goes. */
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { objectName } from "../../../compose/names.ts";
+import { podSpecOf } from "../../objects/pod_owner.ts";
+import { containersIn } from "../ownership.ts";
+import type { DockerContainer } from "./docker_project.ts";
+
+/** A claim that the pod's spec names, or one replica's volume for a VOLUME of the image. */
+export type Destination =
+  | { readonly claim: string }
+  | { readonly workload: string; readonly path: string; readonly replica: number };
+
+export interface Copy {
+  readonly volume: string;
+  readonly to: Destination;
+}
+
+export interface Copies {
+  readonly copies: readonly Copy[];
+  /** Host directories and shares that both sides use as they are. */
+  readonly shared: readonly string[];
+  readonly problems: readonly string[];
+}
+
+const clean = (path: string) =>
+  `/${path
+    .split("/")
+    .filter((part) => part !== "" && part !== ".")
+    .join("/")}`;
+
+/**
+ * Goes by what the containers really mount, because the file may have changed since they were created. `declared` are
+ * the copies for the file's named volumes, which also covers those that no container mounts now.
+ */
+export function planCopies(
+  containers: readonly Pick<DockerContainer, "name" | "service" | "number" | "mounts">[],
+  workloads: readonly AnyObject[],
+  declared: readonly Copy[],
+): Copies {
+  const copies = [...declared];
+  const shared = new Set<string>();
+  const problems: string[] = [];
+  for (const { name, service, number, mounts } of containers) {
+    const own = objectName(service);
+    const workload = workloads.find((one) => containersIn(one).some((container) => container.name === own));
+    const spec = workload && containersIn(workload).find((container) => container.name === own);
+    if (workload === undefined || spec === undefined) continue;
+    const owner = workload.metadata?.name ?? "";
+    for (const { Type: type, Name: volume = "", Source: source, Destination: destination } of mounts) {
+      const path = clean(destination);
+      const mount = spec.volumeMounts?.find(({ mountPath }) => clean(mountPath) === path);
+      const wanted = podSpecOf(workload)?.volumes?.find((one) => one.name === mount?.name);
+      const claim = wanted?.persistentVolumeClaim?.claimName;
+      const isAnonymous = /^[\da-f]{64}$/.test(volume);
+      const mismatch = (what: string) => problems.push(`${name} has ${what} at ${path}, but the Compose file does not`);
+      if (type === "bind") {
+        if (wanted?.hostPath !== undefined && clean(wanted.hostPath.path) === clean(source)) shared.add(source);
+        else if (wanted?.configMap === undefined && wanted?.secret === undefined) mismatch(source);
+      } else if (type !== "volume") continue;
+      else if (claim !== undefined) copies.push({ volume, to: { claim } });
+      else if (mount === undefined && isAnonymous)
+        copies.push({
+          volume,
+          to: { workload: owner, path: owner === own ? path : `${own}:${path}`, replica: number },
+        });
+      else if (!isAnonymous && (wanted?.hostPath ?? wanted?.nfs) !== undefined) shared.add(volume);
+      else mismatch(`the volume ${volume}`);
+    }
+  }
+  const unique = [...new Map(copies.map((copy) => [JSON.stringify(copy), copy])).values()];
+  for (const [, group] of Map.groupBy(unique, ({ to }) => JSON.stringify(to)))
+    if (group.length > 1)
+      problems.push(
+        `the volumes ${group.map(({ volume }) => volume).join(" and ")} would become one volume, so data would be lost`,
+      );
+  for (const [volume, group] of Map.groupBy(unique, (copy) => copy.volume))
+    if (group.length > 1)
+      problems.push(`the volume ${volume} would become ${group.length} separate volumes. Give it a name in the file`);
+  return { copies: unique, shared: [...shared], problems };
+}
+
+export function describeDestination(to: Destination): string {
+  return "claim" in to ? `the claim ${to.claim}` : `a volume of ${to.workload} at ${to.path}`;
+}

@@ -1,0 +1,148 @@
+/** A project as it exists under Docker Compose on this host. */
+import { z } from "zod";
+import { sleep } from "../../../env/clock.ts";
+import type { Cli } from "../../cli.ts";
+import { readOutput } from "../../ssh.ts";
+import { dockerOutput } from "../node_images.ts";
+
+const label = (key: string) => `com.docker.compose.${key}`;
+const Texts = z.record(z.string(), z.string());
+
+const Inspected = z.object({
+  Id: z.string(),
+  Name: z.string(),
+  Created: z.string(),
+  Image: z.string(),
+  State: z.object({
+    Status: z.string(),
+    ExitCode: z.number(),
+    StartedAt: z.string(),
+    Health: z.object({ Status: z.string() }).nullish(),
+  }),
+  Config: z.object({ Env: z.array(z.string()).nullish(), Labels: Texts.nullish() }),
+  HostConfig: z.object({ RestartPolicy: z.object({ Name: z.string(), MaximumRetryCount: z.number() }) }),
+  Mounts: z.array(
+    z.object({ Type: z.string(), Name: z.string().optional(), Source: z.string(), Destination: z.string() }),
+  ),
+  NetworkSettings: z.object({ Networks: z.record(z.string(), z.unknown()).nullish() }),
+});
+
+function containerOf({
+  Id,
+  Name,
+  Created,
+  Image,
+  State,
+  Config,
+  HostConfig,
+  Mounts,
+  NetworkSettings,
+}: z.infer<typeof Inspected>) {
+  const labelled = (key: string) => Config.Labels?.[label(key)] || undefined;
+  const { Name: policy, MaximumRetryCount: retries } = HostConfig.RestartPolicy;
+  return {
+    id: Id,
+    name: Name.replace(/^\//, ""),
+    project: labelled("project"),
+    service: labelled("service") ?? "",
+    number: Number(labelled("container-number") ?? 1),
+    isOneOff: labelled("oneoff") === "True",
+    files: labelled("project.config_files")?.split(","),
+    directory: labelled("project.working_dir"),
+    envFiles: labelled("project.environment_file")?.split(","),
+    createdMs: Date.parse(Created),
+    imageId: Image,
+    variables: Config.Env ?? [],
+    isRunning: ["running", "paused", "restarting"].includes(State.Status),
+    /** It is expected to work after the import. */
+    isWell: State.Status === "running" && (State.Health?.Status ?? "healthy") === "healthy",
+    exitCode: State.ExitCode,
+    startedAt: State.StartedAt,
+    restart: retries > 0 ? `${policy}:${retries}` : policy || "no",
+    mounts: Mounts,
+    networks: Object.keys(NetworkSettings.Networks ?? {}),
+  };
+}
+export type DockerContainer = ReturnType<typeof containerOf>;
+
+const Volume = z.object({
+  Name: z.string(),
+  Driver: z.string(),
+  Mountpoint: z.string(),
+  Options: Texts.nullish(),
+});
+export type DockerVolume = z.infer<typeof Volume>;
+
+/** Runs a program without a shell, and resolves to its output. Only Docker can hang: the others work on local files. */
+export function run(cli: Cli, doing: string, program: string, ...args: readonly string[]): Promise<string> {
+  const running = cli.env.programs.start(program, args);
+  if (program !== "docker") return readOutput(running, doing);
+  return dockerOutput(cli, running, doing, args[0] === "stop" ? stopTimeoutMs : undefined);
+}
+
+const stopTimeoutMs = 3_600_000;
+
+const lines = (text: string) => text.split("\n").filter((line) => line !== "");
+
+/** Also stopped ones. `filter` is as for `docker ps`. */
+export async function dockerContainers(cli: Cli, filter: string): Promise<DockerContainer[]> {
+  const ids = lines(
+    await run(cli, "list Docker's containers", "docker", "ps", "-aq", "--no-trunc", `--filter=${filter}`),
+  );
+  if (ids.length === 0) return [];
+  const text = await run(cli, "inspect Docker's containers", "docker", "container", "inspect", ...ids);
+  return z
+    .array(Inspected)
+    .parse(JSON.parse(text))
+    .map(containerOf)
+    .sort((a, b) => a.service.localeCompare(b.service) || a.number - b.number);
+}
+
+/** Containers inherit the labels of an image that Compose has built, but only Compose's own have a number. */
+export const projectContainers = async (cli: Cli, project: string) =>
+  (await dockerContainers(cli, `label=${label("container-number")}`)).filter((one) => one.project === project);
+
+export async function dockerVolumes(cli: Cli, names: readonly string[]): Promise<DockerVolume[]> {
+  const known = lines(await run(cli, "list Docker's volumes", "docker", "volume", "ls", "--quiet"));
+  const present = known.filter((name) => names.includes(name));
+  if (present.length === 0) return [];
+  const text = await run(cli, "inspect Docker's volumes", "docker", "volume", "inspect", "--", ...present);
+  return z.array(Volume).parse(JSON.parse(text));
+}
+
+export const projectVolumeNames = async (cli: Cli, project: string) =>
+  lines(
+    await run(
+      cli,
+      "list Docker's volumes",
+      "docker",
+      "volume",
+      "ls",
+      "-q",
+      `--filter=label=${label("project")}=${project}`,
+    ),
+  );
+
+/** For the first `up` of a project, which would otherwise look as if the data of Docker's volumes were lost. */
+export async function noteDockerProject(cli: Cli, project: string): Promise<void> {
+  if ((await cli.env.runningNode()) === undefined) return;
+  const volumes = await projectVolumeNames(cli, project).catch(() => []);
+  const containers = await projectContainers(cli, project).catch(() => []);
+  if (volumes.length + containers.length === 0) return;
+  await cli.warn(
+    `warning: Docker Compose also has a project ${project} on this host, and up does not use its data. To take it over, run "wherry compose down -v" and then "wherry compose import"`,
+  );
+}
+
+const startAttempts = 15;
+
+/** Retries, because Wherry's proxy releases a port a moment after its Service is deleted. */
+export async function startContainer(cli: Cli, { id, name }: Pick<DockerContainer, "id" | "name">): Promise<void> {
+  for (let attempt = 1; ; attempt++)
+    try {
+      return void (await run(cli, `start ${name}`, "docker", "start", id));
+    } catch (error) {
+      if (attempt === startAttempts) throw error;
+      await sleep(cli.env.clock, 1000);
+    }
+}

@@ -1,0 +1,344 @@
+/** Checks everything that an import needs, without changing anything. */
+import { z } from "zod";
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, findObject, readList } from "../../../client/rest/object.ts";
+import { imageOf } from "../../../compose/container.ts";
+import { projectLabel } from "../../../compose/context.ts";
+import { objectName } from "../../../compose/names.ts";
+import type { Project } from "../../../compose/project.ts";
+import { bytes } from "../../../compose/units.ts";
+import { givenName } from "../../../compose/volumes.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { localPathProvisioner } from "../../../kinds/storage/local_path.ts";
+import { storageClassKind } from "../../../kinds/storage/storage_class.ts";
+import { formatBytes } from "../../../lib/byte_size.ts";
+import type { Cli } from "../../cli.ts";
+import { localDockerHost } from "../../images/docker_hosts.ts";
+import { readOutput } from "../../ssh.ts";
+import { dockerName, environmentOf, serviceSpec } from "../canonical_form.ts";
+import { withDependencies } from "../definition.ts";
+import { checkDeployment, type Deployment, planDeployment, withReplicas } from "../deployment.ts";
+import { projectFiles } from "../files.ts";
+import { inspectImage } from "../node_images.ts";
+import { fieldOf, serviceNamesIn } from "../ownership.ts";
+import type { DefinedTarget } from "../target.ts";
+import { type Copy, describeDestination, planCopies } from "./copies.ts";
+import { type DockerContainer, dockerContainers, dockerVolumes, projectVolumeNames, run } from "./docker_project.ts";
+
+export interface Host {
+  readonly nodeName: string;
+  readonly dataDir: string;
+}
+
+export interface SizedCopy extends Copy {
+  readonly directory: string;
+  readonly bytes: number;
+}
+
+export interface ImportPlan {
+  readonly deployment: Deployment;
+  /** In start order. */
+  readonly containers: readonly DockerContainer[];
+  readonly copies: readonly SizedCopy[];
+  /** The claims to create. */
+  readonly claims: readonly AnyObject[];
+  /** Built images that have another name than the file gives them. */
+  readonly tags: readonly { readonly imageId: string; readonly image: string }[];
+  /** The workloads whose containers work now. */
+  readonly expected: readonly string[];
+  readonly notes: readonly string[];
+}
+
+/** The services that have containers, or all enabled ones after `docker compose down`, with their real replica counts. */
+export async function importedServices(cli: Cli, target: DefinedTarget, all: readonly DockerContainer[]) {
+  const { whole, enabled } = target.definition;
+  const own = all.filter(({ service, isOneOff }) => !isOneOff && service in whole.services);
+  // A profile may hold a task such as a reset of the database, which must not run again.
+  const byDefault = (await enabled()).services;
+  const active = own.filter(
+    ({ service }) => service in byDefault || own.some((one) => one.service === service && one.isRunning),
+  );
+  const byService = Map.groupBy(active, ({ service }) => service);
+  const given = await enabled([...byService.keys()]);
+  const counts = [...byService].flatMap(([name, { length }]) => {
+    const { deploy, scale } = serviceSpec(given, name);
+    return length === (deploy?.replicas ?? scale ?? 1) ? [] : [[name, length] as const];
+  });
+  const project = withReplicas(given, new Map(counts));
+  const services = withDependencies(project, active.length > 0 ? [...byService.keys()] : Object.keys(project.services));
+  const containers = services.flatMap((name) => own.filter(({ service }) => service === name));
+  return { project, services, containers, counts, deployment: await planDeployment(cli, target, project, services) };
+}
+
+/** Rejects with all problems at once. */
+export async function planImport(
+  cli: Cli,
+  target: DefinedTarget,
+  all: readonly DockerContainer[],
+  host: Host,
+): Promise<ImportPlan> {
+  const { project, services, containers, counts, deployment } = await importedServices(cli, target, all);
+  const workloads = deployment.workloads.map(({ object }) => object);
+  const findings: Findings = { problems: [], notes: [...deployment.composed.notes] };
+  const { problems, notes } = findings;
+  for (const { name, isOneOff } of all.filter((one) => one.isRunning && !containers.includes(one)))
+    problems.push(
+      `${name} runs, but is ${isOneOff ? "a one-off container" : "not in the Compose file"}. Stop it first`,
+    );
+  for (const name of services.filter(
+    (one) => !containers.some(({ service, isRunning }) => service === one && isRunning),
+  ))
+    notes.push(`${name} does not run now, and is started, as by docker compose up`);
+  const left = all.filter((one) => !one.isRunning && !containers.includes(one));
+  for (const { name } of left)
+    notes.push(`${name} is stopped and not enabled, so it and its anonymous volumes are not imported`);
+  for (const [name, count] of counts)
+    notes.push(`${name} keeps its ${count} replicas until the next up. To keep them, set deploy.replicas in the file`);
+  const tags = await checkImages(cli, project, services, containers, findings);
+  await checkVariables(cli, project, containers, findings);
+  await checkNetworks(cli, project, containers, findings);
+
+  const named = namedVolumes(target.definition.whole);
+  const present = (
+    await dockerVolumes(
+      cli,
+      named.map(({ volume }) => volume),
+    )
+  ).filter(({ Options }) => !Options?.device);
+  const declared = named
+    .filter(({ volume }) => present.some(({ Name }) => Name === volume))
+    .map(({ volume, to }) => ({ volume, to }));
+  const planned = planCopies(containers, workloads, declared);
+  problems.push(...planned.problems);
+  if (all.length + planned.copies.length === 0)
+    throw new Error(
+      `Docker has no containers or volumes of the project ${target.name}. To list its projects, run: docker compose ls -a`,
+    );
+  if (all.length === 0)
+    notes.push("the containers were removed, so their anonymous volumes cannot be found, and start empty");
+  if (planned.shared.length > 0)
+    notes.push(`${planned.shared.join(", ")}: used in place and not copied, so going back does not undo changes there`);
+  for (const name of await projectVolumeNames(cli, target.name))
+    if (![...planned.copies, ...named].some(({ volume }) => volume === name))
+      notes.push(`the volume ${name} is not copied, because it is not in the Compose file`);
+  const copies = await checkVolumes(cli, planned.copies, all, host, findings);
+  const claims = await checkClaims(cli, deployment, copies, named, findings);
+  if (problems.length > 0)
+    throw new Error(`cannot import ${target.name}, and nothing was changed:\n  ${problems.join("\n  ")}`);
+  await checkDeployment(cli, deployment);
+
+  const isWell = (name: string) => {
+    const own = containers.filter(({ service }) => objectName(service) === name);
+    return own.every((one) => one.isWell);
+  };
+  const expected = workloads
+    .filter((one) => serviceNamesIn(one).every(isWell))
+    .map(({ metadata }) => metadata?.name ?? "");
+  return { deployment, containers: [...containers, ...left], copies, claims, tags, expected, notes };
+}
+
+interface Findings {
+  readonly problems: string[];
+  readonly notes: string[];
+}
+
+const updateFirst = 'Run "docker compose up -d" first, or undo the change';
+
+/** Also those of disabled profiles, which would otherwise start empty later. */
+function namedVolumes(whole: Project) {
+  return Object.entries(whole.volumes).map(([key, entry]) => ({
+    volume: dockerName(whole, key, entry),
+    to: { claim: objectName(givenName(entry, key)) },
+    isExternal: Boolean(entry.external),
+    size: fieldOf(entry, "driver_opts", "size"),
+  }));
+}
+
+/** The node uses this Docker, so the images are there. A newer one could migrate the data during the import. */
+async function checkImages(
+  cli: Cli,
+  project: Project,
+  services: readonly string[],
+  containers: readonly DockerContainer[],
+  { problems }: Findings,
+): Promise<ImportPlan["tags"]> {
+  const tags = new Map<string, string>();
+  for (const service of services) {
+    const spec = serviceSpec(project, service);
+    const image = imageOf({ project }, service, spec);
+    const id = (await inspectImage(localDockerHost(cli, "this host"), image))?.Id;
+    const own = containers.filter((one) => one.service === service);
+    const other = own.find(({ imageId }) => imageId !== id);
+    if (id === undefined && own[0] !== undefined && spec.build !== undefined) tags.set(image, own[0].imageId);
+    else if (other !== undefined)
+      problems.push(`${other.name} runs another image than ${image} is now. ${updateFirst}`);
+    else if (id === undefined) problems.push(`the image ${image} of ${service} is missing. Pull or build it first`);
+  }
+  return [...tags].map(([image, imageId]) => ({ image, imageId }));
+}
+
+/** The shell that started the project may have had variables that this one lacks, such as a database's password. */
+async function checkVariables(
+  cli: Cli,
+  project: Project,
+  containers: readonly DockerContainer[],
+  { problems }: Findings,
+) {
+  for (const { name, service, variables, imageId } of containers) {
+    const wanted = Object.entries(await environmentOf(project, projectFiles(cli), serviceSpec(project, service)));
+    const text = await run(
+      cli,
+      `inspect the image of ${name}`,
+      "docker",
+      "image",
+      "inspect",
+      "--format={{json .Config.Env}}",
+      imageId,
+    )
+      // The image may have been replaced, which checkImages reports.
+      .catch(() => JSON.stringify(variables));
+    const ofImage = z.array(z.string()).nullable().parse(JSON.parse(text)) ?? [];
+    const entries = wanted.flatMap(([key, value]) => (value === null ? [] : `${key}=${value}`));
+    // Docker's client adds its proxy settings.
+    const isExplained = (one: string) => !one.includes("=") || ofImage.includes(one) || /^\w+_proxy=/i.test(one);
+    const differing = [
+      ...entries.filter((one) => !variables.includes(one)),
+      ...variables.filter((one) => !entries.includes(one) && !isExplained(one)),
+    ].map((one) => one.split("=")[0]);
+    if (differing.length > 0)
+      problems.push(
+        `${name} has other values than the files give for ${[...new Set(differing)].join(", ")}. Export the variables that it was started with, use --env-file, or run "docker compose up -d" first`,
+      );
+  }
+}
+
+async function checkNetworks(cli: Cli, { name }: Project, containers: readonly DockerContainer[], { notes }: Findings) {
+  const networks = new Set(
+    containers.flatMap((one) => one.networks).filter((one) => !/^(host|none|bridge)$/.test(one)),
+  );
+  for (const network of networks) {
+    const others = (await dockerContainers(cli, `network=${network}`)).filter(
+      (one) => one.isRunning && one.project !== name,
+    );
+    if (others.length > 0)
+      notes.push(
+        `${others.map((one) => one.name).join(", ")} on the network ${network} and the imported services will no longer reach each other by name`,
+      );
+  }
+}
+
+/** Kept free, so that the copies do not make the node evict pods or fail to write its store. */
+const reserveBytes = 512 * 2 ** 20;
+
+async function checkVolumes(
+  cli: Cli,
+  copies: readonly Copy[],
+  own: readonly DockerContainer[],
+  { dataDir }: Host,
+  { problems }: Findings,
+): Promise<SizedCopy[]> {
+  const volumes = await dockerVolumes(
+    cli,
+    copies.map(({ volume }) => volume),
+  );
+  const sized: SizedCopy[] = [];
+  for (const copy of copies) {
+    const volume = volumes.find(({ Name }) => Name === copy.volume);
+    if (volume?.Driver !== "local" || volume.Options?.device) {
+      problems.push(`the volume ${copy.volume} is not a plain local volume, so it cannot be copied`);
+      continue;
+    }
+    const users = await dockerContainers(cli, `volume=${copy.volume}`);
+    for (const { name } of users.filter(({ id, isRunning }) => isRunning && !own.some((one) => one.id === id)))
+      problems.push(
+        `${name} also uses the volume ${copy.volume}, and would not see the copy. Stop it first, or use a bind mount`,
+      );
+    // du fails if a file vanishes while it counts, but still prints the total.
+    const counting = cli.env.programs.start("du", ["--summarize", "--block-size=1", "--", volume.Mountpoint]);
+    const output = await readOutput({ ...counting, ended: counting.ended.then(() => ({ code: 0, errors: "" })) }, "");
+    const { errors } = await counting.ended;
+    if (output === "" || errors.includes("Permission denied"))
+      problems.push(`cannot read ${volume.Mountpoint}. Run the command as root, on the host of this Docker daemon`);
+    sized.push({ ...copy, directory: volume.Mountpoint, bytes: Number.parseInt(output, 10) || 0 });
+  }
+  if (problems.length > 0) return sized;
+  // An image's volume stays on Docker's file system.
+  const needs = new Map<string, { bytes: number; free: number }>();
+  for (const { to, directory, bytes: size } of sized) {
+    const text = await run(
+      cli,
+      "read the free space",
+      "df",
+      "--output=avail,target",
+      "--block-size=1",
+      "--",
+      "claim" in to ? dataDir : directory,
+    );
+    const [, free = "0", mount = ""] = /^\s*(\d+) (.*)$/m.exec(text) ?? [];
+    needs.set(mount, { bytes: (needs.get(mount)?.bytes ?? 0) + size, free: Number(free) });
+  }
+  for (const [mount, need] of needs)
+    if (need.bytes + reserveBytes > need.free)
+      problems.push(
+        `the copies need ${formatBytes(need.bytes)} and a reserve on ${mount}, which has ${formatBytes(need.free)} free. Free some space first`,
+      );
+  return sized;
+}
+
+async function checkClaims(
+  cli: Cli,
+  { target, composed }: Deployment,
+  copies: readonly SizedCopy[],
+  named: ReturnType<typeof namedVolumes>,
+  { problems }: Findings,
+): Promise<AnyObject[]> {
+  const { api } = await cli.session();
+  const classes = await readList(api, storageClassKind, undefined);
+  const isDefault = ({ metadata }: (typeof classes)[number]) =>
+    metadata.annotations?.["storageclass.kubernetes.io/is-default-class"] === "true";
+  const claims: AnyObject[] = [];
+  for (const { to } of copies) {
+    if (!("claim" in to)) continue;
+    const { isExternal, size = "10g" } = named.find((one) => one.to.claim === to.claim) ?? {};
+    // An external volume has no project label, so that down -v leaves it.
+    const labels = isExternal ? {} : { [projectLabel]: composed.project };
+    const claim = composed.objects.find(
+      ({ kind, metadata }) => kind === "PersistentVolumeClaim" && metadata.name === to.claim,
+    ) ?? {
+      apiVersion: "v1",
+      kind: "PersistentVolumeClaim",
+      metadata: { name: to.claim, labels },
+      spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: bytes(String(size), to.claim) } } },
+    };
+    const className = fieldOf(claim, "spec", "storageClassName");
+    const storageClass = classes.find((one) => (className ? one.metadata.name === className : isDefault(one)));
+    if (storageClass?.provisioner !== localPathProvisioner)
+      problems.push(
+        `${describeDestination(to)} would not be a local directory, and only those can be filled. Make local-path the default StorageClass`,
+      );
+    if ((await findObject(api, resourcePath(persistentVolumeClaimKind, target.namespace, to.claim))) !== undefined)
+      problems.push(
+        `${describeDestination(to)} already exists in ${target.namespace}, and is never overwritten. Delete it first`,
+      );
+    claims.push(claim);
+  }
+  return claims;
+}
+
+export function describePlan({ deployment, containers, copies, notes }: ImportPlan): string[] {
+  const { name, namespace, definition } = deployment.target;
+  const running = containers.filter(({ isRunning }) => isRunning).map((one) => one.name);
+  const short = (volume: string) =>
+    /^[\da-f]{64}$/.test(volume) ? `the anonymous volume ${volume.slice(0, 12)}` : volume;
+  return [
+    `Import the project ${name} (${definition.paths.join(", ")}) into the namespace ${namespace}:`,
+    ...(running.length > 0 ? [`  stop ${running.join(", ")}`] : []),
+    ...copies.map(
+      ({ volume, to, bytes: size }) => `  copy ${short(volume)} (${formatBytes(size)}) to ${describeDestination(to)}`,
+    ),
+    ...(containers.length > 0 ? ["  set the containers' restart policy to no"] : []),
+    `  start ${deployment.workloads.map((one) => one.name).join(", ")} in Wherry`,
+    ...notes.map((note) => `note: ${note}`),
+    "The services are down during the copy. Files outside volumes are not copied. Docker's containers and volumes are kept.",
+  ];
+}

@@ -1,0 +1,167 @@
+/** Performs, finishes or reverts an import. ../DESIGN.md says which side owns the data in each phase. */
+import { describeError } from "../../../env/log.ts";
+import { isConflict } from "../../../kinds/meta/status_error.ts";
+import type { Cli } from "../../cli.ts";
+import { findServices } from "../containers.ts";
+import { applyDeployment, type Deployment, ensureNamespace } from "../deployment.ts";
+import { reportStep } from "../lifecycle.ts";
+import { LogPrinter } from "../log_lines.ts";
+import { awaitWorkloads, startTimeoutMs } from "../readiness.ts";
+import { removeWorkloads } from "../removal.ts";
+import { listObjects, type Target, workloadKinds } from "../target.ts";
+import { dockerContainers, projectContainers, run, startContainer } from "./docker_project.ts";
+import type { Host, ImportPlan } from "./plan.ts";
+import type { ImportRecord, RecordStore } from "./record.ts";
+import { createVolumes, discardVolumes, fillVolume } from "./volume_copy.ts";
+
+export interface ImportOptions {
+  readonly host: Host;
+  /** For `docker stop`. */
+  readonly stopSeconds: number | undefined;
+  readonly waitMs: number | undefined;
+  readonly signal: AbortSignal;
+  /** An earlier import of the same containers, which has replaced their restart policies. */
+  readonly earlier: ImportRecord | undefined;
+}
+
+/** A service without a health check counts as working once it has run for this long. */
+const stableMs = 5000;
+
+/** If a step fails, the original project is started again. */
+export async function performImport(given: Cli, store: RecordStore, plan: ImportPlan, options: ImportOptions) {
+  // The services must come back even if the terminal is gone.
+  const cli: Cli = { ...given, warn: (line) => given.warn(line).catch(() => undefined) };
+  const { deployment, containers } = plan;
+  const { target } = deployment;
+  const { signal, stopSeconds } = options;
+  let record: ImportRecord = {
+    version: 1,
+    phase: "copying",
+    containers: containers.map(({ id, name, restart, isRunning, startedAt }) => ({
+      ...{ id, name, isRunning, startedAt },
+      restart: (restart === "no" && options.earlier?.containers.find((one) => one.id === id)?.restart) || restart,
+    })),
+    claims: plan.claims.map(({ metadata }) => metadata?.name ?? ""),
+    copies: plan.copies.length,
+    expected: [...plan.expected],
+  };
+  await ensureNamespace(cli, deployment);
+  await store.write(record);
+  try {
+    for (const { image, imageId } of plan.tags) await run(cli, `tag ${image}`, "docker", "tag", "--", imageId, image);
+    const volumes = await createVolumes(cli, plan, options.host);
+    for (const { id, name } of containers.toReversed()) {
+      signal.throwIfAborted();
+      await run(
+        cli,
+        `stop ${name}`,
+        "docker",
+        "stop",
+        ...(stopSeconds === undefined ? [] : ["-t", `${stopSeconds}`]),
+        id,
+      );
+      await reportStep(cli, "Container", name, "Stopped");
+    }
+    const stopped = await projectContainers(cli, target.name);
+    for (const { id, name } of stopped.filter(({ exitCode }) => exitCode === 137))
+      if (containers.some((one) => one.id === id && one.isRunning))
+        await cli.warn(`note: ${name} did not shut down in time and was killed, so its data is as after a crash`);
+    for (const volume of volumes) {
+      signal.throwIfAborted();
+      await fillVolume(cli, volume);
+      await reportStep(cli, "Volume", volume.copy.volume, "Copied");
+    }
+    // Only now, so that after a power failure during the copy Docker starts what it would have started.
+    for (const { id, name } of containers) await run(cli, `update ${name}`, "docker", "update", "--restart=no", id);
+    const startedAt = (id: string) => stopped.find((one) => one.id === id)?.startedAt ?? "";
+    const copied = {
+      ...record,
+      containers: record.containers.map((one) => ({ ...one, startedAt: startedAt(one.id) })),
+    };
+    const started = await startedSince(cli, target, copied);
+    if (started.length > 0) throw new Error(`${started.join(", ")} started during the copy`);
+    signal.throwIfAborted();
+    await store.write({ ...copied, phase: "starting" });
+    record = { ...copied, phase: "starting" };
+    await startServices(cli, deployment, record, options);
+    for (const { dockerVolume, copy } of volumes)
+      if (dockerVolume !== undefined && (await dockerContainers(cli, `volume=${dockerVolume}`)).length === 0)
+        throw new Error(
+          `no pod has mounted the copy of ${copy.volume}. Check that the node uses this Docker daemon, and that the image has a VOLUME there`,
+        );
+  } catch (error) {
+    await cli.warn(`error: ${signal.aborted ? "the import was interrupted" : describeError(error)}`);
+    if (record.phase === "starting") await printLastLines(cli, target);
+    await revertImport(cli, store, target, record).catch((cause: unknown) => {
+      throw new Error(
+        `cannot undo the import: ${describeError(cause)}. To try again, run: wherry compose import --cancel ${target.name}`,
+      );
+    });
+    const trash =
+      record.phase === "starting" ? ". What was written under Wherry is in the trash: see wherry undelete --list" : "";
+    throw new Error(`the import failed, and ${target.name} is back under Docker Compose${trash}`);
+  }
+  await store.write({ ...record, phase: "done" });
+}
+
+/** The pods are about to be removed, and their logs with them. */
+async function printLastLines(cli: Cli, target: Target): Promise<void> {
+  const options = { hasPrefix: true, hasColor: false, hasTimestamps: false, tail: 10 };
+  await findServices(cli, target, [])
+    .then((services) => new LogPrinter({ ...cli, print: cli.warn }, target, services, options).printAll())
+    .catch(() => undefined);
+}
+
+/** The names of the original containers that have run since their volumes were copied. */
+export async function startedSince(cli: Cli, target: Target, record: ImportRecord): Promise<string[]> {
+  const isUnchanged = (id: string, startedAt: string) =>
+    record.containers.some((one) => one.id === id && one.startedAt === startedAt);
+  const services = (await projectContainers(cli, target.name)).filter(
+    ({ id, isRunning, startedAt }) =>
+      isRunning || (record.containers.some((one) => one.id === id) && !isUnchanged(id, startedAt)),
+  );
+  return services.map(({ name }) => name);
+}
+
+export async function startServices(
+  cli: Cli,
+  deployment: Deployment,
+  { expected }: ImportRecord,
+  { signal, waitMs = startTimeoutMs }: ImportOptions,
+): Promise<void> {
+  if (!(await applyDeployment(cli, deployment, { signal }))) throw new Error("a service did not start");
+  await awaitWorkloads(cli, deployment.target, expected, {
+    level: "healthy",
+    stableMs,
+    toleratesUnhealthy: true,
+    timeoutMs: waitMs,
+    signal,
+  });
+}
+
+/** Removes what the import created, and puts the original containers back as they were. */
+export async function revertImport(cli: Cli, store: RecordStore, target: Target, record: ImportRecord): Promise<void> {
+  // During the copy there are no pods, so the containers can start even if the cluster is down.
+  const hasPods = record.phase !== "copying";
+  await store.write({ ...record, phase: "reverting" }).catch((error: unknown) => {
+    if (hasPods || isConflict(error)) throw error;
+  });
+  if (hasPods) await removeWorkloads(cli, target, await listObjects(cli, target, workloadKinds));
+  const present = await projectContainers(cli, target.name);
+  const failures: unknown[] = [];
+  for (const container of record.containers.filter(({ id }) => present.some((one) => one.id === id)))
+    try {
+      const { id, name, restart, isRunning } = container;
+      await run(cli, `update ${name}`, "docker", "update", `--restart=${restart}`, id);
+      if (!isRunning) continue;
+      await startContainer(cli, container);
+      await reportStep(cli, "Container", name, "Started");
+    } catch (error) {
+      failures.push(error);
+    }
+  if (failures.length > 0) throw failures[0];
+  // Fails if another import has taken over, whose volumes must stay.
+  await store.write({ ...record, phase: "reverting" });
+  await discardVolumes(cli, target, record.claims);
+  await store.delete();
+}

@@ -1,0 +1,129 @@
+/** Creates the volumes of an import on this node, and fills them. */
+import { resourcePath } from "../../../client/rest/api_connection.ts";
+import { readList, readObject } from "../../../client/rest/object.ts";
+import { objectName } from "../../../compose/names.ts";
+import { nameSuffix } from "../../../env/random.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { imageVolumeOf } from "../../../kinds/storage/image_volumes.ts";
+import { localPathLocation } from "../../../kinds/storage/local_path.ts";
+import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { clusterLabel, recordImageVolume } from "../../../volumes/move/image_volume.ts";
+import type { Cli } from "../../cli.ts";
+import { waitForObject } from "../../client/wait_for_object.ts";
+import { deleteObject } from "../../objects/delete.ts";
+import { volumeCluster } from "../../volumes/volume_cluster.ts";
+import { fieldOf } from "../ownership.ts";
+import { removeClaims } from "../removal.ts";
+import { listObjects, projectSelector, type Target } from "../target.ts";
+import { dockerVolumes, run } from "./docker_project.ts";
+import type { Host, ImportPlan, SizedCopy } from "./plan.ts";
+
+const bindTimeoutMs = 60_000;
+
+export interface EmptyVolume {
+  readonly copy: SizedCopy;
+  readonly directory: string;
+  /** For a volume of an image. */
+  readonly dockerVolume?: string;
+}
+
+/** Needs no downtime, so it comes before the containers are stopped. */
+export async function createVolumes(cli: Cli, plan: ImportPlan, { nodeName, dataDir }: Host): Promise<EmptyVolume[]> {
+  const { api } = await cli.session();
+  const { clock, random, disk } = cli.env;
+  const { namespace, name } = plan.deployment.target;
+  for (const claim of plan.claims) {
+    // The annotation stands in for the scheduler, so the node provisions the volume without a pod.
+    const annotations = { ...claim.metadata?.annotations, [volumeAnnotations.selectedNode]: nodeName };
+    const body = { ...claim, metadata: { ...claim.metadata, annotations } };
+    await api.json({ method: "POST", path: resourcePath(persistentVolumeClaimKind, namespace), body });
+  }
+  const awaitBound = async (claim: string) => {
+    let volumeName = "";
+    const isBound = await waitForObject(
+      cli,
+      { kind: persistentVolumeClaimKind, namespace, name: claim },
+      bindTimeoutMs,
+      (found) => {
+        volumeName = String(fieldOf(found, "spec", "volumeName"));
+        return fieldOf(found, "status", "phase") === "Bound";
+      },
+    );
+    if (!isBound)
+      throw new Error(
+        `the node did not create a volume for the claim ${claim}. For details, run: wherry events -n ${namespace}`,
+      );
+    return readObject(api, persistentVolumeKind, undefined, volumeName);
+  };
+  const { client } = await volumeCluster(cli);
+  const slotPrefix = Math.floor(clock.now()).toString(36);
+  const created: EmptyVolume[] = [];
+  for (const copy of plan.copies) {
+    const { to } = copy;
+    if ("claim" in to) {
+      const location = localPathLocation(await awaitBound(to.claim));
+      if (location?.nodeName !== nodeName)
+        throw new Error(`the claim ${to.claim} was bound to a volume that is not a new directory of this node`);
+      created.push({ copy, directory: location.path });
+      continue;
+    }
+    const [id, project] = [nameSuffix(random, 12), objectName(name)];
+    const dockerVolume = `wherry_${namespace}_${project}_${to.workload}_${id}`;
+    const clusterUid = new TextDecoder().decode(await disk.readFile(`${dataDir}/cluster-uid`)).trim();
+    await run(
+      cli,
+      `create a volume for ${to.workload}`,
+      "docker",
+      "volume",
+      "create",
+      `--label=${clusterLabel}=${clusterUid}`,
+      dockerVolume,
+    );
+    const directory = (await dockerVolumes(cli, [dockerVolume]))[0]?.Mountpoint;
+    if (directory === undefined) throw new Error(`the Docker volume ${dockerVolume} has disappeared`);
+    const slot = `${slotPrefix}-${String(to.replica).padStart(5, "0")}`;
+    const record = { namespace, project, service: to.workload, slot, path: to.path, node: nodeName, dockerVolume };
+    await awaitBound(await recordImageVolume(client, record, { id, hostPath: directory }));
+    created.push({ copy, directory, dockerVolume });
+  }
+  return created;
+}
+
+/** Keeps owners, modes, times, links, holes and extended attributes, and follows no symbolic link. */
+export async function fillVolume(cli: Cli, { copy, directory }: EmptyVolume): Promise<void> {
+  if ((await run(cli, `list ${directory}`, "ls", "-A", "--", directory)) !== "")
+    throw new Error(`the new volume ${directory} is not empty, so it is not overwritten`);
+  // With --archive alone, cp does not report an extended attribute that it fails to copy.
+  const options = ["--archive", "--preserve=xattr", "--reflink=auto", "--no-target-directory"];
+  await run(cli, `copy the volume ${copy.volume}`, "cp", ...options, "--", copy.directory, directory);
+  await run(cli, `write the copy of ${copy.volume} to disk`, "sync", "--file-system", "--", directory);
+}
+
+/** The claims of an import that exist: `named`, and all of the project's, because it had none before. */
+export async function importedClaims(cli: Cli, target: Target, named: readonly string[]): Promise<string[]> {
+  const labelled = await listObjects(cli, target, [persistentVolumeClaimKind]);
+  const present = await readList((await cli.session()).api, persistentVolumeClaimKind, target.namespace);
+  return present
+    .map(({ metadata }) => metadata.name)
+    .filter((name) => named.includes(name) || labelled.some((one) => one.name === name));
+}
+
+/** Moves the import's volumes to the trash. */
+export async function discardVolumes(cli: Cli, target: Target, named: readonly string[]): Promise<void> {
+  const { namespace } = target;
+  const { api } = await cli.session();
+  const names = await importedClaims(cli, target, named);
+  await removeClaims(
+    cli,
+    names.map((name) => ({ kind: persistentVolumeClaimKind, namespace, name })),
+  );
+  // A volume that never got its claim is empty, and the node would prefer it to a later copy.
+  for (const volume of await readList(api, persistentVolumeKind, undefined, {
+    labelSelector: projectSelector(target.name),
+  })) {
+    if (imageVolumeOf(volume)?.namespace !== namespace || volume.spec.claimRef?.uid) continue;
+    const unclaimed = { kind: persistentVolumeKind, namespace: undefined, name: volume.metadata.name };
+    await deleteObject(cli, unclaimed, { grace: -1, cascade: "background", dryRun: "none" });
+  }
+}

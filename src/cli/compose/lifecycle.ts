@@ -1,0 +1,188 @@
+/** Stops, starts and restarts a project's workloads without its files. */
+import { resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject } from "../../client/rest/object.ts";
+import { dependsOnAnnotation } from "../../compose/context.ts";
+import { sleep } from "../../env/clock.ts";
+import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { jobKind } from "../../kinds/batch/job.ts";
+import { hasCompleted } from "../../kinds/core/pod/compose_settings.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { stoppedKey } from "../../kinds/meta/compose_label.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
+import type { Cli } from "../cli.ts";
+import { waitForDeletion } from "../client/wait_for_object.ts";
+import { deleteObject } from "../objects/delete.ts";
+import { podSpecOf } from "../objects/pod_owner.ts";
+import { type Container, listContainers, type Services } from "./containers.ts";
+import { fieldOf, serviceNamesIn } from "./ownership.ts";
+import { listObjects, type ProjectObject, type Target, workloadKinds } from "./target.ts";
+
+const lastApplied = "kubectl.kubernetes.io/last-applied-configuration";
+const [pollMs, marginMs] = [250, 120_000];
+
+export const workloadOf = ({ pod }: Container) => pod.metadata.labels?.[composeServiceLabel];
+
+export const reportStep = (cli: Cli, what: string, name: string, step: string) => cli.warn(` ${what} ${name} ${step}`);
+
+export function isStopped({ kind, object }: ProjectObject): boolean {
+  if (kind === deploymentKind) return fieldOf(object, "spec", "replicas") === 0;
+  if (kind === jobKind) return fieldOf(object, "spec", "suspend") === true;
+  return podSpecOf(object)?.nodeSelector?.[stoppedKey] !== undefined;
+}
+
+export function isFinishedJob({ kind, object }: ProjectObject): boolean {
+  const conditions = fieldOf(object, "status", "conditions");
+  const isEnd = (one: unknown) =>
+    /^(Complete|Failed)$/.test(`${fieldOf(one, "type")}`) && fieldOf(one, "status") === "True";
+  return kind === jobKind && Array.isArray(conditions) && conditions.some(isEnd);
+}
+
+export function dependenciesOf({ object }: Pick<ProjectObject, "object">): Record<string, string> {
+  const needs: unknown = JSON.parse(object.metadata?.annotations?.[dependsOnAnnotation] ?? "{}");
+  return Object.fromEntries(Object.entries(needs ?? {}).map(([name, condition]) => [name, String(condition)]));
+}
+
+/** Groups in start order. A workload depends only on those of earlier groups. */
+export function inStartOrder(workloads: readonly ProjectObject[]): ProjectObject[][] {
+  if (workloads.length === 0) return [];
+  const isWaiting = (one: ProjectObject) => workloads.some(({ name }) => name in dependenciesOf(one));
+  const first = workloads.filter((one) => !isWaiting(one));
+  return first.length === 0 ? [[...workloads]] : [first, ...inStartOrder(workloads.filter(isWaiting))];
+}
+
+async function patch(cli: Cli, { kind, namespace, name }: ProjectObject, body: unknown): Promise<void> {
+  const { api } = await cli.session();
+  const contentType = "application/strategic-merge-patch+json";
+  await api.json({ method: "PATCH", path: resourcePath(kind, namespace, name), contentType, body });
+}
+
+/** Resolves when the workload has no pod that runs. `graceSeconds` shortens the time that containers get. */
+export async function awaitStopped(cli: Cli, target: Target, workload: ProjectObject, graceSeconds?: number) {
+  const { clock } = cli.env;
+  const ownSeconds = Number(podSpecOf(workload.object)?.terminationGracePeriodSeconds ?? 30);
+  const untilMs = clock.monotonicMs() + ownSeconds * 1000 + marginMs;
+  for (;;) {
+    const pods = (await listContainers(cli, target))
+      .filter((one) => workloadOf(one) === workload.name)
+      .map(({ pod }) => pod)
+      .filter(({ metadata, status }) => metadata.deletionTimestamp || !/^(Succeeded|Failed)$/.test(`${status.phase}`));
+    if (pods.length === 0) return;
+    // 0 would remove the pod from the API while its containers still run.
+    const grace = Math.max(1, graceSeconds ?? Number.POSITIVE_INFINITY);
+    for (const { metadata } of pods.filter((pod) => (pod.metadata.deletionGracePeriodSeconds ?? 0) > grace)) {
+      const pod = { kind: podKind, namespace: target.namespace, name: metadata.name };
+      await deleteObject(cli, pod, { grace, cascade: "background", dryRun: "none" }).catch(ignoreNotFound);
+    }
+    if (clock.monotonicMs() > untilMs)
+      throw new Error(
+        `the pods of ${workload.name} have not stopped, perhaps because their node is down. For details, run: wherry get pods -o wide -n ${target.namespace}`,
+      );
+    await sleep(clock, pollMs);
+  }
+}
+
+export function ignoreNotFound(error: unknown): void {
+  if (!isNotFound(error)) throw error;
+}
+
+/** A pod's grace period can be shortened after it was deleted, but not extended. */
+export function checkGracePeriod(workloads: readonly ProjectObject[], graceSeconds: number | undefined): void {
+  for (const { name, object } of workloads) {
+    const own = podSpecOf(object)?.terminationGracePeriodSeconds ?? 30;
+    if (graceSeconds !== undefined && graceSeconds > own)
+      throw new Error(
+        `--timeout cannot exceed the ${own} s that ${name} has to shut down, so nothing was changed. Set stop_grace_period in the Compose file`,
+      );
+  }
+}
+
+/** Stops the workloads, each before those that it depends on. */
+export async function stopWorkloads(
+  cli: Cli,
+  target: Target,
+  workloads: readonly ProjectObject[],
+  graceSeconds?: number,
+): Promise<void> {
+  const running = workloads.filter((one) => !isStopped(one) && !isFinishedJob(one));
+  checkGracePeriod(running, graceSeconds);
+  const stop = async (workload: ProjectObject) => {
+    const { kind, name, object } = workload;
+    const annotations = { [stoppedKey]: String(fieldOf(object, "spec", "replicas")) };
+    await reportStep(cli, "Service", name, "Stopping");
+    if (kind === deploymentKind) await patch(cli, workload, { metadata: { annotations }, spec: { replicas: 0 } });
+    else if (kind === jobKind) await patch(cli, workload, { spec: { suspend: true } });
+    else await patch(cli, workload, { spec: { template: { spec: { nodeSelector: { [stoppedKey]: "true" } } } } });
+    await awaitStopped(cli, target, workload, graceSeconds);
+    await reportStep(cli, "Service", name, "Stopped");
+  };
+  for (const group of inStartOrder(running).reverse()) await Promise.all(group.map(stop));
+}
+
+/** Undoes `stopWorkloads`, without waiting. */
+export async function resume(cli: Cli, workload: ProjectObject): Promise<void> {
+  const { kind, object } = workload;
+  if (kind === jobKind) return patch(cli, workload, { spec: { suspend: false } });
+  if (kind === daemonSetKind)
+    return patch(cli, workload, { spec: { template: { spec: { nodeSelector: { [stoppedKey]: null } } } } });
+  const replicas = Number(
+    object.metadata?.annotations?.[stoppedKey] ?? fieldOf(appliedForm(object), "spec", "replicas") ?? 1,
+  );
+  return patch(cli, workload, { metadata: { annotations: { [stoppedKey]: null } }, spec: { replicas } });
+}
+
+function appliedForm(object: AnyObject): AnyObject | undefined {
+  const text = object.metadata?.annotations?.[lastApplied];
+  return text === undefined ? undefined : anyObject(JSON.parse(text));
+}
+
+/** Replaces the workload's pods, without waiting. `images` replaces the images of containers until the next `up`. */
+export async function replacePods(
+  cli: Cli,
+  workload: ProjectObject,
+  images: ReadonlyMap<string, string> = new Map(),
+): Promise<void> {
+  const { kind, namespace, name, object } = workload;
+  const { api } = await cli.session();
+  if (kind === jobKind) {
+    // A Job cannot run twice, and the stored one has fields that belong to its UID.
+    const applied = appliedForm(object);
+    if (applied === undefined) throw new Error(`cannot run ${name} again without its file: use wherry compose up`);
+    const annotations = { ...applied.metadata?.annotations, [lastApplied]: JSON.stringify(applied) };
+    const uid = await deleteObject(cli, workload, { grace: -1, cascade: "foreground", dryRun: "none" });
+    await waitForDeletion(cli, workload, uid, 2 * marginMs);
+    const body = { ...applied, metadata: { ...applied.metadata, annotations } };
+    return void (await api.json({ method: "POST", path: resourcePath(kind, namespace), body }));
+  }
+  const spec = podSpecOf(object);
+  const changes = (["containers", "initContainers"] as const).flatMap((key) => {
+    const list = (spec?.[key] ?? []).filter((one) => images.has(one.name));
+    return list.length === 0 ? [] : [[key, list.map((one) => ({ name: one.name, image: images.get(one.name) }))]];
+  });
+  // With fractions, so that a second restart within a second changes the template too.
+  const annotations = { "kubectl.kubernetes.io/restartedAt": new Date(cli.env.clock.now()).toISOString() };
+  await patch(cli, workload, { spec: { template: { metadata: { annotations }, spec: Object.fromEntries(changes) } } });
+}
+
+/** Services that share a network share a pod, which stops and starts as a whole. */
+export async function noteSharedPods(cli: Cli, { selected, selectedWorkloads, nameOf }: Services): Promise<void> {
+  for (const { name, object } of selectedWorkloads)
+    for (const other of serviceNamesIn(object).filter((one) => !selected.has(one)))
+      await cli.warn(`note: this also affects ${nameOf(other)}, because it runs in the pod of ${nameOf(name)}`);
+}
+
+/** Whether none of the services runs or is about to run. `containers` are theirs. */
+export async function haveAllExited(
+  cli: Cli,
+  target: Target,
+  services: ReadonlySet<string>,
+  containers: readonly Container[],
+): Promise<boolean> {
+  if (containers.some(({ state }) => state !== "exited")) return false;
+  const isDone = ({ name }: ProjectObject) =>
+    containers.some((one) => workloadOf(one) === name && !one.pod.metadata.deletionTimestamp && hasCompleted(one.pod));
+  return (await listObjects(cli, target, workloadKinds))
+    .filter(({ object }) => serviceNamesIn(object).some((name) => services.has(name)))
+    .every((workload) => isStopped(workload) || isFinishedJob(workload) || isDone(workload));
+}

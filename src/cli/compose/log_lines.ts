@@ -1,0 +1,159 @@
+/** Prints the logs of a project's containers, each line with its service. */
+import { query, resourcePath } from "../../client/rest/api_connection.ts";
+import { readLines } from "../../client/rest/watch.ts";
+import { rfc3339, sleep } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import { BrokenPipe } from "../../env/terminal.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import type { Cli } from "../cli.ts";
+import { type Container, listContainers, type Services } from "./containers.ts";
+import type { Target } from "./target.ts";
+
+export interface LogOptions {
+  readonly hasPrefix: boolean;
+  readonly hasColor: boolean;
+  readonly hasTimestamps: boolean;
+  readonly tail?: number | undefined;
+  readonly sinceMs?: number | undefined;
+  readonly untilMs?: number | undefined;
+  readonly index?: number | undefined;
+}
+
+const pollMs = 500;
+const colors = [36, 33, 32, 35, 34];
+
+/** "2026-01-02T03:04:05.5Z" with all nine digits, so that timestamps compare as text. */
+const padded = (time: string) => time.replace(/(?:\.(\d+))?Z$/, (_, digits = "") => `.${digits.padEnd(9, "0")}Z`);
+
+export class LogPrinter {
+  readonly #cli: Cli;
+  readonly #target: Target;
+  readonly #services: Pick<Services, "nameOf" | "selected">;
+  readonly #options: LogOptions;
+  /** By container ID: the timestamp of the last line printed, from which a broken stream continues. */
+  readonly #lastLine = new Map<string, string>();
+  readonly #streams = new Map<string, Promise<void>>();
+  /** Runs that have exited, and whose logs were read to the end. */
+  readonly #finished = new Set<string>();
+  #failure: unknown;
+
+  constructor(cli: Cli, target: Target, services: Pick<Services, "nameOf" | "selected">, options: LogOptions) {
+    this.#cli = cli;
+    this.#target = target;
+    this.#services = services;
+    this.#options = options;
+  }
+
+  async #containers(): Promise<Container[]> {
+    const { index } = this.#options;
+    const all = await listContainers(this.#cli, this.#target);
+    return all.filter((one) => this.#services.selected.has(one.name) && (index ?? one.index) === one.index);
+  }
+
+  /** Leaves out these runs, by container ID, when following. */
+  ignore(ids: readonly string[]): void {
+    for (const id of ids) this.#finished.add(id);
+  }
+
+  /** Prints what is there. Resolves to false if the logs of a container cannot be read. */
+  async printAll(): Promise<boolean> {
+    let isComplete = true;
+    for (const container of (await this.#containers()).filter(({ id }) => id !== ""))
+      await this.#copy(container, { tail: this.#options.tail, follow: false }).catch((error: unknown) => {
+        if (error instanceof BrokenPipe) throw error;
+        isComplete = false;
+        return this.#cli.warn(`error: cannot read the logs of ${this.#label(container)}: ${describeError(error)}`);
+      });
+    return isComplete;
+  }
+
+  /**
+   * Follows the containers, also those that start later, until `signal` is aborted or `isOver` returns true. It
+   * outlasts a restart of the server.
+   */
+  async follow(isOver: (containers: readonly Container[]) => Promise<boolean>, signal: AbortSignal): Promise<void> {
+    const { clock } = this.#cli.env;
+    let tail = this.#options.tail;
+    let containers = await this.#containers();
+    let isUnreachable = false;
+    while (!signal.aborted) {
+      for (const container of containers) this.#attach(container, tail, signal);
+      tail = undefined;
+      if (this.#failure !== undefined) throw this.#failure;
+      try {
+        if (await isOver(containers)) break;
+        await sleep(clock, pollMs, signal);
+        containers = await this.#containers();
+        isUnreachable = false;
+      } catch (error) {
+        if (!isUnreachable) await this.#cli.warn(`cannot list the containers; retrying: ${describeError(error)}`);
+        isUnreachable = true;
+        await sleep(clock, 4 * pollMs, signal);
+      }
+    }
+    // The streams of exited containers end by themselves.
+    const exited = containers.filter(({ state }) => state !== "running");
+    await Promise.race([Promise.all(exited.map(({ id }) => this.#streams.get(id))), sleep(clock, 10_000, signal)]);
+  }
+
+  #attach(container: Container, tail: number | undefined, signal: AbortSignal): void {
+    const { id, state, exitCode } = container;
+    if (id === "" || this.#streams.has(id) || this.#finished.has(id)) return;
+    const hasExited = state === "exited" || state === "restarting";
+    // Lines that --tail has left out must not appear when the stream is opened again.
+    const isResumed = this.#lastLine.has(id);
+    if (tail === 0) this.#lastLine.set(id, new Date(this.#cli.env.clock.now()).toISOString().replace("Z", "000000Z"));
+    const stream = this.#copy(container, { tail: isResumed ? undefined : tail, follow: !hasExited }, signal)
+      .then(async () => {
+        if (!hasExited) return;
+        this.#finished.add(id);
+        await this.#cli.print(`${this.#label(container)} exited with code ${exitCode}`);
+      })
+      .catch((error: unknown) => {
+        // Any other failure is retried with the next poll.
+        if (error instanceof BrokenPipe) this.#failure = error;
+      })
+      .finally(() => this.#streams.delete(id));
+    this.#streams.set(id, stream);
+  }
+
+  #label({ name, index }: Container): string {
+    return `${this.#services.nameOf(name)}-${index}`;
+  }
+
+  #prefix(container: Container): string {
+    const { hasPrefix, hasColor } = this.#options;
+    if (!hasPrefix) return "";
+    const names = [...this.#services.selected];
+    const width = Math.max(...names.map((name) => this.#services.nameOf(name).length + 2));
+    const text = `${this.#label(container).padEnd(width)}  | `;
+    return hasColor ? `\u001b[${colors[names.indexOf(container.name) % colors.length]}m${text}\u001b[0m` : text;
+  }
+
+  async #copy(
+    container: Container,
+    { tail, follow }: { readonly tail: number | undefined; readonly follow: boolean },
+    signal?: AbortSignal,
+  ): Promise<void> {
+    const { api } = await this.#cli.session();
+    const { sinceMs, untilMs, hasTimestamps } = this.#options;
+    const resumed = this.#lastLine.get(container.id);
+    const fromMs = resumed === undefined ? sinceMs : Date.parse(resumed);
+    const path = resourcePath(podKind, this.#target.namespace, container.pod.metadata.name, "log");
+    const sinceTime = fromMs === undefined ? undefined : rfc3339(fromMs);
+    const search = query({ container: container.name, follow, timestamps: true, tailLines: tail, sinceTime });
+    const prefix = this.#prefix(container);
+    for await (const line of readLines(
+      await api.stream({ method: "GET", path, accept: "*/*", query: search }, signal),
+    )) {
+      const [, stamp = "", text = line] = /^(\d{4}-\S+Z) (.*)$/s.exec(line) ?? [];
+      const time = padded(stamp);
+      if (stamp !== "") {
+        if ((resumed !== undefined && time <= resumed) || Date.parse(stamp) < (sinceMs ?? 0)) continue;
+        if (untilMs !== undefined && Date.parse(stamp) > untilMs) return;
+        this.#lastLine.set(container.id, time);
+      }
+      await this.#cli.print(`${prefix}${hasTimestamps ? `${time} ` : ""}${text}`);
+    }
+  }
+}

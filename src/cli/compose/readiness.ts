@@ -1,0 +1,126 @@
+/** Waits until a project's services run, or are healthy. */
+import { objectName } from "../../compose/names.ts";
+import { seconds } from "../../compose/units.ts";
+import { sleep } from "../../env/clock.ts";
+import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
+import { jobKind } from "../../kinds/batch/job.ts";
+import type { Cli } from "../cli.ts";
+import { type Container, healthOf, listContainers } from "./containers.ts";
+import { dependenciesOf, inStartOrder, isFinishedJob, isStopped, reportStep, workloadOf } from "./lifecycle.ts";
+import { fieldOf } from "./ownership.ts";
+import { listObjects, type ProjectObject, type Target, workloadKinds } from "./target.ts";
+
+export interface Goal {
+  /** "started": every container has started, whatever happened then. */
+  readonly level: "started" | "healthy" | "completed";
+  /** A container without a health check must have run for this long. */
+  readonly stableMs?: number | undefined;
+  /** A container that is unhealthy may still recover until the time is over. */
+  readonly toleratesUnhealthy?: boolean | undefined;
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal | undefined;
+}
+
+type Verdict = "met" | "pending" | { readonly problem: string };
+
+const pollMs = 300;
+export const startTimeoutMs = 300_000;
+const cannotStart = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName)$/;
+
+export function startPeriodMs({ definition }: Target, name: string): number {
+  const [, service] = Object.entries(definition?.whole.services ?? {}).find(([one]) => objectName(one) === name) ?? [];
+  const period = fieldOf(service, "healthcheck", "start_period");
+  return typeof period === "string" ? (seconds(period, `services.${name}.healthcheck`) ?? 0) * 1000 : 0;
+}
+
+/** Whether all pods are of the workload's current version. */
+function isRolledOut({ kind, object }: ProjectObject, pods: number): boolean {
+  const status = (key: string) => Number(fieldOf(object, "status", key) ?? 0);
+  if (kind === jobKind) return pods > 0;
+  const [wanted, updated] =
+    kind === daemonSetKind
+      ? [status("desiredNumberScheduled"), status("updatedNumberScheduled")]
+      : [Number(fieldOf(object, "spec", "replicas")), status("updatedReplicas")];
+  return status("observedGeneration") === object.metadata?.generation && updated === wanted && pods === wanted;
+}
+
+function verdictOf(
+  target: Target,
+  workload: ProjectObject,
+  all: readonly Container[],
+  goal: Goal,
+  nowMs: number,
+): Verdict {
+  const { kind, name, object } = workload;
+  if (isStopped(workload)) return "met";
+  if (isFinishedJob(workload))
+    return goal.level === "started" || fieldOf(object, "status", "completionTime")
+      ? "met"
+      : { problem: `${name} failed` };
+  const containers = all.filter(
+    (one) => workloadOf(one) === name && !one.pod.metadata.deletionTimestamp && one.pod.status.phase !== "Failed",
+  );
+  const stuck = containers.find(({ reason }) => cannotStart.test(reason));
+  if (stuck !== undefined) return { problem: `${stuck.name} cannot start (${stuck.reason})` };
+  if (!isRolledOut(workload, new Set(containers.map(({ pod }) => pod)).size)) return "pending";
+  if (goal.level === "started") return containers.some(({ state }) => state === "created") ? "pending" : "met";
+  if (goal.level === "completed" && kind === jobKind) return "pending";
+  const verdicts = containers.map((container): Verdict => {
+    const { state, exitCode, restarts, sinceMs } = container;
+    if (state === "exited" && exitCode === 0) return "met";
+    // One or two failures are usual for a service that starts before its database is up.
+    if (state !== "running") return restarts >= 2 ? { problem: `${container.name} exited (${exitCode})` } : "pending";
+    const health = healthOf(container, nowMs, startPeriodMs(target, container.name));
+    if (health === "unhealthy" && !goal.toleratesUnhealthy) return { problem: `${container.name} is unhealthy` };
+    return health === "healthy" || (health === "" && nowMs - sinceMs >= (goal.stableMs ?? 0)) ? "met" : "pending";
+  });
+  return verdicts.find((one) => typeof one !== "string") ?? (verdicts.includes("pending") ? "pending" : "met");
+}
+
+/** Rejects as soon as one of the workloads fails, or when the time is over. */
+export async function awaitWorkloads(cli: Cli, target: Target, names: readonly string[], goal: Goal): Promise<void> {
+  const { clock } = cli.env;
+  const untilMs = clock.monotonicMs() + goal.timeoutMs;
+  const failure = (problem: string, name: string) =>
+    new Error(`${problem}. For details, run: wherry why ${name} -n ${target.namespace}`);
+  for (let round = 1; names.length > 0; round++) {
+    goal.signal?.throwIfAborted();
+    // Read after the workloads, so that the pods are at least as recent as the workloads' status.
+    const workloads = await listObjects(cli, target, workloadKinds);
+    const containers = await listContainers(cli, target);
+    const pending = names.filter((name) => {
+      const workload = workloads.find((one) => one.name === name);
+      const verdict = workload
+        ? verdictOf(target, workload, containers, goal, clock.now())
+        : { problem: `${name} was removed` };
+      if (typeof verdict !== "string") throw failure(verdict.problem, name);
+      return verdict === "pending";
+    });
+    if (pending[0] === undefined) return;
+    if (clock.monotonicMs() >= untilMs)
+      throw failure(`${pending.join(", ")}: not ${goal.level} after ${goal.timeoutMs / 1000} s`, pending[0]);
+    await sleep(clock, Math.min(round, 4) * pollMs, goal.signal);
+  }
+}
+
+/** Calls `start` for each workload once its `depends_on` conditions are met, and waits until all have started. */
+export async function startInOrder(
+  cli: Cli,
+  target: Target,
+  workloads: readonly ProjectObject[],
+  start: (workload: ProjectObject) => Promise<void>,
+): Promise<void> {
+  const levels = { service_healthy: "healthy", service_completed_successfully: "completed" } as const;
+  const startOne = async (workload: ProjectObject) => {
+    for (const [name, condition] of Object.entries(dependenciesOf(workload))) {
+      const level = Object.entries(levels).find(([key]) => key === condition)?.[1];
+      if (level !== undefined && workloads.some((one) => one.name === name))
+        await awaitWorkloads(cli, target, [name], { level, timeoutMs: startTimeoutMs });
+    }
+    await reportStep(cli, "Service", workload.name, "Starting");
+    await start(workload);
+    await awaitWorkloads(cli, target, [workload.name], { level: "started", timeoutMs: startTimeoutMs });
+    await reportStep(cli, "Service", workload.name, "Started");
+  };
+  for (const group of inStartOrder(workloads)) await Promise.all(group.map(startOne));
+}

@@ -1,0 +1,241 @@
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: they are the variables of Compose files
+/** `wherry compose` on a real node, and beside the real Docker Compose. */
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { mkdir, symlink, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
+import Docker from "dockerode";
+import { loadPostgresImage } from "./support/database_images.ts";
+import { installedCompose } from "./support/docker_compose.ts";
+import { DockerInNamespace } from "./support/docker_in_namespace.ts";
+import { SshdAndRegistry } from "./support/sshd_and_registry.ts";
+import { UserShell } from "./support/user_shell.ts";
+
+setDefaultTimeout(900_000);
+
+const compose = await installedCompose();
+let machine: DockerInNamespace;
+let shell: UserShell;
+let services: SshdAndRegistry;
+
+/** Writes a project's files. Its commands run in its directory. */
+async function project(name: string, files: Readonly<Record<string, string>>) {
+  const cwd = join(machine.directory, "projects", name);
+  for (const [path, text] of Object.entries(files)) {
+    await mkdir(dirname(join(cwd, path)), { recursive: true });
+    await writeFile(join(cwd, path), text);
+  }
+  return {
+    run: (lines: string) => shell.run(lines, { cwd }),
+    try: (lines: string) => shell.try(lines, { cwd }),
+    until: (lines: string, wanted: string | RegExp) => shell.until(lines, wanted, { cwd }),
+  };
+}
+
+const failure = (text: string, code = 1) => ({ code, stderr: expect.stringContaining(text) });
+const idle = "image: busybox:1.36, init: true, command: sleep 3600";
+
+beforeAll(async () => {
+  machine = await DockerInNamespace.create("wherry-commands");
+  services = await SshdAndRegistry.create();
+  await machine.startEngine();
+  await machine.importImage("busybox:1.36");
+  shell = await UserShell.at(machine);
+  if (compose !== null) await symlink(compose, join(machine.directory, "bin", "docker-compose"));
+  await Promise.all([shell.startNode(), loadPostgresImage(new Docker({ socketPath: machine.socket }))]);
+}, 600_000);
+
+afterAll(() => machine?.destroy(() => services?.destroy()), 400_000);
+
+test.concurrent.skipIf(compose === null)(
+  "files, names and variables are found as Docker Compose finds them",
+  async () => {
+    const app = await project("My.App", {
+      "docker-compose.yml": `services:
+      web: {image: "web:\${TAG:-none}", ports: ["80:81"], depends_on: [db], env_file: web.env, command: echo $$A}
+      db: {image: db, volumes: ["data:/data"], healthcheck: {test: "true"}}
+      tools: {build: ., profiles: [tools], volumes: ["cache:/cache"]}\nvolumes: {data: , cache: }`,
+      "docker-compose.override.yml": "services: {web: {environment: [MODE=dev]}}",
+      ".env": "TAG=dot",
+      "web.env": "A=1",
+      "prod.env": "TAG=prod\nCOMPOSE_PROJECT_NAME=live\nCOMPOSE_PROFILES=tools",
+      "sub/other.yaml": 'name: Other.Name\nservices: {other: {image: "other:${TAG:-none}"}}',
+    });
+    // Compose also prints options that have no value.
+    const withoutEmpty = (key: string, value: unknown) =>
+      /^(command|entrypoint|volume|ipam)$/.test(key) && /^(null|\{\})$/.test(JSON.stringify(value)) ? undefined : value;
+    for (const line of [
+      "cd sub; CLI config",
+      "CLI --env-file prod.env config",
+      "CLI -f docker-compose.yml -p=x_1 config tools",
+      "COMPOSE_FILE=sub/other.yaml CLI config",
+      "CLI --project-directory . -fsub/other.yaml config",
+      "CLI -p Bad config",
+      "CLI --env-file missing config",
+      "CLI config missing",
+    ]) {
+      const [theirs, ours] = await Promise.all(
+        ["docker-compose", "wherry compose"].map(async (cli) => {
+          const { code, stdout } = await app.try(`${line.replace("CLI", cli)} --format json`);
+          return { line, code, config: JSON.parse(stdout || "null", withoutEmpty) };
+        }),
+      );
+      expect(ours).toEqual(theirs);
+    }
+  },
+);
+
+test.concurrent("a project goes through up, exec, a new image, stop and down, and keeps its data", async () => {
+  const image = "127.0.0.1:5000/web:latest";
+  await services.registry(shell, 5000);
+  const app = await project("my_app", {
+    "compose.yaml": `services:
+      my_db: {${idle}, volumes: ["data:/data"]}
+      web: {image: "${image}", init: true, command: "sh -c 'cat /version; sleep 3600'", depends_on: [my_db]}\nvolumes: {data: }`,
+  });
+  // The tag is put back, so that only a pull brings the new version.
+  const release = (version: string) =>
+    app.run(`old=$(docker images -q ${image})
+      printf 'FROM busybox:1.36\\nRUN echo ${version} >/version' | docker build -q --network none -t ${image} -
+      docker push -q ${image}; docker rmi ${image}; [ -z "$old" ] || docker tag $old ${image}`);
+  await release("one");
+  await app.run("wherry compose up -d --no-deps web");
+  expect(await app.run("wherry compose ps --services")).toBe("web\n");
+  await app.run("wherry compose up --wait");
+  expect(await app.run("cd /; wherry compose -p my_app ps --format '{{.Service}} {{.State}} {{.Namespace}}'")).toBe(
+    "my_db running my-app\nweb running my-app\n",
+  );
+  expect(await app.try("echo kept | wherry compose exec -T my_db sh -c 'cat >/data/file; exit 7'")).toMatchObject({
+    code: 7,
+    stderr: "",
+  });
+  expect(await app.run("wherry compose exec -u 12 -w /tmp -e A=b web sh -c 'echo $(id -u) $PWD $A $0' --user=x")).toBe(
+    "12 /tmp b --user=x\n",
+  );
+  expect(await app.run("DOCKER_HOST=unix:///none wherry compose exec -w /tmp -e A=b web sh -c 'echo $PWD $A'")).toBe(
+    "/tmp b\n",
+  );
+  expect(await app.try("wherry compose -p my-app down -v")).toMatchObject(failure("belongs to the project my_app", 2));
+
+  await release("two");
+  await app.run("wherry compose pull web; wherry compose restart web");
+  expect(await app.run("wherry compose exec web cat /version")).toBe("one\n");
+  await app.run("wherry compose up --wait");
+  await app.until("wherry compose -f compose.yaml logs -n 1 web", /^web-1 {2}\| two\n$/);
+
+  await app.run("wherry compose stop my_db");
+  expect(await app.run("wherry compose ps --status exited --services")).toBe("my_db\n");
+  await app.run("wherry compose start; wherry compose down");
+  expect(await app.run("wherry get deployments,pods,services,pvc -n my-app -o name")).toBe(
+    "persistentvolumeclaim/data\n",
+  );
+  expect(await app.run("wherry compose up -d my_db; wherry compose exec my_db cat /data/file")).toBe("kept\n");
+  await app.run("wherry compose down -v");
+  await app.until("wherry undelete --list -n my-app", /\bdata\b/);
+});
+
+test.concurrent("a project that apply has created stays in its namespace, and orphans go only on request", async () => {
+  const app = await project("Old.Shop", {
+    "compose.yaml": `services: {db: {${idle}, volumes: ["data:/data"]}, old: {${idle}}}\nvolumes: {data: }`,
+  });
+  await app.run(
+    "wherry apply -f compose.yaml; wherry exec deployment/db -- touch /data/file; sed -i 's/, old: {[^}]*}//' compose.yaml",
+  );
+  const { stderr } = await app.try("wherry compose up -d --force-recreate");
+  expect(stderr).toMatch(/Old.Shop stays in the namespace default.*orphan services \(old\).*db Recreated/s);
+  expect(
+    await app.run(
+      "wherry compose up -d --remove-orphans; wherry compose ps --services; wherry compose exec db ls /data",
+    ),
+  ).toBe("db\nfile\n");
+  expect(await app.try("wherry compose up --no-start")).toMatchObject(
+    failure("--no-start is not supported, because", 2),
+  );
+});
+
+test.concurrent("up without -d prints the logs, passes an exit code on, and stops the services on Ctrl-C", async () => {
+  const app = await project("attached", {
+    "compose.yaml": `services:
+      server: {image: busybox:1.36, init: true, command: "sh -c 'echo listening; sleep 3600'"}
+      check: {image: busybox:1.36, restart: "no", command: "sh -c 'echo failed; exit 3'"}`,
+  });
+  expect(await app.try("wherry compose up --exit-code-from check check")).toMatchObject({
+    code: 3,
+    stdout: "check-1  | failed\ncheck-1 exited with code 3\n",
+  });
+  const interrupted =
+    "wherry compose up server >log & until grep -q listening log; do kill -0 $!; sleep 0.2; done; kill -INT $!; wait $!";
+  expect(await app.try(interrupted)).toMatchObject({ code: 130 });
+  expect(await app.run("cat log; wherry compose ps --services")).toBe("server-1  | listening\n");
+});
+
+describe.skipIf(compose === null)("import", () => {
+  test.concurrent("takes over PostgreSQL with its rows, after a failure and a crash that lose nothing", async () => {
+    const app = await project("clinic", {
+      Dockerfile: "FROM postgres:test\nRUN mkdir /db && chown 999 /db\nVOLUME /db\nUSER 999\nSTOPSIGNAL SIGINT",
+      "prod.env": "PASSWORD=swordfish",
+      "stack.yaml": `services:
+        db:
+          build: .
+          restart: always
+          environment: {PGDATA: /db/data, POSTGRES_USER: app, POSTGRES_PASSWORD: $PASSWORD, PGPASSWORD: $PASSWORD}
+          healthcheck: {test: pg_isready -h 127.0.0.1, interval: 1s, retries: 60}
+        web:
+          image: busybox:1.36
+          init: true
+          restart: unless-stopped
+          command: httpd -f -h /pages
+          healthcheck: {test: "true", interval: 1s}
+          ports: ["8070:80"]
+          volumes: ["pages:/pages"]\nvolumes: {pages: }`,
+    });
+    const original = "docker-compose -f stack.yaml --env-file prod.env";
+    const sql = (cli: string, text: string) =>
+      app.run(`${cli} exec -T db psql -h 127.0.0.1 -U app postgres -Atc "${text}"`);
+    const states = () =>
+      app.run("docker inspect -f '{{.State.Running}} {{.HostConfig.RestartPolicy.Name}}' clinic-db-1 clinic-web-1");
+    await app.run(`docker build -q --network none -t clinic-db .; ${original} up --wait --no-build`);
+    await sql(original, "create table patients as select generate_series(1, 1000)");
+    await app.run(`cd $(docker volume inspect -f '{{.Mountpoint}}' clinic_pages); echo open >index.html; ln -s /etc link
+      install -m 2640 -o 12 -g 34 /dev/null key; chown 56 .; python3 -c 'import os; os.setxattr("key", "user.a", b"b")'`);
+
+    const changed = await app.try("PASSWORD=other wherry compose import clinic --yes");
+    expect(changed).toMatchObject(failure("other values than the files give for POSTGRES_PASSWORD, PGPASSWORD"));
+    expect(await app.try("cd /; wherry compose import clinic")).toMatchObject({
+      ...failure("use --yes", 2),
+      stdout: expect.stringMatching(/copy clinic_pages .* to the claim pages\n.*anonymous volume .* of db at \/db/),
+    });
+
+    await app.run("sed 's/httpd -f/missing -f/' stack.yaml >broken.yaml");
+    expect(await app.try("wherry compose -f broken.yaml import clinic --yes")).toMatchObject(
+      failure("is back under Docker Compose"),
+    );
+    expect(await states()).toBe("true always\ntrue unless-stopped\n");
+
+    // This cp kills the command in the middle of the copy.
+    await app.run("mkdir bin; printf '#!/bin/sh\\nkill -9 $PPID' >bin/cp; chmod +x bin/cp");
+    expect(await app.try("PATH=$PWD/bin:$PATH wherry compose import clinic --yes; true")).toMatchObject({ code: 137 });
+    expect(await app.try("wherry compose -f stack.yaml --env-file prod.env up -d")).toMatchObject(
+      failure("was interrupted"),
+    );
+
+    await app.run("cd /; wherry compose import clinic --yes");
+    expect(await states()).toBe("false no\nfalse no\n");
+    const imported = "wherry compose -p clinic";
+    expect(await sql(imported, "insert into patients values (0); select count(*) from patients")).toEndWith("1001\n");
+    await app.until("curl -fsS --max-time 3 http://192.0.2.10:8070/", "open");
+    expect(
+      await app.run(`cd ${machine.directory}/data/*/pvc-*_clinic_pages; stat -c '%a %u %g' key; stat -c %u .; readlink link
+        python3 -c 'import os; print(os.getxattr("key", "user.a"))'`),
+    ).toBe("2640 12 34\n56\n/etc\nb'b'\n");
+
+    // As if the power had failed just before the import was recorded as done.
+    await app.run(`wherry get configmap wherry-import-clinic -n clinic -o json | sed 's/"done/"starting/' | wherry replace -f -
+      wherry compose import clinic --yes`);
+    expect(await sql(imported, "select count(*) from patients")).toBe("1001\n");
+
+    await app.run("wherry compose import --cancel clinic --yes");
+    expect(await states()).toBe("true always\ntrue unless-stopped\n");
+    await app.until(`${original} ps db`, "(healthy)");
+    expect(await sql(original, "select count(*) from patients")).toBe("1000\n");
+  });
+});
