@@ -13,7 +13,9 @@ const oneFile = (text: string, rest: Partial<DeployRequest> = {}) => ({ files: [
 
 async function startCluster(sim: Simulation) {
   const { clock } = sim;
-  const node = new SimulatedNode(sim);
+  const node = new SimulatedNode(sim, { flags: ["--audit-policy-file", "/audit.yaml"] });
+  const policy = "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Metadata, users: [ann]}]}";
+  await clock.complete(node.disk.writeFileAtomic("/audit.yaml", Buffer.from(policy)), 1000);
   await clock.complete(node.start(), 10_000);
   await clock.complete(node.server.ready, 60_000);
   const token = new TextDecoder().decode(await node.disk.readFile("/var/lib/wherry/pki/admin.token")).trim();
@@ -46,7 +48,15 @@ async function startCluster(sim: Simulation) {
     const { items } = (await (await send(path)).json()) as { items: { metadata: { name: string } }[] };
     return items.map(({ metadata }) => metadata.name);
   };
-  return { send, apply, preview, names };
+  const auditLog = async () => {
+    await clock.advance(5000);
+    const text = Buffer.from(await node.disk.readFile("/var/lib/wherry/audit/audit.log")).toString();
+    return text
+      .trim()
+      .split("\n")
+      .map((line): unknown => JSON.parse(line));
+  };
+  return { send, apply, preview, names, auditLog };
 }
 
 const shop = (image: string, more = "") => `
@@ -151,7 +161,7 @@ test("manifests are applied after their prerequisites, and a preview masks Secre
 
 test("an invalid object or a missing right is named, and nothing is changed", async () => {
   await simulate(4, async (sim) => {
-    const { apply, preview, names, send } = await startCluster(sim);
+    const { apply, preview, names, send, auditLog } = await startCluster(sim);
     const service = "apiVersion: v1\nkind: Service\nmetadata: {name: web}\nspec:\n  ports:\n  - port: 99999\n";
     const invalid = oneFile(`${configMap("a")}\n---\n${service}`, { namespace: "shop" });
     expect((await apply(invalid))[0]).toContain("app.yaml, line 8: Service web: spec.ports[0].port: Invalid value");
@@ -171,6 +181,12 @@ test("an invalid object or a missing right is named, and nothing is changed", as
     expect((await apply(oneFile(shop("nginx:1")), "ann")).at(-1)).toBe("failed");
     expect(await names("/api/v1/namespaces")).not.toContain("shop");
     expect(await apply(oneFile(configMap("a")), "ann")).toEqual(["created ConfigMap/a", "ok"]);
+    expect((await auditLog()).at(-2)).toMatchObject({
+      verb: "create",
+      user: { username: "ann" },
+      objectRef: { resource: "configmaps" },
+      responseStatus: { code: 201 },
+    });
 
     const status = async (headers: Record<string, string>, body: unknown = invalid) =>
       (await send("/wherry/v1/deploy/preview", body, headers)).status;

@@ -43,7 +43,9 @@ export function isolatedReader(options: IsolatedReaderOptions): Reader {
 
 async function readInChild(options: IsolatedReaderOptions, input: DeployInput): Promise<ReadResult> {
   const { executable, args, clock, timeoutMs = 20_000, maxMemoryBytes = 256 << 20 } = options;
-  const child = spawn(executable, args, { cwd: "/", env: {}, stdio: "pipe" });
+  // The server's environment may hold credentials. Deno needs only these variables, to find its cache.
+  const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => /^(HOME$|DENO_(DIR|NO_))/.test(name)));
+  const child = spawn(executable, args, { cwd: "/", env, stdio: "pipe" });
   const closed = new Promise<number | null>((resolve, reject) => child.on("error", reject).on("close", resolve));
   let exceeded: string | undefined;
   const stop = (limit: string) => {
