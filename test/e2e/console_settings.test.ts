@@ -2,7 +2,8 @@
 import { expect } from "bun:test";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { consoleUnderTest, shows, until } from "./support/console_browser.ts";
+import { consoleUnderTest, shows, timeoutMs, until } from "./support/console_browser.ts";
+import { executable } from "./support/node_under_test.ts";
 
 const compose = `name: shop
 services:
@@ -22,7 +23,10 @@ const ui = consoleUnderTest({
   async setUp({ server }) {
     await writeFile(join(server.directory, "compose.yaml"), compose);
     await writeFile(join(server.directory, "web.env"), "PASSWORD=first\n");
-    expect((await server.wherry("apply", "-f", join(server.directory, "compose.yaml"))).code).toBe(0);
+    const applied = await server.client(executable, ["apply", "-f", join(server.directory, "compose.yaml")], {
+      timeoutMs,
+    });
+    expect(applied).toMatchObject({ code: 0 });
   },
 });
 const { test, open, button, confirm, kubectl, field, checkLayout } = ui;

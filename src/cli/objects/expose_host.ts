@@ -12,6 +12,7 @@ import { hasAllPorts } from "../../kinds/core/service/annotations.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { withTcpPort } from "../../kinds/networking/exposed_service.ts";
 import {
   hostIngress,
   type NamedPort,
@@ -83,7 +84,7 @@ async function listComposePort(cli: Cli, service: AnyObject, listed: readonly Na
     throw new UsageError(`neither the Service ${name} nor its image lists a TCP port: give the HTTP port with --port`);
   const port = flags.port ?? httpPort(`Service ${name}`, known, undefined);
   if (tcp.some((one) => one.port === port) || (flags.dryRun ?? "none") !== "none") return port;
-  const ports = [...listed, { name: `tcp-${port}`, port, targetPort: port, protocol: "TCP" }];
+  const ports = withTcpPort(listed, port);
   await api.json({
     method: "PATCH",
     path: resourcePath(serviceKind, namespace, name),

@@ -1,7 +1,10 @@
 /** An app's domains, and the objects that add or remove one. Pure. */
 
+import { imagePortsOf } from "../../../../kinds/core/pod/image_ports.ts";
+import { hasAllPorts } from "../../../../kinds/core/service/annotations.ts";
 import type { Observed } from "../../../../kinds/kind.ts";
-import { exposedService } from "../../../../kinds/networking/exposed_service.ts";
+import { composeProjectLabel } from "../../../../kinds/meta/compose_label.ts";
+import { exposedService, withTcpPort } from "../../../../kinds/networking/exposed_service.ts";
 import {
   type HostTls,
   hostIngress,
@@ -37,11 +40,11 @@ export function domainsOf(app: Pick<App, "services" | "ingresses">): Domain[] {
 }
 
 /** The ports to offer, and the one to preselect if it is obvious. */
-export function portsOf({ services, template }: Pick<App, "services" | "template">) {
+export function portsOf({ services, template, pods }: Pick<App, "services" | "template" | "pods">) {
   // A LoadBalancer lists a port of the host, which is a second number for a port that is already listed.
   const inner = services.filter(({ spec }) => (spec.type ?? "ClusterIP") === "ClusterIP");
   const ofServices = (inner.length > 0 ? inner : services).flatMap(({ spec }) => spec.ports ?? []);
-  const ofContainers = template.containers.flatMap(({ ports = [] }) =>
+  const ofContainers = [...template.containers, { ports: pods.flatMap(imagePortsOf) }].flatMap(({ ports = [] }) =>
     ports.map(({ containerPort, name, protocol }) => ({ port: containerPort, name, protocol })),
   );
   const all = tcpPortsOf<{ port: number; protocol?: string | undefined }>(
@@ -82,14 +85,22 @@ export function planDomain(
     tcpPortsOf(spec.ports ?? []).map((one) => ({ ...one, service: metadata.name })),
   );
   const existing = candidates.find((one) => one.port === port) ?? candidates.find((one) => one.targetPort === port);
+  const compose = app.services.find((service) => hasAllPorts(service) && service.metadata.name === app.name);
+  if (existing === undefined && compose !== undefined) {
+    const { name, resourceVersion } = compose.metadata;
+    const patch = { metadata: { resourceVersion }, spec: { ports: withTcpPort(compose.spec.ports ?? [], port) } };
+    const ingress = hostIngress(freeName(name, objects.ingresses), host, serviceBackend(name, port), tls);
+    return { ingress, servicePatch: { name, patch } };
+  }
   const wanted = app.name.replaceAll(".", "-").slice(0, 58);
   const isFree = freeName(wanted, objects.services) === wanted;
   const serviceName = existing?.service ?? (isFree ? wanted : freeName(`${wanted}-http`, objects.services));
   const backend = serviceBackend(serviceName, existing?.port ?? port);
   const ingress = hostIngress(freeName(serviceName, objects.ingresses), host, backend, tls);
   if (existing !== undefined) return { ingress };
-  const { labels } = app.metadata;
-  const { matchLabels: selector = labels ?? {}, matchExpressions = [] } = workload.spec?.selector ?? {};
+  // With the project's label, the next Compose apply would report the Service as an orphan.
+  const { [composeProjectLabel]: _, ...labels } = app.metadata.labels ?? {};
+  const { matchLabels: selector = labels, matchExpressions = [] } = workload.spec?.selector ?? {};
   if (Object.keys(selector).length === 0 || matchExpressions.length > 0)
     throw new Error(`A Service cannot select the pods of ${app.name} by labels alone. Create a Service for it first.`);
   return {

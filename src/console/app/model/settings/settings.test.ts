@@ -175,6 +175,19 @@ describe("domains", () => {
     ]);
   });
 
+  test("a Compose service's own Service gets the port", () => {
+    const compose = stored<Service>({
+      metadata: { name: "web", annotations: { "wherry.io/all-ports": "true" } },
+      spec: {},
+    });
+    const domain = { host: "b.example.com", port: 3000, tls: undefined };
+    const { service, servicePatch } = planDomain({ ...app, services: [compose] }, {}, domain, {
+      services: [compose],
+      ingresses,
+    });
+    expect([service, servicePatch?.patch.spec.ports.map(({ port }) => port)]).toEqual([undefined, [3000]]);
+  });
+
   test.each(["https://b.example.com", "192.0.2.1", "*.example.com", "a.example.com", ""])(
     "the domain %j is rejected",
     (host) => {

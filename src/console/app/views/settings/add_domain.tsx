@@ -2,11 +2,12 @@ import { useId, useState } from "preact/hooks";
 import type { Cluster } from "../../cluster.ts";
 import { Card, Failure } from "../../components.tsx";
 import type { App } from "../../model/apps.ts";
+import { pathOf } from "../../model/paths.ts";
 import { domainProblem, planDomain, portsOf } from "../../model/settings/domains.ts";
 import { encodeValue } from "../../model/settings/entries.ts";
 import { Field, useAction } from "../../ui/index.ts";
 import { verbatim } from "./form_parts.tsx";
-import { createAll, type NewObject, randomSuffix, readWorkload } from "./requests.ts";
+import { createAll, mergePatch, type NewObject, randomSuffix, readWorkload } from "./requests.ts";
 import { strings } from "./strings.ts";
 
 const { domains: texts } = strings;
@@ -57,7 +58,7 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
     if (Object.values(problems).some(Boolean)) return;
     const secretName = draft.secretName || `${app.name}-certificate-${randomSuffix()}`;
     const tls = issuer === "own" ? { secretName } : issuer === "none" ? undefined : issuer;
-    const { ingress, service } = planDomain(
+    const { ingress, service, servicePatch } = planDomain(
       app,
       await readWorkload(app),
       { host, port: Number(port), tls },
@@ -70,7 +71,10 @@ export function AddDomain({ app, cluster, secretNames }: AddDomainProps) {
       ...(service ? [{ resource: { group: "v1", plural: "services" }, body: service }] : []),
       { resource: { group: "networking.k8s.io/v1", plural: "ingresses" }, body: ingress },
     ];
-    await createAll(app.namespace, objects);
+    await createAll(app.namespace, objects, async () => {
+      if (servicePatch)
+        await mergePatch(pathOf("v1", "services", app.namespace, servicePatch.name), servicePatch.patch);
+    });
     setDraft(blank);
   };
   const submit = (event: SubmitEvent) => {

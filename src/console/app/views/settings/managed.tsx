@@ -1,17 +1,10 @@
 import { composeProjectLabel } from "../../../../kinds/meta/compose_label.ts";
+import type { Source } from "../../../../sources/source.ts";
 import { linkTo, usePolled } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { Notice } from "../../ui/index.ts";
+import { sourcePath } from "../sources/source_api.ts";
 import { strings } from "./strings.ts";
-
-interface Sources {
-  readonly items?: readonly {
-    readonly name: string;
-    readonly status: {
-      readonly objects: readonly { readonly kind: string; readonly namespace?: string; readonly name: string }[];
-    };
-  }[];
-}
 
 export interface Managers {
   /** Undefined also if the user may not list sources. */
@@ -22,8 +15,8 @@ export interface Managers {
 
 /** The tools that can overwrite a change to the app. */
 export function useManagers({ kind, namespace, name, metadata }: App): Managers {
-  const { value } = usePolled<Sources>("/wherry/v1/sources", 60_000);
-  const source = value?.items?.find(({ status }) =>
+  const { value } = usePolled<{ readonly items: readonly Source[] }>(sourcePath(), 60_000);
+  const source = value?.items.find(({ status }) =>
     status.objects.some((one) => one.kind === kind && one.namespace === namespace && one.name === name),
   );
   return {
