@@ -88,7 +88,8 @@ export async function mountsOf(
     const [target = "", options = ""] = entry.split(":");
     mountTmpfs(context, found, service, target, options.split(",").filter(Boolean));
   }
-  if (spec.shm_size !== undefined) found.add({ emptyDir: memory(spec.shm_size, service) }, { mountPath: "/dev/shm" });
+  const shmBytes = byteCount(spec.shm_size ?? 0, `services.${service}.shm_size`);
+  if (shmBytes > 0) mountTmpfs(context, found, service, "/dev/shm", [`size=${shmBytes}`, "mode=1777"]);
   for (const { source, target = source, permissions } of spec.devices ?? []) {
     if (isCdiDevice(source)) continue;
     if (!source.startsWith("/")) {
