@@ -289,7 +289,7 @@ describe.if(isFull)("slow cases", () => {
       await shows(alert(), /192\.0\.2\.11:9|did not respond/);
       await ui.picture("bucket unreachable");
       await save(store.access.endpoint, "wrong");
-      await shows(alert(), /Signature/);
+      await shows(alert(), /signature/);
       await ui.picture("bucket denied");
       await save(store.access.endpoint, store.access.secretAccessKey);
       await shows(main().locator(".facts"), "Protected");
@@ -325,15 +325,16 @@ describe.if(isFull)("slow cases", () => {
     await cp(executable, inHost("wherry"));
     await server.stopNode("SIGTERM");
     await server.startNode({ program: [inHost("wherry")] });
-    const build = ["scripts/build.ts", "--outfile", inHost("later", "wherry"), "--version", "9.9.9+g0123abcd"];
+    const build = ["scripts/build.ts", "--outfile", inHost("wherry-later", "wherry"), "--version", "9.9.9+g0123abcd"];
     await must(process.execPath, build, { cwd: root, timeoutMs: 600_000 });
-    const pack = "tar -I 'gzip -1' -cf later.tar.gz later && sha256sum later.tar.gz >SHA256SUMS";
+    const pack = "tar -I 'gzip -1' -cf later.tar.gz wherry-later && sha256sum later.tar.gz >SHA256SUMS";
     await must("sh", ["-c", pack], { cwd: inHost(), timeoutMs: 600_000 });
     await open("servers/upgrade");
     await page.getByLabel("Release archive", { exact: true }).setInputFiles(inHost("later.tar.gz"));
     await page.getByLabel("SHA256SUMS").setInputFiles(inHost("SHA256SUMS"));
     await button("Verify and upgrade").click();
     await confirm("Upgrade");
+    await card("Upgrade to 9.9.9").waitFor({ timeout: 400_000 });
     await shows(main(), "This server is restarting");
     await ui.picture("upgrading");
     await succeeds("Upgrade to 9.9.9");
