@@ -45,7 +45,15 @@ test("a Node says where programs of its machine are reached, and writes only wha
     ports = during;
     await clock.advance(60_000);
     expect(writes()).toBe(before);
-    // This process starts before it, with the machine.
+    // A user releases a port that is free and one that is not. Only the second is reported again.
+    ports = during.filter(({ port }) => port !== 80);
+    const released = { metadata: { annotations: { "wherry.io/taken-ports": "53/UDP" } } };
+    await client.patch(nodeKind, { name: "a" }, "application/merge-patch+json", released);
+    await clock.advance(30_000);
+    expect(await told()).toEqual(["22/TCP", "53/UDP"]);
+    ports = during;
+    await clock.advance(30_000);
+    // This process starts before the SSH server, with the host.
     ports = [];
     start();
     await clock.advance(200_000);

@@ -43,7 +43,7 @@ const inOrder = (ports: Iterable<string>) =>
 
 /**
  * Reports the host's networks and listening ports, above all SSH's, so that no load balancer takes over their traffic.
- * Writes only on a change.
+ * Writes only on a change. If a user removes a port from the report, it is released at once, unless a process listens.
  */
 export async function runHostReport(options: HostReportOptions, signal: AbortSignal): Promise<void> {
   const { client, listeningPorts, localNetworks, clock, log, nodeName, nodeIp } = options;
@@ -57,6 +57,13 @@ export async function runHostReport(options: HostReportOptions, signal: AbortSig
         const before = hostReportOf(await client.get(nodeKind, { name: nodeName }));
         for (const port of before?.ports ?? []) kept.set(port, nowMs + keptAtStartMs);
         told = JSON.stringify(before ?? "nothing");
+      } else {
+        const stored = await client.get(nodeKind, { name: nodeName }).then(hostReportOf, () => undefined);
+        if (stored !== undefined && JSON.stringify(stored) !== told) {
+          for (const port of kept.keys())
+            if (!stored.ports.includes(port) && told.includes(`"${port}"`)) kept.delete(port);
+          told = JSON.stringify(stored);
+        }
       }
       for (const port of reachedPorts(await listeningPorts(), nodeIp))
         kept.set(port, Math.max(kept.get(port) ?? 0, nowMs + keptForMs));
