@@ -8,6 +8,7 @@ export function hostFindings(hostInfo: HostDiagnostics, sharedPorts: readonly nu
   return [
     ...hostInfo.disks.flatMap(diskFindings),
     ...memoryFindings(hostInfo),
+    ...hugePageFindings(hostInfo),
     ...clockFindings(hostInfo),
     ...dockerFindings(hostInfo),
     ...shimFindings(hostInfo),
@@ -187,6 +188,28 @@ function dockerFindings({ docker, dockerSettings, units }: HostDiagnostics): Fin
           : `mkdir -p /etc/docker && printf '%s\\n' '${settings}' > /etc/docker/daemon.json && ${reload}`,
       // Without systemd nobody knows whether that file is the one that this Docker reads.
       autoFixable: settings !== undefined && units !== undefined,
+    },
+  ];
+}
+
+const smallHostBytes = 2 ** 31;
+
+/** Debian's default. It doubles the memory of Docker's shims, which matters only on a small host. */
+function hugePageFindings({ memory, units }: HostDiagnostics): Finding[] {
+  if (memory?.hugePagesAlways !== true || memory.totalBytes > smallHostBytes) return [];
+  const setting = "/sys/kernel/mm/transparent_hugepage/enabled";
+  const file = "/etc/tmpfiles.d/wherry-huge-pages.conf";
+  return [
+    {
+      id: "HugePagesAlways",
+      severity: "low",
+      finding: `transparent huge pages are always on, and this host has only ${formatCapacity(memory.totalBytes)} of memory`,
+      risk: "Docker's shims use about twice as much memory, so fewer pods fit",
+      command:
+        units === undefined
+          ? `echo madvise > ${setting}   # and boot with transparent_hugepage=madvise`
+          : `echo 'w ${setting} - - - - madvise' > ${file} && systemd-tmpfiles --create ${file}`,
+      autoFixable: units !== undefined,
     },
   ];
 }

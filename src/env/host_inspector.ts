@@ -48,6 +48,8 @@ export interface MemoryDiagnostics {
   readonly availableBytes: number;
   readonly swapBytes: number;
   readonly freeSwapBytes: number;
+  /** Transparent huge pages are used for all processes, and not only for those that ask for them. */
+  readonly hugePagesAlways?: boolean;
 }
 
 export interface DockerDiagnostics {

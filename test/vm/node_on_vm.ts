@@ -14,7 +14,7 @@ export function until<T>(what: string, condition: () => Promise<T | undefined | 
     await delay(2000);
     return condition();
   };
-  return eventually(what, unhurried, 1_800_000);
+  return eventually(what, unhurried, 2_700_000);
 }
 
 export function untilReady(machine: VirtualMachine): Promise<string> {

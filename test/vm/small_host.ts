@@ -17,11 +17,13 @@ the database must survive. Requires root, qemu-system-x86, debootstrap, openssh-
 
 Options:
   --release NAME   Debian release: bookworm has Docker 20.10, trixie 26.1 (default: bookworm)
+  --thp MODE       Transparent huge pages: madvise, as doctor recommends, or Debian's always (default: madvise)
   --directory DIR  Cache for the 2 GB disk image (default: $TMPDIR/wherry-machine)`;
 
 const { values } = parseArgs({
   options: {
     release: { type: "string", default: "bookworm" },
+    thp: { type: "string", default: "madvise" },
     directory: { type: "string" },
     help: { type: "boolean", short: "h", default: false },
   },
@@ -32,8 +34,9 @@ if (values.help) {
 }
 
 const webPods = 30;
-const { release, directory } = values;
-const vm = await VirtualMachine.start({ release, memoryMb: 1024, ...(directory === undefined ? {} : { directory }) });
+const { release, directory, thp } = values;
+const system = { release, memoryMb: 1024, kernelParameters: `transparent_hugepage=${thp}` };
+const vm = await VirtualMachine.start({ ...system, ...(directory === undefined ? {} : { directory }) });
 
 async function report(step: string): Promise<void> {
   const memory = await vm.run(`awk '/^Mem(Total|Available)/ { printf " %s %d MB", $1, $2 * 0.001024 }' /proc/meminfo`);
@@ -51,7 +54,7 @@ const daemonPids = () => vm.run("systemctl show -p MainPID -p NRestarts wherry d
 function untilAllReady(): Promise<true> {
   const ready = new RegExp(`"readyReplicas":\\s*${webPods}\\b`);
   const path = "/apis/apps/v1/namespaces/default/deployments/web";
-  return until("the web pods", async () => ready.test(await vm.run(`sleep 10; ${api(path)}`)));
+  return until("the web pods", async () => ready.test(await vm.run(`sleep 40; ${api(path)}`)));
 }
 
 async function deployDatabase(): Promise<void> {

@@ -289,3 +289,15 @@ test("doctor says what a Docker that shares shims would save, without failing", 
   expect(code).toBe(0);
   expect(JSON.parse((await check("26.1.5")).out)).toEqual([]);
 });
+
+test("doctor reports transparent huge pages only where they are always on and memory is scarce", async () => {
+  const ids = async (gigabytes: number, hugePagesAlways: boolean) => {
+    const totalBytes = gigabytes * 1e9;
+    const memory = { totalBytes, availableBytes: totalBytes / 2, swapBytes: 0, freeSwapBytes: 0, hugePagesAlways };
+    const { out } = await wherry(["doctor", "-o", "json"], situation({ machine: { memory } }));
+    return JSON.parse(out).map(({ id }: { id: string }) => id);
+  };
+  expect(await ids(1, true)).toEqual(["HugePagesAlways"]);
+  expect(await ids(1, false)).toEqual([]);
+  expect(await ids(8, true)).toEqual([]);
+});

@@ -116,6 +116,7 @@ async function inspectMemory(): Promise<MemoryDiagnostics | undefined> {
     availableBytes: bytes("MemAvailable"),
     swapBytes: bytes("SwapTotal"),
     freeSwapBytes: bytes("SwapFree"),
+    hugePagesAlways: (await text("/sys/kernel/mm/transparent_hugepage/enabled")).includes("[always]"),
   };
 }
 
