@@ -27,7 +27,6 @@ import { openBackup, openData, restoreContext } from "./saved_backups.ts";
 export async function previewRestore(context: BackupContext, request: RestoreRequest): Promise<RestorePreview> {
   const { namespace, claim: claimName, newName, inPlace, path } = request;
   const source = await openBackup(context, request);
-  await checkClaimsNotTerminating(context, source, request);
   const data = await openData(context, source);
   if (claimName !== undefined) {
     const { plan, into } = await planClaim(context, source, data, request);
@@ -56,7 +55,6 @@ export async function prepareRestore(
 ): Promise<{ subject: string; work: JobWork }> {
   const { namespace, claim: claimName, newName, inPlace, path } = request;
   const source = await openBackup(context, request);
-  await checkClaimsNotTerminating(context, source, request);
   const work: JobWork = async (output) => {
     output.showProgress({ text: "Reading the backup" });
     const data = await openData(context, source, output);
@@ -71,25 +69,6 @@ export async function prepareRestore(
   };
   const what = claimName === undefined ? `namespace ${namespace}` : `volume ${namespace}/${claimName}`;
   return { subject: `${path ? `${path} in ` : ""}${what}${newName ? ` as ${newName}` : ""}`, work };
-}
-
-/** A claim that is being deleted would count as existing, and its app would be restored without a volume. */
-async function checkClaimsNotTerminating(
-  { client, random }: BackupContext,
-  { backup }: RestoreSource,
-  { namespace, claim, newName }: RestoreRequest,
-): Promise<void> {
-  const names =
-    claim === undefined
-      ? claimsInBackup(backup, namespace, undefined, random).claims.map(({ metadata }) => metadata.name)
-      : [newName ?? claim];
-  const target = claim === undefined ? (newName ?? namespace) : namespace;
-  const { items } = await client.listAll(persistentVolumeClaimKind, { namespace: target });
-  const leaving = items.find(({ metadata }) => metadata.deletionTimestamp && names.includes(metadata.name));
-  if (leaving !== undefined)
-    throw new BackupError(
-      `the claim ${target}/${leaving.metadata.name} is still being deleted, so nothing was restored. Try again when its pods have stopped`,
-    );
 }
 
 async function planClaim(

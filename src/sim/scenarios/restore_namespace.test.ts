@@ -201,3 +201,15 @@ test("a claim that was re-created empty is left alone, and the released data bes
     expect(await claims()).toEqual(before);
   });
 });
+
+test("a claim that is still being deleted does not count as restored", async () => {
+  await simulate(1, async (sim) => {
+    const { client, now, create, lose } = await boot(sim);
+    await create([], [claim("data", { storageClassName: "retain" })]);
+    const restore = await lose();
+    await now(client.create(namespaceKind, { metadata: { name: namespace } }));
+    await create([], [claim("data", {}, { finalizers: ["example.com/slow"] })]);
+    await now(client.delete(persistentVolumeClaimKind, { namespace, name: "data" }));
+    expect(await restore().catch(String)).toContain(`the claim ${namespace}/data is still being deleted`);
+  });
+});

@@ -1,9 +1,11 @@
 /** Restores one namespace from a backup into the running cluster. */
 import type { Backup } from "../../backup/archive.ts";
+import { BackupError } from "../../backup/backup_error.ts";
 import { objectsOf } from "../../backup/objects.ts";
 import { type RestorableObject, restorableObjects, withoutAllocatedAddresses } from "../../backup/restored_objects.ts";
 import type { Client } from "../../client/client.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { isRecord } from "../../lib/record.ts";
 import { createIfMissing } from "../trash/create_objects.ts";
 import type { RestoreContext } from "./context.ts";
@@ -45,7 +47,7 @@ export async function planNamespaceRestore(
     .map(({ object }) => object as unknown as Claim);
   const volumes = backedUp.volumes.map(({ object }) => object as unknown as Volume);
   const clusterUid = namespace === original ? backup.manifest.clusterUid : undefined;
-  await checkNotTerminating(client, namespace);
+  await checkNotTerminating(client, namespace, claimNames);
   const now = data && (await readVolumeState(client, namespace, { clusterUid, claims: saved, volumes }));
   const plans = saved.map((claim): ClaimDataPlan => {
     if (now === undefined || !data?.hasData(claim)) return { claim, action: "none" };
@@ -147,10 +149,18 @@ function inNamespace({ plural, object }: RestorableObject, from: string, to: str
 const isClaim = ({ plural }: RestorableObject) => plural === "persistentvolumeclaims";
 export const nameOf = ({ object: { metadata } }: RestorableObject) => (isRecord(metadata) ? String(metadata.name) : "");
 
-async function checkNotTerminating(client: Client, namespace: string): Promise<void> {
+/** A claim that is being deleted would count as existing, and its app would be restored without a volume. */
+async function checkNotTerminating(client: Client, namespace: string, claims: ReadonlySet<string>): Promise<void> {
   const present = await find(client, namespaceKind, { name: namespace });
   if (present?.metadata?.deletionTimestamp !== undefined)
-    throw new Error(
+    throw new BackupError(
       `the namespace ${namespace} is still being deleted, so nothing was restored. Wait until it is gone: wherry wait --for=delete namespace/${namespace}`,
+    );
+  if (claims.size === 0) return;
+  const { items } = await client.listAll(persistentVolumeClaimKind, { namespace });
+  const name = items.find(({ metadata }) => metadata.deletionTimestamp && claims.has(metadata.name))?.metadata.name;
+  if (name !== undefined)
+    throw new BackupError(
+      `the claim ${namespace}/${name} is still being deleted, so nothing was restored. Wait until it is gone: wherry wait --for=delete pvc/${name} -n ${namespace}`,
     );
 }
