@@ -2,6 +2,7 @@
 import { deepEqual, equal, match, ok } from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
+import { generateIdentity, identityToRecipient } from "age-encryption";
 import Docker from "dockerode";
 import { loadDatabaseImages } from "../e2e/support/database_images.ts";
 import { apply, pod, untilOutputMatches } from "./checks/check.ts";
@@ -114,9 +115,9 @@ try {
   await report(`${webPods} nginx pods and PostgreSQL run`);
   await useConsole();
   await report("the console was used");
-  await vm.run(
-    "mkdir /backups && WHERRY_BACKUP_PASSPHRASE=a-long-passphrase wherry backup now --volumes --to /backups",
-  );
+  // A passphrase would take 256 MiB for its key derivation, which gets a pod evicted.
+  const recipient = await identityToRecipient(await generateIdentity());
+  await vm.run(`mkdir /backups && wherry backup now --volumes --to /backups --recipient ${recipient}`);
   equal((await vm.run("journalctl -u wherry | grep -c 'evicting a pod' || true")).trim(), "0");
   await report("a backup with the volume was taken, and no pod was evicted");
   await useUpMemory("unlimited");
