@@ -6,6 +6,8 @@ import type { ObjectRef } from "./manifest.ts";
 export interface DeployContext {
   readonly api: RestClient;
   readonly clock: Clock;
+  /** The field manager of applied objects (default: kubectl's). */
+  readonly manager?: string;
   report(event: DeployEvent): void | Promise<void>;
   /** Stops the waiting. Objects that are already applied stay. */
   readonly signal?: AbortSignal | undefined;

@@ -44,8 +44,9 @@ export class ApplyFailed extends Error {
 export async function applyObject(
   context: DeployContext,
   manifest: Manifest,
-  options: ApplyOptions = {},
+  given: ApplyOptions = {},
 ): Promise<Applied> {
+  const options = { ...given, manager: given.manager ?? context.manager };
   const { kind, name, namespace, object, source } = manifest;
   const { dryRun = "none", warn } = options;
   if (name === "") throw new Error(`error when applying "${source}": cannot use generate name with apply`);

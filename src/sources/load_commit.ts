@@ -4,6 +4,7 @@ import { type DeployContext, DeployError } from "../deploy/context.ts";
 import type { Preview } from "../deploy/preview.ts";
 import { limits } from "../deploy/read/input.ts";
 import { paced } from "../deploy/route/service.ts";
+import { userManager } from "../deploy/change_author.ts";
 import { describeError } from "../env/log.ts";
 import { isForbidden } from "../kinds/meta/status_error.ts";
 import type { SourceContext } from "./context.ts";
@@ -35,6 +36,7 @@ export type Attempt = DeployContext & { readonly signal: AbortSignal };
 /** No request is sent after `signal` is aborted, so a paused source and a former leader stop writing. */
 export function attemptOf(context: SourceContext, { user }: Draft, signal: AbortSignal): Attempt {
   return {
+    manager: userManager(user.name, "Git"),
     api: paced(context.clientAs(user, signal), context.clock, signal),
     clock: context.clock,
     report: () => {},

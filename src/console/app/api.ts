@@ -1,4 +1,5 @@
 /** Requests to the server that served the page, as the signed-in user. */
+import { userManager } from "../../deploy/change_author.ts";
 import { takeEarlyResponse } from "./early_responses.ts";
 import type { Change } from "./model/actions.ts";
 import { withQuery } from "./model/paths.ts";
@@ -113,8 +114,7 @@ export async function whoAmI(): Promise<string> {
     "/apis/authentication.k8s.io/v1/selfsubjectreviews",
     { method: "POST", body },
   );
-  // A field manager's name is limited to 128 printable bytes.
-  manager = `${status.userInfo.username.replace(/[^ -~]/g, "?").slice(-110)} (console)`;
+  manager = userManager(status.userInfo.username, "console");
   return status.userInfo.username;
 }
 

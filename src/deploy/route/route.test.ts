@@ -187,6 +187,9 @@ test("an invalid object or a missing right is named, and nothing is changed", as
       objectRef: { resource: "configmaps" },
       responseStatus: { code: 201 },
     });
+    expect(await (await send("/api/v1/namespaces/default/configmaps/a")).json()).toMatchObject({
+      metadata: { managedFields: [{ manager: "ann (console)" }] },
+    });
 
     const status = async (headers: Record<string, string>, body: unknown = invalid) =>
       (await send("/wherry/v1/deploy/preview", body, headers)).status;

@@ -10,6 +10,7 @@ import { missingRight } from "../failure_text.ts";
 import { refOf } from "../manifest.ts";
 import { type Preview, preview } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
+import { userManager } from "../change_author.ts";
 import { eventStream } from "./event_stream.ts";
 import type { DeployRequest, Inspection, PreviewResponse } from "./protocol.ts";
 import { inputOf } from "./request.ts";
@@ -71,7 +72,8 @@ export class DeployService {
   apply(caller: Caller, request: DeployRequest): ReadableStream<Uint8Array> {
     const run = this.#admit(caller, applyTimeoutMs);
     return eventStream(this.#options.clock, async (send) => {
-      const isOk = await run((context) => this.#apply({ ...context, report: send }, caller, request)).catch(
+      const manager = userManager(caller.name, "console");
+      const isOk = await run((context) => this.#apply({ ...context, manager, report: send }, caller, request)).catch(
         (error: unknown) => {
           send({ type: "error", text: describeError(error) });
           return false;
