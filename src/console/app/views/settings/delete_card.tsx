@@ -69,8 +69,10 @@ export function DeleteCard({ app, cluster, managers }: DeleteCardProps) {
         ? { title: texts.question(app.name), verb: texts.app, typeToConfirm: app.name }
         : { title: texts.projectQuestion(project), verb: texts.project, typeToConfirm: project };
     if (!(await confirmAction({ ...question, text }))) return;
+    const page = location.hash;
     await deleteAll([...plan.objects, ...(deletesVolumes ? plan.volumes : [])]);
-    location.hash = linkTo("apps");
+    // The user may have moved on meanwhile.
+    if (location.hash === page) location.hash = linkTo("apps");
   };
   return (
     <Card title={texts.title}>
