@@ -21,17 +21,11 @@ export function untilReady(machine: VirtualMachine): Promise<string> {
   return until("the node", () => machine.run("wherry get --raw /readyz"));
 }
 
-/** Environment variables of the unit, such as WHERRY_POD_NETWORK. */
-type Settings = Readonly<Record<string, string>>;
-
-/** Installs a server, and resolves when it is ready. */
-export async function installNode(machine: VirtualMachine, settings: Settings = {}): Promise<void> {
-  await installUnit(machine, settings);
-  await untilReady(machine);
-}
-
-/** Installs the executable, the unit and the test images, and starts the unit. */
-export async function installUnit(machine: VirtualMachine, settings: Settings): Promise<void> {
+/** Executable, unit and test images; resolves when the node runs. `settings` are variables of its environment, such as WHERRY_POD_NETWORK. */
+export async function installNode(
+  machine: VirtualMachine,
+  settings: Readonly<Record<string, string>> = {},
+): Promise<void> {
   await machine.put("/usr/local/bin/wherry", readFileSync(executable), "755");
   await machine.put("/etc/systemd/system/wherry.service", systemdUnit());
   const lines = Object.entries(settings).map(([name, value]) => `Environment=${name}=${value}\n`);
@@ -39,4 +33,5 @@ export async function installUnit(machine: VirtualMachine, settings: Settings): 
   await machine.put("/etc/systemd/system/wherry.service.d/settings.conf", `[Service]\n${lines.join("")}`);
   await loadTestImages(new Docker({ socketPath: await machine.forward("/var/run/docker.sock") }));
   await machine.run("systemctl daemon-reload && systemctl enable --now wherry");
+  await untilReady(machine);
 }

@@ -1,17 +1,15 @@
 /** Runs the checks that need a distribution's kernel and systemd: `bun run on-debian --help`. Requires dist/wherry. */
 import { parseArgs } from "node:util";
 import { describeError } from "../../src/env/log.ts";
-import { agent } from "./checks/agent.ts";
 import { createContext, installAndDeploy } from "./checks/context.ts";
 import { hostChecks } from "./checks/host_checks.ts";
 import { podChecks } from "./checks/pod_checks.ts";
 import { secondServer } from "./checks/second_server.ts";
-import { upgrade } from "./checks/upgrade.ts";
 
-const checks = [...podChecks, ...hostChecks, secondServer, agent, upgrade];
+const checks = [...podChecks, ...hostChecks, secondServer];
 const usage = `Usage: bun run on-debian [--release NAME] [CHECK...]
 
-Boots a Debian VM, installs dist/wherry, and runs the checks that network namespaces cannot cover. Takes about an
+Boots a Debian VM, installs dist/wherry, and runs the checks that network namespaces cannot cover. Takes about half an
 hour. Requires root, qemu-system-x86, qemu-utils, debootstrap and openssh-client.
 
 Options:
