@@ -145,6 +145,7 @@ async function commandLine(): Promise<number> {
     workingDirectory: process.cwd(),
     version,
     runningNode: async () => (await import("./server/process/host.ts")).runningNode(),
+    listeningPorts: async () => (await import("./env/real/net/listening_ports.ts")).readListeningPorts(),
     onSignal: (signals, callback) => {
       for (const signal of signals) process.on(signal, callback);
       return () => {

@@ -43,6 +43,8 @@ export interface CliEnv {
   runningNode(): Promise<string | undefined>;
   /** Used to check the free space before a cluster is restored on this host. */
   readonly restoreFiles?: Pick<RestoreFiles, "list" | "freeBytes">;
+  /** The ports on which this host's processes listen. */
+  listeningPorts?(): Promise<readonly { readonly port: number; readonly protocol: string }[]>;
   /** Calls `callback` on these signals instead of exiting, until the returned function is called. */
   onSignal?(signals: readonly ("SIGINT" | "SIGTERM" | "SIGHUP")[], callback: () => void): () => void;
   /** Removes a node from this host. main.ts supplies it, because the CLI may not import the server. */

@@ -168,6 +168,63 @@ test.concurrent("up without -d prints the logs, passes an exit code on, and stop
   expect(await app.run("cat log; wherry compose ps --services")).toBe("server-1  | listening\n");
 });
 
+test.concurrent("up and apply release a held port, but not one on which a process listens", async () => {
+  const server = (port: number) =>
+    `services: {web: {image: busybox:1.36, init: true, command: httpd -f -h /etc, ports: ["${port}:80"]}}`;
+  const app = await project("held", { "compose.yaml": server(8071), "applied/compose.yaml": server(8072) });
+  const held = `wherry get node ${machine.name} -o 'jsonpath={.metadata.annotations.wherry\\.io/taken-ports}'`;
+  const listen = (port: number) => `python3 -m http.server ${port} </dev/null >/dev/null 2>&1 & echo $! >${port}.pid`;
+  await app.run(`${listen(8071)}; ${listen(8072)}`);
+  try {
+    await app.until(held, /8071.*8072/);
+    await app.run("kill $(cat 8072.pid); wherry create namespace applied");
+    const [taken] = await Promise.all([
+      app.try("wherry compose up -d"),
+      app.run("wherry apply -n applied -f applied/compose.yaml"),
+    ]);
+    expect(taken).toMatchObject(failure("(8071/TCP). A node holds a port for up to five minutes"));
+  } finally {
+    await app.try("kill $(cat *.pid)");
+  }
+  await app.run("wherry compose up -d");
+  for (const port of [8071, 8072]) await app.until(`curl -fsS --max-time 3 http://192.0.2.10:${port}/passwd`, "root");
+});
+
+test.concurrent("up builds, pulls and scales, and ps, exec and logs tell the replicas apart", async () => {
+  const app = await project("flags", {
+    Dockerfile: "FROM busybox:1.36\nCOPY version /",
+    version: "one\n",
+    "compose.yaml": `services: {web: {build: ., init: true, command: "sh -c 'cat /version; sleep 3600'"}}`,
+    "absent.yaml": 'services: {web: {image: "127.0.0.1:5000/absent"}}',
+  });
+  const pull = (policy: string) => app.try(`wherry compose -f absent.yaml up -d --pull ${policy}`);
+  expect(await Promise.all([pull("always"), pull("never")])).toMatchObject([
+    failure("absent cannot be pulled"),
+    failure("--pull never was given"),
+  ]);
+  await app.run("wherry compose up -d; echo two >version; wherry compose up --wait --build --scale web=2");
+  await app.until("wherry compose ps -aq | wc -l", /^2\n/);
+  const lines = async (line: string) => (await app.run(line)).trimEnd().split("\n");
+  const [rows, ids, stamped, future] = await Promise.all([
+    lines("wherry compose ps --format json"),
+    lines("wherry compose ps -q"),
+    lines("wherry compose logs -t --since 1h --index 2"),
+    app.run("wherry compose logs --since 2999-01-01T00:00:00Z"),
+  ]);
+  expect(rows.map((row) => JSON.parse(row))).toMatchObject(
+    ids.map((id) => ({ ID: id.slice(0, 12), Service: "web", State: "running" })),
+  );
+  expect(await lines(`docker inspect -f '{{.State.Running}}' ${ids.join(" ")}`)).toEqual(["true", "true"]);
+  expect(stamped).toEqual([expect.stringMatching(/^web-2 {2}\| \d{4}-\S+\.\d{9}Z two$/)]);
+  expect(future).toBe("");
+  expect(await app.try("wherry compose exec --index 3 web true")).toMatchObject(failure("container #3"));
+  await app.run(`wherry compose logs -f >log & trap "kill $!" EXIT
+    until grep -q 'web-2.*two' log; do kill -0 $!; sleep 0.2; done
+    wherry compose exec --index 2 web sh -c 'echo later >/proc/1/fd/1'
+    until grep -q later log; do kill -0 $!; sleep 0.2; done`);
+  expect(await lines("sort log")).toEqual(["web-1  | two", "web-2  | later", "web-2  | two"]);
+});
+
 describe.skipIf(compose === null)("import", () => {
   test.concurrent("takes over PostgreSQL with its rows, after a failure and a crash that lose nothing", async () => {
     const app = await project("clinic", {

@@ -18,6 +18,7 @@ import type { PushResult } from "../images/push_image.ts";
 import type { SelectedObject } from "../objects/selection.ts";
 import { buildImages } from "./build.ts";
 import type { ComposeOptions } from "./files.ts";
+import { releaseHeldPorts } from "./held_ports.ts";
 
 /** The extra steps of `apply` for a Compose file. Does nothing if all files are ordinary manifests. */
 export class ComposeApply {
@@ -68,6 +69,10 @@ export class ComposeApply {
         await this.#cli.warn(
           `note: ${image} is not built, so the nodes use the image they already have. Use --build to build it and push it to the nodes`,
         );
+    await releaseHeldPorts(
+      this.#cli,
+      manifests.filter((one) => this.has(one)),
+    );
   }
 
   has(manifest: Manifest): boolean {

@@ -15,6 +15,7 @@ import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { localDirectories, projectFiles } from "./files.ts";
+import { releaseHeldPorts } from "./held_ports.ts";
 import { belongsToAny, isWorkloadObject, serviceNamesIn } from "./ownership.ts";
 import { type DefinedTarget, exists, readNamespace } from "./target.ts";
 
@@ -113,5 +114,6 @@ export async function applyDeployment(
       : cli.warn(` ${what} ${object.name} ${steps[action]}`);
   };
   const options = { only: selection(deployment), mustRecreate: ({ name }: Manifest) => recreated.includes(name) };
+  await releaseHeldPorts(cli, deployment.bundle.manifests.filter(options.only));
   return (await applyBundle({ ...context, report, signal }, deployment.bundle, options)).isOk;
 }

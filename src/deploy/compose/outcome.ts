@@ -107,7 +107,10 @@ async function portsOutcome(context: DeployContext, { namespace, name }: Manifes
   const { spec, status } = await readObject(api, serviceKind, namespace, name);
   const problem = status.conditions?.find((one) => one.type === "AddressAssigned" && one.status === "False");
   const ports = spec.ports?.map(({ port }) => port).join(", ");
-  if (problem !== undefined) return { problem: `cannot publish ${ports}: ${problem.message}`, mayPass: true };
+  const hold = problem?.message?.includes("a process on ")
+    ? ". A node holds a port for up to five minutes after its process exits. The port is then published automatically"
+    : "";
+  if (problem !== undefined) return { problem: `cannot publish ${ports}: ${problem.message}${hold}`, mayPass: true };
   return status.loadBalancer?.ingress?.length ? "ok" : "pending";
 }
 

@@ -11,7 +11,6 @@ import { removeWorkloads } from "../removal.ts";
 import { listObjects, type Target, workloadKinds } from "../target.ts";
 import { dockerContainers, projectContainers, run, startContainer } from "./docker_project.ts";
 import type { Host, ImportPlan } from "./plan.ts";
-import { releasePorts } from "./ports.ts";
 import type { ImportRecord, RecordStore } from "./record.ts";
 import { createVolumes, discardVolumes, fillVolume } from "./volume_copy.ts";
 
@@ -128,9 +127,8 @@ export async function startServices(
   cli: Cli,
   deployment: Deployment,
   { expected }: ImportRecord,
-  { host, signal, waitMs = startTimeoutMs }: ImportOptions,
+  { signal, waitMs = startTimeoutMs }: ImportOptions,
 ): Promise<void> {
-  await releasePorts(cli, deployment, host);
   if (!(await applyDeployment(cli, deployment, { signal }))) throw new Error("a service did not start");
   await awaitWorkloads(cli, deployment.target, expected, {
     level: "healthy",
