@@ -87,11 +87,13 @@ async function useUpMemory(name: string): Promise<void> {
   // tail keeps a line in memory until it ends.
   await apply(vm, pod(name, { restartPolicy: "Never" }, { command: ["tail", "/dev/zero"] }));
   await untilOutputMatches(vm, api(podPath(name)), /"phase":\s*"Failed"/);
-  const [, reason] = /"reason":\s*"(OOMKilled|Evicted)"/.exec(await vm.run(api(podPath(name)))) ?? [];
-  ok(reason !== undefined, `the pod ${name} failed for another reason than memory`);
   equal(await daemonPids(), before);
   equal((await sql("select count(*) from orders")).trim(), "100000");
   const killed = await vm.run("dmesg | sed -n 's/.*Killed process [0-9]* (\\(.*\\)).*/\\1/p' | sort -u");
+  // Docker 20.10 does not always report an OOM kill, so the kernel's log counts instead of the container's reason.
+  const isEvicted = /"reason":\s*"Evicted"/.test(await vm.run(api(podPath(name))));
+  ok(isEvicted || killed.includes("tail"), `the pod ${name} failed for another reason than memory`);
+  const reason = isEvicted ? "evicted" : "killed by the kernel";
   deepEqual(
     killed.split("\n").filter((process) => /wherry|docker|containerd|postgres/.test(process)),
     [],
