@@ -164,6 +164,6 @@ test("the project is backed up, deleted and restored with its rows and domain (n
   await succeeds("Restore of namespace shop");
   await serves("welcome: anchor,rope");
   await follow("Apps");
-  await until("two healthy apps", async () => (await main().locator(".apps").getByText("Healthy").count()) === 2);
+  await shows(main().getByRole("link"), domain);
   await ui.checkLayout("9 apps");
 });
