@@ -95,3 +95,27 @@ test("no two Services have one address, whatever fails meanwhile", async () => {
       expect(new Set(given()).size).toBe(given().length);
     });
 });
+
+test("a Service that has its address cannot change to a port of the host, but keeps a port that it had first", () =>
+  simulate(1, async (sim) => {
+    const cluster = testCluster(sim);
+    cluster.run((context, signal) =>
+      runLoadBalancerController({ ...context, loadBalancer: { serverPorts: [] } }, signal),
+    );
+    const { client, clock, informers } = cluster;
+    const services = informers.of(serviceKind);
+    const stateAfter = async (port: number, hostPorts: string[]) => {
+      const annotations = reportAnnotations({ ports: hostPorts, networks: [] });
+      await client.patch(nodeKind, { name: "a" }, merge, { metadata: { annotations } });
+      await client.patch(serviceKind, { namespace: "default", name: "git" }, merge, { spec: { ports: [{ port }] } });
+      await clock.advance(1000);
+      const { conditions, loadBalancer } = services.get("default", "git")?.status ?? {};
+      return conditions?.[0]?.reason ?? loadBalancer?.ingress?.[0]?.ip;
+    };
+    await client.create(nodeKind, node("a", "192.0.2.11"));
+    await client.create(serviceKind, service("git", { ports: [{ port: 2222 }] }));
+    expect(await stateAfter(2222, ["22/TCP"])).toBe("192.0.2.11");
+    expect(await stateAfter(2222, ["22/TCP", "2222/TCP"])).toBe("192.0.2.11");
+    expect(await stateAfter(22, ["22/TCP"])).toBe("PortTaken");
+    expect(await stateAfter(2223, ["22/TCP"])).toBe("192.0.2.11");
+  }));

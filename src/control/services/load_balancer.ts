@@ -8,7 +8,7 @@ import { type ControlContext, eventRecorder } from "../context.ts";
 import type { HttpPorts } from "../ingress/http_ports.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";
-import { addressesOf, isOurs, planAddresses, usesHostAddress, type Verdict } from "./load_balancer_plan.ts";
+import { addressesOf, isOurs, planAddresses, portsOf, usesHostAddress, type Verdict } from "./load_balancer_plan.ts";
 import type { AddressPool } from "./load_balancer_pool.ts";
 import { watchLoadBalancers } from "./load_balancer_watch.ts";
 import type { ObservedService } from "./service_pods.ts";
@@ -71,8 +71,15 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
     else if (given.length > 0) events.report(service, "Normal", "IPAllocated", `Assigned IP ${JSON.stringify(given)}`);
   };
 
+  const grantedPorts = new Map<string, readonly string[]>();
+  const grant = ({ service, addresses }: Verdict) => {
+    if (addresses.length > 0) grantedPorts.set(service.metadata.uid, portsOf(service));
+  };
+
   const reconcile: ControllerOptions["reconcile"] = async () => {
     const all = services.list();
+    const uids = new Set(all.filter(isOurs).map(({ metadata }) => metadata.uid));
+    for (const uid of grantedPorts.keys()) if (!uids.has(uid)) grantedPorts.delete(uid);
     if (!all.some((service) => isOurs(service) || hasCondition(service))) return;
     const verdicts = planAddresses({
       services: all,
@@ -80,6 +87,7 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
       hostPods: pods.list().filter(usesHostAddress),
       nodesWithEndpoints: endpointNodes.of,
       ...loadBalancer,
+      grantedPorts,
       httpPorts: httpPorts?.inUse ?? [],
     });
     // What is said of an address goes with the type.
@@ -87,11 +95,15 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
     for (const service of others) verdicts.push({ service, addresses: addressesOf(service) });
     for (const verdict of verdicts) {
       const status = wantedStatus(verdict, clock.now());
-      if (status === undefined) continue;
+      if (status === undefined) {
+        grant(verdict);
+        continue;
+      }
       const copy = editable(verdict.service);
       copy.status = status;
       try {
         await client.updateStatus(serviceKind, copy);
+        grant(verdict);
         tell(verdict);
       } catch (error) {
         // The cache is behind: its event will call again.

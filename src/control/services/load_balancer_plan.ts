@@ -31,6 +31,8 @@ export interface LoadBalancerView {
   readonly serverPorts: readonly number[];
   /** TCP, where the nodes serve Ingresses and Gateways: no further Service takes them away. */
   readonly httpPorts?: readonly number[];
+  /** The ports that each Service had with its addresses, by UID. A Service that is missing has not changed its ports. */
+  readonly grantedPorts?: ReadonlyMap<string, readonly string[]>;
 }
 
 export interface Verdict {
@@ -51,7 +53,7 @@ export function addressesOf({ status }: ObservedService): string[] {
 }
 
 const nameOf = ({ metadata: { namespace, name } }: ObservedService) => `${namespace}/${name}`;
-const portsOf = ({ spec }: ObservedService) =>
+export const portsOf = ({ spec }: ObservedService) =>
   (spec.ports ?? []).map(({ port, protocol = "TCP" }) => `${port}/${protocol}`);
 
 /** One for each Service that is ours and stays. */
@@ -74,8 +76,10 @@ function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerV
   const nodePorts = nodePortsOf(view.services);
   return ours.map((service): Verdict => {
     const ports = portsOf(service);
-    const http = addressesOf(service).length > 0 ? [] : (view.httpPorts ?? []);
-    const ofHttp = http.find((port) => ports.includes(`${port}/TCP`));
+    const held = addressesOf(service);
+    const granted = held.length === 0 ? [] : (view.grantedPorts?.get(service.metadata.uid) ?? ports);
+    const added = ports.filter((port) => !granted.includes(port));
+    const ofHttp = view.httpPorts?.find((port) => added.includes(`${port}/TCP`));
     if (ofHttp !== undefined)
       return refused(service, "PortTaken", `port ${ofHttp}/TCP of the nodes is taken by Ingresses or Gateways`);
     for (const port of ports) {
@@ -85,15 +89,15 @@ function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerV
     const near = service.spec.externalTrafficPolicy === "Local" ? view.nodesWithEndpoints(service) : undefined;
     const candidates = nodes.filter(({ metadata }) => near?.has(metadata.name) ?? true);
     const conflicts: string[] = [];
-    const held = addressesOf(service);
     const free = candidates.filter((node) => {
       const { name } = node.metadata;
       const pods = view.hostPods.filter(({ spec }) => spec.nodeName === name);
       const pod = pods.find((one) => inTheWay(one, service, ports));
       if (pod !== undefined) conflicts.push(`pod ${pod.metadata.namespace}/${pod.metadata.name} on ${name}`);
-      if (pod !== undefined || held.includes(nodeAddress(node) ?? "")) return pod === undefined;
+      const isHeld = held.includes(nodeAddress(node) ?? "");
+      if (pod !== undefined || (isHeld && added.length === 0)) return pod === undefined;
       const report = hostReportOf(node);
-      const port = ports.find((one) => report?.ports.includes(one));
+      const port = (isHeld ? added : ports).find((one) => report?.ports.includes(one));
       // One of the Service's own pods may be that program.
       const isTaken = port !== undefined && !pods.some((one) => one.spec.hostNetwork && selects(service, one));
       if (isTaken) conflicts.push(`a process on ${name} (${port})`);
