@@ -1,10 +1,10 @@
 /** Fetches a commit and converts its files to objects. Nothing in the cluster is changed. */
 import { type Bundle, readInThisProcess, resolveBundle } from "../deploy/bundle.ts";
+import { userManager } from "../deploy/change_author.ts";
 import { type DeployContext, DeployError } from "../deploy/context.ts";
 import type { Preview } from "../deploy/preview.ts";
 import { limits } from "../deploy/read/input.ts";
 import { paced } from "../deploy/route/service.ts";
-import { userManager } from "../deploy/change_author.ts";
 import { describeError } from "../env/log.ts";
 import { isForbidden } from "../kinds/meta/status_error.ts";
 import type { SourceContext } from "./context.ts";

@@ -114,18 +114,25 @@ export class SourceService {
   }
 
   pause(name: string): Promise<StoredSource> {
-    return this.#modify(name, "patch", ({ revision }) => ({ control: { revision, pausedBy: this.#caller.name } }));
+    return this.#modify(name, "patch", ({ revision, pausedBy, definition: { user } }) => {
+      // Otherwise, pausing again would allow anyone to resume.
+      const mayReplace = this.#isAdmin() || this.#caller.name === user.name;
+      return { control: { revision, pausedBy: (mayReplace ? undefined : pausedBy) ?? this.#caller.name } };
+    });
   }
 
   /** The source's user may have paused it because the repository can no longer be trusted with their rights. */
   resume(name: string): Promise<StoredSource> {
     return this.#modify(name, "patch", ({ pausedBy, revision, definition: { user } }) => {
       if (pausedBy === undefined) return { control: { revision } };
-      const isAdmin = this.#context.isAllowed(this.#caller, { verb: "*", group: "*", resource: "*" });
-      if (!isAdmin && ![user.name, pausedBy].includes(this.#caller.name))
+      if (!this.#isAdmin() && ![user.name, pausedBy].includes(this.#caller.name))
         throw new SourceError("Forbidden", `${pausedBy} paused the source. Ask them or an administrator to resume it`);
       return { control: { revision: this.#revision() } };
     });
+  }
+
+  #isAdmin(): boolean {
+    return this.#context.isAllowed(this.#caller, { verb: "*", group: "*", resource: "*" });
   }
 
   async remove(name: string): Promise<StoredSource> {

@@ -96,6 +96,12 @@ test("a push deploys, drift is shown until a sync, and a bad commit changes noth
   expect(findings).toContainEqual(expect.objectContaining({ id: "SourceFails", about: "site" }));
 
   await node.mustWherry(["source", "pause", "site"]);
+  const operator = { apiGroups: ["wherry"], resources: ["sources"], verbs: ["get", "patch"] };
+  const role = { apiVersion: "rbac.authorization.k8s.io/v1", kind: "ClusterRole", metadata: { name: "operator" } };
+  await node.mustKubectl(["apply", "-f", "-"], { input: JSON.stringify({ ...role, rules: [operator] }) });
+  await node.mustWherry(["create", "clusterrolebinding", "operator", "--clusterrole=operator", "--user=operator"]);
+  await node.mustWherry(["source", "pause", "site", "--as=operator"]);
+  expect((await node.wherry(["source", "resume", "site", "--as=operator"])).stderr).toContain("paused the source");
   const fixed = await git.push("site", { "k8s/b.yaml": null });
   await node.end("SIGKILL");
   await node.launch();
