@@ -29,6 +29,9 @@ export function failureTexts(target: Target | Manifest, failure: unknown): strin
   const unknown = Array.from(error.message.matchAll(/unknown field "([^"]+)"/g), ([, field]) => field);
   if (unknown.length > 0)
     return unknown.map((field) => at(field, `unknown field ${field}. Check its spelling and indentation`));
+  // The server quotes a patch that it cannot decode, and a Secret's patch contains all of its values.
+  if (target.kind.kind === "Secret" && causes.some(({ field }) => field === "patch"))
+    return [at("", "a value has the wrong type. Quote numbers and booleans, and use base64 under data")];
   if (causes.length > 0)
     return causes.map(({ field, message = "" }) => at(field, field ? `${field}: ${message}` : message));
   return [at(/struct field \w*\.(\S+)/.exec(error.message)?.[1], error.message)];

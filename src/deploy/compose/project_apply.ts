@@ -7,6 +7,7 @@ import type { DeployContext } from "../context.ts";
 import type { Manifest } from "../manifest.ts";
 import { removeAndWait } from "../objects.ts";
 import { checkOwners, warnAboutSharedNames } from "./checks.ts";
+import { checkExternalClaims, checkMovedServices } from "./data_checks.ts";
 import { hasFailed, waitForDependencies } from "./dependencies.ts";
 import { withStrategyKept } from "./image_volumes.ts";
 import { isCompleted, isWorkload, reportOutcomes } from "./outcome.ts";
@@ -60,6 +61,8 @@ export class ProjectApply {
   async check(): Promise<void> {
     await checkOwners(this.#context, this.#project);
     await checkImageVolumes(this.#context, this.#selected);
+    await checkMovedServices(this.#context, this.#selected);
+    await checkExternalClaims(this.#context, this.#selected, this.#project);
     await warnAboutSharedNames(this.#context, this.#selected);
   }
 

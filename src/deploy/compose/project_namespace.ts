@@ -18,7 +18,7 @@ function undefinedIfForbidden(error: unknown): undefined {
 
 /**
  * The namespace for a project if the user chose none: the one named after it, unless the project already runs in
- * another one, where its data is. Rejects with DeployError if that is ambiguous.
+ * `default`, where `wherry apply` puts it. Rejects with DeployError if it has objects in another one.
  */
 export async function findProjectNamespace(api: RestClient, project: string): Promise<string> {
   const own = projectNamespace(project);
@@ -32,7 +32,12 @@ export async function findProjectNamespace(api: RestClient, project: string): Pr
   const [other, another] = used.has(own) ? [] : [...used].sort();
   if (another !== undefined)
     throw new DeployError(`the project ${project} runs in several namespaces (${[...used].join(", ")}): choose one`);
-  if (other !== undefined) return other;
+  if (other === "default") return other;
+  // Anyone who can edit a namespace can put the project's label there, and would then receive its Secrets.
+  if (other !== undefined)
+    throw new DeployError(
+      `the project ${project} already has objects in the namespace ${other}. To continue there, choose that namespace (-n ${other}). For a separate copy, choose ${own}`,
+    );
   const present = await findObject(api, resourcePath(namespaceKind, undefined, own)).catch(undefinedIfForbidden);
   const { labels, annotations } = present?.metadata ?? {};
   const owner = namespaceProject({ labels: labels ?? {}, annotations: annotations ?? {} });

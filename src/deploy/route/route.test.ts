@@ -131,6 +131,25 @@ test("a project stays with its namespace and its data, and a changed Job is repl
   });
 });
 
+test("a project is not moved to a labelled namespace, and a service is not separated from its data", async () => {
+  await simulate(5, async (sim) => {
+    const { apply } = await startCluster(sim);
+    const project = (db: string, volume: string, more = {}) =>
+      oneFile(
+        `name: shop\nservices:\n  vpn: {image: "nginx:1"}\n  db: {image: "nginx:1", volumes: ["data:/data"], ${db}}\nvolumes: {data: ${volume}}`,
+        more,
+      );
+    const shared = 'network_mode: "service:vpn"';
+    const where = { namespace: "tenant" };
+    expect((await apply(project(shared, "", where))).at(-1)).toBe("ok");
+    expect((await apply(project(shared, "")))[0]).toContain("already has objects in the namespace tenant");
+    expect((await apply(project("", "", where)))[0]).toContain("db would also keep running in the pod of vpn");
+    expect((await apply(project(shared, "{external: {name: pg}}", where)))[0]).toContain(
+      "the claim pg does not exist, and vpn now uses data",
+    );
+  });
+});
+
 const secret = (value: string) => `{apiVersion: v1, kind: Secret, metadata: {name: key}, stringData: {key: ${value}}}`;
 const configMap = (name: string) => `{apiVersion: v1, kind: ConfigMap, metadata: {name: ${name}}}`;
 
@@ -156,6 +175,9 @@ test("manifests are applied after their prerequisites, and a preview masks Secre
     const second = await preview(oneFile(secret("swordfish"), where));
     expect(second.preview?.changes[0]?.fields).toEqual([{ path: "data.key", before: "***", after: "***" }]);
     expect(second.changed).toContain("orphan Boat/skiff");
+    const mistyped = await preview(oneFile(secret("swordfish, port: 5432"), where));
+    expect(mistyped.preview?.problems).toEqual([expect.stringContaining("a value has the wrong type")]);
+    expect(JSON.stringify(mistyped)).not.toContain("swordfish");
   });
 });
 
