@@ -95,10 +95,12 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
     Project,
     (typeof parts)[number]
   >;
+  // Earlier releases had no --env-file, and read COMPOSE_PROJECT_NAME only from the shell.
+  const isNamedByDotEnv = !shell.COMPOSE_PROJECT_NAME && !options.envFiles?.length;
   return {
     ...sections,
     name,
-    formerName: nameInFile && nameInFile !== name && !shell.COMPOSE_PROJECT_NAME ? nameInFile : undefined,
+    formerName: isNamedByDotEnv && nameInFile !== name ? nameInFile || undefined : undefined,
     otherKeys: Object.keys(whole).filter(
       (key) => !key.startsWith("x-") && ![...parts, "name", "version"].includes(key),
     ),

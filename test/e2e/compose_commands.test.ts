@@ -152,6 +152,27 @@ test.concurrent("a project that apply has created stays in its namespace, and or
   );
 });
 
+test.concurrent("a second copy of a project is separate, and down -v keeps a volume that another app uses", async () => {
+  const app = await project("twice", {
+    "compose.yaml": `name: twice\nservices: {db: {${idle}, volumes: ["data:/data"]}}\nvolumes: {data: }`,
+    "staging.env": "COMPOSE_PROJECT_NAME=staging",
+    "dump.yaml": `{apiVersion: v1, kind: Pod, metadata: {name: dump, namespace: twice}, spec: {nodeSelector: {never: runs}, containers: [{name: c, image: busybox}], volumes: [{name: data, persistentVolumeClaim: {claimName: data}}]}}`,
+  });
+  await app.run("wherry compose up -d; wherry compose --env-file staging.env down -v");
+  await app.run("cp staging.env .env; wherry compose down -v; rm .env");
+  expect(await app.run("wherry compose ps --services")).toBe("db\n");
+  await app.run("wherry apply -f dump.yaml; wherry compose down -v");
+  expect(await app.run("wherry get pvc/data -n twice -o jsonpath={.metadata.deletionTimestamp}")).toBe("");
+});
+
+test.concurrent.skipIf(compose === null)("up rejects a directory that Docker Compose still writes to", async () => {
+  const app = await project("writer", { "compose.yaml": `services: {db: {${idle}, volumes: ["./data:/data"]}}` });
+  await app.run("docker-compose up -d");
+  const second = await app.try("wherry compose up -d");
+  await app.run("docker-compose down");
+  expect(second).toMatchObject(failure("runs under Docker Compose and writes to"));
+});
+
 test.concurrent("up without -d prints the logs, passes an exit code on, and stops the services on Ctrl-C", async () => {
   const app = await project("attached", {
     "compose.yaml": `services:

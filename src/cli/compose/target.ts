@@ -3,7 +3,7 @@ import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../client/rest/object.ts";
 import { projectLabel } from "../../compose/context.ts";
 import { objectName } from "../../compose/names.ts";
-import { projectNameAnnotation } from "../../compose/namespace.ts";
+import { projectNameAnnotation, projectNamespace } from "../../compose/namespace.ts";
 import { findProjectNamespace } from "../../deploy/compose/project_namespace.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
@@ -84,10 +84,18 @@ export async function locate(cli: Cli, given: Definition): Promise<DefinedTarget
       if (isForbidden(error)) return false;
       throw error;
     });
+  // `up` names a project as Compose does, so a project that it has created is a different one, such as production.
+  const wasCreatedByUp = async (name: string) => {
+    const found = await readNamespace(cli, projectNamespace(name));
+    return typeof found === "object" && found.metadata?.annotations?.[projectNameAnnotation] === name;
+  };
   let definition = given;
   if (given.formerNames.length > 0 && !(await isApplied(given.name)))
     for (const name of given.formerNames)
-      if (definition === given && (await isApplied(name))) definition = await given.renamed(name);
+      if (definition === given && (await isApplied(name)) && !(await wasCreatedByUp(name))) {
+        await cli.warn(`note: the project was applied as ${name}, and keeps that name`);
+        definition = await given.renamed(name);
+      }
   return { name: definition.name, namespace: await namespaceOf(cli, definition.name), definition };
 }
 

@@ -1,6 +1,9 @@
+import { readAnyList } from "../../../client/rest/object.ts";
+import { projectLabel } from "../../../compose/context.ts";
 import { objectName } from "../../../compose/names.ts";
 import { composedObjects } from "../../../compose/objects.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
 import { imageVolumeOf } from "../../../kinds/storage/image_volumes.ts";
 import type { Cli } from "../../cli.ts";
 import { findServices } from "../../compose/containers.ts";
@@ -9,7 +12,7 @@ import { reportStep } from "../../compose/lifecycle.ts";
 import { belongsToAny, isWorkloadObject, serviceNamesIn } from "../../compose/ownership.ts";
 import { composeCommand, stopTimeoutOption } from "../../compose/project_flags.ts";
 import { removeClaims, removeWorkloads } from "../../compose/removal.ts";
-import { findTarget, listObjects, type ProjectObject, type Target } from "../../compose/target.ts";
+import { findTarget, listObjects, type ProjectObject, type Target, workloadKinds } from "../../compose/target.ts";
 
 const unsupported = {
   "--rmi <type>": "images are shared by the cluster. To remove unused ones, use wherry images prune",
@@ -59,7 +62,7 @@ export function define(cli: Cli) {
     });
 }
 
-/** As in Compose, a volume stays if the file no longer has it, or if a remaining service uses it. */
+/** As in Compose, a volume stays if the file no longer has it, or if a remaining service or another app uses it. */
 async function claimsToRemove(
   cli: Cli,
   target: Target,
@@ -68,7 +71,13 @@ async function claimsToRemove(
 ): Promise<ProjectObject[]> {
   const remaining = workloads.remaining.map(({ object }) => object);
   const all = await listObjects(cli, target, [persistentVolumeClaimKind]);
-  const unused = all.filter(({ object }) => !belongsToAny(object, remaining));
+  const { api } = await cli.session();
+  const labelSelector = `${projectLabel}!=${objectName(target.name)}`;
+  const lists = [...workloadKinds, podKind].map((kind) => readAnyList(api, kind, target.namespace, { labelSelector }));
+  const foreign = (await Promise.all(lists)).flatMap(({ items }) => items);
+  const unused = all.filter(
+    ({ object }) => !belongsToAny(object, imageVolumeOf(object) ? remaining : [...remaining, ...foreign]),
+  );
   if (target.definition === undefined) {
     const removed = workloads.removed.map(({ object }) => object);
     return wanted.length === 0 ? unused : unused.filter(({ object }) => belongsToAny(object, removed));

@@ -177,11 +177,10 @@ async function cancel(cli: Cli, target: Target, isAllowed: (lines: readonly stri
   const record = await store.read();
   if (record === undefined) throw new Error(`there is no import of ${target.name} to cancel`);
   const present = await projectContainers(cli, target.name);
-  if (
-    record.phase === "done" &&
-    !(record.containers.length > 0 && record.containers.every(({ id }) => present.some((one) => one.id === id)))
-  )
-    throw new Error(`the original containers of ${target.name} no longer exist, so nothing was changed`);
+  const isMissing = record.containers.some(({ id }) => !present.some((one) => one.id === id));
+  const isOnlyCopy =
+    record.phase === "done" ? isMissing || record.containers.length === 0 : isMissing && record.phase === "starting";
+  if (isOnlyCopy) throw new Error(`the original containers of ${target.name} no longer exist, so nothing was changed`);
   const plan = `Remove ${target.name} from Wherry, move its volumes to the trash, and start the original containers. They have the data from before the import.`;
   if (await isAllowed([plan])) await revertImport(cli, store, target, { ...record, phase: "reverting" });
 }

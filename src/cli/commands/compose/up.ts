@@ -1,6 +1,7 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { z } from "zod";
 import { objectName } from "../../../compose/names.ts";
+import { podSpecOf } from "../../../deploy/manifest.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import type { Cli } from "../../cli.ts";
 import { runAttached } from "../../compose/attached.ts";
@@ -13,7 +14,7 @@ import {
   planDeployment,
   withReplicas,
 } from "../../compose/deployment.ts";
-import { noteDockerProject } from "../../compose/import/docker_project.ts";
+import { checkNotWrittenByDocker, noteDockerProject } from "../../compose/import/docker_project.ts";
 import { checkNoImportInProgress } from "../../compose/import/record.ts";
 import { isStopped, resume, workloadOf } from "../../compose/lifecycle.ts";
 import { outdatedContainers, reachableHosts } from "../../compose/node_images.ts";
@@ -128,6 +129,10 @@ export function define(cli: Cli) {
     const removesOrphans = flags.removeOrphans ?? /^(1|true)$/i.test(environment.COMPOSE_REMOVE_ORPHANS ?? "");
 
     await checkNoImportInProgress(cli, target);
+    const directories = deployment.workloads
+      .flatMap(({ object }) => podSpecOf(object)?.volumes ?? [])
+      .flatMap(({ hostPath }) => (hostPath?.type === "DirectoryOrCreate" ? hostPath.path : []));
+    await checkNotWrittenByDocker(cli, target.name, directories);
     const { changes } = await checkDeployment(cli, deployment);
     for (const note of planned.composed.notes) await cli.warn(`note: ${note}`);
     if (cli.flags.namespace === undefined && target.namespace !== planned.composed.ownNamespace)

@@ -22,7 +22,13 @@ const Inspected = z.object({
   Config: z.object({ Env: z.array(z.string()).nullish(), Labels: Texts.nullish() }),
   HostConfig: z.object({ RestartPolicy: z.object({ Name: z.string(), MaximumRetryCount: z.number() }) }),
   Mounts: z.array(
-    z.object({ Type: z.string(), Name: z.string().optional(), Source: z.string(), Destination: z.string() }),
+    z.object({
+      Type: z.string(),
+      Name: z.string().optional(),
+      Source: z.string(),
+      Destination: z.string(),
+      RW: z.boolean().optional(),
+    }),
   ),
   NetworkSettings: z.object({ Networks: z.record(z.string(), z.unknown()).nullish() }),
 });
@@ -130,8 +136,24 @@ export async function noteDockerProject(cli: Cli, project: string): Promise<void
   const containers = await projectContainers(cli, project).catch(() => []);
   if (volumes.length + containers.length === 0) return;
   await cli.warn(
-    `warning: Docker Compose also has a project ${project} on this host, and up does not use its data. To take it over, run "wherry compose down -v" and then "wherry compose import"`,
+    `warning: Docker Compose also has a project ${project} on this host, and up does not use its volumes. To take it over, run "wherry compose down -v" and then "wherry compose import"`,
   );
+}
+
+/** Rejects if a container of Docker Compose writes to one of these directories, as a second database would corrupt it. */
+export async function checkNotWrittenByDocker(
+  cli: Cli,
+  project: string,
+  directories: readonly string[],
+): Promise<void> {
+  if (directories.length === 0 || (await cli.env.runningNode()) === undefined) return;
+  for (const { name, isRunning, mounts } of await projectContainers(cli, project).catch(() => [])) {
+    const shared = mounts.find(({ RW, Source }) => RW && directories.includes(Source));
+    if (isRunning && shared !== undefined)
+      throw new Error(
+        `nothing was changed, because ${name} runs under Docker Compose and writes to ${shared.Source}. Run "docker compose down" first, or use "wherry compose import"`,
+      );
+  }
 }
 
 const startAttempts = 15;

@@ -87,9 +87,8 @@ export function planDeletion(input: DeletionInput): DeletionPlan {
       ({ metadata }) => nameOf(claim).replace(/-\d+$/, "") === `${metadata?.name}-${app.name}`,
     );
   const allClaims = input.claims.filter((claim) => isOfProject(claim) || apps.some((app) => hasClaim(app, claim)));
-  // A project's external volume lacks its label.
-  const isExternal = (claim: Claim) =>
-    apps.some((app) => projectOf(app) !== undefined && projectOf(app) !== projectOf(claim));
+  // A project's external volume lacks its label, and an app may borrow a project's volume.
+  const isExternal = (claim: Claim) => apps.some((app) => projectOf(app) !== projectOf(claim));
   const claims = allClaims.filter(
     (claim) => goesToTrash(claim) && !isExternal(claim) && !others.some((app) => hasClaim(app, claim)),
   );

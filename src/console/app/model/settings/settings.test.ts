@@ -265,6 +265,12 @@ describe("deletion", () => {
     expect(kept).toEqual(["Ingress both", "volume shared", "volume cloud", "volume external"]);
   });
 
+  test("an app outside a project does not take the project's volume with it", () => {
+    const dump = { ...web, metadata: { ...web.metadata, labels: {} } };
+    const { volumes } = planDeletion({ ...namespace, allApps: [dump], apps: [dump] });
+    expect(names(volumes)).toBe("persistentvolumeclaims/external");
+  });
+
   test("a project's deletion includes what its apps share, and nothing without its label", () => {
     const { objects, volumes, domains } = planDeletion({ ...namespace, apps: [web, api], project: "shop" });
     expect(names(objects)).toBe(

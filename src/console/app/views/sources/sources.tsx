@@ -42,15 +42,19 @@ function SourceList({ namespace, nowMs }: ViewProps) {
             {sources.map(({ name, namespace, spec, state, status: { applied, error }, checkedAt }) => (
               <tr key={name}>
                 <td>
-                  <div><a href={linkTo("sources", name)}>{name}</a>
-                  <small>{spec.url}</small></div>
+                  <div>
+                    <a href={linkTo("sources", name)}>{name}</a>
+                    <small>{spec.url}</small>
+                  </div>
                 </td>
                 <td data-name={columns.state}>
                   <StateBadge state={state} />
                 </td>
                 <td data-name={columns.commit}>
-                  <div>{applied === undefined ? strings.nothingApplied : <CommitLine commit={applied.commit} />}
-                  {state === "Failed" && <small class="source-error">{error?.message.split("\n")[0]}</small>}</div>
+                  <div>
+                    {applied === undefined ? strings.nothingApplied : <CommitLine commit={applied.commit} />}
+                    {state === "Failed" && <small class="source-error">{error?.message.split("\n")[0]}</small>}
+                  </div>
                 </td>
                 <td data-name={columns.namespace}>{namespace}</td>
                 <td data-name={columns.checked}>{ago(checkedAt, nowMs)}</td>
