@@ -1,7 +1,7 @@
 /** The volumes and the trash, limited to the namespaces that the caller may see. */
 import { rfc3339 } from "../../env/clock.ts";
 import type { DataList, TrashItem, VolumeSummary } from "../../kinds/storage/data_api.ts";
-import { listVolumes } from "../../volumes/inventory/inventory.ts";
+import { listVolumes } from "../../volumes/listing/list_volumes.ts";
 import type { VolumeCluster } from "../../volumes/operations/cluster.ts";
 import { listDeletions } from "../../volumes/trash/deletions.ts";
 

@@ -7,7 +7,7 @@ import type { RestorePreview } from "../../kinds/storage/data_api.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { podsOfVolume } from "../../volumes/hold/volume_pods.ts";
-import { nodeOfVolume } from "../../volumes/inventory/volume_rows.ts";
+import { nodeOfVolume } from "../../volumes/listing/volume_rows.ts";
 import type { RestoreSource } from "../../volumes/restore/context.ts";
 import { claimsInBackup, type DataRestore } from "../../volumes/restore/restore_data.ts";
 import {

@@ -18,7 +18,7 @@ import {
   findSchedule,
   setSchedule,
 } from "../../volumes/backup/schedule_objects.ts";
-import { nodeOfVolume } from "../../volumes/inventory/volume_rows.ts";
+import { nodeOfVolume } from "../../volumes/listing/volume_rows.ts";
 import type { BackupContext } from "./context.ts";
 import type { ScheduleRequest } from "./requests.ts";
 

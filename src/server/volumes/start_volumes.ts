@@ -4,7 +4,7 @@ import type { VolumeService } from "../../api/volume_service.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { serveNodeHealth } from "../../volumes/health/node_health.ts";
 import { serveVolumeUse } from "../../volumes/hold/volume_use.ts";
-import { serveVolumeSizes } from "../../volumes/inventory/volume_sizes.ts";
+import { serveVolumeSizes } from "../../volumes/listing/volume_sizes.ts";
 import { nodeCaller } from "../../volumes/operations/caller.ts";
 import { NodeOperations } from "../../volumes/operations/handlers.ts";
 import type { NodeCaller } from "../../volumes/operations/operation.ts";

@@ -7,7 +7,7 @@ import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { backupAnnotation, backupStatusOf } from "../../kinds/storage/volume_backup.ts";
-import { nodeOfVolume } from "../inventory/volume_rows.ts";
+import { nodeOfVolume } from "../listing/volume_rows.ts";
 import type { VolumeJob } from "./operations.ts";
 import { usesVolume } from "./volume_groups.ts";
 

@@ -6,7 +6,7 @@ import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import type { Restic } from "../backup/restic.ts";
-import { nodeOfVolume } from "../inventory/volume_rows.ts";
+import { nodeOfVolume } from "../listing/volume_rows.ts";
 import type { NodeCaller, Operation, OperationHandlers } from "../operations/operation.ts";
 import { type Pool, PoolError, snapshotPrefixes } from "../pool/pool.ts";
 

@@ -8,7 +8,7 @@ import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import { simulationTimeoutMs } from "../../sim/limits.test_support.ts";
 import { simulate } from "../../sim/simulation.ts";
 import { takeHold } from "../hold/hold.ts";
-import { listVolumes } from "../inventory/inventory.ts";
+import { listVolumes } from "../listing/list_volumes.ts";
 import { adoptDirectory } from "./adopt.ts";
 import { dbPod, startShop } from "./move.test_support.ts";
 import { cancelMove, moveVolume } from "./move.ts";

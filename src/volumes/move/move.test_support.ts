@@ -9,7 +9,7 @@ import { componentIdentity, inProcessTransport } from "../../server/api/in_proce
 import { startControlPlane } from "../../sim/scenarios/control_plane.test_support.ts";
 import type { Simulation } from "../../sim/simulation.ts";
 import { volumeUse } from "../hold/volume_use.ts";
-import { serveVolumeSizes } from "../inventory/volume_sizes.ts";
+import { serveVolumeSizes } from "../listing/volume_sizes.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
 import { FakeNodes } from "../operations/nodes.test_support.ts";
 import type { Bytes, DirectoryCopies } from "./directory_copies.ts";

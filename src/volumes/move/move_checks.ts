@@ -6,8 +6,8 @@ import { matchesNodeSelection, tolerates } from "../../kinds/core/pod/node_fit.t
 import type { Observed } from "../../kinds/kind.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { podsOfVolume } from "../hold/volume_pods.ts";
-import { nodeOfVolume } from "../inventory/volume_rows.ts";
-import { volumeSizes } from "../inventory/volume_sizes.ts";
+import { nodeOfVolume } from "../listing/volume_rows.ts";
+import { volumeSizes } from "../listing/volume_sizes.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
 import { inspectDirectory } from "./operations.ts";
 import { findNode } from "./relocate.ts";

@@ -1,5 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { listVolumes } from "../../../volumes/inventory/inventory.ts";
+import { listVolumes } from "../../../volumes/listing/list_volumes.ts";
 import { listDeletions } from "../../../volumes/trash/deletions.ts";
 import type { Cli } from "../../cli.ts";
 import { allNamespacesOption } from "../../flags.ts";

@@ -8,7 +8,7 @@ import type { VolumeCluster } from "../operations/cluster.ts";
 import { nodeOfVolume, type VolumeRow, volumeRow } from "./volume_rows.ts";
 import { volumeSizes } from "./volume_sizes.ts";
 
-export interface Inventory {
+export interface VolumeList {
   readonly volumes: readonly VolumeRow[];
   /** Why sizes are missing. */
   readonly warnings: readonly string[];
@@ -23,7 +23,7 @@ export async function listVolumes(
   cluster: VolumeCluster,
   namespace: string | undefined,
   isVisible = (_namespace: string | undefined) => true,
-): Promise<Inventory> {
+): Promise<VolumeList> {
   const { client, caller, clock } = cluster;
   const { items } = await client.listAll(persistentVolumeKind);
   const volumes = items.filter(
