@@ -50,6 +50,9 @@ export function isWrittenBy(name: string, owner: Owner): boolean {
  */
 export const keyFileName = (backup: string): string => `${backup.replace(/\.tar\.gz\.age$/, "")}.restic-key`;
 
+/** The file beside an archive that lists its volume data (volumes/backup/manifest.ts). */
+export const manifestFileName = (backup: string): string => `${backup.replace(/\.tar\.gz\.age$/, "")}.manifest`;
+
 /** The inverse of `keyFileName`. Returns undefined for any other name. */
 export function backupOfKeyFile(name: string): string | undefined {
   const backup = name.replace(/\.restic-key$/, ".tar.gz.age");

@@ -30,7 +30,19 @@ export const BackupSchedule = z.object({
     .object({ last: z.int().min(1), daily: z.int().min(0), weekly: z.int().min(0), monthly: z.int().min(0) })
     .optional(),
   /** False after --no-volumes, and absent in a schedule of an earlier release. Both save only the objects. */
-  volumes: z.union([z.literal(false), z.object({ memoryLimitBytes: z.int().positive().optional() })]).optional(),
+  volumes: z
+    .union([
+      z.literal(false),
+      z.object({
+        memoryLimitBytes: z.int().positive().optional(),
+        /** Whether Compose's bind mounts are saved. Absent in a schedule of an earlier release, which saves none. */
+        bindMounts: z.boolean().optional(),
+        /** The longest that a pod's backup command may run, and the largest dump, whatever the pod asks for. */
+        commandLimitMs: z.int().positive().optional(),
+        dumpLimitBytes: z.int().positive().optional(),
+      }),
+    ])
+    .optional(),
   /** Backups in `to` that the schedule did not write but may prune (`wherry backup adopt`). */
   adopted: z
     .object({

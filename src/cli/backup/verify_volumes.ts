@@ -38,6 +38,7 @@ export async function verifyVolumes(cli: Cli, file: string, decryption: Decrypti
 
 function describeSnapshot({ id, label }: LabelledSnapshot): string {
   const snapshot = `snapshot ${id.slice(0, 8)}`;
+  if (label.kind === "path") return `${label.path} of ${label.namespace} (${snapshot})`;
   if (label.kind !== "volume")
     return `${describeItem({ kind: label.kind, name: label.kind === "dump" ? label.pod : label.image })} (${snapshot})`;
   const warning = label.consistency === "inconsistent" ? ", INCONSISTENT" : "";

@@ -1,5 +1,6 @@
 /** Previews and runs the restore of a namespace, a claim or a path. A preview changes nothing. */
 import { BackupError } from "../../backup/backup_error.ts";
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
@@ -7,7 +8,6 @@ import type { RestorePreview } from "../../kinds/storage/data_api.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { podsOfVolume } from "../../volumes/hold/volume_pods.ts";
-import { nodeOfVolume } from "../../volumes/listing/volume_rows.ts";
 import type { RestoreSource } from "../../volumes/restore/context.ts";
 import { claimsInBackup, type DataRestore } from "../../volumes/restore/restore_data.ts";
 import {

@@ -8,6 +8,7 @@ import type { BackupSchedule } from "../../backup/schedule.ts";
 import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { uuid } from "../../env/random.ts";
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { BackupsOverview, ScheduleSummary } from "../../kinds/storage/data_api.ts";
@@ -18,7 +19,6 @@ import {
   findSchedule,
   setSchedule,
 } from "../../volumes/backup/schedule_objects.ts";
-import { nodeOfVolume } from "../../volumes/listing/volume_rows.ts";
 import type { BackupContext } from "./context.ts";
 import type { ScheduleRequest } from "./requests.ts";
 

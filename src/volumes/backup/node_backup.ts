@@ -117,7 +117,7 @@ export class NodeBackup {
 
 async function saveStream(
   { repository, report }: BackupRun,
-  label: Exclude<SnapshotLabel, { kind: "volume" }>,
+  label: Exclude<SnapshotLabel, { kind: "volume" | "path" }>,
   open: () => Promise<AsyncIterable<Uint8Array>>,
 ): Promise<ItemResult> {
   const item = { kind: label.kind, name: label.kind === "dump" ? label.pod : label.image };

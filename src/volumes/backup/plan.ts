@@ -1,4 +1,6 @@
 /** Decides which volumes a backup saves, and on which node. */
+
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -7,7 +9,6 @@ import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { backupAnnotation, backupStatusOf } from "../../kinds/storage/volume_backup.ts";
-import { nodeOfVolume } from "../listing/volume_rows.ts";
 import type { VolumeJob } from "./operations.ts";
 import { usesVolume } from "./volume_groups.ts";
 

@@ -3,6 +3,7 @@
  *
  *     wherry-TIME.tar.gz.age           the cluster's objects (backup format 1)
  *     wherry-TIME.restic-key           the repository's password, encrypted with the same key as that archive
+ *     wherry-TIME.manifest             what the backup should contain, and does (manifest.ts)
  *     wherry-volumes-ID/               one restic repository, shared by all backups and nodes of a cluster
  */
 import { createHash } from "node:crypto";
@@ -43,10 +44,14 @@ export async function writeKeyFile(
   password: string,
   encryption: Encryption,
 ): Promise<void> {
-  const name = keyFileName(backup);
   const encrypted = Buffer.concat(await Array.fromAsync(await encryptBackup(once(Buffer.from(password)), encryption)));
-  await destination.write(name, once(encrypted), async (content) => {
-    if (!encrypted.equals(Buffer.concat(await Array.fromAsync(content))))
+  await writeSmallFile(destination, keyFileName(backup), encrypted);
+}
+
+/** Stores the file, and reads it back. */
+export async function writeSmallFile(destination: Destination, name: string, bytes: Buffer): Promise<void> {
+  await destination.write(name, once(bytes), async (content) => {
+    if (!bytes.equals(Buffer.concat(await Array.fromAsync(content))))
       throw new BackupError(
         `Verification failed: ${name}, read back from ${destination.name}, differs from what was written. This destination is unreliable: choose another`,
       );

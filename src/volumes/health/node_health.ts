@@ -2,11 +2,11 @@
 import { z } from "zod";
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import type { Restic } from "../backup/restic.ts";
-import { nodeOfVolume } from "../listing/volume_rows.ts";
 import type { NodeCaller, Operation, OperationHandlers } from "../operations/operation.ts";
 import { type Pool, PoolError, snapshotPrefixes } from "../pool/pool.ts";
 

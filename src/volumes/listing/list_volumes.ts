@@ -1,11 +1,12 @@
 /** Collects the volumes with their sizes. A node that does not respond costs only its sizes. */
 import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
-import { nodeOfVolume, type VolumeRow, volumeRow } from "./volume_rows.ts";
+import { type VolumeRow, volumeRow } from "./volume_rows.ts";
 import { volumeSizes } from "./volume_sizes.ts";
 
 export interface VolumeList {

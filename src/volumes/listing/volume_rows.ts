@@ -1,4 +1,5 @@
 /** What `wherry volume list` shows about a volume: where it is, and how well it is protected. */
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { VolumeSummary } from "../../kinds/storage/data_api.ts";
@@ -8,15 +9,6 @@ import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 
 /** This is the format of `-o json`. A field that does not apply, or is unknown, is absent. */
 export type VolumeRow = VolumeSummary;
-
-/** The node that has the data: the holder of a replicated volume, or the only node that the node affinity names. */
-export function nodeOfVolume(volume: Observed<PersistentVolume>): string | undefined {
-  const named = (volume.spec.nodeAffinity?.required?.nodeSelectorTerms ?? [])
-    .flatMap(({ matchExpressions = [], matchFields = [] }) => [...matchExpressions, ...matchFields])
-    .filter(({ key, operator }) => operator === "In" && (key === "kubernetes.io/hostname" || key === "metadata.name"))
-    .flatMap(({ values = [] }) => values);
-  return replicaRecordOf(volume)?.holder ?? (named.length === 1 ? named[0] : undefined);
-}
 
 export function volumeRow(volume: Observed<PersistentVolume>, nowMs: number): VolumeRow {
   const { metadata, spec, status } = volume;

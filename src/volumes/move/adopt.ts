@@ -1,10 +1,11 @@
 /** Points a local volume at a directory that already has its data, such as after its node was renamed or restored. */
+
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { localPathLocation } from "../../kinds/storage/local_path.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import { checkStoppable, heldError, holdVolume, releaseHold } from "../hold/hold.ts";
-import { nodeOfVolume } from "../listing/volume_rows.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
 import { existingNode, refusal, volumeArguments } from "./move_checks.ts";
 import { inspectDirectory } from "./operations.ts";

@@ -1,12 +1,12 @@
 /** The checks that run before a move or an adoption changes anything. */
 import type { Client } from "../../client/client.ts";
+import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { matchesNodeSelection, tolerates } from "../../kinds/core/pod/node_fit.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { podsOfVolume } from "../hold/volume_pods.ts";
-import { nodeOfVolume } from "../listing/volume_rows.ts";
 import { volumeSizes } from "../listing/volume_sizes.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
 import { inspectDirectory } from "./operations.ts";

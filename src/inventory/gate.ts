@@ -1,0 +1,40 @@
+/** The one check that comes before Wherry deletes or overwrites a copy of a workload's data. */
+
+export interface DataCopy {
+  /** The instant whose data it has, in milliseconds since 1970. */
+  readonly timeMs: number;
+  /** Whether it is complete, and of one instant. */
+  readonly isGood: boolean;
+}
+
+export interface Destruction {
+  readonly target: DataCopy;
+  /** The other copies of the same data that are known to exist afterwards. */
+  readonly remaining: readonly DataCopy[];
+  /** The data that takes the target's place. `descends` is true only if it is known to have grown from the target. */
+  readonly replacement?: (DataCopy & { readonly descends: boolean }) | undefined;
+  /** True if a user asked for exactly this data to be deleted, by deleting its claim or purging it. */
+  readonly isReleased?: boolean | undefined;
+}
+
+export type KeepReason = "last-good-copy" | "newer-than-replacement" | "not-an-ancestor";
+
+/** Why the target must be kept, or undefined if it may be destroyed. */
+export function whyKeep({ target, remaining, replacement, isReleased }: Destruction): KeepReason | undefined {
+  if (isReleased === true) return undefined;
+  if (replacement !== undefined && !replacement.descends)
+    return target.timeMs > replacement.timeMs ? "newer-than-replacement" : "not-an-ancestor";
+  // Clocks may differ, so a descendant counts whatever its time is.
+  if (replacement?.isGood === true) return undefined;
+  // A damaged copy is better than none.
+  const supersedes = ({ isGood, timeMs }: DataCopy) =>
+    target.isGood ? isGood && timeMs >= target.timeMs : isGood || timeMs >= target.timeMs;
+  return remaining.some(supersedes) ? undefined : "last-good-copy";
+}
+
+/** Completes "It is kept because ...". */
+export function describeKeepReason(reason: KeepReason): string {
+  if (reason === "last-good-copy") return "it is the last good copy";
+  if (reason === "newer-than-replacement") return "it is newer than the data that replaced it";
+  return "it has changes that the data that replaced it lacks";
+}

@@ -1,0 +1,103 @@
+/**
+ * A backup's manifest lists what the backup should contain, and what it does contain. It is written last, beside the
+ * archive. It is encrypted with the repository's password, which both the cluster and the owner of the backup's key have.
+ */
+import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
+import { z } from "zod";
+import { BackupError } from "../../backup/backup_error.ts";
+import type { Destination } from "../../backup/destination.ts";
+import { manifestFileName } from "../../backup/names.ts";
+import { itemKinds } from "../../inventory/item.ts";
+import { writeSmallFile } from "./repository.ts";
+import { Consistency } from "./tags.ts";
+
+const ManifestItem = z.object({
+  /** These five fields are those of the inventory's `Item`. */
+  id: z.string(),
+  kind: z.enum(itemKinds),
+  title: z.string(),
+  namespace: z.string().optional(),
+  group: z.string(),
+  node: z.string().optional(),
+  /** The PersistentVolume's name, and the claim that it was bound to. */
+  volume: z.string().optional(),
+  claim: z.object({ name: z.string(), uid: z.string() }).optional(),
+  /** On the node. */
+  path: z.string().optional(),
+  excludes: z.array(z.string()),
+  /** The ID may be abbreviated. */
+  snapshot: z.object({ id: z.string(), bytes: z.number(), consistency: Consistency.optional() }).optional(),
+  /** Why there is no snapshot, or no consistent one. Only "failed" was not foreseen. */
+  gap: z
+    .object({
+      cause: z.enum(["excluded", "on-request", "system", "unsupported", "deleted", "failed"]),
+      reason: z.string(),
+    })
+    .optional(),
+});
+export type ManifestItem = z.infer<typeof ManifestItem>;
+
+export const DataManifest = z.object({
+  version: z.literal(1),
+  /** The archive's file name. */
+  backup: z.string(),
+  /** Of the namespace kube-system, as in the archive. */
+  clusterUid: z.string(),
+  /** RFC 3339. */
+  created: z.string(),
+  items: z.array(ManifestItem),
+});
+export type DataManifest = z.infer<typeof DataManifest>;
+
+/** The file is this line, a nonce, the JSON encrypted with AES-256-GCM, and the authentication tag. */
+const header = Buffer.from("wherry-manifest-1\n");
+const nonceBytes = 12;
+const tagBytes = 16;
+const largestBytes = 64 * 1024 * 1024;
+
+const derive = (password: string, purpose: string | Uint8Array): Buffer =>
+  createHmac("sha256", password).update(purpose).digest();
+/** The archive's name is part of the key, so a manifest is valid only for its own backup. */
+const keyOf = (password: string, backup: string): Buffer => derive(password, `manifest key of ${backup}`);
+
+export async function writeManifest(destination: Destination, manifest: DataManifest, password: string): Promise<void> {
+  const plain = Buffer.from(JSON.stringify(manifest));
+  // Derived from the content, so that it is never used for two different texts.
+  const nonce = derive(password, plain).subarray(0, nonceBytes);
+  const cipher = createCipheriv("aes-256-gcm", keyOf(password, manifest.backup), nonce);
+  const file = Buffer.concat([header, nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
+  await writeSmallFile(destination, manifestFileName(manifest.backup), file);
+}
+
+/** Undefined if the backup has none: it has no volume data, was interrupted, or is from an earlier release. */
+export async function readManifest(
+  destination: Destination,
+  backup: string,
+  password: string,
+): Promise<DataManifest | undefined> {
+  const name = manifestFileName(backup);
+  const stored = (await destination.list()).find((file) => file.name === name);
+  if (stored === undefined) return undefined;
+  const damaged = (cause?: unknown) =>
+    new BackupError(
+      `the manifest ${destination.name}/${name} is damaged, or belongs to another backup. Use another backup, or another copy of this file. If you remove the file, the backup is restored from its snapshots alone`,
+      { cause },
+    );
+  if (stored.bytes > largestBytes) throw damaged();
+  const file = Buffer.concat(await Array.fromAsync(destination.read(name)));
+  const version = /^wherry-manifest-(\d+)\n/.exec(file.subarray(0, 32).toString("latin1"))?.[1];
+  if (version === undefined) throw damaged();
+  if (version !== "1")
+    throw new BackupError(
+      `the manifest ${destination.name}/${name} has format ${version}: restore it with a newer Wherry`,
+    );
+  try {
+    const start = header.length + nonceBytes;
+    const decipher = createDecipheriv("aes-256-gcm", keyOf(password, backup), file.subarray(header.length, start));
+    decipher.setAuthTag(file.subarray(-tagBytes));
+    const plain = Buffer.concat([decipher.update(file.subarray(start, -tagBytes)), decipher.final()]);
+    return DataManifest.parse(JSON.parse(plain.toString()));
+  } catch (cause) {
+    throw damaged(cause);
+  }
+}
