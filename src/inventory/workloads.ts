@@ -34,6 +34,8 @@ export interface Workload {
   readonly service: ComposeService | undefined;
   /** The node that it runs on, or else the node that its node selector names. */
   readonly node: string | undefined;
+  /** The `nodeName` in its controller's template, which bypasses the scheduler. */
+  readonly boundNode?: string | undefined;
   /** Absent for a template. */
   readonly pod?: Observed<Pod>;
   /** True for the template of a controller that is meant to have no pod now: it is scaled to zero, or is a CronJob. */
@@ -61,8 +63,13 @@ export function workloadsOf(objects: WorkloadObjects): Workload[] {
       ofTemplate(metadata.namespace, `cronjob/${metadata.name}`, spec.jobTemplate?.spec?.template, true),
     ),
   ];
-  const withPods = new Set(running.map(({ namespace, name }) => `${namespace}/${name}`));
-  return [...running, ...templates.filter(({ namespace, name }) => !withPods.has(`${namespace}/${name}`))];
+  const keyOf = ({ namespace, name }: Workload) => `${namespace}/${name}`;
+  const boundNodes = new Map(templates.map((template) => [keyOf(template), template.boundNode]));
+  const withPods = new Set(running.map(keyOf));
+  return [
+    ...running.map((workload) => ({ ...workload, boundNode: boundNodes.get(keyOf(workload)) })),
+    ...templates.filter((template) => !withPods.has(keyOf(template))),
+  ];
 }
 
 export function workloadOfPod(pod: Observed<Pod>): Workload {
@@ -107,7 +114,20 @@ function ofTemplate(
   const claims = (spec.volumes ?? []).flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? []);
   const service = composeServiceOf({ metadata: { namespace, labels } });
   const node = spec.nodeName || pinnedNodeOf(spec);
-  return [{ namespace, name, labels, annotations, spec, claims, service, node, isIdle }];
+  return [
+    {
+      namespace,
+      name,
+      labels,
+      annotations,
+      spec,
+      claims,
+      service,
+      node,
+      boundNode: spec.nodeName || undefined,
+      isIdle,
+    },
+  ];
 }
 
 /** One workload for each ordinal that has claims, and for the first one. The claims outlive a scale-down. */

@@ -1,0 +1,123 @@
+import { expect, test } from "bun:test";
+import { whyKeep } from "./gate.ts";
+import { groupOfVolume, takeInventory } from "./inventory.ts";
+import { claim, deployment, pod, podSpec, volume } from "./objects.test_support.ts";
+
+const bound = (...names: string[]) => ({
+  volumes: names.map((name) => volume(name)),
+  claims: names.map((name) => claim(name)),
+});
+const compose = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" };
+const namespaces = (labels = {}) => [{ metadata: { name: "shop", labels } }] as never;
+const coverage = (input: Parameters<typeof takeInventory>[0]) =>
+  Object.fromEntries(takeInventory(input).map(({ id, coverage }) => [id, coverage.action]));
+const membersOf = (input: Parameters<typeof takeInventory>[0], name: string) =>
+  groupOfVolume(takeInventory(input), `pv-${name}`)?.items.map(({ id }) => id.split("/").at(-1));
+
+test("volumes are in one group if workloads connect them, also without a pod", () => {
+  const input = {
+    ...bound("a", "b", "c", "d"),
+    pods: [pod("one", podSpec(["b", "c"])), pod("done", podSpec(["c", "d"]), {}, "Succeeded")],
+    deployments: [deployment("idle", podSpec(["a", "b"]))],
+  };
+  expect(membersOf(input, "c")).toEqual(["a", "b", "c"]);
+  expect(membersOf(input, "d")).toEqual(["d"]);
+});
+
+test("each ordinal of a StatefulSet that is scaled to zero has its own group", () => {
+  const volumeClaimTemplates = [{ metadata: { name: "data" } }, { metadata: { name: "wal" } }];
+  const spec = { replicas: 0, volumeClaimTemplates, template: { spec: podSpec([]) } };
+  const statefulSets = [{ metadata: { name: "db", namespace: "shop" }, spec }] as never;
+  const input = { ...bound("data-db-0", "wal-db-0", "data-db-1", "wal-db-1"), statefulSets };
+  expect(membersOf(input, "wal-db-1")).toEqual(["data-db-1", "wal-db-1"]);
+});
+
+test("only the claim in a volume's claimRef owns it", () => {
+  const off = { annotations: { "wherry.io/backup": "false" } };
+  const pointer = claim("data", { ...off, namespace: "tenant", uid: "other" });
+  expect(coverage({ volumes: [volume("data")], claims: [claim("data"), pointer] })).toEqual({
+    "claim/shop/data": "save",
+  });
+  const recreated = claim("data", { ...off, uid: "second" });
+  const retained = volume("data", { phase: "Released", spec: { persistentVolumeReclaimPolicy: "Retain" } });
+  expect(coverage({ volumes: [retained], claims: [recreated] })).toEqual({ "volume/pv-data": "save" });
+});
+
+test("an image volume's ID does not depend on its generated names", () => {
+  const idOf = (slot: string) => {
+    const record = {
+      namespace: "shop",
+      project: "shop",
+      service: "db",
+      slot,
+      path: "/state",
+      node: "n1",
+      dockerVolume: slot,
+    };
+    const annotations = { "compose.wherry.io/image-volume": JSON.stringify(record) };
+    return takeInventory({ volumes: [volume(`db.${slot}`, { annotations })], claims: [claim(`db.${slot}`)] })[0]?.id;
+  };
+  expect([idOf("abc"), idOf("xyz")]).toEqual(["image-volume/shop/shop/db/state", "image-volume/shop/shop/db/state"]);
+});
+
+test("Compose's bind mounts are saved, other host paths on request, and system paths never", () => {
+  const paths = ["/srv/pg", "/srv/media/", "/var/run/docker.sock", "/etc", "/opt/x.sock"];
+  const pinned = podSpec(paths, { nodeSelector: { "kubernetes.io/hostname": "n1" } });
+  const skip = { "wherry.io/backup-skip-mounts": "/mnt/1" };
+  expect(coverage({ pods: [pod("db", pinned, { labels: compose, annotations: skip })] })).toEqual({
+    "bind-mount/shop/shop/srv/pg": "save",
+    "bind-mount/shop/shop/srv/media": "excluded",
+    "bind-mount/shop/shop/var/run/docker.sock": "system",
+    "bind-mount/shop/shop/etc": "system",
+    "bind-mount/shop/shop/opt/x.sock": "system",
+  });
+  const annotations = { "wherry.io/backup-mounts": "/srv/pg, /etc" };
+  expect(coverage({ pods: [pod("db", podSpec(paths.slice(0, 4)), { annotations })] })).toMatchObject({
+    "host-path/shop/srv/pg@n1": "save",
+    "host-path/shop/srv/media@n1": "on-request",
+    "host-path/shop/etc@n1": "system",
+  });
+});
+
+test("a template's host paths count only where Pod Security would admit its pods", () => {
+  const spec = podSpec(["/srv/pg"], { nodeSelector: { "kubernetes.io/hostname": "n1" } });
+  const deployments = [deployment("db", spec, { labels: compose })];
+  expect(takeInventory({ deployments, namespaces: namespaces() })).toHaveLength(1);
+  for (const level of ["baseline", "restricted", "typo"])
+    expect(
+      takeInventory({ deployments, namespaces: namespaces({ "pod-security.kubernetes.io/enforce": level }) }),
+    ).toEqual([]);
+});
+
+test("a dump keeps its ID when the pod is replaced, and is missed if the pod does not run", () => {
+  const annotations = { "wherry.io/backup-dump-command": "pg_dumpall" };
+  const replica = (hash: string, phase: string) => {
+    const ownerReferences = [{ kind: "ReplicaSet", name: `db-${hash}`, controller: true }];
+    return pod(
+      `db-${hash}-x`,
+      podSpec([]),
+      { annotations, ownerReferences, labels: { "pod-template-hash": hash } },
+      phase,
+    );
+  };
+  const id = "dump/shop/deployment/db";
+  expect(coverage({ pods: [replica("1a", "Running")] })).toEqual({ [id]: "save" });
+  expect(coverage({ pods: [replica("2b", "Pending")] })).toEqual({ [id]: "invalid" });
+  expect(coverage({ deployments: [deployment("db", podSpec([]), { annotations }, 1)] })).toEqual({ [id]: "invalid" });
+  expect(coverage({ deployments: [deployment("db", podSpec([]), { annotations }, 0)] })).toEqual({ [id]: "excluded" });
+});
+
+test("the gate keeps the last good copy, a newer one, and one that is not an ancestor", () => {
+  const [good, bad] = [(timeMs: number) => ({ timeMs, isGood: true }), (timeMs: number) => ({ timeMs, isGood: false })];
+  expect(whyKeep({ target: good(2), remaining: [good(1), bad(3)] })).toBe("last-good-copy");
+  expect(whyKeep({ target: good(2), remaining: [good(3)] })).toBeUndefined();
+  expect(whyKeep({ target: bad(2), remaining: [] })).toBe("last-good-copy");
+  const replacedBy = (timeMs: number, descends: boolean) =>
+    whyKeep({ target: good(2), remaining: [], replacement: { ...good(timeMs), descends } });
+  expect([replacedBy(1, false), replacedBy(3, false), replacedBy(1, true)]).toEqual([
+    "newer-than-replacement",
+    "not-an-ancestor",
+    undefined,
+  ]);
+  expect(whyKeep({ target: good(2), remaining: [], isReleased: true })).toBeUndefined();
+});

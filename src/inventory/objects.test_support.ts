@@ -1,0 +1,47 @@
+/** Objects for tests of the inventory and its users. */
+
+const meta = (name: string, more = {}) => ({ name, namespace: "shop", uid: `uid-${name}`, ...more });
+
+export const claim = (name: string, more = {}) =>
+  ({ metadata: meta(name, more), spec: { volumeName: `pv-${name}` }, status: { phase: "Bound" } }) as never;
+
+export const volume = (name: string, { annotations = {}, spec = {}, phase = "Bound" } = {}) =>
+  ({
+    metadata: { name: `pv-${name}`, annotations },
+    spec: {
+      claimRef: { namespace: "shop", name, uid: `uid-${name}` },
+      local: { path: `/storage/${name}` },
+      nodeAffinity: {
+        required: {
+          nodeSelectorTerms: [
+            { matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: ["n1"] }] },
+          ],
+        },
+      },
+      ...spec,
+    },
+    status: { phase },
+  }) as never;
+
+/** A source that starts with "/" is a host path, and any other is a claim. Each is mounted at /mnt/INDEX. */
+export const podSpec = (sources: readonly string[], more = {}, container = {}) => ({
+  volumes: sources.map((source, index) => ({
+    name: `v${index}`,
+    ...(source.startsWith("/") ? { hostPath: { path: source } } : { persistentVolumeClaim: { claimName: source } }),
+  })),
+  containers: [
+    {
+      name: "c",
+      image: "db:1",
+      volumeMounts: sources.map((_, index) => ({ name: `v${index}`, mountPath: `/mnt/${index}` })),
+      ...container,
+    },
+  ],
+  ...more,
+});
+
+export const pod = (name: string, spec: object, metadata = {}, phase = "Running") =>
+  ({ metadata: meta(name, metadata), spec: { nodeName: "n1", ...spec }, status: { phase } }) as never;
+
+export const deployment = (name: string, spec: object, metadata = {}, replicas = 0) =>
+  ({ metadata: meta(name), spec: { replicas, template: { metadata, spec } } }) as never;
