@@ -4,6 +4,7 @@ import { Client } from "../client/client.ts";
 import { httpTransport } from "../client/http_transport.ts";
 import type { Transport } from "../client/transport.ts";
 import { sleep } from "../env/clock.ts";
+import type { Disk } from "../env/disk.ts";
 import type { HttpClient, HttpRelay, RawConnection, RelayedRequest, RelayedResponse } from "../env/http.ts";
 import { describeError } from "../env/log.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
@@ -14,9 +15,12 @@ import { type Server, startServer } from "../server/server.ts";
 import { version } from "../server/version.ts";
 import type { Restic } from "../volumes/backup/restic.ts";
 import type { RestoreFiles } from "../volumes/restore/files.ts";
+import { simDirectoryCopies } from "./devices/directory_copies.ts";
 import { SimulatedDisk } from "./devices/disk.ts";
+import { SimFreezer } from "./devices/freezer.ts";
 import { SimGuard } from "./devices/guard.ts";
 import { SimDialer, SimPodFiles, SimPower, simHostInfo } from "./devices/host.ts";
+import { BackupShare, hostDisk } from "./devices/host_disk.ts";
 import { relayBy, SimulatedHttp } from "./devices/http.ts";
 import { SimDiskStats, SimKernelFiles } from "./devices/kernel_files.ts";
 import { SimAddresses } from "./devices/load_balancer_addresses.ts";
@@ -28,10 +32,12 @@ import { SimPolicies } from "./devices/policies.ts";
 import { SimPool } from "./devices/pool.ts";
 import { SimulatedProxy } from "./devices/proxy.ts";
 import { connectionPair } from "./devices/raw_connection.ts";
+import { SimRestic } from "./devices/restic.ts";
+import { SimRestoreFiles } from "./devices/restore_files.ts";
 import { SimDocker } from "./devices/runtime.ts";
 import { SimStorageDirectories } from "./devices/storage_directories.ts";
 import { ProcessLifetime } from "./process_lifetime.ts";
-import type { SeededRandom } from "./random.ts";
+import { SeededRandom } from "./random.ts";
 import type { Simulation } from "./simulation.ts";
 
 export interface SimulatedNodeOptions {
@@ -47,15 +53,19 @@ export interface SimulatedNodeOptions {
   /** Images that a pull finds. */
   readonly registry?: readonly string[];
   readonly diskBytes?: number;
+  /** Mounted at /mnt/backups (default: the share of its network). */
+  readonly backups?: BackupShare;
 }
 
 /** The network that machines share: links between peers, and their APIs over HTTP. */
 export class SharedNetwork {
   readonly network: SimulatedNetwork;
   readonly nodes: SimulatedNode[] = [];
+  readonly backups: BackupShare;
 
   constructor(sim: Simulation) {
     const { clock, trace } = sim;
+    this.backups = new BackupShare(new SeededRandom(sim.seed));
     this.network = new SimulatedNetwork({ clock, random: sim.random.fork(), note: (text) => trace.note(text) });
   }
 
@@ -88,7 +98,13 @@ export class SimulatedNode {
   isPowered = true;
   /** The simulated engine has no volumes. A test that needs them sets this before `start`. */
   dockerVolumes: DockerVolumes | undefined;
-  /** The simulator has no restic. A test that restores volumes sets this before `start`. */
+  readonly backups: BackupShare;
+  /** What processes see: `disk`, the directories in `files`, and `backups`. */
+  readonly hostDisk: Disk;
+  readonly restic: SimRestic;
+  readonly restoreFiles: SimRestoreFiles;
+  readonly freezer: SimFreezer;
+  /** Replaces `restic` and `restoreFiles` if a test sets it before `start`. */
   restoring: { readonly restic: Restic; readonly restoreFiles: RestoreFiles } | undefined;
   readonly policies = new SimPolicies();
   readonly files = new SimPodFiles();
@@ -145,6 +161,12 @@ export class SimulatedNode {
       ...(options.diskBytes === undefined ? {} : { capacityBytes: options.diskBytes }),
     });
     this.disk.syncMs = [0.2, 2];
+    this.backups = options.backups ?? this.sharedNetwork.backups;
+    this.hostDisk = hostDisk(this.disk, this.files, this.backups);
+    const snapshotIds = new SeededRandom(sim.seed + 1000 * Number(this.address.split(".").at(-1)));
+    this.restic = new SimRestic({ clock, random: snapshotIds, disk: this.hostDisk, files: this.files });
+    this.restoreFiles = new SimRestoreFiles(this.files, clock);
+    this.freezer = new SimFreezer(clock);
     this.engine = new SimDocker({
       clock,
       random: this.#random.fork(),
@@ -175,6 +197,11 @@ export class SimulatedNode {
     return this.#server;
   }
 
+  /** The administrator's token. Undefined before the first start, and on an agent. */
+  get token(): string | undefined {
+    return this.#token;
+  }
+
   /** The process is there, serving or not yet. */
   get isRunning(): boolean {
     return this.#lifetime !== undefined;
@@ -198,14 +225,15 @@ export class SimulatedNode {
       throw new Error(`The node ${this.name} was killed while it started`);
     });
     killed.catch(() => undefined);
-    const { dockerVolumes, restoring } = this;
+    const { dockerVolumes } = this;
+    const { restic, restoreFiles } = this.restoring ?? this;
     let server: Server;
     try {
       const starting = (this.config.agent ? startAgent : startServer)(this.config, {
         version,
         clock: lifetime.clock(clock),
         random: this.#random.fork(),
-        disk: lifetime.bind(this.disk),
+        disk: lifetime.bind(this.hostDisk),
         log: lifetime.log(log),
         http: lifetime.bind(this.http),
         httpClient: lifetime.bind<HttpClient>({ fetch: (url, init) => this.#fetch(url, init) }),
@@ -227,10 +255,10 @@ export class SimulatedNode {
         podFiles: lifetime.bind(this.files),
         plugins: lifetime.bind(this.plugins),
         pool: lifetime.bind(this.pool),
-        ...(restoring && {
-          restic: { ...restoring.restic, open: (...args) => lifetime.bind(restoring.restic.open(...args)) },
-          restoreFiles: lifetime.bind(restoring.restoreFiles),
-        }),
+        restic: { version: () => restic.version(), open: (...args) => lifetime.bind(restic.open(...args)) },
+        restoreFiles: lifetime.bind(restoreFiles),
+        freezer: lifetime.bind(this.freezer),
+        directoryCopies: async () => lifetime.bind(simDirectoryCopies(this.files)),
         storageDirectories: lifetime.bind(this.folders),
         dialer: lifetime.bind(this.#dialer),
         openEtcdStore: () => Promise.reject(new Error("There is no gRPC in the simulator")),
@@ -280,6 +308,8 @@ export class SimulatedNode {
     this.#lifetime = undefined;
     this.#server = undefined;
     this.disk.killProcess();
+    this.restic.killProcesses();
+    void this.freezer.recover();
     this.host.kill();
     this.http.cut();
     for (const connection of this.#dialed.splice(0)) connection.close();

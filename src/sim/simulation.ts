@@ -1,5 +1,6 @@
 import type { Log } from "../env/log.ts";
 import { VirtualClock } from "./clock.ts";
+import { simulateAge } from "./devices/age.ts";
 import { SeededRandom } from "./random.ts";
 import { Trace, TraceLog } from "./trace.ts";
 
@@ -116,6 +117,7 @@ function forbidEffects(): () => void {
     },
   );
   replace(crypto, "subtle", subtle);
+  simulateAge(replace);
   return () => {
     for (const step of undo.reverse()) step();
   };

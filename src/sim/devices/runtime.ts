@@ -95,6 +95,8 @@ export class SimDocker {
   readonly containers = new Map<string, SimContainer>();
   /** The pods that the fencing guard has frozen. Their containers are listed as running, but cannot write. */
   readonly frozenPods = new Set<string>();
+  /** Programs for `exec`, by name. Each returns the script to run in a container with this configuration. */
+  readonly programs = new Map<string, (container: ContainerConfig) => readonly string[]>();
   readonly #listeners = new Set<(event: RuntimeEvent | "cut") => void>();
   handlers: readonly RuntimeHandler[] = ["", "runc"].map((name) => ({ name, recursiveReadOnly: true }));
   /** Of every image. */
@@ -591,7 +593,8 @@ class SimRuntime implements ContainerRuntime {
       throw new RuntimeError("Unknown", `the container ${containerId} is not running`);
     if (this.#engine.frozenPods.has(this.#container(containerId).config.pod.uid))
       throw new RuntimeError("Unknown", `the container ${containerId} is frozen`);
-    const process = this.#engine.startProcess(options.command, () => undefined);
+    const script = this.#engine.programs.get(options.command[0] ?? "")?.(this.#container(containerId).config);
+    const process = this.#engine.startProcess(script ?? options.command, () => undefined);
     if (!options.stdin) process.endStdin();
     const { timeoutMs } = options;
     const exitCode = (async () => {

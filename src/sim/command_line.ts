@@ -1,0 +1,116 @@
+/** Runs the unmodified command line on a simulated host, as its administrator. */
+import type { CliEnv } from "../cli/cli.ts";
+import { runCommandLine } from "../cli/run.ts";
+import type { Disk } from "../env/disk.ts";
+import type { HttpClient } from "../env/http.ts";
+import type { Terminal } from "../env/terminal.ts";
+import { version } from "../server/version.ts";
+import { SimulatedPki } from "./devices/pki.ts";
+import type { SimulatedNode } from "./node.ts";
+import { ProcessLifetime } from "./process_lifetime.ts";
+import type { Simulation } from "./simulation.ts";
+
+export interface CommandResult {
+  /** 137 if the command was killed. */
+  readonly code: number;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+export interface CommandOptions {
+  readonly input?: string;
+  /** Added to the default, which has a kubeconfig and a backup passphrase. */
+  readonly environment?: Readonly<Record<string, string>>;
+  /** Sends SIGKILL after this time. */
+  readonly killAfterMs?: number | undefined;
+}
+
+const unavailable = (): never => {
+  throw new Error("this effect is not available in the simulator");
+};
+
+const kubeconfigPath = "/root/.kube/config";
+
+/** The node's own kubeconfig is of no use, because a simulated certificate is not PEM. */
+function withKubeconfig({ hostDisk, config, token }: SimulatedNode): Disk {
+  const kubeconfig = JSON.stringify({
+    "current-context": "wherry",
+    contexts: [{ name: "wherry", context: { cluster: "wherry", user: "admin" } }],
+    clusters: [{ name: "wherry", cluster: { server: `https://127.0.0.1:${config.httpsListenPort}` } }],
+    users: [{ name: "admin", user: { token } }],
+  });
+  return {
+    ...hostDisk,
+    exists: async (path) => path === kubeconfigPath || hostDisk.exists(path),
+    readFile: async (path) => (path === kubeconfigPath ? Buffer.from(kubeconfig) : hostDisk.readFile(path)),
+  };
+}
+
+/** The caller must advance the clock. */
+export async function runWherry(
+  sim: Simulation,
+  node: SimulatedNode,
+  argv: readonly string[],
+  { input = "", environment = {}, killAfterMs }: CommandOptions = {},
+): Promise<CommandResult> {
+  const lifetime = new ProcessLifetime();
+  const exited = new AbortController();
+  const output = { stdout: "", stderr: "" };
+  const writer = (stream: keyof typeof output) => async (text: string | Uint8Array) => {
+    output[stream] += typeof text === "string" ? text : Buffer.from(text).toString();
+  };
+  const terminal: Terminal = {
+    write: writer("stdout"),
+    writeError: writer("stderr"),
+    outputIsTerminal: false,
+    inputIsTerminal: false,
+    async *input() {
+      yield Buffer.from(input);
+    },
+    size: () => undefined,
+    onResize: () => () => undefined,
+    setRaw: () => undefined,
+  };
+  const http = node.http.client();
+  const httpClient = lifetime.bind<HttpClient>({
+    fetch: (url, init = {}) =>
+      http.fetch(url, { ...init, signal: AbortSignal.any([exited.signal, ...(init.signal ? [init.signal] : [])]) }),
+  });
+  const env: CliEnv = {
+    clock: lifetime.clock(sim.clock),
+    disk: lifetime.bind(withKubeconfig(node)),
+    random: sim.random.fork(),
+    pki: new SimulatedPki(sim.clock),
+    terminal,
+    httpClient,
+    restic: node.restic,
+    restoreFiles: node.restoreFiles,
+    environment: {
+      KUBECONFIG: kubeconfigPath,
+      WHERRY_DATA_DIR: node.config.dataDir,
+      WHERRY_BACKUP_PASSPHRASE: "simulated passphrase",
+      ...environment,
+    },
+    workingDirectory: "/root",
+    version,
+    runningNode: async () => undefined,
+    webSocketClient: { connect: unavailable },
+    httpRelay: { send: unavailable },
+    httpServer: { listen: unavailable },
+    tcpServer: { listen: unavailable },
+    editor: { edit: unavailable },
+    comparer: { compare: unavailable },
+    files: { kindOf: async () => undefined, walk: unavailable, write: unavailable, makeDirectory: unavailable },
+    machine: { inspect: async () => unavailable(), run: unavailable },
+    programs: { start: unavailable },
+    uninstall: { survey: unavailable, remove: unavailable },
+  };
+  sim.trace.note(`${node.name}$ wherry ${argv.join(" ")}`);
+  const timer = killAfterMs === undefined ? undefined : sim.clock.schedule(killAfterMs, () => lifetime.end());
+  const code = await Promise.race([runCommandLine(argv, env), lifetime.ended.then(() => 137)]);
+  timer?.cancel();
+  lifetime.end();
+  exited.abort();
+  sim.trace.note(`exit code ${code}: ${output.stderr}${output.stdout.slice(0, 2000)}`.trimEnd());
+  return { code, ...output };
+}

@@ -1,0 +1,84 @@
+/**
+ * Replacements for the age library and gzip, which need real randomness, other threads and a second of CPU time for each
+ * passphrase. The content stays readable. A wrong key and a damaged file are still detected.
+ *
+ * The recipient "age1NAME" belongs to the identity "AGE-SECRET-KEY-NAME".
+ */
+import { createHash } from "node:crypto";
+import { Decrypter, Encrypter } from "age-encryption";
+
+const magic = "simulated-age";
+const keysOf = new WeakMap<object, string[]>();
+const digest = (content: Uint8Array | string) => createHash("sha256").update(content).digest("hex");
+
+function addKey(holder: object, key: string): void {
+  keysOf.set(holder, [...(keysOf.get(holder) ?? []), digest(key)]);
+}
+
+function addNamedKey(prefix: string) {
+  return function (this: object, key: string): void {
+    if (!key.startsWith(prefix)) throw new Error(`the key does not start with ${prefix}`);
+    addKey(this, `key ${key.slice(prefix.length).toLowerCase()}`);
+  };
+}
+
+function addPassphrase(this: object, passphrase: string): void {
+  addKey(this, `passphrase ${passphrase}`);
+}
+
+async function readAll(stream: ReadableStream<Uint8Array>): Promise<Buffer> {
+  const reader = stream.getReader();
+  const chunks: Uint8Array[] = [];
+  for (let next = await reader.read(); !next.done; next = await reader.read()) chunks.push(next.value);
+  return Buffer.concat(chunks);
+}
+
+function streamOf(produce: () => Promise<Uint8Array>): ReadableStream<Uint8Array> {
+  return new ReadableStream({
+    async pull(controller) {
+      controller.enqueue(await produce());
+      controller.close();
+    },
+  });
+}
+
+async function encrypt(this: object, plain: ReadableStream<Uint8Array>): Promise<ReadableStream<Uint8Array>> {
+  return streamOf(async () => {
+    const content = await readAll(plain);
+    const header = [magic, digest(content), ...(keysOf.get(this) ?? [])].join(" ");
+    return Buffer.concat([Buffer.from(`${header}\n`), content]);
+  });
+}
+
+async function decrypt(this: object, encrypted: ReadableStream<Uint8Array>): Promise<ReadableStream<Uint8Array>> {
+  const file = await readAll(encrypted);
+  const headerEnd = file.indexOf("\n");
+  const [format, checksum, ...keys] = file.subarray(0, headerEnd).toString().split(" ");
+  if (format !== magic) throw new Error("invalid version");
+  if (!keysOf.get(this)?.some((key) => keys.includes(key)))
+    throw new Error("no identity matched any of the file's recipients");
+  return streamOf(async () => {
+    const content = file.subarray(headerEnd + 1);
+    if (digest(content) !== checksum) throw new Error("invalid tag");
+    return content;
+  });
+}
+
+class Uncompressed extends TransformStream<Uint8Array, Uint8Array> {
+  // biome-ignore lint/complexity/noUselessConstructor: it drops the name of the format.
+  constructor() {
+    super();
+  }
+}
+
+/** `replace` sets a property until the simulation ends. */
+export function simulateAge(replace: (holder: object, key: string, value: unknown) => void): void {
+  replace(Encrypter.prototype, "setPassphrase", addPassphrase);
+  replace(Encrypter.prototype, "addRecipient", addNamedKey("age1"));
+  replace(Encrypter.prototype, "encrypt", encrypt);
+  replace(Decrypter.prototype, "addPassphrase", addPassphrase);
+  replace(Decrypter.prototype, "addIdentity", addNamedKey("AGE-SECRET-KEY-"));
+  replace(Decrypter.prototype, "decrypt", decrypt);
+  replace(globalThis, "CompressionStream", Uncompressed);
+  replace(globalThis, "DecompressionStream", Uncompressed);
+}

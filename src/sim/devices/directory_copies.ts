@@ -1,0 +1,40 @@
+/** Copies directories between simulated hosts, for `wherry volume move`. An archive is a `FileTree` as JSON. */
+import { createHash } from "node:crypto";
+import type { Bytes, DirectoryCopies } from "../../volumes/move/directory_copies.ts";
+import { type FileTree, filterTree, readTree, writeTree } from "./file_trees.ts";
+import type { SimPodFiles } from "./host.ts";
+
+async function* encode(read: () => FileTree): Bytes {
+  yield Buffer.from(JSON.stringify(read()));
+}
+
+async function decode(bytes: Bytes): Promise<FileTree> {
+  return JSON.parse(Buffer.concat(await Array.fromAsync(bytes)).toString());
+}
+
+export function simDirectoryCopies(files: SimPodFiles): DirectoryCopies {
+  return {
+    async baseline(path) {
+      const before = readTree(files, path);
+      const select = (isChanged: boolean) => () => {
+        const now = readTree(files, path);
+        return filterTree(now, (each) => now[each] === null || (now[each] !== before[each]) === isChanged);
+      };
+      return { unchanged: () => encode(select(false)), changes: () => encode(select(true)) };
+    },
+    archive: (path) => encode(() => readTree(files, path)),
+    async summarize(path) {
+      const tree = readTree(files, path);
+      const digest = createHash("sha256").update(JSON.stringify(tree)).digest("hex");
+      return { entries: Object.keys(tree).length, digest };
+    },
+    extract: async (path, archive) => writeTree(files, path, await decode(archive)),
+    async prune(path, unchanged) {
+      const kept = await decode(unchanged);
+      for (const each of Object.keys(readTree(files, path)))
+        if (kept[each] === undefined) await files.removeTree(`${path}/${each}`);
+    },
+    sync: async () => undefined,
+    rename: (from, to) => files.moveDirectory(from, to),
+  };
+}

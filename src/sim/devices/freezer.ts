@@ -1,0 +1,50 @@
+/** Pauses simulated containers for a backup. A workload that writes must check `isPaused`. */
+import { type Clock, sleep } from "../../env/clock.ts";
+import type { Freezer } from "../../volumes/backup/freezer.ts";
+
+export class SimFreezer implements Freezer {
+  /** A fault if set: containers cannot be paused, for this reason. */
+  problem: string | undefined;
+  readonly #clock: Clock;
+  readonly #paused = new Map<string, PromiseWithResolvers<void>>();
+  readonly #thawedAtMs = new Map<string, number>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  isPaused(containerId: string): boolean {
+    return this.#paused.has(containerId);
+  }
+
+  untilThawed(containerId: string): Promise<void> | undefined {
+    return this.#paused.get(containerId)?.promise;
+  }
+
+  wasPausedSince(containerId: string, monotonicMs: number): boolean {
+    return this.isPaused(containerId) || (this.#thawedAtMs.get(containerId) ?? -1) >= monotonicMs;
+  }
+
+  async whileFrozen<T>(containerIds: readonly string[], _limitMs: number, work: () => Promise<T>): Promise<T> {
+    if (this.problem !== undefined) throw new Error(this.problem);
+    for (const id of containerIds) this.#paused.set(id, Promise.withResolvers());
+    try {
+      await sleep(this.#clock, 5);
+      return await work();
+    } finally {
+      this.#thaw(containerIds);
+    }
+  }
+
+  async recover(): Promise<void> {
+    this.#thaw([...this.#paused.keys()]);
+  }
+
+  #thaw(containerIds: readonly string[]): void {
+    for (const id of containerIds) {
+      this.#paused.get(id)?.resolve();
+      this.#paused.delete(id);
+      this.#thawedAtMs.set(id, this.#clock.monotonicMs());
+    }
+  }
+}

@@ -1,0 +1,240 @@
+/**
+ * A simulated restic. A repository is a directory on the host's disk or share, with one JSON file for each snapshot, so
+ * it vanishes or fills up with its destination.
+ */
+import { type Clock, sleep } from "../../env/clock.ts";
+import { type Disk, DiskError } from "../../env/disk.ts";
+import type { Random } from "../../env/random.ts";
+import { type Repository, repositoryLocation } from "../../volumes/backup/repository.ts";
+import {
+  type BackupOptions,
+  type BackupSummary,
+  type Restic,
+  ResticError,
+  type ResticRepository,
+  type RestoreOptions,
+  type Snapshot,
+  type SnapshotEntry,
+} from "../../volumes/backup/restic.ts";
+import { type FileTree, filterTree, readTree, treeBytes, writeTree } from "./file_trees.ts";
+import type { SimPodFiles } from "./host.ts";
+
+export interface SimResticOptions {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly disk: Disk;
+  readonly files: SimPodFiles;
+}
+
+/** `content` is a tree for a directory, and Latin-1 text for a stream. */
+type StoredSnapshot = Snapshot & { readonly content: FileTree | string };
+
+export class SimRestic implements Restic {
+  /** Undefined if restic is not installed. From 0.17 on, an empty stream is saved and reported as unreadable. */
+  installedVersion: string | undefined = "0.14.0";
+  /** How long each command takes. */
+  commandMs = 50;
+  /** A fault: a backup of a directory for which this is true skips a file. */
+  isUnreadable: (directory: string) => boolean = () => false;
+  /** A fault: `check` and `restore` find damage. */
+  isDamaged = false;
+  readonly options: SimResticOptions;
+  #processes = new AbortController();
+
+  constructor(options: SimResticOptions) {
+    this.options = options;
+  }
+
+  async version(): Promise<string> {
+    if (this.installedVersion !== undefined) return this.installedVersion;
+    throw new ResticError("NotInstalled", "restic is not installed: install it (apt install restic)");
+  }
+
+  open(repository: Repository, signal: AbortSignal): ResticRepository {
+    return new SimRepository(this, repository, [signal, this.#processes.signal]);
+  }
+
+  /** Stops the commands in progress, as the end of their parent process does. */
+  killProcesses(): void {
+    this.#processes.abort();
+    this.#processes = new AbortController();
+  }
+}
+
+class SimRepository implements ResticRepository {
+  readonly #restic: SimRestic;
+  readonly #disk: Disk;
+  readonly #location: string;
+  readonly #password: string;
+  readonly #signals: readonly AbortSignal[];
+
+  constructor(restic: SimRestic, repository: Repository, signals: readonly AbortSignal[]) {
+    this.#restic = restic;
+    this.#disk = restic.options.disk;
+    this.#location = repositoryLocation(repository);
+    this.#password = repository.password;
+    this.#signals = signals;
+  }
+
+  async snapshots(tags: readonly string[] = []): Promise<Snapshot[]> {
+    await this.#begin();
+    const stored = await Promise.all((await this.#ids()).map((id) => this.#read(id)));
+    return stored
+      .filter((snapshot) => tags.every((tag) => snapshot.tags.includes(tag)))
+      .map(({ id, time, tags, root }) => ({ id, time, tags, root }))
+      .sort((one, other) => Date.parse(one.time) - Date.parse(other.time));
+  }
+
+  async restore(snapshot: Snapshot, target: string, { path }: RestoreOptions = {}): Promise<void> {
+    if (path !== undefined) await this.ls(snapshot, path);
+    const { content, root } = await this.#load(snapshot);
+    const { files } = this.#restic.options;
+    if (typeof content === "string") return writeTree(files, target, { [root]: content });
+    const wanted = filterTree(content, (each) => !path || `${each}/`.startsWith(`${path}/`));
+    // The first entry comes early, so that an interrupted restore leaves partial data.
+    writeTree(files, `${target}/${root}`, Object.fromEntries(Object.entries(wanted).slice(0, 1)));
+    await this.#work();
+    this.#checkIntact();
+    writeTree(files, `${target}/${root}`, wanted);
+  }
+
+  async ls(snapshot: Snapshot, path: string): Promise<SnapshotEntry[]> {
+    const { content } = await this.#load(snapshot);
+    const tree: FileTree = typeof content === "string" ? { "": content } : { "": null, ...content };
+    if (tree[path] === undefined)
+      throw new ResticError("NotFound", `the snapshot of ${snapshot.time} does not contain "${path}"`);
+    return Object.entries(tree)
+      .filter(([each]) => each === path || each.slice(0, Math.max(0, each.lastIndexOf("/"))) === path)
+      .map(([each, text]) => ({ path: each, type: text === null ? "dir" : "file", bytes: text?.length ?? 0 }));
+  }
+
+  async *dump(snapshot: Snapshot, path = ""): AsyncIterable<Uint8Array> {
+    const { content } = await this.#load(snapshot);
+    const text = typeof content === "string" ? content : content[path];
+    if (!text) throw new ResticError("Failed", `restic dump failed on ${this.#location}: "${path}" not found`);
+    yield new Uint8Array(Buffer.from(text, "latin1"));
+  }
+
+  async sizeBytes(snapshot: Snapshot): Promise<number> {
+    return bytesOf((await this.#load(snapshot)).content);
+  }
+
+  async init(): Promise<void> {
+    await this.#work();
+    if (await this.#disk.exists(`${this.#location}/config`))
+      throw new ResticError("Failed", `restic init failed on ${this.#location}: config file already exists`);
+    await this.#write("config", this.#password);
+  }
+
+  unlock(): Promise<void> {
+    return this.#begin();
+  }
+
+  async backUpDirectory(directory: string, options: BackupOptions): Promise<BackupSummary> {
+    const { files } = this.#restic.options;
+    if (!files.directories.has(directory))
+      throw new ResticError("NotFound", `${directory} does not exist, or is not a directory below /`);
+    await this.#begin(options.signal);
+    const excludes = (options.excludes ?? []).map(excludePattern);
+    const tree = filterTree(readTree(files, directory), (path) => !excludes.some((each) => each.test(`/${path}`)));
+    const root = directory.slice(directory.lastIndexOf("/") + 1);
+    if (!this.#restic.isUnreadable(directory)) return this.#save(root, tree, options);
+    const [skipped] = Object.keys(tree);
+    const readable = filterTree(tree, (path) => path !== skipped);
+    return { ...(await this.#save(root, readable, options)), unreadable: `${skipped}: input/output error` };
+  }
+
+  async backUpStream(fileName: string, input: AsyncIterable<Uint8Array>, options: BackupOptions) {
+    await this.#begin(options.signal);
+    const text = Buffer.concat(await Array.fromAsync(input)).toString("latin1");
+    if (text !== "") return this.#save(fileName, text, options);
+    if ((await this.#restic.version()) < "0.17")
+      throw new ResticError("Failed", `restic backup failed on ${this.#location}: no data read`);
+    return { ...(await this.#save(fileName, text, options)), unreadable: "no data read" };
+  }
+
+  async forget(snapshotIds: readonly string[]): Promise<void> {
+    if (snapshotIds.length === 0) return;
+    await this.#begin();
+    for (const id of await this.#ids())
+      if (snapshotIds.some((given) => id.startsWith(given))) await this.#disk.remove(this.#snapshotPath(id));
+    await this.#disk.syncDirectory(`${this.#location}/snapshots`);
+  }
+
+  prune(): Promise<void> {
+    return this.#begin();
+  }
+
+  async check(): Promise<void> {
+    await this.#begin();
+    this.#checkIntact();
+  }
+
+  #checkIntact(): void {
+    if (this.#restic.isDamaged) throw new ResticError("Damaged", `the repository ${this.#location} is damaged`);
+  }
+
+  async #work(signal?: AbortSignal): Promise<void> {
+    await this.#restic.version();
+    await sleep(this.#restic.options.clock, this.#restic.commandMs);
+    if (signal?.aborted || this.#signals.some(({ aborted }) => aborted))
+      throw new ResticError("Aborted", "restic was stopped");
+  }
+
+  async #begin(signal?: AbortSignal): Promise<void> {
+    await this.#work(signal);
+    const config = `${this.#location}/config`;
+    if (!(await this.#disk.exists(config)))
+      throw new ResticError("NoRepository", `there is no repository at ${this.#location} on this node`);
+    if (Buffer.from(await this.#disk.readFile(config)).toString() !== this.#password)
+      throw new ResticError("WrongPassword", `the password does not open ${this.#location}`);
+  }
+
+  #snapshotPath(id: string): string {
+    return `${this.#location}/snapshots/${id}`;
+  }
+
+  async #ids(): Promise<string[]> {
+    return (await this.#disk.list(`${this.#location}/snapshots`)).filter((name) => !name.includes("."));
+  }
+
+  async #read(id: string): Promise<StoredSnapshot> {
+    return JSON.parse(Buffer.from(await this.#disk.readFile(this.#snapshotPath(id))).toString());
+  }
+
+  async #load(snapshot: Snapshot): Promise<StoredSnapshot> {
+    await this.#begin();
+    const id = (await this.#ids()).find((each) => each.startsWith(snapshot.id));
+    if (id !== undefined) return this.#read(id);
+    throw new ResticError("Failed", `restic failed on ${this.#location}: no snapshot ${snapshot.id}`);
+  }
+
+  async #save(root: string, content: FileTree | string, { tags, signal }: BackupOptions): Promise<BackupSummary> {
+    const { clock, random } = this.#restic.options;
+    const id = Buffer.from(random.bytes(32)).toString("hex");
+    const snapshot: StoredSnapshot = { id, time: new Date(clock.now()).toISOString(), tags, root, content };
+    await this.#begin(signal);
+    await this.#write(`snapshots/${id}`, JSON.stringify(snapshot));
+    return { snapshotId: id.slice(0, 8), totalBytes: bytesOf(content), addedBytes: bytesOf(content) };
+  }
+
+  async #write(name: string, text: string): Promise<void> {
+    try {
+      await this.#disk.makeDirectory(`${this.#location}/snapshots`);
+      await this.#disk.writeFileAtomic(`${this.#location}/${name}`, Buffer.from(text));
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error;
+      if (error.code !== "ENOSPC") throw new ResticError("Failed", `restic failed: ${error.message}`);
+      throw new ResticError("Full", `there is no space left: free some in ${this.#location}, or on this node's disk`);
+    }
+  }
+}
+
+const bytesOf = (content: FileTree | string) => (typeof content === "string" ? content.length : treeBytes(content));
+
+/** Matches a path that starts with "/" if the pattern names that path or one of its parents. */
+function excludePattern(pattern: string): RegExp {
+  const wildcards: Record<string, string> = { "/**": "(/.*)?", "*": "[^/]*", "?": "[^/]" };
+  const absolute = (pattern.startsWith("/") ? pattern : `/**/${pattern}`).replace(/\/$/, "");
+  return new RegExp(`^${absolute.replace(/\/\*\*|[*?.+^$(){}|]/g, (text) => wildcards[text] ?? `\\${text}`)}(/|$)`);
+}
