@@ -33,6 +33,13 @@ export interface StopOptions {
   readonly report?: ((line: string) => void) | undefined;
 }
 
+/** One volume of a group. `nodeName` is as in `StopOptions`. */
+export interface GroupMember extends Pick<StopOptions, "nodeName"> {
+  readonly volumeName: string;
+}
+
+export type GroupStopOptions = Omit<StopOptions, "nodeName">;
+
 const pollMs = 200;
 /** How long pods may take to stop, beyond their grace period. */
 const stopMarginMs = 60_000;
@@ -80,20 +87,36 @@ const entriesOf = (data: VolumeHold["data"]) => JSON.stringify(Object.entries(da
 export const heldError = (volumeName: string, hold: VolumeHold): StatusError =>
   new StatusError(409, "VolumeHeld", `cannot change volume "${volumeName}": ${describeHold(hold)}`);
 
+/** `stopGroupPods` for a single volume. */
+export function stopPods(cluster: VolumeCluster, volumeName: string, options: StopOptions): Promise<void> {
+  return stopGroupPods(cluster, [{ volumeName, nodeName: options.nodeName }], options);
+}
+
 /**
- * Deletes the pods of a held volume and waits until they are gone. Their replacements wait for the release. A pod
- * without a controller is first saved in the hold. Rejects with 504 if the pods do not stop in time.
+ * Deletes the pods of held volumes and waits until they are gone. Their replacements wait for the release. A pod
+ * without a controller is first saved in the hold of one of its volumes. Rejects with 504 if the pods do not stop in time.
  */
-export async function stopPods(cluster: VolumeCluster, volumeName: string, options: StopOptions): Promise<void> {
+export async function stopGroupPods(
+  cluster: VolumeCluster,
+  members: readonly GroupMember[],
+  options: GroupStopOptions,
+): Promise<void> {
   const { client, caller, clock } = cluster;
-  const { nodeName, signal } = options;
-  // A pod that is assigned after this list was read finds the hold when its volumes are set up.
-  const volume = await client.get(persistentVolumeKind, { name: volumeName });
-  const pods = await podsOfVolume(client, volume);
-  refuseObstacles(volume, pods, options.force ?? false);
-  await savePods(client, volumeName, pods.filter(needsRecreating));
+  const { signal } = options;
+  const seen = new Set<string>();
+  const users: (GroupMember & { readonly pods: readonly Observed<Pod>[] })[] = [];
+  for (const member of members) {
+    // A pod that is assigned after this list was read finds the hold when its volumes are set up.
+    const volume = await client.get(persistentVolumeKind, { name: member.volumeName });
+    const pods = await podsOfVolume(client, volume);
+    refuseObstacles(volume, pods, options.force ?? false);
+    users.push({ ...member, pods: pods.filter(({ metadata }) => !seen.has(metadata.uid)) });
+    for (const { metadata } of pods) seen.add(metadata.uid);
+  }
+  for (const { volumeName, pods } of users) await savePods(client, volumeName, pods.filter(needsRecreating));
+  const allPods = users.flatMap(({ pods }) => pods);
   const { items: nodes } = await client.list(nodeKind);
-  for (const { metadata, spec } of pods) {
+  for (const { metadata, spec } of allPods) {
     options.report?.(`stopping pod ${metadata.namespace}/${metadata.name}`);
     // No kubelet would confirm the deletion on a node that is no longer in the cluster.
     const isOrphan = !nodes.some((node) => node.metadata.name === spec.nodeName);
@@ -103,24 +126,26 @@ export async function stopPods(cluster: VolumeCluster, volumeName: string, optio
     });
   }
 
-  const graceSeconds = Math.max(0, ...pods.map(({ spec }) => Number(spec.terminationGracePeriodSeconds ?? 30)));
+  const graceSeconds = Math.max(0, ...allPods.map(({ spec }) => Number(spec.terminationGracePeriodSeconds ?? 30)));
   const limitMs = graceSeconds * 1000 + stopMarginMs;
   const deadlineMs = clock.monotonicMs() + limitMs;
-  const obstacle = async () => {
-    for (const pod of pods)
-      if (await exists(client, pod))
-        return `pod "${pod.metadata.namespace}/${pod.metadata.name}" on node "${pod.spec.nodeName}" has not stopped`;
-    if (nodeName === undefined) return undefined;
-    const { isInUse } = await caller.call(nodeName, volumeUse, { volumeName }, signal && { signal });
-    return isInUse ? `a container on node "${nodeName}" still uses it` : undefined;
-  };
-  for (let problem = await obstacle(); problem !== undefined; problem = await obstacle()) {
-    if (clock.monotonicMs() > deadlineMs) {
-      const message = `volume "${volumeName}" is still in use after ${limitMs / 1000} s: ${problem}`;
-      throw new StatusError(504, "Timeout", `${message}. Check that node with "wherry doctor"`);
+  for (const { volumeName, nodeName, pods } of users) {
+    const obstacle = async () => {
+      for (const pod of pods)
+        if (await exists(client, pod))
+          return `pod "${pod.metadata.namespace}/${pod.metadata.name}" on node "${pod.spec.nodeName}" has not stopped`;
+      if (nodeName === undefined) return undefined;
+      const { isInUse } = await caller.call(nodeName, volumeUse, { volumeName }, signal && { signal });
+      return isInUse ? `a container on node "${nodeName}" still uses it` : undefined;
+    };
+    for (let problem = await obstacle(); problem !== undefined; problem = await obstacle()) {
+      if (clock.monotonicMs() > deadlineMs) {
+        const message = `volume "${volumeName}" is still in use after ${limitMs / 1000} s: ${problem}`;
+        throw new StatusError(504, "Timeout", `${message}. Check that node with "wherry doctor"`);
+      }
+      await sleep(clock, pollMs, signal);
+      signal?.throwIfAborted();
     }
-    await sleep(clock, pollMs, signal);
-    signal?.throwIfAborted();
   }
 }
 
