@@ -4,6 +4,8 @@ export interface Destination {
   readonly name: string;
   /** Names of files, sorted. */
   list(): Promise<readonly StoredFile[]>;
+  /** Whether a file exists. `path` may name a file in a subdirectory. */
+  contains(path: string): Promise<boolean>;
   /**
    * Keeps `content` under a new name. What lies there is read again and given to `check` before it counts: when that rejects, nothing is left.
    */

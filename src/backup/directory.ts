@@ -27,6 +27,13 @@ export function directoryDestination(disk: Disk, path: string): Destination {
       return files;
     },
 
+    contains: (file) =>
+      disk.exists(inside(file)).catch((error: unknown) => {
+        // Only root may look into a repository. For other users, its directory has to do.
+        if (error instanceof DiskError && error.code === "EACCES") return disk.exists(inside(file.replace(/\/.*/, "")));
+        throw error;
+      }),
+
     async write(file, content, check) {
       await checkThere();
       if (await disk.exists(inside(file))) throw new BackupError(`${inside(file)} already exists`);

@@ -36,7 +36,7 @@ export function s3Destination(
       for (const entry of elements(text, "Contents")) {
         const key = textIn(entry, "Key");
         const file = key.slice(prefix.length);
-        if (key.startsWith(prefix) && !file.includes("/"))
+        if (key.startsWith(prefix) && !file.slice(start.length).includes("/"))
           found.push({ name: file, bytes: Number(textIn(entry, "Size")) });
       }
       if (textIn(text, "IsTruncated") !== "true") return found.sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -50,6 +50,7 @@ export function s3Destination(
   return {
     name,
     list: () => list(""),
+    contains: async (file) => (await list(file)).some((found) => found.name === file),
 
     async write(file, content, check) {
       if ((await list(file)).some((found) => found.name === file))

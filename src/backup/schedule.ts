@@ -43,6 +43,8 @@ export const BackupSchedule = z.object({
       }),
     ])
     .optional(),
+  /** Backups that retention may delete although they are the last good backup of an item (`--release`). */
+  released: z.array(z.string()).optional(),
   /** Backups in `to` that the schedule did not write but may prune (`wherry backup adopt`). */
   adopted: z
     .object({
@@ -69,6 +71,11 @@ export const BackupSchedule = z.object({
 export type BackupSchedule = z.infer<typeof BackupSchedule>;
 
 export const scheduleIdOf = ({ id, set }: BackupSchedule) => id ?? set;
+
+export const isSameDestination = (a: string, b: string): boolean => a.replace(/\/+$/, "") === b.replace(/\/+$/, "");
+
+/** Starts the error for a destination that has lost its backups. The console recognises it, and offers the way on. */
+export const vanishedPhrase = "earlier backups have vanished from";
 
 /** The ConfigMap's data. */
 export const BackupState = z.object({

@@ -1,0 +1,139 @@
+/**
+ * What the cluster remembers about each backup destination. The record outlives the schedule, so that backups which
+ * have vanished are noticed, and so that a schedule which is turned on again continues with its retention policy.
+ */
+import { z } from "zod";
+import { BackupError } from "../../backup/backup_error.ts";
+import type { Destination } from "../../backup/destination.ts";
+import { parseBackupName } from "../../backup/names.ts";
+import { BackupSchedule, isSameDestination, vanishedPhrase } from "../../backup/schedule.ts";
+import type { Client } from "../../client/client.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import { editable } from "../../kinds/kind.ts";
+import { isAlreadyExists, isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
+import { dropLastGood, lastGoodBackups } from "./last_good.ts";
+import { findPassword } from "./password.ts";
+import { repositoryName } from "./repository.ts";
+
+export const historyObject = { namespace: "kube-system", name: "wherry-backup-destinations" };
+const historyKey = "destinations.json";
+/** Scripts may back up to a new directory each day. */
+const mostRecords = 100;
+
+const DestinationRecord = z.object({
+  to: z.string(),
+  /** The last scheduled archive. Manual archives are not recorded, because their owner may move them. */
+  archive: z.string().optional(),
+  /** The name of the restic repository, once it has existed. */
+  repository: z.string().optional(),
+  /** True from `backup schedule --accept-missing` until the next check, because only a server sees a directory. */
+  acceptsMissing: z.boolean().optional(),
+  /** The settings of the last schedule that wrote here. */
+  retention: BackupSchedule.shape.retention,
+  volumes: BackupSchedule.shape.volumes,
+});
+export type DestinationRecord = z.infer<typeof DestinationRecord>;
+
+async function readHistory(client: Client) {
+  const object = await client.get(configMapKind, historyObject).catch((error: unknown) => {
+    if (!isNotFound(error)) throw error;
+    return undefined;
+  });
+  try {
+    return { object, records: z.array(DestinationRecord).parse(JSON.parse(object?.data?.[historyKey] ?? "[]")) };
+  } catch {
+    return { object, records: [] };
+  }
+}
+
+export async function findRecord(client: Client, to: string): Promise<DestinationRecord | undefined> {
+  return (await readHistory(client)).records.find((record) => isSameDestination(record.to, to));
+}
+
+/** Replaces the fields that `change` has. */
+export async function updateRecord(client: Client, to: string, change: Omit<DestinationRecord, "to">): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    const { object, records } = await readHistory(client);
+    const before = records.find((record) => isSameDestination(record.to, to));
+    const record = { to, ...before, ...change };
+    if (JSON.stringify(record) === JSON.stringify(before ?? { to })) return;
+    const others = records.filter((other) => other !== before);
+    const data = { [historyKey]: JSON.stringify([record, ...others].slice(0, mostRecords)) };
+    try {
+      if (object === undefined) await client.create(configMapKind, { metadata: historyObject, data });
+      else await client.update(configMapKind, { ...editable(object), data });
+      return;
+    } catch (error) {
+      if (attempt === 5 || !(isConflict(error) || isAlreadyExists(error))) throw error;
+    }
+  }
+}
+
+export const hasRepository = (destination: Destination, name: string): Promise<boolean> =>
+  destination.contains(`${name}/config`);
+
+/** Call this when the archive named `backup` is stored, and again when its volume data is. */
+export async function recordBackup(client: Client, destination: Destination, backup: string): Promise<void> {
+  const password = await findPassword(client);
+  const repository = password === undefined ? undefined : repositoryName(password);
+  await updateRecord(client, destination.name, {
+    ...(parseBackupName(backup)?.owner === undefined ? {} : { archive: backup }),
+    ...(repository !== undefined && (await hasRepository(destination, repository)) ? { repository } : {}),
+  });
+}
+
+export interface CheckOptions {
+  /** The user has removed the backups on purpose, so the cluster forgets them. */
+  readonly acceptMissing?: boolean | undefined;
+  /** The last scheduled archive according to the schedule's state. Earlier releases keep no other record. */
+  readonly lastArchive?: string | undefined;
+}
+
+/**
+ * Call this before a backup writes anything. Rejects with BackupError if the destination has lost the last scheduled
+ * archive or the repository. An unmounted disk leaves an empty mount point, which would otherwise fill the root disk.
+ */
+export async function checkDestination(
+  client: Client,
+  destination: Destination,
+  { acceptMissing, lastArchive }: CheckOptions = {},
+): Promise<void> {
+  const to = destination.name;
+  const names = (await destination.list()).map(({ name }) => name);
+  const record = await findRecord(client, to);
+  const archive = record?.archive ?? lastArchive;
+  const repository = record?.repository ?? (await repositoryOfLastGood(client, to));
+  const lacksArchive = archive !== undefined && !names.some((name) => isSameOrSuccessor(name, archive));
+  const lacksRepository = repository !== undefined && !(await hasRepository(destination, repository));
+  if (acceptMissing === true || record?.acceptsMissing === true) {
+    await dropLastGood(client, to, (backup) => lacksRepository || !names.includes(backup));
+    return updateRecord(client, to, {
+      archive: lacksArchive ? undefined : archive,
+      repository: lacksRepository ? undefined : repository,
+      acceptsMissing: undefined,
+    });
+  }
+  const missing = [
+    ...(lacksArchive ? [`the archive ${archive}`] : []),
+    ...(lacksRepository ? [`the volume data ${repository}`] : []),
+  ];
+  if (missing.length === 0) return;
+  const remedy = to.startsWith("s3://") ? "Check the endpoint and the bucket" : "If its disk is not mounted, mount it";
+  throw new BackupError(
+    `${vanishedPhrase} ${to}, so nothing was written there. Missing: ${missing.join(" and ")}. ${remedy}. If you removed them on purpose, run "wherry backup schedule --accept-missing", or add --accept-missing to "wherry backup now"`,
+  );
+}
+
+/** A restored cluster remembers an archive that may have expired since. Retention then left a later one. */
+function isSameOrSuccessor(name: string, archive: string): boolean {
+  const [found, expected] = [parseBackupName(name), parseBackupName(archive)];
+  if (found === undefined || expected === undefined) return name === archive;
+  return found.owner?.cluster === expected.owner?.cluster && found.created >= expected.created;
+}
+
+/** Earlier releases keep no record, but they note each volume's last good backup. */
+async function repositoryOfLastGood(client: Client, to: string): Promise<string | undefined> {
+  const password = await findPassword(client);
+  if (password === undefined || (await lastGoodBackups(client, to)).length === 0) return undefined;
+  return repositoryName(password);
+}
