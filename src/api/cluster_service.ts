@@ -21,7 +21,7 @@ export interface ClusterService {
   /** A new key for what is encrypted in the store; resolves with how many values were written anew. */
   rotateEncryptionKey(): Promise<number>;
   /** The whole cluster with its secrets, as backup/archive.ts has it. */
-  backup(): AsyncIterable<Uint8Array>;
+  backup(hasVolumeData?: boolean): AsyncIterable<Uint8Array>;
   /** Told by the server that rotates. */
   adoptEncryptionKeys(keys: readonly string[]): Promise<void>;
 }

@@ -28,6 +28,11 @@ export const Manifest = z.object({
   wherry: z.string(),
   /** Flags of `wherry up` that a restored server must have too, and their values. */
   settings: z.record(z.string(), z.string()),
+  /**
+   * True if a key file and a manifest of the volume data belong beside the archive, and false if it has only objects.
+   * Absent if an earlier release took part in the backup.
+   */
+  hasVolumeData: z.boolean().optional(),
 });
 export type Manifest = z.infer<typeof Manifest>;
 
@@ -43,6 +48,9 @@ export interface Backup {
   readonly credentials: Credentials;
   readonly snapshot: LoadedSnapshot;
 }
+
+/** The API path that returns a new archive. */
+export const archivePath = (hasVolumeData: boolean): string => `/wherry/v1/backup?hasVolumeData=${hasVolumeData}`;
 
 const encoder = new TextEncoder();
 const sumsPath = "SHA256SUMS";

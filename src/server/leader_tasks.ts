@@ -58,7 +58,8 @@ export function startScheduledBackups(
 ): void {
   if (cluster === undefined) return;
   const { admin: client } = api;
-  const archive = () => backupArchive({ ...api, authority: api.ca, ...env, config, client, store: cluster });
+  const archive = (hasVolumeData: boolean) =>
+    backupArchive({ ...api, authority: api.ca, ...env, config, client, store: cluster }, hasVolumeData);
   const incarnation = () => idText(cluster.status().clusterId);
   const log = env.log.with({ area: "backup" });
   const volumes: NonNullable<BackupSources["volumes"]> = async (backup) => {

@@ -152,7 +152,7 @@ export function createHttpHandler(given: HttpOptions): ApiHandler {
   );
   app.get(
     "/wherry/v1/backup",
-    signedIn((_, identity) => serveBackup(options, identity)),
+    signedIn(({ req }, identity) => serveBackup(options, identity, req.query("hasVolumeData"))),
   );
   app.get(
     "/wherry/v1/agents",

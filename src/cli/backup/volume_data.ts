@@ -28,7 +28,7 @@ export type VolumeOutcome = "saved" | "unavailable" | "failed";
 export async function prepareVolumeData(
   cli: Cli,
   options: Pick<VolumeBackupOptions, "target" | "destination" | "encryption">,
-): Promise<(backup: string) => Promise<VolumeOutcome>> {
+): Promise<{ readonly hasVolumeData: boolean; save(backup: string): Promise<VolumeOutcome> }> {
   const output = new ProgressOutput(cli);
   const prepared = prepareVolumeBackup({
     ...(await volumeCluster(cli)),
@@ -37,10 +37,10 @@ export async function prepareVolumeData(
     signal: new AbortController().signal,
     onProgress: (progress) => output.show(progress),
   });
-  await prepared.catch(() => undefined);
-  return async (backup) => {
+  const { hasVolumeData = false } = (await prepared.catch(() => undefined)) ?? {};
+  const save = async (backup: string): Promise<VolumeOutcome> => {
     try {
-      const { items, unsupported } = await (await prepared)(backup);
+      const { items, unsupported } = await (await prepared).save(backup);
       for (const item of items) if (item.saved === undefined) await output.line(describeResult(item));
       if (unsupported.length > 0) await output.line(`warning: ${describeUnsupported(unsupported)}`);
       const missing = items.filter(({ saved, kind }) => saved === undefined && kind !== "node");
@@ -54,6 +54,7 @@ export async function prepareVolumeData(
       return "failed";
     }
   };
+  return { hasVolumeData, save };
 }
 
 const logIntervalMs = 30_000;

@@ -12,7 +12,7 @@ export interface BackupContext extends VolumeCluster {
   readonly disk: Disk;
   readonly destinations: Destinations;
   readonly ending: AbortSignal;
-  archive(): Promise<AsyncIterable<Uint8Array>>;
+  archive(hasVolumeData: boolean): Promise<AsyncIterable<Uint8Array>>;
   /** Runs `work` when no other backup is being decrypted. */
   decryptInTurn<T>(work: () => Promise<T>): Promise<T>;
 }

@@ -1,7 +1,9 @@
 /** Serves `/wherry/v1/data/`. DESIGN.md describes the permissions. */
+
 import type { Authorizer } from "../../api/authorization.ts";
 import type { Identity } from "../../api/core.ts";
 import { readJson } from "../../api/http/wherry/cluster_routes.ts";
+import { archivePath } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { DiskError } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
@@ -129,7 +131,8 @@ export class DataService {
     return {
       ...connectedCluster(api, clock),
       ...{ random, disk, ending, destinations: this.#destinations },
-      archive: () => api.stream({ method: "GET", path: "/wherry/v1/backup", accept: "*/*" }, ending),
+      archive: (hasVolumeData) =>
+        api.stream({ method: "GET", path: archivePath(hasVolumeData), accept: "*/*" }, ending),
       decryptInTurn: (work) => {
         const result = this.#decrypting.then(work);
         // The chain must not retain a decrypted backup.

@@ -21,35 +21,41 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
   const encryption = "passphrase" in seal ? { ...seal, workFactor: serverWorkFactor } : seal;
   const work: JobWork = async ({ print, warn, showProgress }) => {
     showProgress({ text: "Saving the cluster's objects" });
-    const saveVolumes =
-      volumes &&
-      (await prepareVolumeBackup({
-        ...context,
-        target: { to, s3, memoryLimitBytes: volumes.memoryLimitBytes },
-        destination: destinations.open(schedule, signal),
-        encryption,
-        signal,
-        onProgress(progress) {
-          if (!("finished" in progress)) {
-            const { doneBytes, totalBytes } = progress;
-            showProgress({
-              text: describeProgress(progress),
-              fraction: totalBytes ? doneBytes / totalBytes : undefined,
-            });
-          } else if (progress.finished.problem === undefined) void print(describeResult(progress.finished));
-        },
-      }));
+    const volumeData = volumes
+      ? await prepareVolumeBackup({
+          ...context,
+          target: { to, s3, memoryLimitBytes: volumes.memoryLimitBytes },
+          destination: destinations.open(schedule, signal),
+          encryption,
+          signal,
+          onProgress(progress) {
+            if (!("finished" in progress)) {
+              const { doneBytes, totalBytes } = progress;
+              showProgress({
+                text: describeProgress(progress),
+                fraction: totalBytes ? doneBytes / totalBytes : undefined,
+              });
+            } else if (progress.finished.problem === undefined) void print(describeResult(progress.finished));
+          },
+        })
+      : undefined;
     const yieldToOthers = () => sleep(clock, 0);
     const { name, bytes } = await destinations.use(
       schedule,
       async (destination) =>
-        saveBackup({ archive: await context.archive(), encryption, destination, nowMs: clock.now(), yieldToOthers }),
+        saveBackup({
+          archive: await context.archive(volumeData?.hasVolumeData ?? false),
+          encryption,
+          destination,
+          nowMs: clock.now(),
+          yieldToOthers,
+        }),
       archiveTimeoutMs,
     );
     await print(`${name} ${formatFileSize(bytes)}, read back and verified`);
-    if (!saveVolumes) return true;
+    if (volumeData === undefined) return true;
     showProgress({ text: "Saving volumes" });
-    const { items, unsupported } = await saveVolumes(name);
+    const { items, unsupported } = await volumeData.save(name);
     const failed = items.filter(({ problem }) => problem !== undefined);
     for (const item of failed) await warn(describeResult(item));
     if (unsupported.length > 0) await warn(describeUnsupported(unsupported));

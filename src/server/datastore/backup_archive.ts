@@ -21,13 +21,14 @@ export interface BackupSource {
 }
 
 /** The cluster's state as this server has it, once it has heard that it is the newest, with the cluster's secrets. */
-export async function* backupArchive(source: BackupSource): AsyncGenerator<Uint8Array> {
+export async function* backupArchive(source: BackupSource, hasVolumeData?: boolean): AsyncGenerator<Uint8Array> {
   const { store, clock, client, config, authority, adminToken, encryption, version } = source;
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });
   const facts: BackupInfo = {
     created: rfc3339(clock.now()),
     clusterUid: metadata.uid,
     wherry: version,
+    hasVolumeData,
     settings: {
       "cluster-cidr": config.clusterCidr,
       "service-cidr": config.serviceCidr,

@@ -13,7 +13,7 @@ import type { prepareScheduledVolumes, ScheduledVolumesOptions } from "./schedul
 export interface BackupSources extends Pick<Env, "clock" | "log" | "disk" | "httpClient"> {
   readonly client: Client;
   /** backup/archive.ts */
-  readonly archive: () => AsyncIterable<Uint8Array>;
+  readonly archive: (hasVolumeData: boolean) => AsyncIterable<Uint8Array>;
   /** The store's cluster ID: the same on every server, and new after a restore. */
   readonly incarnation: () => string;
   /** Starts the volume half of a backup. */
@@ -64,7 +64,7 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
       ? await sources.volumes({ schedule, destination: place, encryption, before: attempt.before ?? {}, signal })
       : undefined;
   const { name } = await saveBackup({
-    archive: sources.archive(),
+    archive: sources.archive(volumes?.hasVolumeData ?? false),
     encryption,
     destination: place,
     nowMs: clock.now(),

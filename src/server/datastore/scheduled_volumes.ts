@@ -28,13 +28,14 @@ export async function prepareScheduledVolumes(options: ScheduledVolumesOptions) 
   const { to, s3, volumes } = schedule;
   const target = { to, s3, memoryLimitBytes: volumes ? volumes.memoryLimitBytes : undefined };
   const prepared = prepareVolumeBackup({ ...options, target, nodeWaitMs });
-  await prepared.catch(() => undefined);
+  const { hasVolumeData = false } = (await prepared.catch(() => undefined)) ?? {};
   let repository: VolumeBackupReport["repository"];
   let volumeProblem: string | undefined;
   return {
+    hasVolumeData,
     async save(backup: string): Promise<void> {
       try {
-        const report = await (await prepared)(backup);
+        const report = await (await prepared).save(backup);
         repository = report.repository;
         volumeProblem = summariseProblems(report.items);
       } catch (error) {

@@ -77,7 +77,7 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
 
     members: async () => listMembers(store, options.clock),
 
-    backup: () => backupArchive(options),
+    backup: (hasVolumeData) => backupArchive(options, hasVolumeData),
     rotateEncryptionKey: () => encryption.rotate(),
     adoptEncryptionKeys: (keys) => encryption.adopt(keys),
 

@@ -109,7 +109,7 @@ function upgradeCluster(
       cluster &&
       (async () => {
         const { takeUpgradeBackup } = await import("./upgrade_backup.ts");
-        const archive = backupArchive({ ...api, authority: api.ca, ...env, config, client, store: cluster });
+        const archive = backupArchive({ ...api, authority: api.ca, ...env, config, client, store: cluster }, false);
         return { node: nodeName, ...(await takeUpgradeBackup(archive, config.dataDir, env)) };
       }),
     moveLeader: cluster && ((name) => cluster.moveLeader(memberId(name) ?? 0n)),

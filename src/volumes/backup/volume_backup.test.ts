@@ -176,7 +176,7 @@ class Site {
   async backUp(nodeWaitMs = 0) {
     const { client, clock, random, disk } = this;
     clock.advance(1000);
-    const save = await prepareVolumeBackup({
+    const { save } = await prepareVolumeBackup({
       ...{ client, clock, random, signal, nodeWaitMs, caller: this.nodes.adminCaller },
       target: { to: "/backups" },
       destination: directoryDestination(disk, "/backups"),

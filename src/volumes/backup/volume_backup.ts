@@ -77,7 +77,7 @@ const surveyTimeoutMs = 60_000;
  */
 export async function prepareVolumeBackup(
   options: VolumeBackupOptions,
-): Promise<(backup: string) => Promise<VolumeBackupReport>> {
+): Promise<{ readonly hasVolumeData: boolean; save(backup: string): Promise<VolumeBackupReport> }> {
   const { client, random } = options;
   const { items: pods } = await client.listAll(podKind);
   const { items: volumes } = await client.listAll(persistentVolumeKind);
@@ -85,7 +85,10 @@ export async function prepareVolumeBackup(
   const nodes = await assignWork(options, plans, pods);
   const isNeeded = nodes.some((node) => node.obstacle === undefined && itemsOf(node).length > 0);
   const password = isNeeded ? await ensurePassword(client, random) : "";
-  return (backup) => new VolumeBackup(options, plans, backup, { ...options.target, password }).run(nodes);
+  return {
+    hasVolumeData: isNeeded,
+    save: (backup) => new VolumeBackup(options, plans, backup, { ...options.target, password }).run(nodes),
+  };
 }
 
 async function assignWork(options: VolumeBackupOptions, plans: readonly VolumePlan[], pods: readonly Observed<Pod>[]) {

@@ -46,10 +46,18 @@ export async function serveEncryptionKeys(
 }
 
 /** GET: all of the cluster with its secrets, an administrator's affair. Cut off when it fails on the way: its reader checks it. */
-export async function serveBackup({ cluster, authorizer }: HttpOptions, identity: Identity): Promise<Response> {
+export async function serveBackup(
+  { cluster, authorizer }: HttpOptions,
+  identity: Identity,
+  hasVolumeData: string | undefined,
+): Promise<Response> {
   if (cluster === undefined) return pathNotFound();
   authorize(authorizer, { identity, verb: "create", group: "wherry", resource: "backups" });
-  const source = cluster.backup()[Symbol.asyncIterator]();
+  if (hasVolumeData !== undefined && hasVolumeData !== "true" && hasVolumeData !== "false")
+    throw new StatusError(400, "BadRequest", `hasVolumeData is "${hasVolumeData}": use "true" or "false"`, {});
+  const source = cluster
+    .backup(hasVolumeData === undefined ? undefined : hasVolumeData === "true")
+    [Symbol.asyncIterator]();
   // What fails before it is told as any failure is.
   let first = await source.next().then((result) => (result.done === true ? undefined : result));
   const all: typeof source = {

@@ -1,4 +1,5 @@
 import { Command } from "@commander-js/extra-typings";
+import { archivePath } from "../../../backup/archive.ts";
 import { saveBackup } from "../../../backup/save.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
@@ -35,12 +36,13 @@ export function define(cli: Cli) {
         s3: isBucket(to) ? await s3AccessOf(cli) : undefined,
         memoryLimitBytes,
       };
-      const saveVolumes =
+      const volumeData =
         volumes === false ? undefined : await prepareVolumeData(cli, { target, destination, encryption });
-      const archive = await api.stream({ method: "GET", path: "/wherry/v1/backup", accept: "*/*" });
+      const path = archivePath(volumeData?.hasVolumeData ?? false);
+      const archive = await api.stream({ method: "GET", path, accept: "*/*" });
       const saved = await saveBackup({ archive, encryption, destination, nowMs: cli.env.clock.now() });
       await cli.print(`${destination.name}/${saved.name} ${formatFileSize(saved.bytes)}, read back and verified`);
-      const outcome = await saveVolumes?.(saved.name);
+      const outcome = await volumeData?.save(saved.name);
       if (outcome === "failed" || (outcome === "unavailable" && volumes === true)) throw new ExitError(1);
     });
 }
