@@ -47,6 +47,10 @@ const purgingPathOf = ({ path }: TrashEntry) => `${path}.purging`;
 const codeOf = (error: unknown) => (isRecord(error) ? error.code : undefined);
 const encode = (value: unknown) => new TextEncoder().encode(`${JSON.stringify(value)}\n`);
 
+/** Sound: a host path's entry is never bound, so only the name is read. */
+const placeholderFor = (path: string) =>
+  ({ metadata: { name: nameOf(path) }, spec: {}, status: {} }) as TrashEntry["volume"];
+
 export class NodeTrash implements Trash {
   readonly #options: NodeTrashOptions;
   readonly #storages = new Map<string, TrashStorage>();
@@ -76,7 +80,8 @@ export class NodeTrash implements Trash {
 
   async put(item: TrashItem): Promise<TrashEntry | undefined> {
     const { clock, random, disk, directories, log, retentionMs } = this.#options;
-    const { path, reason, storage, volume, baseDirectory = parentOf(path) } = item;
+    const { path, reason, storage, hostPath, replacement, group, snapshots, baseDirectory = parentOf(path) } = item;
+    const volume = item.volume ?? placeholderFor(path);
     if (!(await this.#exists(path))) return undefined;
     if (retentionMs === 0) {
       await this.#storageOf(storage).remove(path);
@@ -94,6 +99,7 @@ export class NodeTrash implements Trash {
       path: `${root}/${id}_${nameOf(path).slice(0, 200)}`,
       trashedAtMs: clock.now(),
       volume: { ...volume, metadata },
+      ...{ hostPath, replacement, group, snapshots },
     };
     try {
       await this.#mutex.take(id, async () => {

@@ -4,17 +4,44 @@ import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isRecord } from "../../lib/record.ts";
 
-/** "deleted" is only for the authoritative copy of a deleted volume, because `wherry undelete` binds that copy. */
+/**
+ * "deleted" is only for the authoritative copy of a deleted volume. "replaced" is for data that an undelete replaced,
+ * and for the parts of a deleted replicated volume on other nodes than its holder.
+ */
 export type TrashReason = "deleted" | "restored" | "moved" | "replaced";
 
+/** The name of the pool's TrashStorage. */
+export const poolStorage = "pool";
+/** The name of the TrashStorage of image volumes. */
+export const dockerStorage = "docker-volume";
+
+/** The data that took an entry's place, and that did not grow from it. */
+export const Replacement = z.object({
+  /** The instant whose data it has, such as the time of a backup. */
+  timeMs: z.number(),
+  /** The claim that an undelete was given, if this entry belongs to another member of its group. */
+  along: z.string().optional(),
+});
+export type Replacement = z.infer<typeof Replacement>;
+
+/** A bind mount or a host path, with its ID in the inventory. */
+const HostPath = z.object({ id: z.string(), namespace: z.string() });
+
 export interface TrashItem {
-  /** The directory or subvolume. No pod may be using it. */
+  /** The directory, file or subvolume. No pod may be using it. */
   readonly path: string;
   readonly reason: TrashReason;
   /** The volume that the data belonged to. `wherry undelete` re-creates it with this spec and these annotations. */
-  readonly volume: Observed<PersistentVolume>;
+  readonly volume?: Observed<PersistentVolume> | undefined;
+  /** In place of `volume`. `wherry undelete` swaps the data back to `path`. */
+  readonly hostPath?: z.infer<typeof HostPath> | undefined;
+  readonly replacement?: Replacement | undefined;
+  /** The same text for all data that one operation displaced from one group. An undelete brings all of it back. */
+  readonly group?: string | undefined;
+  /** The snapshots in a pool's directory, oldest first. */
+  readonly snapshots?: readonly string[] | undefined;
   /** The name of a TrashStorage (default: a plain directory). */
-  readonly storage?: string;
+  readonly storage?: string | undefined;
   /** The data goes to `.trash` in this directory, which must be on its file system (default: the parent of `path`). */
   readonly baseDirectory?: string;
 }
@@ -34,7 +61,12 @@ export const TrashEntry = z.object({
   /** Where the data is. */
   path: z.string(),
   trashedAtMs: z.number(),
+  /** For a host path, a placeholder without a claim, because earlier releases require this field. */
   volume: z.custom<Observed<PersistentVolume>>(isVolume),
+  hostPath: HostPath.optional(),
+  replacement: Replacement.optional(),
+  group: z.string().optional(),
+  snapshots: z.array(z.string()).readonly().optional(),
 });
 export type TrashEntry = z.infer<typeof TrashEntry>;
 
@@ -52,14 +84,14 @@ export interface TrashStorage {
 
 export interface Trash {
   /**
-   * Renames the data into the trash, durably. If the trash is turned off, the data is deleted. Resolves to undefined in
-   * that case, and if `path` does not exist, so an interrupted call can be repeated. Rejects, and leaves the data where
-   * it is, if something is mounted at or below `path`.
+   * Renames the data into the trash, durably. If the trash is turned off, data that need not be kept is deleted.
+   * Resolves to undefined in that case, and if `path` does not exist, so an interrupted call can be repeated. Rejects,
+   * and leaves the data where it is, if something is mounted at or below `path`.
    */
   put(item: TrashItem): Promise<TrashEntry | undefined>;
   /** Oldest first. */
   list(): Promise<readonly TrashEntry[]>;
-  /** Permanently deletes the oldest entry below `directory`. Resolves to false if there is none. */
+  /** Permanently deletes the most dispensable entry below `directory`. Resolves to false if all must be kept. */
   purgeOldest(directory: string): Promise<boolean>;
   /** Call this at startup. Entries of a storage that is not registered are kept. */
   registerStorage(name: string, storage: TrashStorage): void;
