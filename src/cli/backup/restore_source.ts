@@ -1,22 +1,26 @@
 /** Finds and decrypts the backup that `wherry restore` was given, with the key to its volume data. */
 import { InvalidArgumentError } from "@commander-js/extra-typings";
+import { type Backup, readArchive } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
+import type { Destination } from "../../backup/destination.ts";
+import { type Decryption, decryptBackup, WrongKeyError } from "../../backup/encryption.ts";
 import { parseBackupName } from "../../backup/names.ts";
 import { DiskError } from "../../env/disk.ts";
-import { readKeyFile } from "../../volumes/backup/repository.ts";
-import { chooseBackup } from "../../volumes/restore/choose.ts";
+import { type ArchiveReader, chooseBackup } from "../../volumes/restore/choose.ts";
 import type { RestoreSource } from "../../volumes/restore/context.ts";
+import { passwordIn, readSource, tryReadManifest } from "../../volumes/restore/source.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { durationMs } from "../flags.ts";
 import { baseName, directoryOf } from "../path.ts";
-import { isBucket, openDestination, readBackup, resolveLocation, s3AccessOf } from "./destination.ts";
-import type { DecryptionFlags } from "./keys.ts";
+import { isBucket, openDestination, resolveLocation, s3AccessOf } from "./destination.ts";
+import { type DecryptionFlags, readDecryptionKey } from "./keys.ts";
 
 export interface SourceFlags extends DecryptionFlags {
   /** In milliseconds since 1970. */
   readonly at?: number | undefined;
   readonly volumes: boolean;
+  readonly recoverKey?: boolean | undefined;
 }
 
 /** A time, a day (its end), or a duration before now. Times without a zone are UTC, as in the names of backups. */
@@ -31,25 +35,107 @@ export function parsePointInTime(text: string, nowMs: number): number {
   throw new InvalidArgumentError("It must be a time such as 2026-11-23T12:00:00Z, a date, or an age such as 6h or 2d.");
 }
 
-export async function openSource(cli: Cli, given: string, flags: SourceFlags): Promise<RestoreSource> {
-  const path = await findArchive(cli, resolveLocation(cli, given).replace(/(?<=.)\/+$/, ""), flags.at);
-  const [to, name] = [directoryOf(path), baseName(path)];
-  const { decryption, ...backup } = await readBackup(cli, path, flags);
-  const password = flags.volumes ? await readKeyFile(await openDestination(cli, to), name, decryption) : undefined;
-  const s3 = isBucket(to) ? await s3AccessOf(cli) : undefined;
-  return { path, backup, repository: password === undefined ? undefined : { to, s3, password } };
+export interface OpenedSource extends RestoreSource {
+  /** Opens another archive of the destination. Absent if the user named a file. */
+  readonly openOther?: ((name: string) => Promise<OpenedSource>) | undefined;
 }
 
-/** `location` is an archive of any name, or a destination with archives in it. */
-async function findArchive(cli: Cli, location: string, atMs: number | undefined): Promise<string> {
+/** `given` is an archive of any name, or a destination. `clusterUid` is that of the running cluster to restore into. */
+export async function openSource(
+  cli: Cli,
+  given: string,
+  flags: SourceFlags,
+  clusterUid?: string,
+): Promise<OpenedSource> {
+  const location = resolveLocation(cli, given).replace(/(?<=.)\/+$/, "");
   const files = location.endsWith(".age") ? undefined : await listIfDestination(cli, location);
-  if (files !== undefined) {
-    const name = chooseBackup(location, files, atMs);
-    await cli.warn(`Using ${name}, the backup of ${parseBackupName(name)?.created}`);
-    return `${location}/${name}`;
+  if (files === undefined && flags.at !== undefined)
+    throw new UsageError(`--at chooses among the backups in a directory or bucket, and ${location} is not one`);
+  const archives = await Archives.open(cli, files === undefined ? directoryOf(location) : location, flags);
+  if (files === undefined) return archives.source(baseName(location));
+  const { name, foreign, locked } = await chooseBackup(
+    { source: location, files, atMs: flags.at, clusterUid },
+    archives,
+  );
+  await archives.checkForeign(locked, name);
+  if (foreign.length > 0) await cli.warn(`Ignoring newer backups of another cluster: ${foreign.join(", ")}`);
+  if (locked.length > 0)
+    await cli.warn(`WARNING: ignoring newer backups that this key does not open: ${locked.join(", ")}`);
+  const openOther = async (other: string): Promise<OpenedSource> => {
+    await cli.warn(`Using ${other}, the backup of ${parseBackupName(other)?.created}`);
+    return { ...(await archives.source(other)), openOther };
+  };
+  return openOther(name);
+}
+
+/** The archives of one destination. The user is prompted for the key once. */
+class Archives implements ArchiveReader {
+  readonly #cli: Cli;
+  readonly #to: string;
+  readonly #destination: Destination;
+  readonly #flags: SourceFlags;
+  #decryption: Decryption | undefined;
+  /** The first and the last archive that were read. One of them is usually the chosen one. */
+  readonly #recent: { readonly name: string; readonly backup: Backup }[] = [];
+
+  private constructor(cli: Cli, to: string, destination: Destination, flags: SourceFlags) {
+    this.#cli = cli;
+    this.#to = to;
+    this.#destination = destination;
+    this.#flags = flags;
   }
-  if (atMs === undefined) return location;
-  throw new UsageError(`--at chooses among the backups in a directory or bucket, and ${location} is not one`);
+
+  static async open(cli: Cli, to: string, flags: SourceFlags): Promise<Archives> {
+    return new Archives(cli, to, await openDestination(cli, to), flags);
+  }
+
+  clusterOf(name: string): Promise<string | undefined> {
+    return this.#read(name).then(
+      ({ backup }) => backup.manifest.clusterUid,
+      (error: unknown) => {
+        // A damaged archive that is older than a readable one does not matter.
+        if (error instanceof WrongKeyError || (error instanceof BackupError && this.#recent.length > 0))
+          return undefined;
+        throw error;
+      },
+    );
+  }
+
+  /** Rejects if one of the archives that could not be read has a manifest of the same cluster as `chosen`. */
+  async checkForeign(locked: readonly string[], chosen: string): Promise<void> {
+    if (locked.length === 0) return;
+    const password = passwordIn((await this.#read(chosen)).backup, this.#cli.env.random);
+    for (const name of locked) {
+      const manifest = password && (await tryReadManifest(this.#destination, name, password));
+      if (manifest && !(manifest instanceof BackupError)) await this.#read(name);
+    }
+  }
+
+  async source(name: string): Promise<RestoreSource> {
+    const [cli, to, destination] = [this.#cli, this.#to, this.#destination];
+    const { backup, decryption } = await this.#read(name);
+    if (!this.#flags.volumes) return { path: this.#pathOf(name), backup, repository: undefined };
+    const s3 = isBucket(to) ? await s3AccessOf(cli) : undefined;
+    const { recoverKey } = this.#flags;
+    return readSource({ destination, to, s3, name, backup, decryption, random: cli.env.random, recoverKey });
+  }
+
+  #pathOf(name: string): string {
+    return `${this.#to.replace(/\/$/, "")}/${name}`;
+  }
+
+  async #read(name: string): Promise<{ readonly backup: Backup; readonly decryption: Decryption }> {
+    const path = this.#pathOf(name);
+    // Fail on an unreadable file before prompting for a passphrase.
+    if (this.#decryption === undefined) for await (const _ of this.#destination.read(name)) break;
+    this.#decryption ??= await readDecryptionKey(this.#cli, this.#flags);
+    const decryption = this.#decryption;
+    const known = this.#recent.find((each) => each.name === name);
+    if (known !== undefined) return { backup: known.backup, decryption };
+    const backup = await readArchive(path, await decryptBackup(path, this.#destination.read(name), decryption));
+    this.#recent.splice(1, 1, { name, backup });
+    return { backup, decryption };
+  }
 }
 
 async function listIfDestination(cli: Cli, location: string): Promise<string[] | undefined> {

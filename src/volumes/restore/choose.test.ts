@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { ownerOf } from "../../backup/names.ts";
 import { type Consistency, type SnapshotLabel, tagsOf } from "../backup/tags.ts";
 import { BackupContents, chooseBackup, imageFilter } from "./choose.ts";
 import { parseNodeMap } from "./node_map.ts";
@@ -11,13 +12,36 @@ const volume = (id: string, number: number, consistency: Consistency = "frozen")
 const image = (id: string, number: number, name: string) =>
   snapshot(id, { kind: "image", backup: day(number), node: "n1", image: name, imageId: id });
 
-test("the chosen backup is the last one up to the given time, and never one of several clusters", () => {
-  const files = [day(3), "notes.txt", day(1), day(2, "-aaaaaaaa-bbbbbbbb")];
-  expect(chooseBackup("/b", files, undefined)).toBe(day(3));
-  expect(chooseBackup("/b", files, Date.parse("2026-11-03T02:59:59Z"))).toBe(day(2, "-aaaaaaaa-bbbbbbbb"));
-  expect(() => chooseBackup("/b", files, Date.parse("2026-10-01"))).toThrow("the oldest is from 2026-11-01T03:00:00Z");
-  expect(() => chooseBackup("/b", ["notes.txt"], undefined)).toThrow("there are no backups in /b");
-  expect(() => chooseBackup("/b", [...files, day(4, "-cccccccc-bbbbbbbb")], undefined)).toThrow("several clusters");
+/** `clusters` has the cluster of each manual backup that the key opens. */
+const choose = (files: string[], clusters: Record<string, string>, clusterUid?: string, at?: string) =>
+  chooseBackup(
+    { source: "/b", files, atMs: at === undefined ? undefined : Date.parse(at), clusterUid },
+    { clusterOf: async (name) => clusters[name] },
+  );
+const scheduled = (number: number, cluster: string) => day(number, `-${ownerOf(cluster, "", "").cluster}-bbbbbbbb`);
+
+test("a new cluster gets the last backup up to the given time, and never one of several clusters", async () => {
+  const files = [day(3), "notes.txt", day(1), scheduled(2, "a")];
+  const clusters = { [day(1)]: "a", [day(3)]: "a" };
+  expect((await choose(files, clusters)).name).toBe(day(3));
+  expect((await choose(files, clusters, undefined, "2026-11-03T02:59:59Z")).name).toBe(scheduled(2, "a"));
+  await expect(choose(files, clusters, undefined, "2026-10-01")).rejects.toThrow("oldest is from 2026-11-01T03:00:00Z");
+  await expect(choose(["notes.txt"], {})).rejects.toThrow("there are no backups in /b");
+  await expect(choose([...files, scheduled(4, "b")], clusters)).rejects.toThrow("several clusters");
+  await expect(choose(files, { ...clusters, [day(3)]: "b" })).rejects.toThrow("several clusters");
+});
+
+test("a running cluster gets its own backup, whatever other clusters have written since", async () => {
+  const files = [day(1), day(2), scheduled(3, "b"), day(4), day(5)];
+  const clusters = { [day(1)]: "b", [day(2)]: "a", [day(4)]: "b" };
+  expect(await choose(files, clusters, "a")).toEqual({
+    name: day(2),
+    foreign: [day(4), scheduled(3, "b")],
+    locked: [day(5)],
+  });
+  await expect(choose(files, clusters, "a", "2026-11-01T12:00:00Z")).rejects.toThrow("oldest is from 2026-11-02");
+  await expect(choose(files, clusters, "c")).rejects.toThrow("several clusters, and none of this cluster");
+  expect((await choose([day(1), day(4)], clusters, "c")).name).toBe(day(4));
 });
 
 test("an older or inconsistent snapshot comes with a warning, and a later one is never used", () => {

@@ -2,6 +2,7 @@ import type { Backup } from "../../backup/archive.ts";
 import type { Random } from "../../env/random.ts";
 import type { Repository } from "../backup/repository.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
+import type { Manifests } from "./contents.ts";
 import type { RestoreProgress } from "./operations.ts";
 
 /** What a restore into a running cluster needs. The CLI reports to a terminal, and a server to the console. */
@@ -18,6 +19,10 @@ export interface RestoreSource {
   /** The archive's path or URL. */
   readonly path: string;
   readonly backup: Backup;
-  /** Undefined if the backup has no volume data, or if the user declined it. */
+  /** Undefined if neither this backup nor an earlier one has volume data, or if the user declined it. */
   readonly repository: Repository | undefined;
+  /** Of this backup and the earlier ones. Backups of earlier releases have none. */
+  readonly manifests?: Manifests | undefined;
+  /** True if the archive has no key file. That is an error if it turns out to have volume data. */
+  readonly lacksKeyFile?: boolean | undefined;
 }
