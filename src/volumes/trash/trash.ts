@@ -24,8 +24,8 @@ export const Replacement = z.object({
 });
 export type Replacement = z.infer<typeof Replacement>;
 
-/** A bind mount or a host path, with its ID in the inventory. */
-const HostPath = z.object({ id: z.string(), namespace: z.string() });
+/** A bind mount or a host path: its ID in the inventory, and the path that pods mount (default: `originalPath`). */
+const HostPath = z.object({ id: z.string(), namespace: z.string(), path: z.string().optional() });
 
 export interface TrashItem {
   /** The directory, file or subvolume. No pod may be using it. */
