@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, wri
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import Docker from "dockerode";
-import { sleep } from "../../../env/clock.ts";
+import { type Clock, sleep } from "../../../env/clock.ts";
 import type { Log } from "../../../env/log.ts";
 import { realClock as clock } from "../../../env/real/clock.ts";
 import { createDockerRuntime } from "../../../node/docker/real/runtime.ts";
@@ -87,6 +87,21 @@ test("a restarted node takes over the running guard and its orders", async () =>
 
 test("a watchdog that cannot be opened is an error", async () => {
   await expect(newGuard(async () => scratch).enforce([])).rejects.toThrow(`watchdog ${scratch}: Is a directory`);
+});
+
+test("the cause is reported even if the guard has just emptied its error file for the next attempt", async () => {
+  const emptying: Clock = {
+    now: () => clock.now(),
+    monotonicMs: () => clock.monotonicMs(),
+    // Once the guard has reported, every poll finds no error text.
+    schedule: (delayMs, action) =>
+      clock.schedule(existsSync(join(scratch, "guard/status")) ? 1 : delayMs, () => {
+        if (existsSync(join(scratch, "guard/status"))) rmSync(join(scratch, "guard/error"), { force: true });
+        action();
+      }),
+  };
+  const options = { directory: join(scratch, "guard"), watchdog: async () => scratch, systemd: false, log };
+  await expect(new GuardProcess({ ...options, clock: emptying }).enforce([])).rejects.toThrow("Is a directory");
 });
 
 test("a file that is not a watchdog is rejected, and no guard is started", async () => {

@@ -21,6 +21,11 @@ export interface GuardProcessOptions {
   readonly log: Log;
 }
 
+interface GuardStatus {
+  readonly result: string;
+  readonly detail: string;
+}
+
 /** A guard that is silent for this long is replaced, well before the watchdog resets the host. */
 const confirmTimeoutMs = 3000;
 const pollMs = 50;
@@ -74,8 +79,10 @@ export class GuardProcess implements Guard {
       if (existsSync(this.#path("orders"))) await this.#send("run", orders);
       throw error;
     }
-    if ((await this.#send("run", orders)) !== "no-watchdog") return;
-    const cause = textOf(this.#path("error")).split(": ").at(-1) || "it no longer exists";
+    const { result, detail } = await this.#send("run", orders);
+    if (result !== "no-watchdog") return;
+    // A guard that an earlier release started has the cause only in its error file.
+    const cause = (detail || textOf(this.#path("error"))).split(": ").at(-1) || "the guard did not report the cause";
     throw new Error(
       `cannot open the watchdog ${this.#watchdog}: ${cause}. If another process, such as systemd, uses it, name ` +
         'another device with "wherry up --watchdog-device"',
@@ -109,7 +116,7 @@ export class GuardProcess implements Guard {
   }
 
   /** Resolves with the guard's status for these orders. */
-  async #send(action: "run" | "exit", orders: readonly GuardOrder[]): Promise<string> {
+  async #send(action: "run" | "exit", orders: readonly GuardOrder[]): Promise<GuardStatus> {
     const { systemd, log } = this.#options;
     const ordered = new Set(orders.map(({ podUid }) => podUid));
     const lines = [
@@ -138,16 +145,17 @@ export class GuardProcess implements Guard {
   }
 
   /** Undefined if the guard is not running or does not respond. */
-  async #confirmation(action: "run" | "exit", isRunning: () => boolean): Promise<string | undefined> {
+  async #confirmation(action: "run" | "exit", isRunning: () => boolean): Promise<GuardStatus | undefined> {
     const { clock } = this.#options;
-    let status: string | undefined;
+    let status: GuardStatus | undefined;
     // Polls are counted, so that a pause of this process is not blamed on the guard.
     for (let poll = 0; poll < confirmTimeoutMs / pollMs; poll++) {
       const wasRunning = isRunning();
-      const [sequence, result] = textOf(this.#path("status")).split(" ");
-      if (Number(sequence) === this.#sequence && (action === "run" || result === "ok")) status = result;
+      const [sequence, result = "", ...detail] = textOf(this.#path("status")).split(" ");
+      if (Number(sequence) === this.#sequence && (action === "run" || result === "ok"))
+        status = { result, detail: detail.join(" ") };
       // The device stays busy for a moment after the previous guard was killed.
-      if (status !== undefined && status !== "no-watchdog") return status;
+      if (status !== undefined && status.result !== "no-watchdog") return status;
       if (!wasRunning) return undefined;
       await sleep(clock, pollMs);
     }

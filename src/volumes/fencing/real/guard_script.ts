@@ -4,13 +4,14 @@
  * - `orders`: the line "1 SEQUENCE run|exit WATCHDOG|none", where 1 is the format's version, and then a line
  *   "UNTIL POD EPOCHS CGROUP CGROUP" for each pod. UNTIL is an uptime in hundredths of a second, "kill" or "thaw". The
  *   cgroups are the directories that Docker's two cgroup drivers would use.
- * - `status`: "SEQUENCE ok|pending|no-watchdog". With "pending", a pod that must be frozen is not frozen yet.
+ * - `status`: "SEQUENCE ok|pending|no-watchdog [CAUSE]". With "pending", a pod that must be frozen is not frozen yet.
+ *   The cause is part of this line because the file `error`, where bash writes it, is emptied by every attempt.
  * - `pid`: the guard's process. A guard that finds another process there exits.
  */
 export const guardScript = `# Wherry's fencing guard. It freezes pods whose volume lease has expired.
 cd "$1" || exit 1
 shopt -s globstar nullglob
-opened=none reported= terminated=
+opened=none cause= reported= terminated=
 trap 'terminated=1' TERM INT
 trap '' HUP PIPE
 echo $$ >pid
@@ -60,7 +61,8 @@ feed_watchdog() {
   [[ $opened == "$watchdog" ]] || close_watchdog
   [[ $watchdog == none ]] && return 0
   if [[ $opened == none ]]; then
-    [[ -e $watchdog ]] && { exec 3>>"$watchdog"; } 2>error || return 1
+    [[ -e $watchdog ]] || { cause='it no longer exists'; return 1; }
+    { exec 3>>"$watchdog"; } 2>error || { read -r cause <error; return 1; }
     opened=$watchdog
   fi
   printf . >&3
@@ -97,7 +99,7 @@ while read -r owner <pid && [[ $owner == "$$" ]]; do
     else
       result=pending
     fi
-    [[ $action == exit || $opened == "$watchdog" ]] || result=no-watchdog
+    [[ $action == exit || $opened == "$watchdog" ]] || result="no-watchdog $cause"
     [[ $reported == "$sequence $result" ]] || { echo "$sequence $result" >status && reported="$sequence $result"; }
   fi
   read -r -t 0.25 -u 4
