@@ -21,6 +21,8 @@ export const replicaAnnotation = "wherry.io/replica";
 
 /** A changed volume is copied to its standby this often. */
 export const copyIntervalMs = 10_000;
+/** If no round is confirmed for this long, the holder records the copy's age, although the volume is still Protected. */
+export const stallMs = 25_000;
 /** How long the record stays in Fencing: the holder's lease (15 s), its watchdog (10 s) and a margin (5 s). */
 export const fencingMs = 30_000;
 const defaultMaxLossMs = 60_000;

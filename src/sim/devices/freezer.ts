@@ -27,6 +27,8 @@ export class SimFreezer implements Freezer {
 
   async whileFrozen<T>(containerIds: readonly string[], _limitMs: number, work: () => Promise<T>): Promise<T> {
     if (this.problem !== undefined) throw new Error(this.problem);
+    while (containerIds.some((id) => this.isPaused(id)))
+      await Promise.all(containerIds.map((id) => this.untilThawed(id)));
     for (const id of containerIds) this.#paused.set(id, Promise.withResolvers());
     try {
       await sleep(this.#clock, 5);

@@ -152,6 +152,21 @@ export class SimPool implements Pool {
     if (this.#openIfInitialized()) await this.#files.removeTree(this.#snapshotDirectory(volume, name));
   }
 
+  async renameSnapshot(volume: string, name: string, newName: string): Promise<void> {
+    this.#find(volume, name);
+    this.#checkUnused(volume, newName);
+    const [from, to] = [this.#snapshotDirectory(volume, name), this.#snapshotDirectory(volume, newName)];
+    const info = JSON.stringify({ ...JSON.parse(this.#files.text(`${from}/info`) ?? "{}"), name: newName });
+    this.#replace(this.snapshotPath(volume, newName), this.#contents(this.snapshotPath(volume, name)));
+    this.#put(`${to}/info`, info);
+    await this.#files.removeTree(from);
+  }
+
+  async sync(): Promise<void> {
+    this.#open();
+    this.#synced.clear();
+  }
+
   async hasChangedSince(volume: string, snapshot: string): Promise<boolean> {
     const data = this.#contents(this.#data(volume));
     this.#find(volume, snapshot);
@@ -243,6 +258,15 @@ export class SimPool implements Pool {
   async writeEpoch(volume: string, epoch: number): Promise<void> {
     this.#open();
     this.#put(`${this.directoryOf(volume)}/epoch`, String(epoch));
+  }
+
+  async readLineage(volume: string): Promise<string | undefined> {
+    return this.#openIfInitialized() ? this.#files.text(`${this.directoryOf(volume)}/lineage`) : undefined;
+  }
+
+  async writeLineage(volume: string, text: string): Promise<void> {
+    this.#open();
+    this.#put(`${this.directoryOf(volume)}/lineage`, text);
   }
 
   #initialize(): void {

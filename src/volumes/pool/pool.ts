@@ -65,6 +65,10 @@ export interface Pool {
   snapshots(volume: string): Promise<Snapshot[]>;
   /** It is not an error if there is no such snapshot. */
   deleteSnapshot(volume: string, name: string): Promise<void>;
+  /** Needs no free space. Rejects with "Exists" if the new name is taken. */
+  renameSnapshot(volume: string, name: string, newName: string): Promise<void>;
+  /** Writes out the unsynced data of all volumes, so that a snapshot that follows is quick. */
+  sync(): Promise<void>;
   /**
    * False only if the data equals this snapshot, which was taken of it. Unsynced writes count as changes. On an idle
    * volume, it writes nothing to the disk.
@@ -107,6 +111,9 @@ export interface Pool {
   readEpoch(volume: string): Promise<number | undefined>;
   /** Needs a pool, but no other part of the volume. */
   writeEpoch(volume: string, epoch: number): Promise<void>;
+  /** Replication's record of where the data came from (replication/lineage.ts). It is stored like the marker. */
+  readLineage(volume: string): Promise<string | undefined>;
+  writeLineage(volume: string, text: string): Promise<void>;
 }
 
 export type PoolErrorCode =

@@ -30,6 +30,16 @@ export async function readCopyStatus(
   }
 }
 
+/** One node's status of each of a group's volumes. */
+export function readGroupStatus(
+  reader: StatusReader,
+  nodeName: string,
+  volumes: readonly string[],
+  timeoutMs = defaultTimeoutMs,
+): Promise<CopyStatus[]> {
+  return Promise.all(volumes.map((volume) => readCopyStatus(reader, nodeName, volume, timeoutMs)));
+}
+
 /** By node name. Nodes that do not respond are left out. */
 export async function readCopyStatuses(
   reader: StatusReader,

@@ -1,6 +1,7 @@
 /** The requests that the holder, the standby, the leader and the CLI send to a node about its replicated volumes. */
 import { z } from "zod";
 import type { Download, Operation } from "../operations/operation.ts";
+import { Lineage } from "./lineage.ts";
 
 const Name = z.string().regex(/^[a-z0-9][a-z0-9.-]{0,252}$/);
 
@@ -13,12 +14,16 @@ export const CopyStatus = z.object({
   hasData: z.boolean(),
   /** Whether the node's trash has the deleted volume. */
   inTrash: z.boolean(),
-  /** The snapshots of replication, oldest first. */
-  copies: z.array(z.object({ name: z.string(), id: z.string() })),
+  /** The snapshots of replication, oldest first. Each has every write that is older than its `ageMs`. */
+  copies: z.array(z.object({ name: z.string(), id: z.string(), ageMs: z.number().optional() })),
   /** The newest copy has every write that is older than this. Absent if there is no copy. */
   ageMs: z.number().optional(),
   /** Data that a promotion or a rollback has set aside. */
   kept: z.array(z.object({ name: z.string(), createdAtMs: z.number(), path: z.string() })),
+  /** What the node's data descends from. Absent if its release keeps neither lineages nor complete rounds. */
+  lineage: Lineage.optional(),
+  /** Data of an earlier epoch that the node cannot set aside. Only this node has those files. */
+  stranded: z.object({ path: z.string(), reason: z.string() }).optional(),
 });
 export type CopyStatus = z.infer<typeof CopyStatus>;
 
@@ -46,6 +51,10 @@ const SyncRequest = z.object({
   parent: Name.optional(),
   /** How long ago the volume was equal to the snapshot. A duration, so that the two clocks need not agree. */
   ageMs: z.number().nonnegative(),
+  /** What the snapshot descends from. */
+  lineage: Lineage.optional(),
+  /** An earlier copy that the standby still needs, because it is part of the group's last complete round. */
+  retain: Name.optional(),
 });
 export type SyncRequest = z.infer<typeof SyncRequest>;
 
@@ -57,6 +66,14 @@ export const syncCopy: Operation<SyncRequest, null> = {
   name: "replica-sync",
   allowed: "servers",
   request: SyncRequest,
+  result: z.null(),
+};
+
+/** Makes the holder begin the next round of the volume's group now. It does not wait for the round. */
+export const startRound: Operation<{ volume: string }, null> = {
+  name: "replica-round",
+  allowed: "admins",
+  request: z.object({ volume: Name }),
   result: z.null(),
 };
 

@@ -20,6 +20,8 @@ export interface FreezerOptions {
 
 const guardMarginSeconds = 10;
 const thawAttempts = 3;
+/** Longer than any probe takes. */
+const rememberMs = 3_600_000;
 /**
  * `cat` exits when Wherry does, because its input is then closed. SIGTERM is ignored, because systemd sends it to the
  * remaining processes of a service that has crashed. The pause lets a request that Wherry had sent reach Docker first.
@@ -61,8 +63,22 @@ async function allFinished<T>(work: readonly Promise<T>[]): Promise<T[]> {
 }
 
 export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: FreezerOptions): Freezer {
-  /** The current or last freeze. A node runs one backup at a time. */
-  let last = { ids: new Set<string>(), thawed: Promise.resolve(), untilMs: Number.NEGATIVE_INFINITY };
+  /** For each container in a freeze, the end of that freeze. */
+  const reserved = new Map<string, Promise<void>>();
+  /** The containers that this process has paused, and has not thawed. */
+  const paused = new Set<string>();
+  const thawedAtMs = new Map<string, number>();
+  let lastSave = Promise.resolve();
+
+  function saveState(): Promise<void> {
+    const save = async () => {
+      if (paused.size === 0) return rm(statePath, { force: true });
+      await writeFile(`${statePath}.new`, JSON.stringify([...paused]));
+      await rename(`${statePath}.new`, statePath);
+    };
+    lastSave = lastSave.then(save, save);
+    return lastSave;
+  }
 
   async function startGuard(ids: readonly string[], limitMs: number) {
     const seconds = String(Math.ceil(limitMs / 1000) + guardMarginSeconds);
@@ -72,47 +88,57 @@ export function dockerFreezer({ dockerHost, clock, statePath, thawCommand }: Fre
     return guard;
   }
 
-  return {
-    untilThawed: (id) => (last.ids.has(id) && last.untilMs === Number.POSITIVE_INFINITY ? last.thawed : undefined),
-    wasPausedSince: (id, sinceMs) => last.ids.has(id) && last.untilMs >= sinceMs,
+  async function freeze<T>(containerIds: readonly string[], limitMs: number, work: () => Promise<T>): Promise<T> {
+    const docker = new DockerConnection(dockerHost, clock);
+    // A container that a user has paused stays paused.
+    const wasPaused = await Promise.all(containerIds.map((id) => isPaused(docker, id)));
+    const ids = containerIds.filter((id, at) => !wasPaused[at] || paused.has(id));
+    const guard = await startGuard(ids, limitMs);
+    const thaw = async () => {
+      try {
+        const count = await thawContainers(dockerHost, ids, clock);
+        guard.kill("SIGKILL");
+        for (const id of ids) paused.delete(id);
+        await saveState();
+        return count;
+      } catch (error) {
+        throw new BackupError(`cannot thaw the pods: run "docker unpause ${ids.join(" ")}" (${describeError(error)})`);
+      } finally {
+        // If the guard still runs, this makes it try as well.
+        guard.stdin.destroy();
+      }
+    };
+    for (const id of ids) paused.add(id);
+    const result = await saveState()
+      .then(() => allFinished(ids.map((id) => docker.request("POST", `/containers/${id}/pause`))))
+      .then(work)
+      .catch(async (error: unknown) => {
+        await thaw();
+        throw error;
+      });
+    if ((await thaw()) < ids.length) throw new BackupError("a container was thawed or stopped while it was frozen");
+    return result;
+  }
 
-    async whileFrozen(containerIds, limitMs, work) {
-      const docker = new DockerConnection(dockerHost, clock);
-      // A container that a user has paused stays paused.
-      const paused = await Promise.all(containerIds.map((id) => isPaused(docker, id)));
-      const ids = containerIds.filter((_, at) => !paused[at]);
-      await writeFile(`${statePath}.new`, JSON.stringify(ids));
-      await rename(`${statePath}.new`, statePath);
-      const guard = await startGuard(ids, limitMs);
-      const { promise: thawed, resolve } = Promise.withResolvers<void>();
-      const freeze = { ids: new Set(ids), thawed, untilMs: Number.POSITIVE_INFINITY };
-      last = freeze;
-      const thaw = async () => {
-        try {
-          const count = await thawContainers(dockerHost, ids, clock);
-          guard.kill("SIGKILL");
-          await rm(statePath, { force: true });
-          return count;
-        } catch (error) {
-          throw new BackupError(
-            `cannot thaw the pods: run "docker unpause ${ids.join(" ")}" (${describeError(error)})`,
-          );
-        } finally {
-          // If the guard still runs, this makes it try as well.
-          guard.stdin.destroy();
-          freeze.untilMs = clock.monotonicMs();
-          resolve();
+  return {
+    untilThawed: (id) => reserved.get(id),
+    wasPausedSince: (id, sinceMs) => reserved.has(id) || (thawedAtMs.get(id) ?? Number.NEGATIVE_INFINITY) >= sinceMs,
+
+    async whileFrozen(ids, limitMs, work) {
+      while (ids.some((id) => reserved.has(id))) await Promise.all(ids.map((id) => reserved.get(id)));
+      const { promise, resolve } = Promise.withResolvers<void>();
+      for (const id of ids) reserved.set(id, promise);
+      try {
+        return await freeze(ids, limitMs, work);
+      } finally {
+        const nowMs = clock.monotonicMs();
+        for (const [id, atMs] of thawedAtMs) if (nowMs - atMs > rememberMs) thawedAtMs.delete(id);
+        for (const id of ids) {
+          reserved.delete(id);
+          thawedAtMs.set(id, nowMs);
         }
-      };
-      const result = await allFinished(ids.map((id) => docker.request("POST", `/containers/${id}/pause`)))
-        .then(work)
-        .catch(async (error: unknown) => {
-          await thaw();
-          throw error;
-        });
-      if ((await thaw()) < ids.length)
-        throw new BackupError("a container was thawed or stopped during the second pass");
-      return result;
+        resolve();
+      }
     },
 
     async recover() {

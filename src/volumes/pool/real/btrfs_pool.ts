@@ -142,6 +142,20 @@ export class BtrfsPool implements Pool {
     });
   }
 
+  renameSnapshot(volume: string, name: string, newName: string): Promise<void> {
+    return this.#change(volume, async () => {
+      await this.#find(volume, name);
+      await this.#checkUnused(volume, newName);
+      await rename(this.#snapshotDirectory(volume, name), this.#snapshotDirectory(volume, newName));
+      this.#known.get(volume)?.delete(name);
+    });
+  }
+
+  async sync(): Promise<void> {
+    await this.#open();
+    await syncFileSystem(this.root);
+  }
+
   hasChangedSince(volume: string, snapshot: string): Promise<boolean> {
     return this.#locked(volume, () => this.#hasChanged(volume, snapshot));
   }
@@ -256,6 +270,14 @@ export class BtrfsPool implements Pool {
       await mkdir(this.directoryOf(volume), { recursive: true, mode: 0o700 });
       await writeAtomically(`${this.directoryOf(volume)}/epoch`, `${epoch}\n`);
     });
+  }
+
+  async readLineage(volume: string): Promise<string | undefined> {
+    return (await this.#openIfInitialized()) ? readText(`${this.directoryOf(volume)}/lineage`) : undefined;
+  }
+
+  writeLineage(volume: string, text: string): Promise<void> {
+    return this.#locked(volume, () => writeAtomically(`${this.directoryOf(volume)}/lineage`, text));
   }
 
   async #open(options = { mayCreate: false }): Promise<void> {

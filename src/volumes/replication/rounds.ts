@@ -1,0 +1,27 @@
+/** A round is the snapshots of a group's volumes at one instant. Promotions and reports both get its age from here. */
+import type { CopyStatus } from "./operations.ts";
+import { roundOf } from "./snapshot_names.ts";
+
+export interface Round {
+  /** One for each volume, in the order of the statuses. */
+  readonly snapshots: readonly string[];
+  /** The round has every write that is older than this. It is an upper bound if the node has restarted. */
+  readonly ageMs: number;
+}
+
+/** The newest round that is complete on a node, given that node's status of each replicated volume of a group. */
+export function newestRound(statuses: readonly Pick<CopyStatus, "copies" | "ageMs">[]): Round | undefined {
+  for (const { name } of statuses[0]?.copies.toReversed() ?? []) {
+    const round = roundOf(name);
+    if (round === undefined && statuses.length > 1) continue;
+    const parts = statuses.flatMap(({ copies, ageMs: newestAgeMs }) => {
+      const copy = copies.findLast((each) => (round === undefined ? each.name === name : roundOf(each.name) === round));
+      // An earlier release reports only the age of its newest copy.
+      const ageMs = copy?.ageMs ?? (copy === copies.at(-1) ? newestAgeMs : undefined);
+      return copy === undefined || ageMs === undefined ? [] : [{ name: copy.name, ageMs }];
+    });
+    if (parts.length === statuses.length)
+      return { snapshots: parts.map((part) => part.name), ageMs: Math.max(...parts.map(({ ageMs }) => ageMs)) };
+  }
+  return undefined;
+}
