@@ -1,6 +1,7 @@
 /** The items for the directories and files of a node that workloads write to. */
 import type { Namespace } from "../kinds/core/namespace.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { isSystemPath } from "../kinds/storage/host_paths.ts";
 import { type Coverage, excludeAnnotation, listOf, type UngroupedItem, whyInvalidExcludes } from "./item.ts";
 import { pinnedNodeOf, type Workload } from "./workloads.ts";
 
@@ -8,14 +9,6 @@ import { pinnedNodeOf, type Workload } from "./workloads.ts";
 export const includeMountsAnnotation = "wherry.io/backup-mounts";
 /** On a pod: the host paths and bind mounts to leave out, named in the same way. */
 export const skipMountsAnnotation = "wherry.io/backup-skip-mounts";
-
-const systemTrees =
-  /^\/(bin|boot|dev|lib(32|64|x32)?|proc|run|sbin|sys|usr\/(bin|include|lib(32|64|exec)?|sbin|src)|var\/(lock|run|log\/(containers|journal|pods)|lib\/(containerd|docker|kubelet|wherry)))(\/|$)/;
-const systemPaths =
-  /^\/(|etc|home|root|tmp|usr|usr\/(local|share)|var|var\/(lib|log|tmp)|etc\/(fstab|group|gshadow|hostname|hosts|localtime|machine-id|os-release|passwd|resolv\.conf|shadow|sudoers|timezone))$/;
-
-/** Whether the path belongs to the host itself. A restore must never write there. `path` has no symbolic links. */
-export const isSystemPath = (path: string): boolean => systemTrees.test(path) || systemPaths.test(path);
 
 const normalized = (path: string): string =>
   `/${path

@@ -35,6 +35,8 @@ export interface PodFiles {
   readInside(base: string, path: string, limit: number): Promise<Uint8Array | undefined>;
   /** Names in a folder; none when it does not exist. */
   list(path: string): Promise<readonly string[]>;
+  /** The path with its symbolic links resolved. The parts that do not exist are kept. */
+  resolve(path: string): Promise<string>;
   kindOf(path: string): Promise<"file" | "directory" | "socket" | "characterDevice" | "blockDevice" | undefined>;
   /** A file system in memory over the folder `path`, with its mode and group, at most `sizeBytes` large; no error when it is mounted already. */
   mountMemory(path: string, sizeBytes: number | undefined): Promise<void>;

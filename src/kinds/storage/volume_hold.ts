@@ -3,7 +3,7 @@ import * as z from "zod/mini";
 
 export const holdAnnotation = "wherry.io/hold";
 
-const VolumeHold = z.looseObject({
+export const VolumeHold = z.looseObject({
   version: z.literal(1),
   /** The owner, such as "move" or "restore". Only the same operation can resume or release the hold. */
   operation: z.string(),

@@ -12,6 +12,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type AnyContainer, ConfigError, type EnvironmentSources } from "../container/environment.ts";
 import type { Mount } from "../container/runtime.ts";
 import { terminationFile } from "../container/termination_messages.ts";
+import { refuseHeldPaths } from "../volumes/path_holds.ts";
 import type { MountedStorage } from "../volumes/pod_storage.ts";
 import {
   type AnyVolume,
@@ -62,6 +63,8 @@ export class PodDirectory {
   readonly #tokens: PodTokens;
   #prepared: Promise<PreparedVolumes> | undefined;
   #reloading: Promise<EnvironmentSources> | undefined;
+  /** True once the API has shown that none of the pod's host paths is held. */
+  #hasCheckedPaths = false;
   /** How many volumes are prepared. */
   #preparedCount = 0;
   /** Monotonic: when volumes are compared with the API again. */
@@ -99,6 +102,9 @@ export class PodDirectory {
     const { files, storage, hostInfo, dns } = context;
     this.#showFrom(pod);
     this.#madeOf = [];
+    // This comes first, because a host path that is missing would be created empty.
+    await (this.#hasCheckedPaths ? this.checkHolds(pod) : refuseHeldPaths(context.client, files, pod));
+    this.#hasCheckedPaths = true;
     const sources = await readSources(context, pod, podIp, (of) => this.#tokens.fetch(of));
     const readAtMs = context.clock.monotonicMs();
     const volumeStorage = new Map<string, MountedStorage>();
@@ -147,9 +153,12 @@ export class PodDirectory {
   async checkHolds(pod: Observed<Pod>): Promise<void> {
     const { context, root } = this.#podContext;
     const stored = mountedVolumes(pod).filter((volume) => context.storage.holds(volume));
-    if (stored.length === 0) return;
+    if (stored.length === 0 && !pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return;
     const done = new AbortController();
-    const checks = Promise.all(stored.map((volume) => context.storage.checkHold(pod, volume, root)));
+    const paths = refuseHeldPaths(context.client, context.files, pod).catch((error: unknown) => {
+      if (error instanceof VolumeError) throw error;
+    });
+    const checks = Promise.all([paths, ...stored.map((volume) => context.storage.checkHold(pod, volume, root))]);
     await Promise.race([checks, sleep(context.clock, holdCheckMs, done.signal)]).finally(() => done.abort());
   }
 

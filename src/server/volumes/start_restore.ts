@@ -6,6 +6,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { editable } from "../../kinds/kind.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
+import { readPathHolds } from "../../node/volumes/path_holds.ts";
 import type { NodeCaller } from "../../volumes/operations/operation.ts";
 import {
   type ClusterPlan,
@@ -15,6 +16,8 @@ import {
 } from "../../volumes/restore/cluster_plan.ts";
 import { completeClusterRestore } from "../../volumes/restore/cluster_restore.ts";
 import type { Target } from "../../volumes/restore/operations.ts";
+import { servePaths } from "../../volumes/restore/paths/node_paths.ts";
+import { findPathUse } from "../../volumes/restore/paths/path_use.ts";
 import { serveRestore } from "../../volumes/restore/serve.ts";
 import { applyTakeover, planTakeover } from "../../volumes/restore/takeover.ts";
 import type { Trash } from "../../volumes/trash/trash.ts";
@@ -23,7 +26,10 @@ import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
-export function startRestore({ handlers, config, env, runtime, clusterUid }: VolumeContext, trash: Trash): void {
+export function startRestore(context: VolumeContext, trash: Trash): void {
+  const { client, handlers, config, env, runtime, clusterUid } = context;
+  const { nodeName, dataDir, localStoragePath } = config;
+  const log = env.log.with({ area: "restore" });
   const { restic, restoreFiles: files, clock, random, pool } = env;
   if (restic === undefined || files === undefined) return;
   const docker = env.dockerVolumes?.(clusterUid);
@@ -34,10 +40,15 @@ export function startRestore({ handlers, config, env, runtime, clusterUid }: Vol
   };
   serveRestore(handlers, {
     ...{ restic, files, clock, random, pool, trash, runtime, docker, isInUse },
-    nodeName: config.nodeName,
-    baseDirectory: config.localStoragePath,
+    ...{ nodeName, log },
+    baseDirectory: localStoragePath,
     directories: env.storageDirectories,
-    log: env.log.with({ area: "restore" }),
+  });
+  servePaths(handlers, {
+    ...{ nodeName, restic, files, clock, random, trash, log },
+    ownDirectories: async () => [dataDir, localStoragePath, (await runtime.version()).dataDir ?? "/var/lib/docker"],
+    findUse: (path) => findPathUse({ nodeName, client, runtime, files }, path),
+    isHeld: async (path) => (await readPathHolds(client, nodeName)).some((hold) => hold.path === path),
   });
 }
 

@@ -78,6 +78,10 @@ export class SimPodFiles implements PodFiles {
     return [...names].sort();
   }
 
+  async resolve(path: string): Promise<string> {
+    return path.replace(/\/+/g, "/").replace(/(?<=.)\/$/, "");
+  }
+
   async kindOf(path: string): Promise<Kind | undefined> {
     if (this.files.has(path)) return "file";
     return this.directories.has(path) ? "directory" : undefined;

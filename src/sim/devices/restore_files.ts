@@ -31,8 +31,12 @@ export class SimRestoreFiles implements RestoreFiles {
     return this.#files.isMounted(path);
   }
 
-  async makeDirectory(path: string): Promise<void> {
-    if (!this.#files.directories.has(path)) await this.#files.makeDirectory(path, 0o700);
+  async mountsBelow(path: string): Promise<string[]> {
+    return [...this.#files.mounts.keys()].filter((point) => `${point}/`.startsWith(`${path}/`));
+  }
+
+  async makeDirectory(path: string, mode = 0o700): Promise<void> {
+    if (!this.#files.directories.has(path)) await this.#files.makeDirectory(path, mode);
   }
 
   remove(path: string): Promise<void> {
@@ -53,6 +57,20 @@ export class SimRestoreFiles implements RestoreFiles {
   async moveContents(from: string, to: string): Promise<void> {
     writeTree(this.#files, to, readTree(this.#files, from));
     await this.remove(from.slice(0, from.lastIndexOf("/")));
+  }
+
+  async renameEntries(from: string, to: string, names: readonly string[]): Promise<void> {
+    for (const name of names) await this.rename(`${from}/${name}`, `${to}/${name}`);
+  }
+
+  async copyAttributes(from: string, to: string): Promise<void> {
+    await this.#files.makeDirectory(to, this.#files.directories.get(from) ?? 0o700);
+  }
+
+  async linkTree(from: string, to: string): Promise<void> {
+    const file = this.#files.files.get(from);
+    if (file === undefined) writeTree(this.#files, to, readTree(this.#files, from));
+    else await this.#files.writeFile(to, file.content, file.mode);
   }
 
   /** It takes time, so that a fault can fall between two steps. */

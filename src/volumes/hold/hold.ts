@@ -1,21 +1,15 @@
 /** Takes and releases the hold on a volume, and stops its pods. Every function can be repeated after a crash. */
-import type { Client, ObjectName } from "../../client/client.ts";
+import type { Client } from "../../client/client.ts";
 import { useFormat } from "../../client/stored_formats.ts";
-import { rfc3339, sleep } from "../../env/clock.ts";
-import { nodeKind } from "../../kinds/core/node.ts";
+import { rfc3339 } from "../../env/clock.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
-import { type Pod, podKind } from "../../kinds/core/pod.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
-import {
-  isAlreadyExists,
-  isConflict,
-  isNamespaceTerminating,
-  isNotFound,
-  StatusError,
-} from "../../kinds/meta/status_error.ts";
+import { isConflict, StatusError } from "../../kinds/meta/status_error.ts";
 import { describeHold, holdAnnotation, holdOf, type VolumeHold } from "../../kinds/storage/volume_hold.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
-import { manifestOf, needsRecreating, podsOfVolume, stopObstacle } from "./volume_pods.ts";
+import { deletePodsOf, recreateSavedPods, withSavedPods } from "./stop_pods.ts";
+import { podsOfVolume, stopObstacle } from "./volume_pods.ts";
 import { volumeUse } from "./volume_use.ts";
 
 type Volume = Observed<PersistentVolume>;
@@ -40,9 +34,6 @@ export interface GroupMember extends Pick<StopOptions, "nodeName"> {
 
 export type GroupStopOptions = Omit<StopOptions, "nodeName">;
 
-const pollMs = 200;
-/** How long pods may take to stop, beyond their grace period. */
-const stopMarginMs = 60_000;
 const maxConflicts = 20;
 
 /** The annotations with which to create a PersistentVolume that is held from the start. */
@@ -101,7 +92,7 @@ export async function stopGroupPods(
   members: readonly GroupMember[],
   options: GroupStopOptions,
 ): Promise<void> {
-  const { client, caller, clock } = cluster;
+  const { client, caller } = cluster;
   const { signal } = options;
   const seen = new Set<string>();
   const users: (GroupMember & { readonly pods: readonly Observed<Pod>[] })[] = [];
@@ -113,40 +104,17 @@ export async function stopGroupPods(
     users.push({ ...member, pods: pods.filter(({ metadata }) => !seen.has(metadata.uid)) });
     for (const { metadata } of pods) seen.add(metadata.uid);
   }
-  for (const { volumeName, pods } of users) await savePods(client, volumeName, pods.filter(needsRecreating));
-  const allPods = users.flatMap(({ pods }) => pods);
-  const { items: nodes } = await client.list(nodeKind);
-  for (const { metadata, spec } of allPods) {
-    options.report?.(`stopping pod ${metadata.namespace}/${metadata.name}`);
-    // No kubelet would confirm the deletion on a node that is no longer in the cluster.
-    const isOrphan = !nodes.some((node) => node.metadata.name === spec.nodeName);
-    const how = { preconditions: { uid: metadata.uid }, ...(isOrphan ? { gracePeriodSeconds: 0 } : {}) };
-    await client.delete(podKind, metadata, how).catch((error: unknown) => {
-      if (!isNotFound(error) && !isConflict(error)) throw error;
-    });
-  }
-
-  const graceSeconds = Math.max(0, ...allPods.map(({ spec }) => Number(spec.terminationGracePeriodSeconds ?? 30)));
-  const limitMs = graceSeconds * 1000 + stopMarginMs;
-  const deadlineMs = clock.monotonicMs() + limitMs;
-  for (const { volumeName, nodeName, pods } of users) {
-    const obstacle = async () => {
-      for (const pod of pods)
-        if (await exists(client, pod))
-          return `pod "${pod.metadata.namespace}/${pod.metadata.name}" on node "${pod.spec.nodeName}" has not stopped`;
+  for (const { volumeName, pods } of users) await savePods(client, volumeName, pods);
+  const held = users.map(({ volumeName, nodeName, pods }) => ({
+    subject: `volume "${volumeName}"`,
+    pods,
+    async whyInUse() {
       if (nodeName === undefined) return undefined;
       const { isInUse } = await caller.call(nodeName, volumeUse, { volumeName }, signal && { signal });
       return isInUse ? `a container on node "${nodeName}" still uses it` : undefined;
-    };
-    for (let problem = await obstacle(); problem !== undefined; problem = await obstacle()) {
-      if (clock.monotonicMs() > deadlineMs) {
-        const message = `volume "${volumeName}" is still in use after ${limitMs / 1000} s: ${problem}`;
-        throw new StatusError(504, "Timeout", `${message}. Check that node with "wherry doctor"`);
-      }
-      await sleep(clock, pollMs, signal);
-      signal?.throwIfAborted();
-    }
-  }
+    },
+  }));
+  await deletePodsOf(cluster, held, options);
 }
 
 /**
@@ -159,34 +127,8 @@ export async function releaseHold({ client, clock }: Api, volumeName: string, op
     return hold;
   };
   const hold = own(holdOf(await client.get(persistentVolumeKind, { name: volumeName })));
-  for (const saved of hold?.pods ?? []) await recreate({ client, clock }, volumeName, saved);
+  await recreateSavedPods({ client, clock }, `volume "${volumeName}"`, hold);
   await updateHold(client, volumeName, (current) => void own(current));
-}
-
-async function recreate(
-  { client, clock }: Api,
-  volumeName: string,
-  { uid, manifest }: NonNullable<VolumeHold["pods"]>[number],
-): Promise<void> {
-  // The API server validates the manifest.
-  const pod = manifest as Pod;
-  const name = { namespace: pod.metadata?.namespace, name: pod.metadata?.name ?? "" };
-  const limitMs = Number(pod.spec?.terminationGracePeriodSeconds ?? 30) * 1000 + stopMarginMs;
-  const deadlineMs = clock.monotonicMs() + limitMs;
-  for (;;) {
-    const found = await findPod(client, name);
-    if (found === undefined) break;
-    // The pod was never deleted, or it has been created again already.
-    if (found.metadata.uid !== uid || found.metadata.deletionTimestamp === undefined) return;
-    if (clock.monotonicMs() > deadlineMs) {
-      const problem = `pod "${name.namespace}/${name.name}" must be created again, but is still terminating`;
-      throw new StatusError(504, "Timeout", `volume "${volumeName}" stays held: ${problem}. Try again when it is gone`);
-    }
-    await sleep(clock, pollMs);
-  }
-  await client.create(podKind, structuredClone(pod)).catch((error: unknown) => {
-    if (!isAlreadyExists(error) && !isNamespaceTerminating(error) && !isNotFound(error)) throw error;
-  });
 }
 
 function refuseObstacles({ metadata, spec }: Volume, pods: readonly Observed<Pod>[], force: boolean): void {
@@ -199,10 +141,7 @@ async function savePods(client: Client, volumeName: string, pods: readonly Obser
   await updateHold(client, volumeName, (hold) => {
     if (hold === undefined)
       throw new StatusError(409, "VolumeNotHeld", `the hold on volume "${volumeName}" was released by another command`);
-    const added = pods
-      .filter(({ metadata }) => !hold.pods?.some(({ uid }) => uid === metadata.uid))
-      .map((pod) => ({ uid: pod.metadata.uid, manifest: manifestOf(pod) }));
-    return added.length === 0 ? hold : { ...hold, pods: [...added, ...(hold.pods ?? [])] };
+    return withSavedPods(hold, pods);
   });
 }
 
@@ -227,13 +166,3 @@ export async function updateHold(
     }
   }
 }
-
-function findPod(client: Client, name: ObjectName): Promise<Observed<Pod> | undefined> {
-  return client.get(podKind, name).catch((error: unknown) => {
-    if (isNotFound(error)) return undefined;
-    throw error;
-  });
-}
-
-const exists = async (client: Client, { metadata }: Observed<Pod>) =>
-  (await findPod(client, metadata))?.metadata.uid === metadata.uid;

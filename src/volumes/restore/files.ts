@@ -3,11 +3,13 @@ export interface RestoreFiles {
   kindOf(path: string): Promise<"directory" | "symlink" | "other" | undefined>;
   /** Empty if the directory does not exist. */
   list(directory: string): Promise<readonly string[]>;
-  /** The path with every symbolic link resolved. A path that does not exist is returned unchanged. */
+  /** The path with every symbolic link resolved. The parts that do not exist are kept. */
   resolve(path: string): Promise<string>;
   isMountPoint(path: string): Promise<boolean>;
-  /** Creates the directory and its parents with mode 0700. */
-  makeDirectory(path: string): Promise<void>;
+  /** The mount points at `path` and below. */
+  mountsBelow(path: string): Promise<readonly string[]>;
+  /** Creates the directory and its parents (default mode: 0700). */
+  makeDirectory(path: string, mode?: number): Promise<void>;
   /** It is not an error if `path` does not exist. Never crosses into another file system. */
   remove(path: string): Promise<void>;
   /** Atomic and durable. */
@@ -16,6 +18,12 @@ export interface RestoreFiles {
   move(from: string, to: string): Promise<void>;
   /** Gives the directory `to` the entries, owner, mode and times of `from`, and removes `from` and its empty parent. */
   moveContents(from: string, to: string): Promise<void>;
+  /** Renames these entries of the directory `from` into the directory `to`. It is not durable. */
+  renameEntries(from: string, to: string, names: readonly string[]): Promise<void>;
+  /** Gives the directory `to` the owner, mode and times of the directory `from`. */
+  copyAttributes(from: string, to: string): Promise<void>;
+  /** Creates `to` as a copy of the file or tree `from` that shares its files by hard links. */
+  linkTree(from: string, to: string): Promise<void>;
   /** Writes everything on the file system of `path` to disk. */
   sync(path: string): Promise<void>;
   /** On the file system that has `path`, or its nearest existing parent. */

@@ -1,10 +1,9 @@
 /** The node's side of a restore: writes a snapshot beside a volume, and then renames it into place. */
 
-import { type Clock, sleep } from "../../env/clock.ts";
+import type { Clock } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { abortedWith } from "../../lib/abort.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import type { StorageDirectories } from "../../node/local_path/storage_directories.ts";
 import type { Restic, ResticRepository } from "../backup/restic.ts";
@@ -15,7 +14,7 @@ import type { Trash } from "../trash/trash.ts";
 import type { RestoreFiles } from "./files.ts";
 import type { CommitRequest, Committed, RestoreProgress, StageRequest, Target } from "./operations.ts";
 import { findInnerPath, replacePath } from "./replace_path.ts";
-import { spaceNeeded } from "./space.ts";
+import { checkFreeSpace, withProgress } from "./staging.ts";
 
 export interface NodeRestoreOptions {
   readonly nodeName: string;
@@ -40,7 +39,6 @@ interface Stage {
   readonly root: string;
 }
 
-const progressEveryMs = 1000;
 const refused = (message: string) => new StatusError(409, "RestoreFailed", message);
 
 export class NodeRestore {
@@ -83,7 +81,7 @@ export class NodeRestore {
         // Files belong to a project quota only if it was set before they were created.
         if (target.directory !== undefined && target.limitBytes !== undefined && path === undefined)
           await directories.limit(root, target.limitBytes);
-        await this.#withProgress(directory, bytes, context, (onProgress) =>
+        await withProgress(this.#options, directory, bytes, context, (onProgress) =>
           repository.restore(snapshot, output, { path, onProgress: ({ doneBytes }) => onProgress(doneBytes) }),
         );
         if ((await files.kindOf(root)) !== "directory") throw refused(`snapshot ${snapshot.id} is not a directory`);
@@ -198,13 +196,7 @@ export class NodeRestore {
       );
     const stage = stageDirectory(volume, directory);
     await files.remove(stage);
-    const free = await files.freeBytes(parentOf(directory) || "/");
-    if (free < spaceNeeded(bytes))
-      throw new StatusError(
-        507,
-        "InsufficientStorage",
-        `node ${nodeName} has ${formatBytes(free)} free in ${parentOf(directory)}, and the restore needs ${formatBytes(spaceNeeded(bytes))}. Free some space, for example with "wherry volume purge", or choose another node`,
-      );
+    await checkFreeSpace(files, nodeName, parentOf(directory), bytes);
     await files.makeDirectory(stage);
     return stage;
   }
@@ -216,36 +208,6 @@ export class NodeRestore {
       await (directory === undefined ? pool.discardStage(volume) : files.remove(stageDirectory(volume, directory)));
     } catch (error) {
       log.warn("cannot remove the temporary files of a restore", { volume, error: describeError(error) });
-    }
-  }
-
-  /** restic reports progress only from 0.16 on. Until it does, the space that the disk has lost is the estimate. */
-  async #withProgress(
-    directory: string,
-    totalBytes: number,
-    { signal, report }: OperationContext<RestoreProgress>,
-    work: (onProgress: (doneBytes: number) => void) => Promise<void>,
-  ): Promise<void> {
-    const { clock, files } = this.#options;
-    const [startedMs, freeBefore] = [clock.monotonicMs(), await files.freeBytes(directory)];
-    const done = abortedWith(signal);
-    let reportedBytes: number | undefined;
-    const reporting = (async () => {
-      for (let doneBytes = 0; ; ) {
-        await sleep(clock, progressEveryMs, done.signal);
-        if (done.signal.aborted) return;
-        const estimate = reportedBytes ?? freeBefore - (await files.freeBytes(directory).catch(() => freeBefore));
-        doneBytes = Math.min(totalBytes, Math.max(doneBytes, estimate));
-        report({ doneBytes, totalBytes, elapsedMs: clock.monotonicMs() - startedMs });
-      }
-    })();
-    try {
-      await work((doneBytes) => {
-        reportedBytes = doneBytes;
-      });
-    } finally {
-      done.abort();
-      await reporting;
     }
   }
 
@@ -276,5 +238,6 @@ async function sizeOf(repository: ResticRepository, { snapshot, path }: StageReq
     }
     if (directories.length > maxListedDirectories) return repository.sizeBytes(snapshot);
   }
-  return bytes;
+  // The sizes in a listing include the holes of sparse files.
+  return Math.min(bytes, await repository.sizeBytes(snapshot));
 }

@@ -14,12 +14,12 @@ import {
   writeFile,
 } from "node:fs/promises";
 import { dirname, join } from "node:path";
-
 import { type DirectoryFile, writeDirectory } from "./atomic_directory.ts";
 import { applyFsGroup } from "./group_ownership.ts";
 import { removeUnlessMounted } from "./mount_safe_remove.ts";
 import { isMountPoint, isSharedMount, isSharedOrSlaveMount, mount, mountsBelow, unmountAll } from "./mounts.ts";
 import { openBeneath } from "./open_beneath.ts";
+import { resolvePath } from "./resolve_path.ts";
 
 type FileKind = "file" | "directory" | "socket" | "characterDevice" | "blockDevice";
 
@@ -128,6 +128,8 @@ export const realPodFiles = {
       throw error;
     }
   },
+
+  resolve: (path: string): Promise<string> => resolvePath(path),
 
   async kindOf(path: string): Promise<FileKind | undefined> {
     try {

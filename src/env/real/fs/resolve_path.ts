@@ -1,0 +1,14 @@
+import { readlink, realpath } from "node:fs/promises";
+import { basename, dirname, join, resolve } from "node:path";
+
+const maxLinks = 40;
+
+/** Resolves every symbolic link, including one whose target is missing. The parts that do not exist are kept. */
+export async function resolvePath(path: string, links = 0): Promise<string> {
+  const real = await realpath(path).catch(() => undefined);
+  if (real !== undefined) return real;
+  const parent = await resolvePath(dirname(path), links);
+  const entry = join(parent, basename(path));
+  const target = links < maxLinks ? await readlink(entry).catch(() => undefined) : undefined;
+  return target === undefined ? entry : resolvePath(resolve(parent, target), links + 1);
+}

@@ -1,0 +1,48 @@
+/** Which host paths a pod uses, and whether a restore holds one of them. */
+import type { Client } from "../../client/client.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { isSystemPath, isWithin } from "../../kinds/storage/host_paths.ts";
+import { describePathHold, type PathHold, parsePathHolds, pathHoldsObject } from "../../kinds/storage/path_hold.ts";
+import type { PodFiles } from "../host.ts";
+import { VolumeError } from "./volume_error.ts";
+
+type Resolver = Pick<PodFiles, "resolve">;
+
+/**
+ * The name of the pod's volume that mounts `path` or a part of it, or through which the pod can write to it. Paths are
+ * compared with their symbolic links resolved. A mount of a system directory above the path, such as "/", does not count.
+ */
+export async function volumeUsingPath(files: Resolver, { spec }: Observed<Pod>, path: string) {
+  const mounts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ volumeMounts = [] }) => volumeMounts);
+  const wanted = await files.resolve(path);
+  for (const { name, hostPath } of spec.volumes ?? []) {
+    if (hostPath === undefined) continue;
+    for (const { subPath, readOnly } of mounts.filter((mount) => mount.name === name)) {
+      const mounted = await files.resolve(subPath ? `${hostPath.path}/${subPath}` : hostPath.path);
+      if (isWithin(mounted, wanted) || (isWithin(wanted, mounted) && !readOnly && !isSystemPath(mounted))) return name;
+    }
+  }
+  return undefined;
+}
+
+export async function readPathHolds(client: Client, nodeName: string): Promise<PathHold[]> {
+  try {
+    return [...parsePathHolds((await client.get(configMapKind, pathHoldsObject(nodeName))).data).values()];
+  } catch (error) {
+    // A server of an earlier release forbids an agent to read them. The agent then commits no restore either.
+    if (error instanceof StatusError && (error.code === 404 || error.code === 403)) return [];
+    throw error;
+  }
+}
+
+/** Rejects with VolumeError if the pod uses a held path, and with the API's error if the holds cannot be read. */
+export async function refuseHeldPaths(client: Client, files: Resolver, pod: Observed<Pod>): Promise<void> {
+  if (!pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return;
+  for (const hold of await readPathHolds(client, pod.spec.nodeName ?? "")) {
+    const volume = await volumeUsingPath(files, pod, hold.path);
+    if (volume !== undefined) throw new VolumeError(volume, describePathHold(hold));
+  }
+}

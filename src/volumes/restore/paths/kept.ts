@@ -1,0 +1,68 @@
+/** Finds the files that a restore leaves alone, because its backup was told to exclude them. */
+import type { RestoreFiles } from "../files.ts";
+
+/** A pattern's segments. Undefined stands for "**". */
+type Pattern = readonly (RegExp | undefined)[];
+
+/** An exclude pattern that matches only this path, which is relative to the root. */
+export const exactPattern = (path: string): string => `/${path.replace(/[\\*?[\]]/g, "\\$&")}`;
+
+const quote = (character: string) => `\\u{${character.codePointAt(0)?.toString(16)}}`;
+
+/** The syntax of Go's filepath.Match, which restic uses. */
+function segmentExpression(segment: string): RegExp {
+  const source = segment.replace(/\\(.)|\[(\^?)((?:\\.|[^\]\\])+)\]|./gsu, (text, escaped, negation, members) => {
+    if (members !== undefined) {
+      const quoted = members.replace(/\\(.)|[^-]/gsu, (each: string, inner?: string) => quote(inner ?? each));
+      return `[${negation}${quoted}]`;
+    }
+    return text === "*" ? ".*" : text === "?" ? "." : quote(escaped ?? text);
+  });
+  try {
+    return new RegExp(`^${source}$`, "su");
+  } catch {
+    // A range that runs backwards matches nothing.
+    return /(?!)/;
+  }
+}
+
+function compile(pattern: string): Pattern {
+  const segments = pattern.split("/").filter((segment) => segment !== "");
+  return [...(pattern.startsWith("/") ? [] : ["**"]), ...segments].map((segment) =>
+    segment === "**" ? undefined : segmentExpression(segment),
+  );
+}
+
+/** What remains of the pattern below an entry of this name. An empty remainder means that the entry matches. */
+function advance(pattern: Pattern, name: string): Pattern[] {
+  const [first, ...rest] = pattern;
+  if (first !== undefined) return first.test(name) ? [rest] : [];
+  return rest.length === 0 ? [rest] : [pattern, ...advance(rest, name)];
+}
+
+/**
+ * The topmost entries below `root` that match one of restic's patterns, relative to `root`. A pattern that starts with
+ * "/" is anchored at `root`. Symbolic links are not followed, and only directories that can contain a match are read.
+ */
+export async function findKept(
+  files: Pick<RestoreFiles, "list" | "kindOf">,
+  root: string,
+  excludes: readonly string[],
+): Promise<string[]> {
+  const kept: string[] = [];
+  const visit = async (prefix: string, patterns: readonly Pattern[]): Promise<void> => {
+    if (patterns.length === 0) return;
+    const directory = prefix === "" ? root : `${root}/${prefix.slice(0, -1)}`;
+    if ((await files.kindOf(directory)) !== "directory") return;
+    for (const name of await files.list(directory)) {
+      const below = patterns.flatMap((pattern) => advance(pattern, name));
+      if (below.some(({ length }) => length === 0)) kept.push(prefix + name);
+      else await visit(`${prefix}${name}/`, below);
+    }
+  };
+  await visit(
+    "",
+    excludes.map(compile).filter(({ length }) => length > 0),
+  );
+  return kept;
+}
