@@ -9,7 +9,7 @@ import { runFleetWorkload } from "../src/sim/workloads/fleet/fleet_workload.ts";
 import { runWorkload } from "../src/sim/workloads/node/workload.ts";
 import { runStoreWorkload } from "../src/sim/workloads/store/store_workload.ts";
 
-const usage = `Usage: bun run simulate (--seed N | --seeds A..B) [--fleet | --store] [OPTIONS]
+const usage = `Usage: bun run simulate (--seed N | --seeds A..B) [--fleet | --store | --volumes] [OPTIONS]
 
 Runs a node with a simulated clock, disk and container runtime. The seed determines the load and the faults.
 
@@ -18,6 +18,11 @@ Options:
   --trace        Print the complete trace, not only the last lines before a failure
   --fleet        Simulate three servers with workloads of every kind
   --store        Simulate only the store, with several members on simulated disks and links
+  --volumes      Run a generated sequence of backups, restores, deletions, moves and faults
+
+With --volumes:
+  --shrink       Remove the operations that a failure does not need
+  --brief        Print only the names of the violations
 
 With --fleet:
   --workloads N  Number of workloads (default: 100)
@@ -62,6 +67,9 @@ function parse() {
       lease: { type: "boolean", default: false },
       changes: { type: "boolean", default: false },
       compact: { type: "boolean", default: false },
+      volumes: { type: "boolean", default: false },
+      shrink: { type: "boolean", default: false },
+      brief: { type: "boolean", default: false },
       trace: { type: "boolean", default: false },
       help: { type: "boolean", short: "h", default: false },
     },
@@ -93,6 +101,14 @@ if (parsed.seeds !== undefined) {
   if (parsed.seed === undefined) wrong("--seed or --seeds is required");
   first = last = number("seed", parsed.seed, 0);
 }
+
+if (parsed.volumes) {
+  if (parsed.fleet || parsed.store || parsed.minutes !== undefined)
+    wrong("--volumes cannot be combined with --fleet, --store or --minutes");
+  const { simulateVolumes } = await import("./simulate_volumes.ts");
+  process.exit(await simulateVolumes(first, last, parsed));
+}
+if (parsed.shrink || parsed.brief) wrong("--shrink and --brief need --volumes");
 
 function verdictOf(error: unknown): { readonly word: string; readonly code: number } {
   const cause = error instanceof Error && error.cause instanceof Violation ? error.cause : error;

@@ -1,0 +1,67 @@
+/** The `--volumes` mode of scripts/simulate.ts: generated sequences of operations on volumes and backups. */
+import { readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { SimulationFailure } from "../src/sim/simulation.ts";
+import { describeFields, drawPlan } from "../src/sim/workloads/volumes/plan.ts";
+import { describeResult } from "../src/sim/workloads/volumes/sequence.ts";
+import { shrinkPlan, simulatePlan } from "../src/sim/workloads/volumes/simulate_plan.ts";
+
+export interface VolumeOptions {
+  readonly trace: boolean;
+  readonly shrink: boolean;
+  /** Print one line for each seed that fails, and none for the others. */
+  readonly brief: boolean;
+}
+
+/**
+ * Virtual time runs on while a module is read from the disk. Without this, a seed would depend on which modules the
+ * seeds before it have loaded.
+ */
+async function loadLazyModules(): Promise<void> {
+  const source = join(import.meta.dirname, "..", "src");
+  const isSimulated = (path: string) => !/\/(real|process)\/|\.test(_support)?\.ts$/.test(path);
+  await import("yaml");
+  for (const file of new Bun.Glob("{api,backup,cli,server,volumes}/**/*.ts").scanSync({ cwd: source, absolute: true }))
+    for (const [, target = ""] of readFileSync(file, "utf8").matchAll(/\bimport\("(\.[^"]+\.ts)"\)/g))
+      if (isSimulated(file) && isSimulated(target)) await import(join(dirname(file), target));
+}
+
+/** Returns the exit code. */
+export async function simulateVolumes(first: number, last: number, options: VolumeOptions): Promise<number> {
+  await loadLazyModules();
+  const seedsByFailure = new Map<string, number[]>();
+  const fail = (name: string, seed: number) => seedsByFailure.set(name, [...(seedsByFailure.get(name) ?? []), seed]);
+  for (let seed = first; seed <= last; seed++) {
+    const replay = `replay: bun run simulate --volumes --seed ${seed}`;
+    let plan = drawPlan(seed);
+    const startedMs = performance.now();
+    try {
+      let { value, hash, lines } = await simulatePlan(seed, plan);
+      const names = value.violations.map(({ name }) => name);
+      const lastName = names.at(-1);
+      for (const name of names) fail(name, seed);
+      if (options.shrink && lastName !== undefined) {
+        plan = await shrinkPlan(seed, plan, lastName);
+        ({ value, hash, lines } = await simulatePlan(seed, plan));
+      }
+      if (options.trace) console.log(lines.join("\n"));
+      if (!options.brief && (first === last || names.length > 0)) console.log(describeResult(value));
+      const took = `${Math.round(performance.now() - startedMs)} ms`;
+      const counts = `servers=${plan.setup.servers} operations=${plan.operations.length}`;
+      if (names.length > 0) console.log(`seed ${seed}: ${names.join(", ")}${options.brief ? "" : `\n${replay}`}`);
+      else if (!options.brief) console.log(`seed ${seed}: ok trace=${hash.slice(0, 16)} ${counts} (${took})`);
+    } catch (error) {
+      fail("crash", seed);
+      if (options.trace && error instanceof SimulationFailure) console.log(error.lines.join("\n"));
+      const cause = error instanceof Error && error.cause instanceof Error ? error.cause.stack : error;
+      console.log([plan.setup, ...plan.operations].map(describeFields).join("\n"));
+      console.log(`${cause}\nseed ${seed}: crash\n${replay}`);
+    }
+  }
+  const failed = new Set([...seedsByFailure.values()].flat());
+  for (const [name, seeds] of [...seedsByFailure].sort())
+    console.log(`${name}: ${seeds.length} (${seeds.slice(0, 12).join(", ")}${seeds.length > 12 ? ", ..." : ""})`);
+  if (first !== last) console.log(`${last - first + 1 - failed.size} seeds passed, ${failed.size} failed`);
+  if (failed.size === 0) return 0;
+  return seedsByFailure.has("crash") ? 127 : 129;
+}

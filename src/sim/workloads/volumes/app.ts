@@ -1,0 +1,139 @@
+/** The application: it writes to its volumes, and checks the data that each of its processes finds. */
+import type { AppProcess, SequenceCluster } from "./cluster.ts";
+import { History } from "./history.ts";
+import type { Setup } from "./plan.ts";
+import { excludedDirectory, foreignData, noData, stateFile, stateText, type Version, versionIn } from "./shop.ts";
+import type { Violations } from "./violations.ts";
+
+/** The holder's pods write for 15 s after its last lease, and the guide allows for that. */
+const leaseMs = 15_000;
+const excludedFile = `/data/${excludedDirectory}/film`;
+
+/** A command that replaces the application's data. */
+export interface Change {
+  readonly versions: readonly Version[];
+  /** Whether a process has started on one of `versions`. */
+  isApplied: boolean;
+  hadExcludedFile?: boolean;
+}
+
+export class App {
+  readonly history = new History();
+  /** The node of the process that was seen last. */
+  node: string | undefined;
+  /** Called with the version that the application has left for other data. */
+  onReplaced: (version: Version) => void = () => undefined;
+  readonly #cluster: SequenceCluster;
+  readonly #setup: Setup;
+  readonly #violations: Violations;
+  readonly #started = new Set<string>();
+  /** Commands that are running, or that failed and may still take effect. */
+  #changes: Change[] = [];
+  /** A change that was acknowledged, and that no process has seen yet. */
+  #required: Change | undefined;
+  #mayFailOver = false;
+  #acceptsAnything = false;
+
+  constructor(cluster: SequenceCluster, setup: Setup, violations: Violations) {
+    this.#cluster = cluster;
+    this.#setup = setup;
+    this.#violations = violations;
+  }
+
+  /** What the volumes may have contained at any time since `fromMs`. */
+  versionsSince(fromMs: number): Version[] {
+    return [...this.history.since(fromMs), ...this.#changes.flatMap(({ versions }) => versions)];
+  }
+
+  /** From now on, a process may start on one of `versions`. */
+  expect(versions: readonly Version[]): Change {
+    const change = { versions, isApplied: false };
+    this.#changes.push(change);
+    return change;
+  }
+
+  /** The command has succeeded, so the former data must not be seen again. */
+  acknowledge(change: Change): void {
+    if (!change.isApplied) this.#required = change;
+  }
+
+  allowFailover(): void {
+    this.#mayFailOver = this.#setup.storage === "failover";
+  }
+
+  /** The user was warned that the volumes are inconsistent. */
+  acceptAnything(): void {
+    this.#acceptsAnything = true;
+  }
+
+  /** No command or fault is pending, so the data must not change by itself any more. */
+  settle(): void {
+    this.#changes = [];
+    this.#mayFailOver = false;
+    this.#acceptsAnything = false;
+  }
+
+  /** The volumes were deleted. */
+  clear(): void {
+    this.settle();
+    this.#required = undefined;
+    this.#continueFrom(noData);
+  }
+
+  /** Checks the running process, and returns whether there is one. A process writes when it starts. */
+  async observe({ write = false } = {}): Promise<boolean> {
+    const [process, second] = await this.#cluster.processes();
+    if (process === undefined) return false;
+    if (second !== undefined) this.#violations.report("two-writers", `pods run on ${process.node} and ${second.node}`);
+    const { volumes } = this.#setup;
+    const texts = await process.read([...volumes.map((volume) => `/${volume}/${stateFile}`), excludedFile]);
+    const seen = volumes.map((volume, index) => versionIn(volume, texts[index]));
+    const isNew = !this.#started.has(process.id);
+    this.#started.add(process.id);
+    if (!this.#acceptsAnything) this.#check(process, seen, isNew);
+    const [version = noData] = seen;
+    for (const change of this.#changes)
+      if (isNew && !change.isApplied && change.versions.includes(version))
+        Object.assign(change, { isApplied: true, hadExcludedFile: texts.at(-1) !== undefined });
+    this.#required = undefined;
+    this.node = process.node;
+    this.#continueFrom(Math.max(version, noData));
+    if (write || isNew) await this.#write(process);
+    return true;
+  }
+
+  #check(process: AppProcess, seen: readonly Version[], isNew: boolean): void {
+    const { current } = this.history;
+    const [version = noData] = seen;
+    const found = this.#setup.volumes.map((volume, index) => `${volume} at write ${seen[index]}`).join(" and ");
+    const sees = `a ${isNew ? "new" : "running"} pod on ${process.node} sees ${found}`;
+    const violations = this.#violations;
+    if (seen.includes(foreignData)) violations.report("foreign-data", sees);
+    else if (seen.some((each) => each !== version)) violations.report("mixed-instants", sees);
+    else if (version === current) {
+      if (this.#required?.versions.includes(version) === false)
+        violations.report("change-not-applied", `${sees}, not at ${this.#required.versions.join(" or ")}`);
+    } else if (isNew && this.#changes.some(({ versions }) => versions.includes(version))) return;
+    else if (isNew && this.#mayFailOver && version !== noData) {
+      const lostMs = this.history.changedAtMs - (this.history.outdatedAtMs(version) ?? 0);
+      if (lostMs > this.#setup.maxLossSeconds * 1000 + leaseMs)
+        violations.report("failover-loses-too-much", `${sees}: ${Math.round(lostMs / 1000)} s of writes are missing`);
+    } else violations.report("unexpected-data", `${sees}, but the last write was ${current}`);
+  }
+
+  #continueFrom(version: Version): void {
+    const { current } = this.history;
+    if (version === current) return;
+    this.history.continueFrom(version, this.#cluster.nowMs());
+    if (current !== noData) this.onReplaced(current);
+  }
+
+  async #write(process: AppProcess): Promise<void> {
+    const { next } = this.history;
+    const files = Object.fromEntries(
+      this.#setup.volumes.map((each) => [`/${each}/${stateFile}`, stateText(each, next)]),
+    );
+    if (this.#setup.hasExcludes) files[excludedFile] = "film";
+    if (await process.write(files)) this.history.write(this.#cluster.nowMs());
+  }
+}

@@ -1,0 +1,104 @@
+/** The operations that write or read backups. */
+import type { Model } from "./model.ts";
+import type { Operation } from "./plan.ts";
+import { claimOf, excludedDirectory, namespace } from "./shop.ts";
+import { removeApp } from "./trash_operations.ts";
+import { outputOf } from "./user.ts";
+
+type Of<Type> = Extract<Operation, { type: Type }>;
+
+const dayMs = 86_400_000;
+
+export async function backUp(model: Model, { withVolumes, interrupt }: Of<"backup">): Promise<void> {
+  const { cluster, backups, faults, violations, app, setup } = model;
+  // A backup is named after its second.
+  await cluster.sleep(1000);
+  const wasRunning = await app.observe();
+  const line = `backup now --to ${cluster.destination} ${withVolumes ? "--volumes" : "--no-volumes"}`;
+  if ((await model.act(line, interrupt)).code !== 0) return;
+  if (!faults.isDestinationReadable)
+    return violations.report("vanished-destination-accepted", `the destination is ${faults.destination}`);
+  const good = (await backups.update()).findLast(({ schedule }) => schedule === undefined)?.good ?? new Set();
+  if (!withVolumes || !wasRunning) return;
+  const missing = setup.volumes.filter((volume) => !good.has(volume));
+  if (missing.length > 0) violations.report("backup-not-saved", `verify finds no good data of ${missing.join(", ")}`);
+  if (setup.hasDump && (!good.has("dump") || faults.dump !== "works"))
+    violations.report("dump-not-saved", `the backup succeeded, and the dump command ${faults.dump}`);
+}
+
+export async function changeSchedule(model: Model, { type: _, hour, ...flags }: Of<"schedule">): Promise<void> {
+  const { cluster, user, backups } = model;
+  await cluster.sleep(2000);
+  const startedMs = cluster.nowMs();
+  const retention = Object.entries(flags).map(
+    ([name, count]) => ` --keep${name === "keep" ? "" : `-${name}`} ${count}`,
+  );
+  const { code } = await user.act(`backup schedule '0 ${hour} * * *' --to ${cluster.destination}${retention.join("")}`);
+  if (code !== 0) return;
+  backups.setSchedule(flags);
+  await model.untilScheduled(startedMs);
+}
+
+export async function turnScheduleOff({ user, backups }: Model): Promise<void> {
+  if ((await user.act("backup schedule --off")).code === 0) backups.policy = undefined;
+}
+
+/** The wall clock jumps, and the schedule makes up for the missed backups with one. */
+export async function passDays(model: Model, { days, times }: Of<"days">): Promise<void> {
+  const { cluster, app, violations } = model;
+  for (let time = 1; time <= times && !violations.isFatal; time++) {
+    await app.observe({ write: true });
+    // Otherwise the standby would lack a write for days.
+    if (model.setup.servers > 1) await model.whileIdle(15_000);
+    cluster.simulated?.jumpClock(days * dayMs);
+    await model.untilScheduled(cluster.nowMs());
+    if (time < times) await model.check();
+  }
+}
+
+export async function backUpOtherCluster({ cluster, backups, faults, manifests }: Model): Promise<void> {
+  if (faults.destination !== "mounted") return;
+  await cluster.sleep(1000);
+  await cluster.simulated?.backUpOtherCluster(manifests.all);
+  await backups.ignoreNew();
+}
+
+export async function restore(model: Model, { pick, only, interrupt }: Of<"restore">): Promise<void> {
+  const { cluster, backups, app, violations, setup, faults, isInstalled } = model;
+  // If the application is deleted, the user looks for a backup that has it.
+  const choices = backups.all.filter((each) => (isInstalled ? each.exists : backups.isComplete(each)));
+  const backup = choices.at(pick === "directory" ? -1 : -1 - (pick % choices.length));
+  if (backup === undefined || (!isInstalled && !model.isHealthy)) return;
+  const isComplete = backups.isComplete(backup);
+  // Data that a backup lacks may be taken from an earlier one.
+  const sources = isComplete ? [backup] : backups.all.filter(({ timeMs }) => timeMs <= backup.timeMs);
+  const change = app.expect(sources.flatMap(({ versions }) => versions));
+  backups.unpin(change.versions);
+  const isNewest = backup === backups.all.findLast(({ exists }) => exists);
+  const source = pick === "directory" && isNewest ? cluster.destination : backup.path;
+  const part = only !== undefined && isInstalled ? ` --volume ${claimOf(only)}` : "";
+  const line = `restore ${source} -n ${namespace}${part} --in-place`;
+  const mustSucceed = isComplete && source === backup.path && part === "" && faults.isDestinationReadable;
+  const [wasHealthy, wasRunning] = [model.isHealthy && faults.tainted === undefined, await app.observe()];
+
+  let result = await model.act(line, interrupt);
+  if (!isInstalled && interrupt !== undefined) {
+    await faults.bringUp();
+    result = await model.act(line);
+  }
+  if (!isComplete && outputOf(result).includes("INCONSISTENT")) {
+    violations.withdraw(["mixed-instants", "unexpected-data"]);
+    app.acceptAnything();
+  }
+  if (result.code !== 0) {
+    if (mustSucceed && wasHealthy && interrupt === undefined)
+      violations.report("backup-not-restorable", `wherry ${line}: ${outputOf(result)}`);
+    if (!isInstalled) await removeApp(model, "claims");
+    return;
+  }
+  model.isInstalled = true;
+  if (isComplete) app.acknowledge(change);
+  if (!setup.hasExcludes || !wasRunning || outputOf(result).includes(excludedDirectory)) return;
+  await model.untilRunning(5000);
+  if (change.hadExcludedFile === false) violations.report("excluded-files-removed", `/${excludedDirectory} is gone`);
+}

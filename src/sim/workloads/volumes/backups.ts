@@ -1,0 +1,200 @@
+/** The model of the backup destination: what each backup is said to contain, and which backups must still exist. */
+import type { App } from "./app.ts";
+import type { SequenceCluster } from "./cluster.ts";
+import type { Copies } from "./copies.ts";
+import type { RetentionFlags, Setup, VolumeName } from "./plan.ts";
+import { defaultPolicy, type Policy, retained } from "./retention.ts";
+import { claimOf, dumpPod, namespace, noData, shopManifests, type Version, versionIn } from "./shop.ts";
+import { outputOf, type User, type VolumeRow } from "./user.ts";
+import type { ViolationName, Violations } from "./violations.ts";
+
+export type Item = VolumeName | "dump";
+
+export interface Backup {
+  readonly path: string;
+  readonly timeMs: number;
+  /** When the model saw that it had ended. */
+  readonly endedMs: number;
+  /** The number of the schedule that wrote it. Undefined for a manual backup. */
+  readonly schedule: number | undefined;
+  /** What the application had while the backup ran. */
+  readonly versions: readonly Version[];
+  /** The items that `backup verify` called intact and consistent, and that have not expired. */
+  readonly good: Set<Item>;
+  /** The items that retention may delete. */
+  readonly released: Set<Item>;
+  /** What restores of its items have returned. */
+  readonly restored: Map<Item, Version>;
+  /** True if it is the last good backup of a deleted volume. */
+  isPinned: boolean;
+  exists: boolean;
+}
+
+interface Parts {
+  readonly cluster: SequenceCluster;
+  readonly setup: Setup;
+  readonly user: User;
+  readonly app: App;
+  readonly copies: Copies;
+  readonly violations: Violations;
+}
+
+const archivePattern = /^wherry-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z(-.*)?\.tar\.gz\.age$/;
+
+export class Backups {
+  /** This cluster's backups, oldest first. */
+  readonly all: Backup[] = [];
+  /** Undefined while there is no schedule. */
+  policy: Policy | undefined;
+  readonly #parts: Parts;
+  readonly #items: readonly Item[];
+  readonly #ignored = new Set<string>();
+  #schedule = 0;
+  #files: readonly string[] = [];
+  #probes = 0;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    this.#items = [...parts.setup.volumes, ...(parts.setup.hasDump ? ["dump" as const] : [])];
+  }
+
+  /** A flag that is not given keeps its value. */
+  setSchedule(flags: RetentionFlags): void {
+    if (this.policy === undefined) this.#schedule++;
+    this.policy = { ...defaultPolicy, ...this.policy, ...flags };
+  }
+
+  /** Whether the backup has all volumes, with data. */
+  isComplete({ exists, good, versions }: Backup): boolean {
+    return exists && !versions.includes(noData) && this.#parts.setup.volumes.every((volume) => good.has(volume));
+  }
+
+  /** Call this when the application's volumes are deleted. */
+  pinLast(version: Version): void {
+    const { history } = this.#parts.app;
+    const last = this.all.findLast(({ good }) => this.#parts.setup.volumes.some((volume) => good.has(volume)));
+    if (last?.versions.every((each) => history.rootOf(each) === history.rootOf(version))) last.isPinned = true;
+  }
+
+  /** Call this when deleted volumes may have come back, because their next backup supersedes the pinned one. */
+  unpin(versions: readonly Version[]): void {
+    const { history } = this.#parts.app;
+    const roots = versions.map((version) => history.rootOf(version));
+    for (const backup of this.all)
+      if (backup.versions.some((version) => roots.includes(history.rootOf(version)))) backup.isPinned = false;
+  }
+
+  /** The archives that are new in the destination belong to another cluster. */
+  async ignoreNew(): Promise<void> {
+    for (const name of await this.#parts.cluster.destinationFiles()) this.#ignored.add(name);
+  }
+
+  /** Records new backups, and checks that the promised ones still exist. The destination must be mounted. */
+  async update(): Promise<Backup[]> {
+    const { cluster, app } = this.#parts;
+    const files = await cluster.destinationFiles();
+    const hasLostFiles = this.#files.some((file) => !files.includes(file));
+    this.#files = files;
+    const earlier = this.all.filter(({ exists }) => exists);
+    const added: Backup[] = [];
+    for (const name of files.filter((each) => archivePattern.test(each) && !this.#ignored.has(each)).sort()) {
+      this.#ignored.add(name);
+      const path = `${cluster.destination}/${name}`;
+      const timeMs = Date.parse(name.replace(archivePattern, "$1-$2-$3T$4:$5:$6Z"));
+      added.push({
+        ...{ path, timeMs, endedMs: cluster.nowMs(), versions: app.versionsSince(timeMs) },
+        schedule: archivePattern.exec(name)?.[7] === undefined ? undefined : this.#schedule,
+        ...{ good: await this.#verify(path), released: new Set(), restored: new Map(), isPinned: false, exists: true },
+      });
+    }
+    this.all.push(...added);
+    const promises = this.#promises();
+    if (hasLostFiles) for (const backup of earlier) await this.#checkKept(backup, promises);
+    return added;
+  }
+
+  /** Restores each good item under another name. Unless `again` is set, an item is restored only once. */
+  async probe({ again = false } = {}): Promise<void> {
+    const { violations, setup } = this.#parts;
+    for (const backup of this.all) {
+      const isLast = backup === this.all.at(-1) && backup.restored.size === 0;
+      for (const item of backup.good)
+        if (!backup.restored.has(item) || (again && !isLast)) await this.#probe(backup, item);
+      const versions = new Set(setup.volumes.flatMap((volume) => backup.restored.get(volume) ?? []));
+      if (versions.size > 1)
+        violations.report("mixed-instants", `${backup.path} has its volumes at writes ${[...versions].join(" and ")}`);
+    }
+  }
+
+  checkAges(rows: readonly VolumeRow[]): void {
+    for (const volume of this.#parts.setup.volumes) {
+      const reported = rows.find(({ claim }) => claim === claimOf(volume))?.lastGoodBackup;
+      const last = this.all.findLast(({ good }) => good.has(volume));
+      if (reported !== undefined && Date.parse(reported) > (last?.endedMs ?? 0))
+        this.#parts.violations.report(
+          "backup-age-too-low",
+          `volume list dates the last good backup of ${volume} ${reported}, but it is ${last?.path ?? "missing"}`,
+        );
+    }
+  }
+
+  async #verify(path: string): Promise<Set<Item>> {
+    const { stdout } = await this.#parts.user.run(`backup verify ${path}`);
+    const intact = stdout.split("\n").filter((line) => /snapshot [0-9a-f]{8}/.test(line) && !/INCONSISTENT/.test(line));
+    const isListed = (item: Item) => {
+      const name = `${namespace}/${item === "dump" ? "db" : claimOf(item)}`;
+      return intact.some((line) => line.includes(name) && /\bdump\b/.test(line) === (item === "dump"));
+    };
+    return new Set(this.#items.filter(isListed));
+  }
+
+  /** Releases what the policy no longer covers. Returns the invariant that protects an item, if there is one. */
+  #promises(): (backup: Backup, item: Item) => ViolationName | undefined {
+    const { policy } = this;
+    const reasons = new Map<Item, ReadonlyMap<Backup, "recent" | "periodic">>();
+    const isManaged = ({ schedule }: Backup) => policy !== undefined && schedule === this.#schedule;
+    for (const item of this.#items) {
+      const good = this.all.filter((backup) => isManaged(backup) && backup.good.has(item));
+      const kept = retained(good, policy ?? defaultPolicy);
+      for (const backup of good) if (!kept.has(backup)) backup.released.add(item);
+      reasons.set(item, kept);
+    }
+    return (backup, item) => {
+      if (!isManaged(backup)) return "unmanaged-backup-gone";
+      if (backup.released.has(item))
+        return backup.isPinned && item !== "dump" ? "deleted-volume-backup-gone" : undefined;
+      return item === "dump" ? "dump-gone" : `${reasons.get(item)?.get(backup) ?? "recent"}-backup-gone`;
+    };
+  }
+
+  async #checkKept(backup: Backup, promises: (backup: Backup, item: Item) => ViolationName | undefined) {
+    backup.exists = this.#files.some((file) => backup.path.endsWith(`/${file}`));
+    const left = backup.exists && backup.good.size > 0 ? await this.#verify(backup.path) : new Set<Item>();
+    for (const item of [...backup.good].filter((each) => !left.has(each))) {
+      backup.good.delete(item);
+      const broken = promises(backup, item);
+      const policy = JSON.stringify(this.policy);
+      if (broken !== undefined) this.#parts.violations.report(broken, `${item} of ${backup.path}, with ${policy}`);
+    }
+  }
+
+  async #probe(backup: Backup, item: Item): Promise<void> {
+    const { cluster, setup, user, copies, violations } = this.#parts;
+    const claim = `probe-${++this.#probes}`;
+    const what = item === "dump" ? `--dump ${dumpPod}` : `--volume ${claimOf(item)} --new-name ${claim}`;
+    const line = `restore ${backup.path} -n ${namespace} ${what}`;
+    let result = await user.run(line);
+    if (result.code !== 0 && (await user.run(`get namespace ${namespace}`)).code !== 0) {
+      await user.must("apply -f -", { input: shopManifests(setup, cluster).base });
+      result = await user.run(line);
+    }
+    if (result.code !== 0) return violations.report("backup-not-restorable", `wherry ${line}: ${outputOf(result)}`);
+    const version = item === "dump" ? versionIn("data", result.stdout) : await copies.takeProbe(claim, item);
+    if (!backup.versions.includes(version) || version !== (backup.restored.get(item) ?? version))
+      violations.report(
+        "backup-has-wrong-data",
+        `${item} of ${backup.path} is at write ${version}, not at ${backup.versions.join(" or ")}: ${outputOf(result)}`,
+      );
+    backup.restored.set(item, version);
+  }
+}

@@ -1,0 +1,172 @@
+/** The model of the nodes' disks: the data that must still be on one, the snapshots, and the age of standby copies. */
+import type { App } from "./app.ts";
+import type { SequenceCluster, StoredCopy } from "./cluster.ts";
+import type { Setup, VolumeName } from "./plan.ts";
+import { claimOf, namespace, noData, type Version, versionIn } from "./shop.ts";
+import type { Deletion, User, VolumeRow } from "./user.ts";
+import type { Violations } from "./violations.ts";
+
+const trashRetentionMs = 7 * 86_400_000;
+/** Reports round ages to seconds, and snapshots have times in seconds. */
+const roundingMs = 1500;
+
+interface KeptData {
+  readonly volume: VolumeName;
+  readonly version: Version;
+  readonly sinceMs: number;
+  readonly invariant: "replaced-data-gone" | "newer-copy-destroyed";
+}
+
+export interface UserSnapshot {
+  readonly name: string;
+  readonly volume: VolumeName;
+  readonly versions: readonly Version[];
+}
+
+interface Parts {
+  readonly cluster: SequenceCluster;
+  readonly setup: Setup;
+  readonly user: User;
+  readonly app: App;
+  readonly violations: Violations;
+}
+
+export class Copies {
+  /** The snapshots of the application's current claims, oldest first. */
+  snapshots: UserSnapshot[] = [];
+  /** The snapshots of deleted claims, by the last version of those claims. */
+  readonly deletedSnapshots = new Map<Version, UserSnapshot[]>();
+  readonly #parts: Parts;
+  /** The PersistentVolumes that only the checks have created. */
+  readonly #probes: string[] = [];
+  readonly #lostWithDisk = new Set<Version>();
+  #kept: KeptData[] = [];
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+    parts.app.onReplaced = (version) => {
+      if (this.#lostWithDisk.has(version)) return;
+      for (const volume of parts.setup.volumes)
+        this.#kept.push({ volume, version, sinceMs: parts.cluster.nowMs(), invariant: "replaced-data-gone" });
+    };
+  }
+
+  async stored(): Promise<StoredCopy[]> {
+    const all = await this.#parts.cluster.storedCopies();
+    return all.filter(({ path }) => !this.#probes.some((name) => path.includes(name)));
+  }
+
+  async storedVersions(): Promise<Version[]> {
+    return versionsOf("data", await this.stored());
+  }
+
+  /** Reads a claim that a check has restored, and deletes it. */
+  async takeProbe(claim: string, volume: VolumeName): Promise<Version> {
+    const { user } = this.#parts;
+    const { stdout } = await user.run(`get pvc ${claim} -n ${namespace} -o jsonpath={.spec.volumeName}`);
+    const name = stdout.trim() || claim;
+    const copy = (await this.stored()).find(({ path }) => path.includes(name) && !path.includes("/."));
+    this.#probes.push(name);
+    await user.must(`delete pvc ${claim} -n ${namespace} --wait=false`);
+    return versionIn(volume, copy?.text);
+  }
+
+  /** The version of `volume` in a deletion that the trash lists, without its snapshots. */
+  async versionInTrash({ volumes }: Deletion, volume: VolumeName): Promise<Version | undefined> {
+    const inside = (await this.stored()).filter(({ node, path }) =>
+      volumes.some((each) => each.nodeName === node && path.startsWith(`${each.path}/`)),
+    );
+    const data = inside.filter(({ path }) => !path.includes("/snapshots/"));
+    return versionsOf(volume, data)[0];
+  }
+
+  async checkKept(): Promise<void> {
+    const { cluster, violations } = this.#parts;
+    this.#kept = this.#kept.filter(({ sinceMs }) => cluster.nowMs() - sinceMs < trashRetentionMs);
+    if (this.#kept.length === 0) return;
+    const stored = await this.stored();
+    for (const kept of this.#kept)
+      if (!this.#isIn(stored, kept))
+        violations.report(kept.invariant, `no disk has write ${kept.version} of ${kept.volume} any more`);
+  }
+
+  /** A full pool may empty its trash. */
+  async releaseTrashOf(node: string): Promise<void> {
+    const others = (await this.stored()).filter((copy) => copy.node !== node || !copy.path.includes("/.trash/"));
+    this.#kept = this.#kept.filter((kept) => this.#isIn(others, kept));
+    this.deletedSnapshots.clear();
+  }
+
+  /** Forgets what only the replaced disk had. The newest data that survives must not be destroyed. */
+  async diskWasReplaced(): Promise<void> {
+    const { app, setup, cluster } = this.#parts;
+    const { history } = app;
+    const stored = await this.stored();
+    this.#kept = this.#kept.filter((kept) => this.#isIn(stored, kept));
+    this.snapshots = [];
+    this.deletedSnapshots.clear();
+    for (const volume of setup.volumes) {
+      const surviving = versionsOf(volume, stored).filter((each) => history.includes(history.current, each));
+      const version = Math.max(noData, ...surviving);
+      if (version !== history.current) this.#lostWithDisk.add(history.current);
+      if (version !== noData)
+        this.#kept.push({ volume, version, sinceMs: cluster.nowMs(), invariant: "newer-copy-destroyed" });
+    }
+  }
+
+  /** All nodes must be up. */
+  async checkSnapshots(): Promise<void> {
+    const { user, violations } = this.#parts;
+    for (const [volume, snapshots] of Map.groupBy(this.snapshots, (each) => each.volume)) {
+      const [listed, stored] = [await user.snapshots(claimOf(volume)), await this.stored()];
+      for (const { name, versions } of snapshots) {
+        const row = listed?.find((each) => each.name === name);
+        const copy = stored.find(({ node, path }) => node === row?.nodeName && path.startsWith(`${row.path}/`));
+        if (row === undefined) violations.report("snapshot-gone", `snapshot ${name} of ${volume} is not listed`);
+        else if (!versions.includes(versionIn(volume, copy?.text)))
+          violations.report("snapshot-gone", `snapshot ${name} has "${copy?.text}", not ${versions.join(" or ")}`);
+      }
+    }
+  }
+
+  /** `rows` were requested at `requestedMs`. */
+  async checkAges(rows: readonly VolumeRow[], requestedMs: number): Promise<void> {
+    const { setup, user, cluster } = this.#parts;
+    const replicated = setup.volumes.flatMap((volume) => {
+      const row = rows.find(({ claim }) => claim === claimOf(volume));
+      return row?.replication?.standby === undefined ? [] : [{ volume, name: row.name, ...row.replication }];
+    });
+    for (const { volume, name, standby = "", copyAgeSeconds } of replicated)
+      if (copyAgeSeconds !== undefined)
+        await this.#checkAge("volume list", { volume, name, node: standby }, requestedMs - copyAgeSeconds * 1000);
+    for (const { volume, name } of replicated.slice(-1)) {
+      const startedMs = cluster.nowMs();
+      for (const { kind, node, ageMs } of (await user.copies(claimOf(volume))) ?? [])
+        if (kind === "copy" && ageMs !== undefined)
+          await this.#checkAge("volume copies", { volume, name, node }, startedMs - ageMs);
+    }
+  }
+
+  /** The report says that the node has every write up to `completeUntilMs`. */
+  async #checkAge(report: string, copy: { volume: VolumeName; name: string; node: string }, completeUntilMs: number) {
+    const { app, violations } = this.#parts;
+    const stored = (await this.stored()).filter(({ node, path }) => node === copy.node && path.includes(copy.name));
+    const versions = versionsOf(copy.volume, stored);
+    const possible = app.versionsSince(completeUntilMs - roundingMs);
+    if ((versions.length === 0 ? [noData] : versions).some((version) => possible.includes(version))) return;
+    const newest = Math.max(noData, ...versions);
+    const errorSeconds = ((completeUntilMs - (app.history.outdatedAtMs(newest) ?? 0)) / 1000).toFixed(1);
+    violations.report(
+      "copy-age-too-low",
+      `${copy.node} has write ${newest} of ${copy.volume}, which is ${errorSeconds} s older than "${report}" says`,
+    );
+  }
+
+  #isIn(stored: readonly StoredCopy[], { volume, version }: KeptData): boolean {
+    return versionsOf(volume, stored).some((each) => this.#parts.app.history.includes(each, version));
+  }
+}
+
+function versionsOf(volume: VolumeName, stored: readonly StoredCopy[]): Version[] {
+  return stored.map(({ text }) => versionIn(volume, text)).filter((version) => version > noData);
+}

@@ -1,0 +1,67 @@
+/** Injects the faults of a sequence, and remembers which are active. At most one node is down at a time. */
+import type { DestinationState, DumpState, Outage, SequenceCluster } from "./cluster.ts";
+import type { User } from "./user.ts";
+
+export class Faults {
+  dump: DumpState = "works";
+  destination: DestinationState = "mounted";
+  down: { readonly node: string; readonly outage: Outage } | undefined;
+  fullPool: string | undefined;
+  tainted: string | undefined;
+  readonly #cluster: SequenceCluster;
+  readonly #user: User;
+
+  constructor(cluster: SequenceCluster, user: User) {
+    this.#cluster = cluster;
+    this.#user = user;
+  }
+
+  /** Whether all nodes are up and have space. */
+  get areNodesHealthy(): boolean {
+    return this.down === undefined && this.fullPool === undefined;
+  }
+
+  get isDestinationReadable(): boolean {
+    return this.destination === "mounted" || this.destination === "full";
+  }
+
+  setDump(state: DumpState): Promise<void> {
+    this.dump = state;
+    return this.#cluster.setDump(state);
+  }
+
+  setDestination(state: DestinationState): Promise<void> {
+    this.destination = state;
+    return this.#cluster.setDestination(state);
+  }
+
+  setFullPool(node: string | undefined): void {
+    this.fullPool = node;
+    this.#cluster.simulated?.setFullPool(node);
+  }
+
+  async taint(node: string | undefined): Promise<void> {
+    if (this.tainted !== undefined) await this.#user.must(`taint node ${this.tainted} maintenance-`);
+    if (node !== undefined) await this.#user.must(`taint node ${node} maintenance=true:NoSchedule`);
+    this.tainted = node;
+  }
+
+  takeDown(node: string, outage: Outage): Promise<void> {
+    this.down = { node, outage };
+    return this.#cluster.takeDown(node, outage);
+  }
+
+  async bringUp(): Promise<void> {
+    if (this.down !== undefined) await this.#cluster.bringUp(this.down.node);
+    this.down = undefined;
+  }
+
+  /** The taint stays, because it is a setting: the application must be able to run in spite of it. */
+  async end(): Promise<void> {
+    this.#cluster.simulated?.setUnreadable(undefined);
+    this.setFullPool(undefined);
+    await this.setDump("works");
+    await this.setDestination("mounted");
+    await this.bringUp();
+  }
+}

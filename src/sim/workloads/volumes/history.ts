@@ -1,0 +1,56 @@
+/** Every write of the application, as a tree, and the version that the application had at each time. */
+import { noData, type Version } from "./shop.ts";
+
+export class History {
+  /** By version. */
+  readonly #parents: Version[] = [noData];
+  readonly #timeline: { readonly version: Version; readonly fromMs: number }[] = [{ version: noData, fromMs: 0 }];
+
+  get current(): Version {
+    return this.#timeline.at(-1)?.version ?? noData;
+  }
+
+  /** When the application got its current version. */
+  get changedAtMs(): number {
+    return this.#timeline.at(-1)?.fromMs ?? 0;
+  }
+
+  get next(): Version {
+    return this.#parents.length;
+  }
+
+  write(nowMs: number): void {
+    const version = this.next;
+    this.#parents.push(this.current);
+    this.continueFrom(version, nowMs);
+  }
+
+  continueFrom(version: Version, nowMs: number): void {
+    this.#timeline.push({ version, fromMs: nowMs });
+  }
+
+  /** Whether `version` has all writes of `ancestor`. */
+  includes(version: Version, ancestor: Version): boolean {
+    let at = version;
+    while (at > ancestor) at = this.#parents[at] ?? noData;
+    return at === ancestor;
+  }
+
+  /** The first write of the data that `version` belongs to. */
+  rootOf(version: Version): Version {
+    let at = version;
+    while (this.#parents[at]) at = this.#parents[at] ?? noData;
+    return at;
+  }
+
+  /** The versions that the application has had since `fromMs`. */
+  since(fromMs: number): Version[] {
+    const first = this.#timeline.findLastIndex((entry) => entry.fromMs < fromMs);
+    return this.#timeline.slice(Math.max(0, first)).map(({ version }) => version);
+  }
+
+  /** When `version` stopped being the current one, or undefined if it still is. */
+  outdatedAtMs(version: Version): number | undefined {
+    return this.#timeline[this.#timeline.findLastIndex((entry) => entry.version === version) + 1]?.fromMs;
+  }
+}

@@ -1,0 +1,196 @@
+/** The state of one sequence, the checks that follow each of its steps, and the waits that its operations share. */
+import type { CommandResult } from "../../command_line.ts";
+import { App } from "./app.ts";
+import { Backups } from "./backups.ts";
+import type { SequenceCluster } from "./cluster.ts";
+import { Copies } from "./copies.ts";
+import { Faults } from "./faults.ts";
+import type { Interruption, Role, Setup } from "./plan.ts";
+import { claimOf, namespace, shopManifests } from "./shop.ts";
+import { User, type VolumeRow } from "./user.ts";
+import { Violations } from "./violations.ts";
+
+/** Long enough for an automatic failover, and for the kubelet's retries. */
+const startLimitMs = 100_000;
+
+export class Model {
+  readonly cluster: SequenceCluster;
+  readonly setup: Setup;
+  readonly manifests: ReturnType<typeof shopManifests>;
+  readonly violations = new Violations();
+  readonly user: User;
+  readonly app: App;
+  readonly copies: Copies;
+  readonly backups: Backups;
+  readonly faults: Faults;
+  isInstalled = false;
+  /** The volumes, as they were listed after the last step. */
+  rows: readonly VolumeRow[] = [];
+  /** Puts a node's older pool back. */
+  olderDisk: { readonly node: string; readonly putBack: () => void } | undefined;
+  #isIdle = false;
+
+  constructor(cluster: SequenceCluster, setup: Setup) {
+    const { violations } = this;
+    this.cluster = cluster;
+    this.setup = setup;
+    this.manifests = shopManifests(setup, cluster);
+    const user = new User(cluster, violations);
+    const app = new App(cluster, setup, violations);
+    const copies = new Copies({ cluster, setup, user, app, violations });
+    this.backups = new Backups({ cluster, setup, user, app, copies, violations });
+    this.faults = new Faults(cluster, user);
+    this.user = user;
+    this.app = app;
+    this.copies = copies;
+  }
+
+  /** Whether a volume waits for a command. */
+  get needsUser(): boolean {
+    return this.rows.some(({ hold, replication }) => hold !== undefined || replication?.state === "Conflict");
+  }
+
+  /** Whether nothing excuses a command that fails. */
+  get isHealthy(): boolean {
+    return this.faults.areNodesHealthy && !this.needsUser;
+  }
+
+  nodeOf(role: Role): string {
+    const row = this.rows.find(({ claim }) => claim === claimOf("data"));
+    const order = new Set([row?.node ?? this.app.node, row?.replication?.standby, ...this.cluster.nodes]);
+    const nodes = [...order].filter((node) => node !== undefined);
+    return nodes[["holder", "standby", "third"].indexOf(role)] ?? nodes[0] ?? "";
+  }
+
+  /** Observes the application until `work` has ended, and lets a busy application write. */
+  async whileAppRuns(work: Promise<void>): Promise<void> {
+    const { cluster, app, setup } = this;
+    const { observeEveryMs } = cluster;
+    if (observeEveryMs === undefined) return work;
+    let hasEnded = false;
+    const observe = async () => {
+      for (let round = 0; !hasEnded; round++) {
+        await app.observe({ write: setup.isBusy && !this.#isIdle && (round * observeEveryMs) % 1000 === 0 });
+        await cluster.sleep(observeEveryMs);
+      }
+    };
+    await Promise.race([work, observe()]).finally(() => {
+      hasEnded = true;
+    });
+  }
+
+  /** Waits while the application writes nothing. */
+  async whileIdle(ms: number): Promise<void> {
+    this.#isIdle = true;
+    await this.cluster.sleep(ms);
+    this.#isIdle = false;
+  }
+
+  /** Polls with growing pauses. Returns false if the time is up, or if the sequence has failed. */
+  async until(condition: () => Promise<boolean>, limitMs: number, firstPauseMs = 200): Promise<boolean> {
+    let pauseMs = firstPauseMs;
+    for (let waitedMs = 0; !(await condition()); waitedMs += pauseMs) {
+      if (waitedMs >= limitMs || this.violations.isFatal) return false;
+      pauseMs = Math.min(5000, Math.max(firstPauseMs, waitedMs / 3));
+      await this.cluster.sleep(pauseMs);
+    }
+    return true;
+  }
+
+  untilRunning(limitMs = startLimitMs): Promise<boolean> {
+    return this.until(() => this.app.observe(), limitMs);
+  }
+
+  async listVolumes(): Promise<readonly VolumeRow[]> {
+    const claims = this.setup.volumes.map(claimOf);
+    this.rows = (await this.user.volumes())?.filter(({ claim = "" }) => claims.includes(claim)) ?? this.rows;
+    return this.rows;
+  }
+
+  /** Runs a command that may be interrupted. A single server that loses power starts again at once. */
+  async act(line: string, interrupt?: Interruption): Promise<CommandResult> {
+    const { user, faults, cluster } = this;
+    if (interrupt?.by !== "power" || faults.down !== undefined)
+      return user.act(line, { killAfterMs: interrupt?.afterMs });
+    const holder = this.nodeOf("holder");
+    const isAlone = cluster.nodes.length === 1;
+    const running = user.act(line, isAlone ? { killAfterMs: interrupt.afterMs } : { avoid: holder });
+    await cluster.sleep(interrupt.afterMs);
+    this.app.allowFailover();
+    await faults.takeDown(holder, "power");
+    const result = await running;
+    if (isAlone) await faults.bringUp();
+    return result;
+  }
+
+  /** Waits until the schedule has ended an attempt that began at `sinceMs` or later. */
+  async untilScheduled(sinceMs: number): Promise<void> {
+    if (this.backups.policy === undefined) return;
+    const hasRun = async () => (await this.user.lastAttemptMs()) > sinceMs - 1000;
+    if (!(await this.until(hasRun, 600_000, 3000)))
+      this.violations.report("command-hangs", "the schedule did not attempt a backup that was due");
+  }
+
+  /** Ends the faults and runs the commands that Wherry advises. Returns whether the application runs then. */
+  async recover(): Promise<boolean> {
+    await this.faults.end();
+    if (!this.isInstalled) return false;
+    for (let round = 0; round < 5 && !this.violations.isFatal; round++) {
+      const hasResult = await this.#untilSettled();
+      if (hasResult && !this.needsUser) return true;
+      if (!(await this.#followAdvice(round)) && !hasResult) break;
+      await this.cluster.sleep(1000 + round * 10_000);
+    }
+    await this.#reportDown();
+    return false;
+  }
+
+  /** Checks every invariant that the active faults let the model check. */
+  async check({ isLast = false } = {}): Promise<void> {
+    const { app, backups, copies, faults, cluster } = this;
+    await this.listVolumes();
+    if (this.isInstalled && this.isHealthy && !(await this.untilRunning(3000)) && !(await this.#untilSettled()))
+      await this.#reportDown();
+    const isRunning = await app.observe();
+    if (this.violations.isFatal) return;
+    const requestedMs = cluster.nowMs();
+    if (this.setup.servers > 1) await copies.checkAges(await this.listVolumes(), requestedMs);
+    if (faults.isDestinationReadable) await backups.update();
+    backups.checkAges(this.rows);
+    await copies.checkKept();
+    if (!faults.areNodesHealthy || this.violations.isFatal) return;
+    if (isRunning && !this.needsUser) app.settle();
+    if (this.isInstalled) await copies.checkSnapshots();
+    if (faults.isDestinationReadable) await backups.probe({ again: isLast });
+  }
+
+  /** Waits until the application runs, or a volume needs a command. */
+  #untilSettled(): Promise<boolean> {
+    const isSettled = async () => {
+      await this.listVolumes();
+      return this.needsUser || this.app.observe();
+    };
+    return this.until(isSettled, startLimitMs, 1000);
+  }
+
+  async #reportDown(): Promise<void> {
+    if (this.violations.isFatal) return;
+    await this.user.act(`get pods,pvc -n ${namespace} -o wide`);
+    await this.user.act(`get events -n ${namespace} --field-selector type=Warning`);
+    this.violations.report("app-down", `no pod runs, and the volumes are ${JSON.stringify(this.rows)}`);
+  }
+
+  /** Returns false if there is no advice. */
+  async #followAdvice(round: number): Promise<boolean> {
+    const advice = this.rows.flatMap(({ hold }) => /wherry ((?:'[^']*'|[^"\n])+)/.exec(hold?.message ?? "")?.[1] ?? []);
+    for (const line of new Set(advice)) await this.user.act(line);
+    const conflict = this.rows.find(({ replication }) => replication?.state === "Conflict");
+    if (conflict?.claim === undefined) return advice.length > 0;
+    // The guide says to compare the copies and to choose one. Any choice is allowed.
+    const choices = ((await this.user.copies(conflict.claim)) ?? []).filter(({ kind }) => kind !== "kept");
+    const choice = choices.toSorted((one, other) => (other.epoch ?? 0) - (one.epoch ?? 0))[round % choices.length];
+    this.app.expect(await this.copies.storedVersions());
+    await this.user.act(`volume promote ${conflict.claim} -n ${namespace} --to ${choice?.node} --yes`);
+    return true;
+  }
+}

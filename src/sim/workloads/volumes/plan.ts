@@ -1,0 +1,295 @@
+/** Draws a workload and a sequence of operations from a seed. Pure, so a sequence can be printed and shortened. */
+import { SeededRandom } from "../../random.ts";
+import type { DestinationState, DumpState, Outage } from "./cluster.ts";
+
+export type VolumeName = "data" | "wal";
+/** The node that has the application's volumes, their standby, or the remaining one, when the operation runs. */
+export type Role = "holder" | "standby" | "third";
+
+export interface Setup {
+  readonly servers: 1 | 3;
+  readonly kind: "StatefulSet" | "Deployment";
+  readonly volumes: readonly VolumeName[];
+  readonly storage: "local-path" | "replicated" | "failover";
+  readonly maxLossSeconds: number;
+  readonly hasDump: boolean;
+  readonly hasExcludes: boolean;
+  /** The application writes every second, and not only in `write` operations. */
+  readonly isBusy: boolean;
+  readonly restic: "0.14.0" | "0.18.0";
+}
+
+/** The command is killed, or the holder loses power, this long after the command starts. */
+export interface Interruption {
+  readonly by: "kill" | "power";
+  readonly afterMs: number;
+}
+
+export interface RetentionFlags {
+  readonly keep?: number;
+  readonly daily?: number;
+  readonly weekly?: number;
+  readonly monthly?: number;
+}
+
+type Interruptible = { readonly interrupt?: Interruption };
+
+/** `pick` counts back from the newest backup, deletion or snapshot. An operation that does not apply is skipped. */
+export type Operation =
+  | { readonly type: "write" }
+  | { readonly type: "wait"; readonly seconds: number }
+  | ({ readonly type: "backup"; readonly withVolumes: boolean } & Interruptible)
+  | ({ readonly type: "schedule"; readonly hour: number } & RetentionFlags)
+  | { readonly type: "schedule-off" }
+  | { readonly type: "days"; readonly days: number; readonly times: number }
+  | { readonly type: "delete"; readonly scope: "claims" | "namespace" }
+  | { readonly type: "recreate" }
+  | ({ readonly type: "undelete"; readonly pick: number } & Interruptible)
+  | ({ readonly type: "restore"; readonly pick: number | "directory"; readonly only?: VolumeName } & Interruptible)
+  | { readonly type: "snapshot"; readonly volume: VolumeName }
+  | ({ readonly type: "rollback"; readonly pick: number } & Interruptible)
+  | ({ readonly type: "move"; readonly volume: VolumeName; readonly to: Role } & Interruptible)
+  | ({ readonly type: "drain" } & Interruptible)
+  | { readonly type: "promote" }
+  | { readonly type: "dump"; readonly state: DumpState }
+  | { readonly type: "destination"; readonly state: DestinationState }
+  | { readonly type: "unreadable"; readonly volume: VolumeName }
+  | { readonly type: "other-cluster" }
+  | { readonly type: "down"; readonly node: Role; readonly outage: Outage }
+  | { readonly type: "up" }
+  | { readonly type: "copy-disk"; readonly node: Role }
+  | { readonly type: "older-disk" }
+  | { readonly type: "full-pool"; readonly node: Role }
+  | { readonly type: "taint"; readonly node: Role }
+  | { readonly type: "recover" };
+
+export interface Plan {
+  readonly setup: Setup;
+  readonly operations: readonly Operation[];
+}
+
+export interface PlanLimits {
+  /** Leaves out the faults that only the simulator has. */
+  readonly isReal?: boolean;
+  readonly setup?: Partial<Setup>;
+  /** The least number of operations (default: drawn). */
+  readonly length?: number;
+}
+
+/** Draws a few operations that belong together, such as a fault and something that it can affect. */
+type Phrase = () => Operation[];
+
+const simulatedOnly: readonly Operation["type"][] = [
+  "days",
+  "unreadable",
+  "other-cluster",
+  "copy-disk",
+  "older-disk",
+  "full-pool",
+];
+
+/** Each seed uses a random subset of the phrases, so that a few operations meet often ("swarm testing"). */
+export function drawPlan(seed: number, limits: PlanLimits = {}): Plan {
+  const random = new SeededRandom(seed ^ 0x766f6c);
+  const setup = { ...drawSetup(random), ...limits.setup };
+  const draw = new Draw(random, setup);
+  const isAboutBackups = random.chance(setup.servers === 1 ? 0.9 : 0.2);
+  const all = [
+    ...draw.common(),
+    ...(isAboutBackups ? draw.backups() : []),
+    ...(setup.storage === "local-path" ? [] : draw.pool()),
+    ...(setup.servers === 1 ? [] : [...draw.nodes(), ...draw.nodes()]),
+  ];
+  const subset = all.filter(() => random.chance(0.4));
+  const phrases = subset.length < 3 || limits.length !== undefined ? all : subset;
+  const operations: Operation[] = [];
+  if (isAboutBackups) operations.push(random.chance(0.6) ? draw.schedule(1) : { type: "backup", withVolumes: true });
+  const length = limits.length ?? (setup.servers === 1 ? random.between(5, 12) : random.between(3, 8));
+  while (operations.length < length) {
+    const drawn = phrases[random.below(phrases.length)]?.() ?? [];
+    const isPossible = (each: Operation) =>
+      !simulatedOnly.includes(each.type) && !(each.type === "destination" && each.state === "full");
+    operations.push(...(limits.isReal ? drawn.filter(isPossible) : drawn));
+  }
+  return { setup, operations };
+}
+
+function drawSetup(random: SeededRandom): Setup {
+  const servers = random.chance(0.25) ? 3 : 1;
+  const kind = random.chance(0.7) ? "StatefulSet" : "Deployment";
+  return {
+    servers,
+    kind,
+    volumes: random.chance(0.5) ? ["data"] : ["data", "wal"],
+    storage: random.pick(
+      servers === 1
+        ? ["local-path", "local-path", "replicated"]
+        : ["local-path", "replicated", "replicated", "replicated", "failover", "failover", "failover"],
+    ),
+    maxLossSeconds: random.pick([20, 60, 3600]),
+    // A dump is restored by its pod's name, which only a StatefulSet keeps.
+    hasDump: kind === "StatefulSet" && random.chance(0.5),
+    hasExcludes: random.chance(0.2),
+    isBusy: random.chance(servers === 1 ? 0.4 : 0.7),
+    restic: random.pick(["0.14.0", "0.18.0"]),
+  };
+}
+
+class Draw {
+  readonly #random: SeededRandom;
+  readonly #setup: Setup;
+  readonly #interruptShare: number;
+
+  constructor(random: SeededRandom, setup: Setup) {
+    this.#random = random;
+    this.#setup = setup;
+    this.#interruptShare = random.pick([0, 0, 0.3, 0.7]);
+  }
+
+  common(): Phrase[] {
+    const random = this.#random;
+    return [
+      () => [{ type: "write" }],
+      () => [{ type: "recover" }],
+      () => [this.#delete(), this.#undelete()],
+      () => [this.#delete(), { type: "recreate" }, ...this.#maybe(this.#undelete())],
+      () => [this.#undelete()],
+      () => [{ type: "down", node: "holder", outage: random.pick(["power", "stop", "kill"]) }, { type: "up" }],
+    ];
+  }
+
+  backups(): Phrase[] {
+    const random = this.#random;
+    const backup = (): Operation => ({ type: "backup", withVolumes: random.chance(0.9), ...this.#interrupt(3000) });
+    const during = (fault: Operation): Operation[] => [
+      fault,
+      random.chance(0.7) ? this.#days() : backup(),
+      ...this.#maybe({ type: "recover" }),
+    ];
+    const dumpFault: Phrase = () => during({ type: "dump", state: random.pick(["fails", "empty"]) });
+    return [
+      () => [{ type: "write" }, backup()],
+      () => [this.#days()],
+      () => [this.#days()],
+      () => [this.schedule(random.pick([0, 0.5]))],
+      () => [...this.#maybe({ type: "schedule-off" }), this.schedule(1)],
+      () => [{ type: "write" }, this.#restore()],
+      () => [{ type: "write" }, this.#restore()],
+      () => [this.#delete(), this.#restore()],
+      () => [this.#delete(), ...this.#maybe({ type: "recreate" }), this.#days()],
+      () => during({ type: "destination", state: random.pick(["unmounted", "missing", "full"]) }),
+      () => during({ type: "unreadable", volume: this.#volume() }),
+      () => [{ type: "other-cluster" }, { type: "restore", pick: "directory" }],
+      ...(this.#setup.hasDump ? [dumpFault, dumpFault] : []),
+    ];
+  }
+
+  pool(): Phrase[] {
+    const snapshot = (): Operation => ({ type: "snapshot", volume: this.#volume() });
+    const rollback = (): Operation => ({ type: "rollback", pick: this.#pick(), ...this.#interrupt(1000) });
+    return [
+      () => [snapshot()],
+      () => [snapshot(), { type: "write" }, rollback()],
+      () => [rollback()],
+      () => [{ type: "full-pool", node: this.#role() }, { type: "write" }],
+    ];
+  }
+
+  nodes(): Phrase[] {
+    const random = this.#random;
+    const down = (node: Role, outage: Outage): Operation => ({ type: "down", node, outage });
+    const wait = (): Operation => ({ type: "wait", seconds: random.pick([3, 15, 45]) });
+    const drain = (): Operation => ({ type: "drain", ...this.#interrupt(2000) });
+    const other = (): Role => random.pick(["standby", "standby", "third"]);
+    const write: Operation = { type: "write" };
+    const move: Phrase = () => [{ type: "move", volume: this.#volume(), to: other(), ...this.#interrupt(2000) }];
+    if (this.#setup.storage === "local-path") return [move, () => [drain()], () => [{ type: "taint", node: other() }]];
+    return [
+      move,
+      () => [drain()],
+      () => [{ type: "taint", node: other() }, ...random.pick([move, () => [drain()]])()],
+      () => [write, wait()],
+      () => [down(other(), "power"), write, wait(), ...this.#maybe({ type: "up" })],
+      () => [write, down("holder", "power"), { type: "promote" }, ...this.#maybe({ type: "up" })],
+      () => [down("holder", random.pick(["power", "kill"])), { type: "wait", seconds: 45 }, { type: "up" }],
+      () => [
+        ...[down("holder", "stop"), write, wait(), write, { type: "up" } as const],
+        ...[{ type: "wait", seconds: random.between(1, 8) } as const, down("holder", "power")],
+        { type: "wait", seconds: 45 },
+      ],
+      () => [
+        { type: "copy-disk", node: random.pick(["holder", "holder", "standby"]) },
+        ...[write, ...random.pick([() => [wait()], () => [wait()], move])()],
+        ...[{ type: "older-disk" } as const, { type: "wait", seconds: 15 } as const],
+      ],
+    ];
+  }
+
+  /** Each retention flag is given with the probability `share`, or half of it for the periods. */
+  schedule(share: number): Operation {
+    const random = this.#random;
+    const flag = (name: keyof RetentionFlags, probability: number) =>
+      random.chance(probability) ? { [name]: random.between(1, 3) } : {};
+    return {
+      type: "schedule",
+      hour: random.between(3, 5),
+      ...flag("keep", share),
+      ...flag(random.pick(["daily", "weekly", "monthly"]), share / 2),
+    };
+  }
+
+  #days(): Operation {
+    return { type: "days", days: this.#random.pick([1, 1, 1, 4, 20]), times: this.#random.between(1, 3) };
+  }
+
+  #delete(): Operation {
+    return { type: "delete", scope: this.#random.pick(["claims", "claims", "namespace"]) };
+  }
+
+  #undelete(): Operation {
+    return { type: "undelete", pick: this.#pick(), ...this.#interrupt(1000) };
+  }
+
+  #restore(): Operation {
+    const random = this.#random;
+    const only = random.chance(0.3) ? { only: this.#volume() } : {};
+    return {
+      type: "restore",
+      pick: random.chance(0.3) ? "directory" : this.#pick(),
+      ...only,
+      ...this.#interrupt(5000),
+    };
+  }
+
+  #volume(): VolumeName {
+    return this.#setup.volumes[this.#random.below(this.#setup.volumes.length)] ?? "data";
+  }
+
+  #role(): Role {
+    return this.#setup.servers === 1 ? "holder" : this.#random.pick(["holder", "standby"]);
+  }
+
+  #pick(): number {
+    return this.#random.pick([0, 0, 1, 2]);
+  }
+
+  #maybe(operation: Operation): Operation[] {
+    return this.#random.chance(0.6) ? [operation] : [];
+  }
+
+  /** Early instants are more likely, because most commands take much less than `withinMs`. */
+  #interrupt(withinMs: number): Interruptible {
+    const random = this.#random;
+    if (!random.chance(this.#interruptShare)) return {};
+    const afterMs = Math.round(withinMs * random.fraction() ** 2);
+    return { interrupt: { by: random.pick(["kill", "kill", "power"]), afterMs } };
+  }
+}
+
+/** "restore pick=0 interrupt=kill,120". */
+export function describeFields(fields: object): string {
+  const text = (value: unknown) => (typeof value === "object" && value ? Object.values(value).join(",") : value);
+  return Object.entries(fields)
+    .map(([key, value]) => (key === "type" ? value : `${key}=${text(value)}`))
+    .join(" ");
+}

@@ -1,0 +1,79 @@
+/** The operations on snapshots, and those that move the application to another node. */
+import type { Model } from "./model.ts";
+import type { Operation } from "./plan.ts";
+import { claimOf, namespace, noData } from "./shop.ts";
+import { outputOf } from "./user.ts";
+
+type Of<Type> = Extract<Operation, { type: Type }>;
+
+export async function snapshot(model: Model, { volume }: Of<"snapshot">): Promise<void> {
+  const { cluster, user, copies, app, violations } = model;
+  const [name, startedMs] = [`step${violations.step}`, cluster.nowMs()];
+  const { code } = await user.act(`volume snapshot create ${claimOf(volume)} ${name} -n ${namespace}`);
+  if (code === 0) copies.snapshots.push({ name, volume, versions: app.versionsSince(startedMs) });
+}
+
+export async function rollBack(model: Model, { pick, interrupt }: Of<"rollback">): Promise<void> {
+  const { snapshots } = model.copies;
+  const chosen = snapshots.at(-1 - (pick % snapshots.length));
+  if (chosen === undefined) return;
+  const change = model.app.expect(chosen.versions);
+  const line = `volume rollback ${claimOf(chosen.volume)} ${chosen.name} -n ${namespace}`;
+  if ((await model.act(line, interrupt)).code === 0) model.app.acknowledge(change);
+}
+
+export async function move(model: Model, { volume, to, interrupt }: Of<"move">): Promise<void> {
+  await model.act(`volume move ${claimOf(volume)} -n ${namespace} --to ${model.nodeOf(to)}`, interrupt);
+}
+
+/** Drains the holder, and uncordons it afterwards. */
+export async function drain(model: Model, { interrupt }: Of<"drain">): Promise<void> {
+  const { user, app, setup, violations } = model;
+  const node = model.nodeOf("holder");
+  const wasRunning = await app.observe();
+  const wasUp = model.faults.down?.node !== node;
+  const result = await model.act(`drain ${node} --ignore-daemonsets --timeout 60s`, interrupt);
+  const mustRun = wasRunning && wasUp && interrupt === undefined && setup.storage !== "local-path";
+  if (mustRun && result.code !== 0 && !(await model.untilRunning(20_000)))
+    violations.report("drain-stops-app", outputOf(result));
+  // The API may be electing a leader.
+  await model.until(async () => (await user.run(`uncordon ${node}`)).code === 0, 60_000);
+}
+
+/** Promotes each volume whose holder is off. The guide forbids it while the holder's pods may be running. */
+export async function promote(model: Model): Promise<void> {
+  const { faults, user, app, copies, setup, cluster } = model;
+  const lost = faults.down?.outage === "power" ? faults.down.node : undefined;
+  const isLost = async (claim: string) =>
+    (await model.listVolumes()).some((row) => row.claim === claim && row.node === lost);
+  for (const claim of setup.volumes.map(claimOf)) {
+    if (lost === undefined || !(await isLost(claim))) continue;
+    const isNoticed = async () => (await user.run(`get node ${lost}`)).stdout.includes("NotReady");
+    await model.until(isNoticed, 60_000, 3000);
+    app.expect([...(await copies.storedVersions()), noData]);
+    const startedMs = cluster.nowMs();
+    const { code, stdout } = await user.act(`volume promote ${claim} -n ${namespace} --yes`);
+    const [, minutes, seconds] = / is (?=\d)(?:(\d+)m)?(?:(\d+)s)? old/.exec(stdout) ?? [];
+    if (code !== 0 || seconds === undefined || !(await model.untilRunning(5000))) continue;
+    const completeUntilMs = startedMs - (Number(minutes ?? 0) * 60 + Number(seconds) + 2) * 1000;
+    const [before = noData, promoted = before] = app.history.since(startedMs);
+    const recent = app.history.since(completeUntilMs);
+    // The promoted version is in the list once because it is the current one.
+    const isOld = promoted < before && recent.filter((version) => version === promoted).length < 2;
+    if (isOld) model.violations.report("copy-age-too-low", `write ${promoted} was promoted: ${stdout}`);
+  }
+}
+
+/** The node loses power, and starts with the pool that `copy-disk` saved. */
+export async function putOlderDiskBack(model: Model): Promise<void> {
+  const { olderDisk, faults, app, copies } = model;
+  if (olderDisk === undefined || faults.down !== undefined) return;
+  app.allowFailover();
+  await faults.takeDown(olderDisk.node, "power");
+  olderDisk.putBack();
+  model.olderDisk = undefined;
+  await copies.diskWasReplaced();
+  // A node cannot know that its disk is old before it has heard from the standby.
+  app.expect(await copies.storedVersions());
+  await faults.bringUp();
+}

@@ -1,0 +1,27 @@
+/** Which backups the guide promises to keep. It is written without the product's retention code, on purpose. */
+import type { RetentionFlags } from "./plan.ts";
+
+export type Policy = Required<RetentionFlags>;
+export const defaultPolicy: Policy = { keep: 7, daily: 0, weekly: 0, monthly: 0 };
+
+const dayMs = 86_400_000;
+const periodOf = {
+  daily: (timeMs: number) => Math.floor(timeMs / dayMs),
+  // 5 January 1970 was a Monday.
+  weekly: (timeMs: number) => Math.floor((timeMs - 4 * dayMs) / (7 * dayMs)),
+  monthly: (timeMs: number) => new Date(timeMs).toISOString().slice(0, 7),
+};
+
+/** `good` has the good backups of one item, oldest first. */
+export function retained<T extends { readonly timeMs: number }>(
+  good: readonly T[],
+  policy: Policy,
+): Map<T, "recent" | "periodic"> {
+  const kept = new Map<T, "recent" | "periodic">();
+  for (const unit of ["daily", "weekly", "monthly"] as const) {
+    const lastOfPeriod = new Map(good.map((backup) => [periodOf[unit](backup.timeMs), backup]));
+    for (const backup of [...lastOfPeriod.values()].reverse().slice(0, policy[unit])) kept.set(backup, "periodic");
+  }
+  for (const backup of good.slice(-policy.keep)) kept.set(backup, "recent");
+  return kept;
+}

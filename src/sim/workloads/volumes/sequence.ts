@@ -1,0 +1,129 @@
+/** Runs a plan on a cluster, and checks the invariants after each step. */
+import { backUp, backUpOtherCluster, changeSchedule, passDays, restore, turnScheduleOff } from "./backup_operations.ts";
+import type { SequenceCluster } from "./cluster.ts";
+import { Model } from "./model.ts";
+import { describeFields, type Operation, type Plan } from "./plan.ts";
+import { drain, move, promote, putOlderDiskBack, rollBack, snapshot } from "./replica_operations.ts";
+import { claimOf } from "./shop.ts";
+import { deleteApp, recreate, undelete } from "./trash_operations.ts";
+import type { FoundViolation } from "./violations.ts";
+
+export interface SequenceResult {
+  readonly violations: readonly FoundViolation[];
+  /** The operations that ran, each with its commands and their output. */
+  readonly transcript: readonly string[];
+}
+
+export async function runSequence(cluster: SequenceCluster, { setup, operations }: Plan): Promise<SequenceResult> {
+  const model = new Model(cluster, setup);
+  const { violations, user } = model;
+  const steps = async () => {
+    user.transcript.push(describeFields(setup));
+    await recreate(model);
+    await model.check();
+    if (setup.servers > 1 && setup.storage !== "local-path") await untilProtected(model);
+    for (const [step, operation] of operations.entries()) {
+      if (violations.isFatal) return;
+      violations.step = step;
+      user.transcript.push(`${step + 1}. ${describeFields(operation)}`);
+      await perform(model, operation);
+      await model.check();
+    }
+    if (violations.isFatal) return;
+    violations.step = operations.length;
+    user.transcript.push(`${operations.length + 1}. the faults end`);
+    await model.recover();
+    await model.check({ isLast: true });
+  };
+  await model.whileAppRuns(steps());
+  return { violations: violations.found, transcript: user.transcript };
+}
+
+/** The transcript, followed by the violations. */
+export function describeResult({ transcript, violations }: SequenceResult): string {
+  return [
+    ...transcript,
+    ...violations.map(({ name, message, step }) => `${name} in step ${step + 1}: ${message}`),
+  ].join("\n");
+}
+
+/** Most faults are of interest only if there is a copy with data. */
+async function untilProtected(model: Model): Promise<void> {
+  const hasCopy = async () => {
+    const nodes = new Set((await model.copies.stored()).map(({ node }) => node));
+    return nodes.size > 1 && (await model.listVolumes()).every(({ replication }) => replication?.state === "Protected");
+  };
+  await model.until(hasCopy, 60_000, 1000);
+}
+
+async function perform(model: Model, operation: Operation): Promise<unknown> {
+  const { cluster, app, faults, backups } = model;
+  switch (operation.type) {
+    case "write":
+      return app.observe({ write: true });
+    case "wait":
+      return cluster.sleep(operation.seconds * 1000);
+    case "backup":
+      return backUp(model, operation);
+    case "schedule":
+      return changeSchedule(model, operation);
+    case "schedule-off":
+      return turnScheduleOff(model);
+    case "days":
+      return passDays(model, operation);
+    case "delete":
+      // A disk from before the deletion has nothing to do with later volumes.
+      model.olderDisk = undefined;
+      return deleteApp(model, operation);
+    case "recreate":
+      return recreate(model);
+    case "undelete":
+      return undelete(model, operation);
+    case "restore":
+      return restore(model, operation);
+    case "snapshot":
+      return snapshot(model, operation);
+    case "rollback":
+      return rollBack(model, operation);
+    case "move":
+      return move(model, operation);
+    case "drain":
+      return drain(model, operation);
+    case "promote":
+      return promote(model);
+    case "dump":
+      return faults.setDump(operation.state);
+    case "destination":
+      // Without an earlier backup, an empty mount point cannot be told from a new destination.
+      return backups.all.some((each) => backups.isComplete(each)) && faults.setDestination(operation.state);
+    case "unreadable":
+      return cluster.simulated?.setUnreadable(
+        model.rows.find(({ claim }) => claim === claimOf(operation.volume))?.name,
+      );
+    case "other-cluster":
+      return backUpOtherCluster(model);
+    case "down":
+      if (faults.down !== undefined) return;
+      app.allowFailover();
+      await faults.takeDown(model.nodeOf(operation.node), operation.outage);
+      return cluster.nodes.length === 1 && faults.bringUp();
+    case "up":
+      return faults.bringUp();
+    case "copy-disk": {
+      const node = model.nodeOf(operation.node);
+      const putBack = model.isInstalled ? cluster.simulated?.copyPool(node) : undefined;
+      model.olderDisk = putBack && { node, putBack };
+      return;
+    }
+    case "older-disk":
+      return putOlderDiskBack(model);
+    case "full-pool":
+      await model.copies.releaseTrashOf(model.nodeOf(operation.node));
+      return faults.setFullPool(model.nodeOf(operation.node));
+    case "taint":
+      // Otherwise the application could be on its way to that node.
+      return model.isHealthy && (await app.observe()) && faults.taint(model.nodeOf(operation.node));
+    case "recover":
+      return model.recover();
+  }
+}

@@ -1,0 +1,74 @@
+/** The application's objects and files. Each volume has a state file that names the volume and its last write. */
+import type { SequenceCluster } from "./cluster.ts";
+import type { Setup, VolumeName } from "./plan.ts";
+
+export const namespace = "shop";
+export const stateFile = "state";
+export const excludedDirectory = "videos";
+export const dumpPod = "db-0";
+export const claimOf = (volume: VolumeName): string => `${volume}-db-0`;
+
+/** The number of a write. */
+export type Version = number;
+export const noData: Version = 0;
+export const foreignData: Version = -1;
+
+export const stateText = (volume: VolumeName, version: Version): string => `${volume} ${version}`;
+
+export function versionIn(volume: VolumeName, text: string | undefined): Version {
+  if (text === undefined) return noData;
+  return Number(new RegExp(`^${volume} (\\d+)\\n?$`).exec(text)?.[1] ?? foreignData);
+}
+
+const list = (items: readonly object[]) => JSON.stringify({ apiVersion: "v1", kind: "List", items });
+
+/** `all` installs the application. `workload` leaves out the claims. */
+export function shopManifests(setup: Setup, { container, dumpCommand }: SequenceCluster) {
+  const storageClassName = setup.storage === "local-path" ? setup.storage : `shop-${setup.storage}`;
+  const storageClass = {
+    apiVersion: "storage.k8s.io/v1",
+    kind: "StorageClass",
+    metadata: { name: storageClassName },
+    provisioner: "replicated.wherry.io",
+    volumeBindingMode: "WaitForFirstConsumer",
+    parameters: { maxLoss: `${setup.maxLossSeconds}s`, ...(setup.storage === "failover" && { failoverAfter: "30s" }) },
+  };
+  const spec = { storageClassName, accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "64Mi" } } };
+  const annotations = setup.hasExcludes ? { "wherry.io/backup-exclude": `/${excludedDirectory}` } : {};
+  const claims = setup.volumes.map((volume) => ({
+    apiVersion: "v1",
+    kind: "PersistentVolumeClaim",
+    metadata: { namespace, name: claimOf(volume), annotations },
+    spec,
+  }));
+  const labels = { app: "db" };
+  const isStatefulSet = setup.kind === "StatefulSet";
+  const volumeMounts = setup.volumes.map((name) => ({ name, mountPath: `/${name}` }));
+  const volumes = setup.volumes.map((name) => ({ name, persistentVolumeClaim: { claimName: claimOf(name) } }));
+  const dump = setup.hasDump ? { "wherry.io/backup-dump-command": JSON.stringify(dumpCommand) } : {};
+  const workload = {
+    apiVersion: "apps/v1",
+    kind: setup.kind,
+    metadata: { namespace, name: "db" },
+    spec: {
+      replicas: 1,
+      selector: { matchLabels: labels },
+      template: {
+        metadata: { labels, annotations: dump },
+        spec: {
+          terminationGracePeriodSeconds: 1,
+          containers: [{ name: "db", ...container, volumeMounts }],
+          ...(!isStatefulSet && { volumes }),
+        },
+      },
+      ...(isStatefulSet
+        ? { volumeClaimTemplates: setup.volumes.map((name) => ({ metadata: { name }, spec })) }
+        : { strategy: { type: "Recreate" } }),
+    },
+  };
+  const base = [
+    { apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } },
+    ...(setup.storage === "local-path" ? [] : [storageClass]),
+  ];
+  return { all: list([...base, ...claims, workload]), workload: list([workload]), base: list(base) };
+}

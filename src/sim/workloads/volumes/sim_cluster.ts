@@ -1,0 +1,200 @@
+/** One or three simulated servers for a volume sequence. */
+import { sleep } from "../../../env/clock.ts";
+import type { ContainerConfig } from "../../../node/container/runtime.ts";
+import { type CommandOptions, type CommandResult, runWherry } from "../../command_line.ts";
+import { readTree, writeTree } from "../../devices/file_trees.ts";
+import { backupDirectory } from "../../devices/host_disk.ts";
+import { firstServer, fleet } from "../../fleet.ts";
+import { SharedNetwork, SimulatedNode } from "../../node.ts";
+import type { Simulation } from "../../simulation.ts";
+import type {
+  AppProcess,
+  DestinationState,
+  DumpState,
+  Outage,
+  SequenceCluster,
+  SimulatedFaults,
+  StoredCopy,
+} from "./cluster.ts";
+import type { Setup } from "./plan.ts";
+import { namespace, stateFile } from "./shop.ts";
+
+const image = "registry.example/db:1";
+const nodeOptions = { images: [], registry: [image] };
+
+export class SimCluster implements SequenceCluster, SimulatedFaults {
+  readonly destination = backupDirectory;
+  readonly container = { image };
+  readonly dumpCommand = ["dump"];
+  readonly observeEveryMs = 200;
+  readonly simulated = this;
+  readonly servers: readonly SimulatedNode[];
+  readonly #sim: Simulation;
+  readonly #share: SimulatedNode["backups"];
+  #dump: DumpState = "works";
+
+  /** Advances the clock itself. */
+  static async start(sim: Simulation, setup: Setup): Promise<SimCluster> {
+    if (setup.servers === 3) return new SimCluster(sim, setup, await fleet(sim, nodeOptions));
+    return new SimCluster(sim, setup, [(await firstServer(sim, new SharedNetwork(sim), nodeOptions)).first]);
+  }
+
+  private constructor(sim: Simulation, setup: Setup, servers: readonly SimulatedNode[]) {
+    this.#sim = sim;
+    this.servers = servers;
+    this.#share = this.#node("n1").backups;
+    const commandMs = sim.random.pick([20, 100, 500]);
+    for (const node of servers) {
+      Object.assign(node.restic, { installedVersion: setup.restic, commandMs });
+      node.engine.programs.set("dump", (config) => {
+        const output = this.#dump === "empty" ? undefined : node.files.text(hostPath(config, `/data/${stateFile}`));
+        return ["sim", ...(output ? ["print", output] : []), "exit", this.#dump === "fails" ? "1" : "0"];
+      });
+    }
+  }
+
+  get nodes(): string[] {
+    return this.servers.map(({ name }) => name);
+  }
+
+  nowMs(): number {
+    return this.#sim.clock.now();
+  }
+
+  async sleep(ms: number): Promise<void> {
+    await sleep(this.#sim.clock, ms);
+  }
+
+  wherry(argv: readonly string[], options: CommandOptions & { avoid?: string | undefined }): Promise<CommandResult> {
+    const node = this.servers.find(({ isUp, name }) => isUp && name !== options.avoid) ?? this.#node("n1");
+    return runWherry(this.#sim, node, argv, options);
+  }
+
+  async processes(): Promise<AppProcess[]> {
+    return this.servers.flatMap((node) => processesOn(node));
+  }
+
+  async storedCopies(): Promise<StoredCopy[]> {
+    return this.servers.flatMap(({ name, files }) =>
+      [...files.files.keys()]
+        .filter((path) => path.endsWith(`/${stateFile}`))
+        .map((path) => ({ node: name, path, text: files.text(path) ?? "" })),
+    );
+  }
+
+  async destinationFiles(): Promise<string[]> {
+    const { disk } = this.#share;
+    const names = await disk.list(backupDirectory);
+    for (const repository of names.filter((name) => name.startsWith("wherry-volumes-")))
+      names.push(...(await disk.list(`${backupDirectory}/${repository}/snapshots`)).map((id) => `${repository}/${id}`));
+    return names;
+  }
+
+  async setDump(state: DumpState): Promise<void> {
+    this.#dump = state;
+  }
+
+  async setDestination(state: DestinationState): Promise<void> {
+    const { disk } = this.#share;
+    this.#share.state = state === "full" ? "mounted" : state;
+    disk.capacityBytes = state === "full" ? disk.usedBytes() : Number.POSITIVE_INFINITY;
+  }
+
+  async takeDown(name: string, outage: Outage): Promise<void> {
+    const node = this.#node(name);
+    if (outage === "stop") await node.stop();
+    else if (outage === "kill") node.kill();
+    else powerOff(node);
+    if (this.servers.length > 1) await this.#untilServing();
+  }
+
+  async bringUp(name: string): Promise<void> {
+    const node = this.#node(name);
+    await node.start();
+    await Promise.race([node.server.ready, this.sleep(60_000)]);
+    await this.#untilServing();
+  }
+
+  jumpClock(ms: number): void {
+    this.#sim.clock.jumpWallClock(ms);
+  }
+
+  setUnreadable(volume: string | undefined): void {
+    for (const { restic } of this.servers)
+      restic.isUnreadable = (path) => volume !== undefined && path.includes(volume);
+  }
+
+  setFullPool(name: string | undefined): void {
+    for (const node of this.servers) node.pool.isFull = node.name === name;
+  }
+
+  copyPool(name: string): () => void {
+    const { files, pool } = this.#node(name);
+    const tree = readTree(files, pool.root);
+    return () => {
+      void files.removeTree(pool.root);
+      writeTree(files, pool.root, tree);
+    };
+  }
+
+  async backUpOtherCluster(manifest: string): Promise<void> {
+    const node = new SimulatedNode(this.#sim, { ...nodeOptions, name: "n1", backups: this.#share });
+    await node.start();
+    await runWherry(this.#sim, node, ["apply", "-f", "-"], { input: manifest });
+    for (let tries = 0; processesOn(node).length === 0 && tries < 100; tries++) await this.sleep(500);
+    for (const { config } of node.engine.containers.values())
+      for (const { containerPath, hostPath } of config.mounts)
+        if (/^\/(data|wal)$/.test(containerPath)) writeFile(node, `${hostPath}/${stateFile}`, "staging");
+    await runWherry(this.#sim, node, ["backup", "now", "--to", backupDirectory]);
+    powerOff(node);
+  }
+
+  #node(name: string): SimulatedNode {
+    const node = this.servers.find((each) => each.name === name);
+    if (node === undefined) throw new Error(`the simulated cluster has no node ${name}`);
+    return node;
+  }
+
+  /** A user repeats a command that fails during an election. */
+  async #untilServing(): Promise<void> {
+    for (let tries = 0; tries < 60; tries++) {
+      if ((await this.wherry(["get", "namespace", "default"], { killAfterMs: 5000 })).code === 0) return;
+      await this.sleep(1000);
+    }
+  }
+}
+
+function powerOff(node: SimulatedNode): void {
+  node.cutPower();
+  node.engine.restart();
+  node.guard.reboot();
+}
+
+/** "/data/state" on the host. */
+function hostPath({ mounts }: ContainerConfig, path: string): string {
+  const mount = mounts.find(({ containerPath }) => path.startsWith(`${containerPath}/`));
+  return `${mount?.hostPath}${path.slice(mount?.containerPath.length)}`;
+}
+
+function writeFile({ pool, files }: SimulatedNode, path: string, text: string): void {
+  const [, volume, inner] = new RegExp(`^${pool.root}/volumes/([^/]+)/data/(.*)`).exec(path) ?? [];
+  if (volume === undefined || inner === undefined) void files.writeFile(path, Buffer.from(text), 0o644);
+  else pool.write(volume, inner, text, { sync: true });
+}
+
+function processesOn(node: SimulatedNode): AppProcess[] {
+  const { engine, freezer, files, pool } = node;
+  return [...engine.containers.values()]
+    .filter(({ state, config }) => state === "running" && config.pod.namespace === namespace)
+    .filter(({ id, config }) => !engine.frozenPods.has(config.pod.uid) && !freezer.isPaused(id))
+    .map(({ id, config }) => ({
+      id,
+      node: node.name,
+      read: async (paths) => paths.map((path) => files.text(hostPath(config, path))),
+      async write(texts) {
+        if (pool.isFull) return false;
+        for (const [path, text] of Object.entries(texts)) writeFile(node, hostPath(config, path), text);
+        return true;
+      },
+    }));
+}

@@ -1,0 +1,30 @@
+/** Runs a plan in the simulator, and shortens one that fails. */
+import { type SimulationResult, simulate } from "../../simulation.ts";
+import type { Plan } from "./plan.ts";
+import { runSequence, type SequenceResult } from "./sequence.ts";
+import { SimCluster } from "./sim_cluster.ts";
+import type { ViolationName } from "./violations.ts";
+
+/** `sabotage` lets a test break the cluster on purpose. */
+export function simulatePlan(
+  seed: number,
+  plan: Plan,
+  sabotage?: (cluster: SimCluster) => void,
+): Promise<SimulationResult<SequenceResult>> {
+  return simulate(seed, async (sim) => {
+    const cluster = await SimCluster.start(sim, plan.setup);
+    sabotage?.(cluster);
+    return sim.clock.complete(runSequence(cluster, plan), 4 * 3_600_000, "the sequence");
+  });
+}
+
+/** Removes operations for as long as the plan still violates the invariant `name`. */
+export async function shrinkPlan(seed: number, plan: Plan, name: ViolationName): Promise<Plan> {
+  let shortest = plan;
+  for (let index = plan.operations.length - 1; index >= 0; index--) {
+    const shorter = { ...shortest, operations: shortest.operations.toSpliced(index, 1) };
+    const { violations } = (await simulatePlan(seed, shorter)).value;
+    if (violations.some((each) => each.name === name)) shortest = shorter;
+  }
+  return shortest;
+}

@@ -1,0 +1,110 @@
+/** The operations that delete the application and bring it back. */
+import type { Model } from "./model.ts";
+import type { Operation } from "./plan.ts";
+import { claimOf, namespace, noData, type Version } from "./shop.ts";
+import { type Deletion, outputOf } from "./user.ts";
+
+type Of<Type> = Extract<Operation, { type: Type }>;
+
+/** Waits until the application's volumes are gone. */
+export async function removeApp(model: Model, scope: Of<"delete">["scope"]): Promise<void> {
+  const { user, setup, app } = model;
+  const claims = setup.volumes.map(claimOf);
+  if (scope === "namespace") await user.must(`delete namespace ${namespace}`);
+  else {
+    await user.must(`delete ${setup.kind.toLowerCase()} db -n ${namespace} --ignore-not-found`);
+    await user.must(`delete pvc ${claims.join(" ")} -n ${namespace} --ignore-not-found`);
+  }
+  const isGone = async () => {
+    const { stdout } = await user.run("get pv -o jsonpath={.items[*].spec.claimRef.name}");
+    return !claims.some((claim) => stdout.includes(claim));
+  };
+  if (!(await model.until(isGone, 120_000, 500))) model.violations.report("command-hangs", "a deleted volume remains");
+  app.clear();
+  model.isInstalled = false;
+  model.rows = [];
+}
+
+export async function deleteApp(model: Model, { scope }: Of<"delete">): Promise<void> {
+  const { app, copies, backups, violations } = model;
+  if (!model.isInstalled || !((model.isHealthy && (await app.observe())) || (await model.recover()))) return;
+  const startedMs = model.cluster.nowMs();
+  await removeApp(model, scope);
+  const version = app.history.since(startedMs).findLast((each) => each !== noData) ?? noData;
+  backups.pinLast(version);
+  copies.deletedSnapshots.set(version, copies.snapshots);
+  copies.snapshots = [];
+  if (!(await undeletable(model)).some((each) => each.version === version))
+    violations.report("deleted-data-not-listed", `the trash does not list write ${version} of all volumes`);
+}
+
+export async function recreate(model: Model): Promise<void> {
+  if (model.isInstalled || !model.faults.areNodesHealthy) return;
+  await model.user.must("apply -f -", { input: model.manifests.all });
+  model.isInstalled = true;
+}
+
+interface Undeletable {
+  readonly version: Version;
+  /** One for a namespace, or one for each claim. */
+  readonly deletions: readonly Deletion[];
+  /** Whether the same names were deleted at another time too. */
+  readonly needsId: boolean;
+}
+
+/** What the trash lists for all of the application's volumes, newest first. */
+async function undeletable({ user, copies, setup }: Model): Promise<Undeletable[]> {
+  const listed = (await user.trash()) ?? [];
+  const found: { readonly deletion: Deletion; readonly volume: string; readonly version: Version }[] = [];
+  for (const deletion of listed)
+    for (const volume of setup.volumes) {
+      const version = await copies.versionInTrash(deletion, volume);
+      if (version !== undefined) found.push({ deletion, volume, version });
+    }
+  const byVersion = Map.groupBy(found, ({ version }) => version);
+  const results = [...byVersion].flatMap(([version, entries]) => {
+    const parts = setup.volumes.flatMap((volume) => entries.find((each) => each.volume === volume)?.deletion ?? []);
+    if (parts.length < setup.volumes.length) return [];
+    const namespaces = listed.filter(({ kind }) => kind === "namespace");
+    return [{ version, deletions: [...new Set(parts)], needsId: found.length > parts.length || namespaces.length > 1 }];
+  });
+  return results.sort((one, other) => other.version - one.version);
+}
+
+export async function undelete(model: Model, { pick, interrupt }: Of<"undelete">): Promise<void> {
+  const { user, app, copies, setup, violations, isInstalled } = model;
+  const choices = model.isHealthy ? await undeletable(model) : [];
+  const chosen = choices[pick % choices.length];
+  if (chosen === undefined) return;
+  const { version, deletions, needsId } = chosen;
+  const change = app.expect([version]);
+  model.backups.unpin([version]);
+  // Claims are undeleted one by one, so the user stops the application first.
+  const workload = `${setup.kind.toLowerCase()} db -n ${namespace}`;
+  if (isInstalled && deletions.length > 1) {
+    await user.must(`delete ${workload}`);
+    await model.until(async () => !(await app.observe()), 30_000);
+  }
+  if (!isInstalled && deletions[0]?.kind !== "namespace")
+    await user.must("apply -f -", { input: model.manifests.base });
+  copies.snapshots = [];
+  for (const { id, kind, name } of deletions) {
+    const line = `undelete ${kind} ${name} -n ${namespace}${isInstalled ? " --replace" : ""}`;
+    const withId = `${line} --id ${id}`;
+    let result = await model.act(needsId ? withId : line, interrupt);
+    await model.faults.bringUp();
+    if (result.code !== 0 && interrupt === undefined)
+      violations.report("undelete-refused", `wherry ${line}: ${outputOf(result)}`);
+    if (result.code !== 0) result = await model.act(withId);
+    // An interrupted command may have done all of its work, so that there is nothing left to undelete.
+    const isListed = async () => (await undeletable(model)).some((each) => each.version === version);
+    if (result.code === 0 || (interrupt !== undefined && !(await isListed()))) continue;
+    violations.report("undelete-refused", `wherry ${withId}: ${outputOf(result)}`);
+    return removeApp(model, "claims");
+  }
+  app.acknowledge(change);
+  copies.snapshots = copies.deletedSnapshots.get(version) ?? [];
+  if ((await user.run(`get ${workload}`)).code !== 0)
+    await user.must("apply -f -", { input: model.manifests.workload });
+  model.isInstalled = true;
+}

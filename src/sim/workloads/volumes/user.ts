@@ -1,0 +1,126 @@
+/** Runs commands and reads their reports, as an administrator does. */
+import { z } from "zod";
+import type { CommandResult } from "../../command_line.ts";
+import type { SequenceCluster } from "./cluster.ts";
+import { namespace } from "./shop.ts";
+import type { Violations } from "./violations.ts";
+
+const commandLimitMs = 15 * 60_000;
+
+const VolumeRow = z.object({
+  name: z.string(),
+  claim: z.string().optional(),
+  phase: z.string(),
+  node: z.string().optional(),
+  lastGoodBackup: z.string().optional(),
+  replication: z
+    .object({
+      state: z.string(),
+      standby: z.string().optional(),
+      reason: z.string().optional(),
+      copyAgeSeconds: z.number().optional(),
+    })
+    .optional(),
+  hold: z.object({ message: z.string() }).optional(),
+});
+export type VolumeRow = z.infer<typeof VolumeRow>;
+
+const Deletion = z.object({
+  id: z.string(),
+  kind: z.string(),
+  name: z.string(),
+  reason: z.string(),
+  deletedAt: z.string(),
+  volumes: z.array(z.object({ nodeName: z.string(), path: z.string() })),
+});
+export type Deletion = z.infer<typeof Deletion>;
+
+const Copy = z.object({
+  node: z.string(),
+  kind: z.string(),
+  epoch: z.number().optional(),
+  snapshot: z.string().optional(),
+  ageMs: z.number().optional(),
+});
+const Snapshot = z.object({ name: z.string(), nodeName: z.string(), path: z.string() });
+const ScheduleState = z.object({ last: z.string().optional(), tried: z.string().optional() });
+
+const reports = {
+  volumes: z.object({ items: z.array(VolumeRow) }),
+  trash: z.object({ items: z.array(Deletion) }),
+  copies: z.object({ copies: z.array(Copy) }),
+  snapshots: z.object({ snapshots: z.array(Snapshot) }),
+  schedule: z.object({ data: ScheduleState }),
+};
+
+export interface RunOptions {
+  readonly input?: string;
+  readonly killAfterMs?: number | undefined;
+  readonly avoid?: string | undefined;
+}
+
+export const outputOf = ({ stdout, stderr }: CommandResult): string => `${stderr}${stdout}`.trim();
+
+export class User {
+  /** The commands that were run with `act`, and their results. */
+  readonly transcript: string[] = [];
+  readonly #cluster: SequenceCluster;
+  readonly #violations: Violations;
+
+  constructor(cluster: SequenceCluster, violations: Violations) {
+    this.#cluster = cluster;
+    this.#violations = violations;
+  }
+
+  /** No word of `line` contains a space, unless it is in quotes. */
+  async run(line: string, options: RunOptions = {}): Promise<CommandResult> {
+    const argv = [...line.matchAll(/'([^']*)'|\S+/g)].map(([word, quoted]) => quoted ?? word);
+    const result = await this.#cluster.wherry(argv, { ...options, killAfterMs: options.killAfterMs ?? commandLimitMs });
+    if (result.code === 137 && options.killAfterMs === undefined)
+      this.#violations.report("command-hangs", `wherry ${line}: ${outputOf(result)}`);
+    return result;
+  }
+
+  /** Runs a command that belongs in the transcript. */
+  async act(line: string, options: RunOptions = {}): Promise<CommandResult> {
+    const result = await this.run(line, options);
+    const output = outputOf(result).split("\n").filter(Boolean);
+    this.transcript.push(`    $ wherry ${line} (exit code ${result.code})`, ...output.map((each) => `      ${each}`));
+    return result;
+  }
+
+  /** Runs a command that has no reason to fail. */
+  async must(line: string, options: RunOptions = {}): Promise<void> {
+    const result = await this.run(line, options);
+    if (result.code !== 0) this.#violations.report("command-fails", `wherry ${line}: ${outputOf(result)}`);
+  }
+
+  /** The bound volumes of the application's namespace. Like every report, it is undefined if the command fails. */
+  async volumes(): Promise<VolumeRow[] | undefined> {
+    const report = await this.#json(`volume list -n ${namespace}`, reports.volumes);
+    return report?.items.filter(({ phase }) => phase !== "Released");
+  }
+
+  async trash(): Promise<Deletion[] | undefined> {
+    return (await this.#json(`undelete --list -n ${namespace}`, reports.trash))?.items;
+  }
+
+  async copies(claim: string) {
+    return (await this.#json(`volume copies ${claim} -n ${namespace}`, reports.copies))?.copies;
+  }
+
+  async snapshots(claim: string) {
+    return (await this.#json(`volume snapshot list ${claim} -n ${namespace}`, reports.snapshots))?.snapshots;
+  }
+
+  /** When the schedule began the last attempt that has ended, or 0. */
+  async lastAttemptMs(): Promise<number> {
+    const state = (await this.#json("get configmap wherry-backup -n kube-system", reports.schedule))?.data;
+    return Date.parse(state?.tried ?? state?.last ?? "") || 0;
+  }
+
+  async #json<T>(line: string, schema: z.ZodType<T>): Promise<T | undefined> {
+    const { code, stdout } = await this.run(`${line} -o json`);
+    return code === 0 ? schema.parse(JSON.parse(stdout)) : undefined;
+  }
+}

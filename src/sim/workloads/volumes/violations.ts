@@ -1,0 +1,74 @@
+/** The invariants of the volume sequences. Scripts and tests depend on these names. */
+export const invariants = {
+  "mixed-instants": "A running pod sees all of its volumes at one instant",
+  "unexpected-data": "A pod starts on the last written data, or on data that a command was asked for",
+  "foreign-data": "A pod never gets the data of another cluster or volume",
+  "change-not-applied": "After a successful restore, undelete or rollback, the pod has the requested data",
+  "two-writers": "Only one pod at a time can write to a volume",
+  "failover-loses-too-much": "An automatic failover loses no more than maxLoss allows",
+  "excluded-files-removed": "A restore in place keeps or names the files that are excluded from backups",
+  "backup-not-saved": "A successful backup has good data of every volume",
+  "dump-not-saved": "A successful backup has the dump",
+  "vanished-destination-accepted": "A backup fails if the earlier backups have vanished from its destination",
+  "backup-not-restorable": "Data that a backup is said to contain can be restored",
+  "backup-has-wrong-data": "A backup has the data from the time when it was taken",
+  "recent-backup-gone": "The newest good backups of each volume are kept, as many as --keep says",
+  "periodic-backup-gone": "The last good backup of each retained day, week and month is kept",
+  "dump-gone": "Good dumps are retained like good backups of a volume",
+  "deleted-volume-backup-gone": "The last good backup of a deleted volume is kept",
+  "unmanaged-backup-gone": "Manual backups, and those of an earlier schedule, are never pruned",
+  "backup-age-too-low": "A volume's last good backup is not reported as newer than it is",
+  "copy-age-too-low": "A standby's copy is not reported as newer than it is",
+  "replaced-data-gone": "Data that was deleted, replaced or left behind is still on a disk",
+  "newer-copy-destroyed": "A copy that is newer than an older disk survives the return of that disk",
+  "deleted-data-not-listed": "The trash lists the data of a deleted claim",
+  "undelete-refused": "A deletion that the trash lists can be undeleted",
+  "snapshot-gone": "A snapshot is listed, with its contents, for as long as its claim exists",
+  "drain-stops-app": "A drain that fails leaves the application running",
+  "app-down": "Without faults, and after the advised commands, the application runs",
+  "command-hangs": "Every command ends within its time limit",
+  "command-fails": "Without faults, commands that only read, create or delete objects succeed",
+} as const;
+
+export type ViolationName = keyof typeof invariants;
+
+export interface FoundViolation {
+  readonly name: ViolationName;
+  readonly message: string;
+  /** The index of the operation. The final checks have the number of operations. */
+  readonly step: number;
+}
+
+/** After a violation of one of these, the model still matches the cluster, so the sequence continues. */
+const reportsOnly: readonly ViolationName[] = [
+  "backup-age-too-low",
+  "copy-age-too-low",
+  "backup-not-saved",
+  "dump-not-saved",
+  "excluded-files-removed",
+  "drain-stops-app",
+  "undelete-refused",
+];
+
+export class Violations {
+  step = 0;
+  #found: FoundViolation[] = [];
+
+  get found(): readonly FoundViolation[] {
+    return this.#found;
+  }
+
+  get isFatal(): boolean {
+    return this.#found.some(({ name }) => !reportsOnly.includes(name));
+  }
+
+  /** Only the first violation of each invariant is kept. */
+  report(name: ViolationName, message: string): void {
+    if (!this.#found.some((each) => each.name === name)) this.#found.push({ name, message, step: this.step });
+  }
+
+  /** Withdraws violations of the current step, because the command's output turned out to warn of them. */
+  withdraw(names: readonly ViolationName[]): void {
+    this.#found = this.#found.filter(({ name, step }) => step !== this.step || !names.includes(name));
+  }
+}
