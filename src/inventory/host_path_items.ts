@@ -1,7 +1,7 @@
 /** The items for the directories and files of a node that workloads write to. */
 import type { Namespace } from "../kinds/core/namespace.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { isSystemPath } from "../kinds/storage/host_paths.ts";
+import { exactPattern, isBelow, isSystemPath } from "../kinds/storage/host_paths.ts";
 import { type Coverage, excludeAnnotation, listOf, type UngroupedItem, whyInvalidExcludes } from "./item.ts";
 import { pinnedNodeOf, type Workload } from "./workloads.ts";
 
@@ -34,7 +34,7 @@ function mayMountHostPaths({ pod, namespace }: Workload, namespaces: readonly Ob
   );
 }
 
-function writableMounts(workload: Workload): Mount[] {
+export function writableMounts(workload: Workload): Mount[] {
   const { volumes = [], containers, initContainers = [] } = workload.spec;
   const mounts = [...containers, ...initContainers].flatMap(({ volumeMounts = [] }) => volumeMounts);
   return volumes.flatMap(({ name, hostPath }) => {
@@ -58,7 +58,7 @@ export function hostPathItems(
   namespaces: readonly Observed<Namespace>[],
 ): UngroupedItem[] {
   const mounts = workloads.flatMap(writableMounts).filter(({ workload }) => mayMountHostPaths(workload, namespaces));
-  return [...Map.groupBy(mounts, idOf)].flatMap(([id, same]) => {
+  const items = [...Map.groupBy(mounts, idOf)].flatMap(([id, same]): UngroupedItem[] => {
     const [first] = same;
     if (first === undefined) return [];
     const { namespace, service } = first.workload;
@@ -70,6 +70,49 @@ export function hostPathItems(
     const coverage = coverageOf(first, same, excludes, node);
     return [{ id, kind, title, namespace, node, coverage, excludes, workloads: users, path: first.path }];
   });
+  return items.map((item) => ({ ...item, excludes: [...item.excludes, ...skippedInside(item, items)] }));
+}
+
+/** Whether the data of `inner` is also part of `outer`. */
+export function isNestedIn(inner: UngroupedItem, outer: UngroupedItem): boolean {
+  if (inner.volume !== undefined || outer.volume !== undefined) return false;
+  if (inner.path === undefined || outer.path === undefined) return false;
+  return inner.namespace === outer.namespace && inner.node === outer.node && isBelow(inner.path, outer.path);
+}
+
+/** A mount that a workload leaves out, such as a media library, must not be saved as part of its parent directory. */
+function skippedInside(outer: UngroupedItem, items: readonly UngroupedItem[]): string[] {
+  return items
+    .filter((inner) => inner.coverage.action === "excluded" && isNestedIn(inner, outer))
+    .filter((inner) => outer.workloads.every((workload) => inner.workloads.includes(workload)))
+    .map(({ path = "" }) => exactPattern(path.slice((outer.path ?? "").length + 1)));
+}
+
+/** A message for each entry of the workload's mount annotations that has no effect. */
+export function mountAnnotationProblems(workload: Workload): string[] {
+  const { namespace, name, annotations, spec } = workload;
+  const writable = writableMounts(workload).flatMap(({ names }) => names);
+  const mounts = [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ volumeMounts = [] }) => volumeMounts);
+  // Claims are saved in any case, and read-only mounts never are, so such an entry is true without having an effect.
+  const namesOf = (isHostPath: boolean) =>
+    (spec.volumes ?? [])
+      .filter(({ hostPath, persistentVolumeClaim }) => (isHostPath ? hostPath : persistentVolumeClaim) !== undefined)
+      .flatMap((volume) => [
+        volume.name,
+        normalized(volume.hostPath?.path ?? ""),
+        ...mounts.filter((mount) => mount.name === volume.name).map(({ mountPath }) => normalized(mountPath)),
+      ]);
+  const unmatched = (annotation: string, known: readonly string[], advice: string) =>
+    listOf(annotations[annotation])
+      .filter((entry) => !known.includes(entry.startsWith("/") ? normalized(entry) : entry))
+      .map(
+        (entry) =>
+          `the annotation ${annotation} of ${name} in ${namespace} names "${entry}", which is not one of its writable bind mounts or host paths: use the mount's path in the container${advice}`,
+      );
+  return [
+    ...unmatched(includeMountsAnnotation, [...writable, ...namesOf(false)], ""),
+    ...unmatched(skipMountsAnnotation, namesOf(true), ', or annotate a claim with wherry.io/backup: "false"'),
+  ];
 }
 
 function coverageOf(

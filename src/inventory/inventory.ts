@@ -2,7 +2,7 @@
 import type { Namespace } from "../kinds/core/namespace.ts";
 import type { PersistentVolume } from "../kinds/core/persistent_volume.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { hostPathItems } from "./host_path_items.ts";
+import { hostPathItems, isNestedIn } from "./host_path_items.ts";
 import { type Coverage, dumpAnnotation, type Item, type UngroupedItem } from "./item.ts";
 import { volumeItems } from "./volume_items.ts";
 import { type Workload, type WorkloadObjects, workloadsOf } from "./workloads.ts";
@@ -36,7 +36,7 @@ export function takeInventory(input: InventoryInput): Item[] {
     ...volumeItems(input.volumes ?? [], input.claims ?? [], workloads),
     ...hostPathItems(workloads, input.namespaces ?? []),
   ];
-  const others = [...dumpItems(workloads), ...imageItems(input.localImages ?? [])];
+  const others = [...dumpItems(input), ...imageItems(input.localImages ?? [])];
   return [...grouped(storage), ...others.map((item) => ({ ...item, group: item.id }))].sort((a, b) =>
     a.id < b.id ? -1 : 1,
   );
@@ -64,25 +64,29 @@ function grouped(items: readonly UngroupedItem[]): Item[] {
     for (let parent = parents.get(root); parent !== undefined; parent = parents.get(root)) root = parent;
     return root;
   };
-  const firstItems = new Map<Workload, string>();
-  for (const { id, workloads, coverage } of items) {
-    // Unrelated workloads share Docker's socket, log directories and file servers.
-    if (coverage.action === "system" || coverage.action === "on-request" || coverage.action === "unsupported") continue;
+  const join = (one: string, other: string): void => {
+    const [low = one, high = one] = [rootOf(one), rootOf(other)].sort();
+    if (low !== high) parents.set(high, low);
+  };
+  // Unrelated workloads share Docker's socket, log directories and file servers.
+  const members = items.filter(({ coverage }) => !["system", "on-request", "unsupported"].includes(coverage.action));
+  const lastItems = new Map<Workload, string>();
+  for (const { id, workloads } of members)
     for (const workload of workloads) {
-      const [low = id, high = id] = [rootOf(id), rootOf(firstItems.get(workload) ?? id)].sort();
-      if (low !== high) parents.set(high, low);
-      firstItems.set(workload, low);
+      join(id, lastItems.get(workload) ?? id);
+      lastItems.set(workload, id);
     }
-  }
+  // A directory's backup contains the mounts inside it, so both must be of one instant.
+  const paths = members.filter(({ volume, coverage }) => volume === undefined && coverage.action !== "excluded");
+  for (const outer of paths) for (const inner of paths) if (isNestedIn(inner, outer)) join(inner.id, outer.id);
   return items.map((item) => ({ ...item, group: rootOf(item.id) }));
 }
 
 /** The replicas of one controller are numbered by name, from the second one on. */
-function dumpItems(workloads: readonly Workload[]): UngroupedItem[] {
-  const dumped = workloads.filter(
-    ({ annotations, pod }) =>
-      annotations[dumpAnnotation] !== undefined && pod?.metadata.deletionTimestamp === undefined,
-  );
+function dumpItems(input: InventoryInput): UngroupedItem[] {
+  // If a pod is being deleted, its controller's template takes its place.
+  const pods = input.pods?.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
+  const dumped = workloadsOf({ ...input, pods }).filter(({ annotations }) => annotations[dumpAnnotation] !== undefined);
   return [...Map.groupBy(dumped, ({ namespace, name }) => `dump/${namespace}/${name}`)].flatMap(([id, replicas]) =>
     replicas
       .toSorted((a, b) => ((a.pod?.metadata.name ?? "") < (b.pod?.metadata.name ?? "") ? -1 : 1))

@@ -1,46 +1,124 @@
 /** The volume half of `wherry backup verify`. It runs restic on this host, so it needs no cluster. */
+import type { Manifest } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import type { Decryption } from "../../backup/encryption.ts";
-import { describeItem } from "../../volumes/backup/operations.ts";
-import { readKeyFile, repositoryLocation } from "../../volumes/backup/repository.ts";
-import { ResticError } from "../../volumes/backup/restic.ts";
-import { type LabelledSnapshot, snapshotsOfBackup } from "../../volumes/backup/tags.ts";
+import { keyFileName, manifestFileName } from "../../backup/names.ts";
+import { hasRepository } from "../../volumes/backup/destination_history.ts";
+import { type ManifestItem, readManifest } from "../../volumes/backup/manifest.ts";
+import { describeExcludes, describeLeftOut } from "../../volumes/backup/report.ts";
+import { readKeyFile, repositoryLocation, repositoryName } from "../../volumes/backup/repository.ts";
+import { ResticError, type Snapshot } from "../../volumes/backup/restic.ts";
+import { isConsistent, type LabelledSnapshot, snapshotsOfBackup } from "../../volumes/backup/tags.ts";
 import type { Cli } from "../cli.ts";
-import { printable } from "../output/table.ts";
 import { baseName, directoryOf } from "../path.ts";
 import { isBucket, openDestination, resolveLocation, s3AccessOf } from "./destination.ts";
 
-export async function verifyVolumes(cli: Cli, file: string, decryption: Decryption, memoryLimitBytes?: number) {
+export interface Verification {
+  /** False if an item that the backup should contain is missing or inconsistent. */
+  readonly isComplete: boolean;
+  readonly lines: readonly string[];
+}
+
+/** Rejects with BackupError if the key file, the manifest or the repository is lost or damaged. */
+export async function verifyVolumes(
+  cli: Cli,
+  file: string,
+  { hasVolumeData }: Manifest,
+  decryption: Decryption,
+  memoryLimitBytes?: number,
+): Promise<Verification> {
+  if (hasVolumeData === false)
+    return withoutData(cli, "note: this backup has only the cluster's objects, and no volume data");
   const path = resolveLocation(cli, file);
   const [to, backup] = [directoryOf(path), baseName(path)];
-  const password = await readKeyFile(await openDestination(cli, to), backup, decryption);
-  if (password === undefined)
-    return cli.warn("note: there is no key file beside this backup, so it has no volume data");
+  const destination = await openDestination(cli, to);
+  const lost = (name: string, advice: string) =>
+    new BackupError(
+      `this backup has volume data, but ${to}/${name} is missing: it was lost, or the backup was interrupted. ${advice}`,
+    );
+  const password = await readKeyFile(destination, backup, decryption);
+  if (password === undefined) {
+    if (hasVolumeData === undefined && !(await destination.contains(manifestFileName(backup))))
+      return withoutData(cli, "note: there is no key file beside this backup, so it has no volume data");
+    throw lost(
+      keyFileName(backup),
+      "Copy the key file of another backup with the same key to that name, or use another backup",
+    );
+  }
+  const manifest = await readManifest(destination, backup, password);
+  if (manifest === undefined && hasVolumeData === true)
+    throw lost(manifestFileName(backup), "The backup may be incomplete, so prefer another one");
+  if (manifest?.items.every(({ snapshot }) => snapshot === undefined)) return compare(manifest.items, []);
   const access = { to, s3: isBucket(to) ? await s3AccessOf(cli) : undefined, password, memoryLimitBytes };
   const location = repositoryLocation(access);
+  if (!(await hasRepository(destination, repositoryName(password))))
+    throw new BackupError(
+      `the volume data of this backup is missing: there is no repository at ${location}. Copy it there, or use another backup`,
+    );
   try {
     if (cli.env.restic === undefined) throw new ResticError("NotInstalled", "restic cannot run here");
     const repository = cli.env.restic.open(access, new AbortController().signal);
-    const snapshots = snapshotsOfBackup(await repository.snapshots(), backup);
-    if (snapshots.length === 0)
+    const all = await repository.snapshots();
+    const tagged = snapshotsOfBackup(all, backup);
+    if (manifest === undefined && tagged.length === 0)
       throw new BackupError(
         `${location} has no data of this backup, which failed or was interrupted: use another backup`,
       );
     await cli.warn(`Reading back all data in ${location}`);
     await repository.check({ part: 1, parts: 1 });
-    await cli.print("Intact data in this backup (a volume that is not listed was not saved):");
-    for (const line of snapshots.map(describeSnapshot).sort()) await cli.print(`  ${printable(line)}`);
+    return manifest === undefined ? listTagged(tagged) : compare(manifest.items, all);
   } catch (error) {
     if (!(error instanceof ResticError && error.code === "NotInstalled")) throw error;
     await cli.warn(`WARNING: the volume data was NOT verified, because ${error.message}`);
+    return compare(manifest?.items.filter(({ gap }) => gap !== undefined) ?? [], undefined);
   }
 }
 
-function describeSnapshot({ id, label }: LabelledSnapshot): string {
-  const snapshot = `snapshot ${id.slice(0, 8)}`;
-  if (label.kind === "path") return `${label.path} of ${label.namespace} (${snapshot})`;
-  if (label.kind !== "volume")
-    return `${describeItem({ kind: label.kind, name: label.kind === "dump" ? label.pod : label.image })} (${snapshot})`;
-  const warning = label.consistency === "inconsistent" ? ", INCONSISTENT" : "";
-  return `${describeItem({ ...label, name: label.volume })} (${snapshot}${warning})`;
+async function withoutData(cli: Cli, note: string): Promise<Verification> {
+  await cli.warn(note);
+  return { isComplete: true, lines: [] };
+}
+
+const section = (heading: string, lines: readonly string[]): string[] =>
+  lines.length === 0 ? [] : [heading, ...lines.map((line) => `  ${line}`)];
+
+/** `snapshots` is undefined if the repository could not be read. */
+function compare(items: readonly ManifestItem[], snapshots: readonly Snapshot[] | undefined): Verification {
+  const intact: string[] = [];
+  const faults: string[] = [];
+  for (const { title, snapshot, gap, excludes } of items) {
+    const id = `snapshot ${snapshot?.id.slice(0, 8)}`;
+    if (snapshot !== undefined && snapshots?.some((found) => found.id.startsWith(snapshot.id)) === false)
+      faults.push(`${title}: LOST: its ${id} is no longer in the repository`);
+    else if (gap?.cause === "failed")
+      faults.push(`${title}: ${snapshot ? "INCONSISTENT" : "NOT SAVED"}: ${gap.reason}`);
+    else if (snapshot !== undefined) intact.push(`${title} (${id})${describeExcludes(excludes)}`);
+  }
+  const lines = [
+    ...section("Intact data in this backup:", intact),
+    ...section(
+      "Left out:",
+      describeLeftOut(items).map(({ text }) => text),
+    ),
+    ...section("Missing or inconsistent (use another backup for these):", faults),
+  ];
+  return { isComplete: faults.length === 0, lines };
+}
+
+/** A backup of an earlier release does not say what it should contain. */
+function listTagged(snapshots: readonly LabelledSnapshot[]): Verification {
+  const lines = snapshots.map(
+    (snapshot) =>
+      `${titleOf(snapshot)} (snapshot ${snapshot.id.slice(0, 8)}${isConsistent(snapshot) ? "" : ", INCONSISTENT"})`,
+  );
+  return {
+    isComplete: snapshots.every(isConsistent),
+    lines: section("Intact data in this backup (a volume that is not listed was not saved):", lines.sort()),
+  };
+}
+
+function titleOf({ label }: LabelledSnapshot): string {
+  if (label.kind === "volume") return `volume ${label.claim ?? label.volume}`;
+  if (label.kind === "path") return `${label.path} of ${label.namespace}`;
+  return label.kind === "dump" ? `dump of pod ${label.pod}` : `image ${label.image}`;
 }

@@ -1,25 +1,35 @@
-/** The table of `wherry backup list` with the age of each volume's last good backup. */
+/** The table of `wherry backup list` with the age of each volume's, path's and dump's last good backup. */
 import type { Client } from "../../client/client.ts";
-import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
-import { backupStatusOf } from "../../kinds/storage/volume_backup.ts";
+import { backupStatusOfItem } from "../../inventory/backup_status.ts";
+import { takeInventory } from "../../inventory/inventory.ts";
+import type { Item } from "../../inventory/item.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { ageOf } from "../../lib/duration.ts";
-import { planVolumes } from "../../volumes/backup/plan.ts";
+import { readItemStatuses } from "../../volumes/backup/record_status.ts";
+import { readInventoryInput } from "../../volumes/groups/read_inventory.ts";
 import { alignTabs, describeStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
+function nameOf({ volume, title }: Item): string {
+  if (volume === undefined) return title;
+  const { claimRef } = volume.spec;
+  return claimRef?.name ? `${claimRef.namespace}/${claimRef.name}` : `pv/${volume.metadata.name}`;
+}
+
 /** Undefined if the cluster has no volumes. */
 export async function volumeAges(client: Client, nowMs: number): Promise<string | undefined> {
-  const { items } = await client.listAll(persistentVolumeKind);
-  const rows = planVolumes(items, [], []).map(({ volume, job, action }) => {
-    const { lastGood, lastAttempt } = backupStatusOf(volume) ?? {};
+  const statuses = await readItemStatuses(client);
+  const items = takeInventory(await readInventoryInput(client)).filter(({ coverage }) => coverage.action !== "system");
+  const rows = items.map((item) => {
+    const { lastGood, lastAttempt } = backupStatusOfItem(item, statuses) ?? {};
     const attempt = lastAttempt && `${lastAttempt.result}${lastAttempt.problem ? `: ${lastAttempt.problem}` : ""}`;
+    const { action } = item.coverage;
     return [
-      job.claim ?? `pv/${job.volume}`,
+      nameOf(item),
       lastGood === undefined ? "never" : `${ageOf(lastGood.time, nowMs)} ago`,
       lastGood === undefined ? "-" : formatBytes(lastGood.bytes),
       lastGood?.to ?? "-",
-      action === "unsupported" ? "not a local volume" : (attempt ?? "-"),
+      action === "unsupported" ? "not a local volume" : action === "on-request" ? "not requested" : (attempt ?? "-"),
     ]
       .map(printable)
       .join("\t");

@@ -2,53 +2,75 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { describeError } from "../../env/log.ts";
 import { integerValue, tryParseQuantity } from "../../kinds/machinery/quantity.ts";
-import type { BackupProgress } from "../../volumes/backup/operations.ts";
-import { describeProgress, describeResult, describeUnsupported } from "../../volumes/backup/report.ts";
-import { prepareVolumeBackup, type VolumeBackupOptions } from "../../volumes/backup/volume_backup.ts";
+import { durationMs } from "../../kinds/meta/timestamp.ts";
+import { recordBackup } from "../../volumes/backup/destination_history.ts";
+import { prepareVolumeBackup, type VolumeBackupOptions } from "../../volumes/backup/prepare_backup.ts";
+import {
+  describeGaps,
+  describeOutcome,
+  describeProgress,
+  type Verdict,
+  verdictOf,
+} from "../../volumes/backup/report.ts";
+import type { BackupProgress } from "../../volumes/backup/volume_backup.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 import { volumeCluster } from "../volumes/volume_cluster.ts";
 
 const leastMemoryBytes = 128 * 1024 ** 2;
 
+function parseSize(text: string, leastBytes: number, advice: string): number {
+  const quantity = tryParseQuantity(text);
+  const bytes = quantity === undefined ? 0 : integerValue(quantity);
+  if (bytes >= leastBytes && Number.isSafeInteger(bytes)) return bytes;
+  throw new InvalidArgumentError(advice);
+}
+
 export const memoryLimitOption = new Option(
   "--memory-limit <size>",
   "Stop restic if it uses more memory than this (default: 512Mi)",
+).argParser((text) => parseSize(text, leastMemoryBytes, "It must be a size of at least 128Mi, such as 1Gi."));
+
+export const dumpLimitOption = new Option(
+  "--dump-limit <size>",
+  "Fail a dump that is larger than this (default: 1Ti)",
+).argParser((text) => parseSize(text, 1024, "It must be a size of at least 1Ki, such as 50Gi."));
+
+export const commandLimitOption = new Option(
+  "--command-limit <duration>",
+  "Stop a namespace's backup commands after this total time on a node (default: 8h)",
 ).argParser((text): number => {
-  const quantity = tryParseQuantity(text);
-  const bytes = quantity === undefined ? 0 : integerValue(quantity);
-  if (bytes >= leastMemoryBytes && Number.isSafeInteger(bytes)) return bytes;
-  throw new InvalidArgumentError("It must be a size of at least 128Mi, such as 1Gi.");
+  const limitMs = Math.round(durationMs(text) ?? 0);
+  if (limitMs >= 1000 && limitMs <= 7 * 24 * 3_600_000) return limitMs;
+  throw new InvalidArgumentError("It must be a duration from 1s to 168h, such as 2h.");
 });
 
-/** "unavailable": nothing failed, except on nodes that lack restic or do not see the destination. */
-export type VolumeOutcome = "saved" | "unavailable" | "failed";
-
-/** Call this before the archive is taken, and the returned function when it is stored. Neither rejects. */
+/** Call this before the archive is taken, and `save` when it is stored. Neither rejects. */
 export async function prepareVolumeData(
   cli: Cli,
-  options: Pick<VolumeBackupOptions, "target" | "destination" | "encryption">,
-): Promise<{ readonly hasVolumeData: boolean; save(backup: string): Promise<VolumeOutcome> }> {
+  options: Pick<VolumeBackupOptions, "target" | "destination" | "encryption" | "settings">,
+): Promise<{ readonly hasVolumeData: boolean; save(backup: string): Promise<Verdict> }> {
   const output = new ProgressOutput(cli);
+  const cluster = await volumeCluster(cli);
   const prepared = prepareVolumeBackup({
-    ...(await volumeCluster(cli)),
+    ...cluster,
     ...options,
     random: cli.env.random,
     signal: new AbortController().signal,
     onProgress: (progress) => output.show(progress),
   });
   const { hasVolumeData = false } = (await prepared.catch(() => undefined)) ?? {};
-  const save = async (backup: string): Promise<VolumeOutcome> => {
+  const save = async (backup: string): Promise<Verdict> => {
     try {
-      const { items, unsupported } = await (await prepared).save(backup);
-      for (const item of items) if (item.saved === undefined) await output.line(describeResult(item));
-      if (unsupported.length > 0) await output.line(`warning: ${describeUnsupported(unsupported)}`);
-      const missing = items.filter(({ saved, kind }) => saved === undefined && kind !== "node");
-      if (missing.length > 0)
+      const report = await (await prepared).save(backup);
+      for (const { severity, text } of describeGaps(report))
+        await output.line(severity === "error" ? text : `${severity}: ${text}`);
+      const verdict = verdictOf(report);
+      if (verdict !== "saved")
         await output.line("WARNING: this backup is INCOMPLETE. It has the cluster's objects, but see the lines above");
       await output.flush();
-      if (missing.some(({ needsSetup }) => !needsSetup)) return "failed";
-      return missing.length > 0 ? "unavailable" : "saved";
+      if (hasVolumeData) await recordBackup(cluster.client, options.destination, backup);
+      return verdict;
     } catch (error) {
       await output.line(`error: the cluster's objects were saved, but not all volume data: ${describeError(error)}`);
       return "failed";
@@ -73,7 +95,7 @@ class ProgressOutput {
   show(progress: BackupProgress): void {
     const { terminal, clock } = this.#cli.env;
     if ("finished" in progress) {
-      if (progress.finished.saved !== undefined) void this.line(describeResult(progress.finished));
+      if (progress.finished.gap === undefined) void this.line(describeOutcome(progress.finished));
     } else if (terminal.outputIsTerminal)
       void this.#write(printable(describeProgress(progress)).slice(0, (terminal.size()?.columns || 80) - 1));
     else if (clock.monotonicMs() - this.#loggedAtMs >= logIntervalMs) {

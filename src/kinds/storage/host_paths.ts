@@ -11,3 +11,8 @@ export const isSystemPath = (path: string): boolean => systemTrees.test(path) ||
 /** Whether `path` is `directory`, or is below it. */
 export const isWithin = (path: string, directory: string): boolean =>
   path === directory || path.startsWith(directory === "/" ? "/" : `${directory}/`);
+
+export const isBelow = (path: string, directory: string): boolean => path !== directory && isWithin(path, directory);
+
+/** An exclude pattern that matches only this path, which is relative to the root. */
+export const exactPattern = (path: string): string => `/${path.replace(/[\\*?[\]]/g, "\\$&")}`;

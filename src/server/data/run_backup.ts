@@ -2,8 +2,9 @@
 import { saveBackup } from "../../backup/save.ts";
 import { sleep } from "../../env/clock.ts";
 import { formatFileSize } from "../../lib/byte_size.ts";
-import { describeProgress, describeResult, describeUnsupported } from "../../volumes/backup/report.ts";
-import { prepareVolumeBackup } from "../../volumes/backup/volume_backup.ts";
+import { checkDestination, recordBackup } from "../../volumes/backup/destination_history.ts";
+import { prepareVolumeBackup } from "../../volumes/backup/prepare_backup.ts";
+import { describeGaps, describeOutcome, describeProgress, verdictOf } from "../../volumes/backup/report.ts";
 import { serverWorkFactor } from "../datastore/scheduled_backup.ts";
 import { type BackupContext, requireSchedule } from "./context.ts";
 import type { JobWork } from "./jobs.ts";
@@ -13,10 +14,10 @@ const archiveTimeoutMs = 20 * 60_000;
 
 /** Checks the destination and restic, and returns the backup as a job. */
 export async function prepareBackup(context: BackupContext): Promise<{ subject: string; work: JobWork }> {
-  const { clock, destinations, ending: signal } = context;
+  const { client, clock, destinations, ending: signal } = context;
   const schedule = await requireSchedule(context);
   const { to, s3, seal, volumes } = schedule;
-  await destinations.use(schedule, (destination) => destination.list());
+  await destinations.use(schedule, (destination) => checkDestination(client, destination));
   if (volumes) await checkRestic(context);
   const encryption = "passphrase" in seal ? { ...seal, workFactor: serverWorkFactor } : seal;
   const work: JobWork = async ({ print, warn, showProgress }) => {
@@ -27,6 +28,7 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
           target: { to, s3, memoryLimitBytes: volumes.memoryLimitBytes },
           destination: destinations.open(schedule, signal),
           encryption,
+          settings: volumes,
           signal,
           onProgress(progress) {
             if (!("finished" in progress)) {
@@ -35,7 +37,7 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
                 text: describeProgress(progress),
                 fraction: totalBytes ? doneBytes / totalBytes : undefined,
               });
-            } else if (progress.finished.problem === undefined) void print(describeResult(progress.finished));
+            } else if (progress.finished.gap === undefined) void print(describeOutcome(progress.finished));
           },
         })
       : undefined;
@@ -55,11 +57,11 @@ export async function prepareBackup(context: BackupContext): Promise<{ subject: 
     await print(`${name} ${formatFileSize(bytes)}, read back and verified`);
     if (volumeData === undefined) return true;
     showProgress({ text: "Saving volumes" });
-    const { items, unsupported } = await volumeData.save(name);
-    const failed = items.filter(({ problem }) => problem !== undefined);
-    for (const item of failed) await warn(describeResult(item));
-    if (unsupported.length > 0) await warn(describeUnsupported(unsupported));
-    return failed.length === 0;
+    const report = await volumeData.save(name);
+    for (const { severity, text } of describeGaps(report)) await (severity === "note" ? print : warn)(text);
+    if (volumeData.hasVolumeData)
+      await destinations.use(schedule, (destination) => recordBackup(client, destination, name));
+    return verdictOf(report) === "saved";
   };
   return { subject: `to ${to}`, work };
 }

@@ -4,12 +4,8 @@ import type { Encryption } from "../../backup/encryption.ts";
 import type { BackupSchedule, VolumeState } from "../../backup/schedule.ts";
 import { describeError } from "../../env/log.ts";
 import { maintainRepository } from "../../volumes/backup/maintenance.ts";
-import { summariseProblems } from "../../volumes/backup/report.ts";
-import {
-  prepareVolumeBackup,
-  type VolumeBackupOptions,
-  type VolumeBackupReport,
-} from "../../volumes/backup/volume_backup.ts";
+import { prepareVolumeBackup, type VolumeBackupOptions } from "../../volumes/backup/prepare_backup.ts";
+import { summariseProblems, type VolumeBackupReport } from "../../volumes/backup/report.ts";
 
 export interface ScheduledVolumesOptions extends Pick<VolumeBackupOptions, "client" | "caller" | "clock" | "random"> {
   readonly schedule: BackupSchedule;
@@ -27,7 +23,7 @@ export async function prepareScheduledVolumes(options: ScheduledVolumesOptions) 
   const { schedule, before, signal } = options;
   const { to, s3, volumes } = schedule;
   const target = { to, s3, memoryLimitBytes: volumes ? volumes.memoryLimitBytes : undefined };
-  const prepared = prepareVolumeBackup({ ...options, target, nodeWaitMs });
+  const prepared = prepareVolumeBackup({ ...options, target, nodeWaitMs, settings: volumes || {} });
   const { hasVolumeData = false } = (await prepared.catch(() => undefined)) ?? {};
   let repository: VolumeBackupReport["repository"];
   let volumeProblem: string | undefined;
@@ -37,7 +33,7 @@ export async function prepareScheduledVolumes(options: ScheduledVolumesOptions) 
       try {
         const report = await (await prepared).save(backup);
         repository = report.repository;
-        volumeProblem = summariseProblems(report.items);
+        volumeProblem = summariseProblems(report);
       } catch (error) {
         signal.throwIfAborted();
         volumeProblem = describeError(error);

@@ -1,16 +1,18 @@
 /** Serves this node's part of volume backups. The code is loaded by the first request. */
 import { describeError } from "../../env/log.ts";
+import { earlierBackupOperation } from "../../volumes/backup/earlier_release.ts";
 import type { NodeBackup } from "../../volumes/backup/node_backup.ts";
 import {
   backupNamesOperation,
-  backupOperation,
+  forgetOperation,
   maintenanceOperation,
+  saveOperation,
   surveyOperation,
 } from "../../volumes/backup/operations.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
 export function startBackup({ client, handlers, clock, config, env, runtime, pods, lifecycle }: VolumeContext): void {
-  const { restic, disk, pool, log } = env;
+  const { restic, disk, pool, podFiles: files, log } = env;
   const recovered = env.freezer?.recover().catch((error: unknown) => {
     log.error("cannot thaw the pods of an interrupted backup: run docker unpause", { error: describeError(error) });
   });
@@ -20,8 +22,11 @@ export function startBackup({ client, handlers, clock, config, env, runtime, pod
     const { NodeBackup } = await import("../../volumes/backup/node_backup.ts");
     // Without the complete list of pods, a volume in use would look unused.
     await Promise.all([pods.synced, recovered]);
-    const { nodeName } = config;
-    return new NodeBackup({ nodeName, client, clock, disk, runtime, restic, freezer, pool, pods: () => pods.list() });
+    const { nodeName, dataDir } = config;
+    return new NodeBackup({
+      ...{ nodeName, dataDir, client, clock, disk, files, runtime, restic, freezer, pool },
+      pods: () => pods.list(),
+    });
   };
   let created: Promise<NodeBackup> | undefined;
   const node = () => {
@@ -29,7 +34,11 @@ export function startBackup({ client, handlers, clock, config, env, runtime, pod
     return created;
   };
   handlers.handle(surveyOperation, async ({ images, file }) => (await node()).survey(images, file));
-  handlers.handle(backupOperation, async (request, context) => (await node()).backUp(request, context));
+  handlers.handle(saveOperation, async (request, context) => (await node()).save(request, context));
+  handlers.handle(earlierBackupOperation, async (request, context) =>
+    (await node()).saveForEarlierRelease(request, context),
+  );
+  handlers.handle(forgetOperation, async (request, { signal }) => (await node()).forget(request, signal));
   handlers.handle(backupNamesOperation, async ({ repository }, { signal }) =>
     (await node()).backupNames(repository, signal),
   );

@@ -132,12 +132,14 @@ class SimRepository implements ResticRepository {
 
   async backUpDirectory(directory: string, options: BackupOptions): Promise<BackupSummary> {
     const { files } = this.#restic.options;
-    if (!files.directories.has(directory))
-      throw new ResticError("NotFound", `${directory} does not exist, or is not a directory below /`);
+    if (!files.directories.has(directory) && !files.files.has(directory))
+      throw new ResticError("NotFound", `${directory} does not exist, or is /`);
     await this.#begin(options.signal);
+    const root = directory.slice(directory.lastIndexOf("/") + 1);
+    const file = files.files.get(directory);
+    if (file !== undefined) return this.#save(root, Buffer.from(file.content).toString("latin1"), options);
     const excludes = (options.excludes ?? []).map(excludePattern);
     const tree = filterTree(readTree(files, directory), (path) => !excludes.some((each) => each.test(`/${path}`)));
-    const root = directory.slice(directory.lastIndexOf("/") + 1);
     if (!this.#restic.isUnreadable(directory)) return this.#save(root, tree, options);
     const [skipped] = Object.keys(tree);
     const readable = filterTree(tree, (path) => path !== skipped);

@@ -1,27 +1,30 @@
-/** Saves one group of volumes as they were at one instant. DESIGN.md describes the methods. */
+/** Saves the volumes and paths of one group as they were at one instant. DESIGN.md describes the methods. */
 import { BackupError } from "../../backup/backup_error.ts";
 import type { Client } from "../../client/client.ts";
-import { abortAfter } from "../../env/clock.ts";
-import type { Disk } from "../../env/disk.ts";
+import { abortAfter, type Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { replicaRecordOf, whyNotMountable } from "../../kinds/storage/replicated.ts";
 import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
+import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
+import { pathHoldOf } from "../restore/paths/path_hold.ts";
 import type { Freezer } from "./freezer.ts";
-import { type BackupProgress, describeItem, type ItemResult, type VolumeJob } from "./operations.ts";
-import { type CommandEffects, runCommand } from "./pod_commands.ts";
+import { inspectHostPath, type PathEffects, requireData, standardExcludes } from "./host_paths.ts";
+import { usesStorage } from "./job_pods.ts";
+import { discard, type JobRun } from "./node_run.ts";
+import type { GroupJob, JobResult, StorageJob } from "./operations.ts";
+import { runCommand } from "./pod_commands.ts";
 import { defaultFreezeLimitMs, type PodSettings, podAnnotations, podSettings } from "./pod_settings.ts";
-import type { BackupSummary, ResticRepository } from "./restic.ts";
-import { type Consistency, tagsOf } from "./tags.ts";
-import { usesVolume } from "./volume_groups.ts";
+import type { BackupSummary } from "./restic.ts";
+import { type Consistency, type SnapshotLabel, subjectOf } from "./tags.ts";
 
-export interface GroupEffects extends CommandEffects {
-  readonly nodeName: string;
+export interface GroupEffects extends PathEffects {
+  readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "version">;
+  readonly clock: Clock;
   readonly client: Pick<Client, "get">;
-  readonly disk: Pick<Disk, "list" | "exists">;
   readonly freezer: Pick<Freezer, "whileFrozen">;
   readonly pool: Pick<
     Pool,
@@ -30,22 +33,19 @@ export interface GroupEffects extends CommandEffects {
   readonly pods: () => readonly Observed<Pod>[];
 }
 
-export interface BackupRun {
-  readonly repository: ResticRepository;
-  readonly backup: string;
-  readonly signal: AbortSignal;
-  /** The newest snapshot of each volume, by the volume's name. */
-  readonly parents: ReadonlyMap<string, string>;
-  report(progress: BackupProgress): void;
-}
-
 /** The name is always the same, because restic recognises unchanged files by their path. */
 const poolSnapshot = `${snapshotPrefixes.backup}data`;
 
+/** A path may be on a network file system that has hung. */
+const inspectTimeoutMs = 60_000;
+
 interface Member {
-  readonly job: VolumeJob;
+  readonly job: StorageJob;
   readonly directory: string;
-  readonly canSnapshot: boolean;
+  /** The volume's name, if it can be read from a snapshot of the pool. */
+  readonly poolVolume?: string | undefined;
+  /** The patterns that the node adds to the job's. */
+  readonly excludes?: readonly string[];
   /** The snapshot that is to be kept. */
   saved?: BackupSummary & { readonly consistency: Consistency };
   problem?: string;
@@ -53,23 +53,25 @@ interface Member {
 
 export class GroupBackup {
   readonly #effects: GroupEffects;
-  readonly #run: BackupRun;
-  readonly #jobs: readonly VolumeJob[];
-  readonly #results: ItemResult[] = [];
-  /** Every snapshot that was created. Those that no member keeps are forgotten at the end. */
-  readonly #created: string[] = [];
+  readonly #run: JobRun;
+  readonly #group: GroupJob;
+  readonly #results: JobResult[] = [];
+  /** Every snapshot that was created, by ID. Those that no member keeps are forgotten. */
+  readonly #created = new Map<string, Consistency>();
   #members: Member[] = [];
   #frozenMs: number | undefined;
 
-  constructor(effects: GroupEffects, run: BackupRun, jobs: readonly VolumeJob[]) {
+  constructor(effects: GroupEffects, run: JobRun, group: GroupJob) {
     this.#effects = effects;
     this.#run = run;
-    this.#jobs = jobs;
+    this.#group = group;
   }
 
-  /** Returns a result for every volume, and one for each post command that failed. */
-  async save(): Promise<ItemResult[]> {
-    for (const job of this.#jobs) await this.#admit(job).catch((error: unknown) => this.#fail(job, error));
+  /** Returns a result for every member. */
+  async save(): Promise<JobResult[]> {
+    const { slot, superseded } = this.#run;
+    await slot.acquire();
+    for (const job of this.#group.members) await this.#admit(job).catch((error: unknown) => this.#fail(job, error));
     try {
       if (this.#members.length > 0) await this.#capture();
     } catch (error) {
@@ -77,22 +79,25 @@ export class GroupBackup {
     }
     // A restore or a failover may have replaced the data while it was read.
     await this.#forEach(this.#members, ({ job }) => this.#checkOwnership(job));
-    const kept = this.#members.map(({ saved }) => saved?.snapshotId);
-    await this.#run.repository.forget(this.#created.filter((id) => !kept.includes(id))).catch(() => {
-      // Readers prefer the consistent snapshot, and retention removes the other one.
-    });
-    for (const { job, saved, problem } of this.#members)
+    const unwanted = [...this.#created.keys()].filter(
+      (id) => !this.#members.some(({ saved }) => saved?.snapshotId === id),
+    );
+    const misleading = unwanted.filter((id) => this.#created.get(id) !== "inconsistent");
+    superseded.push(...unwanted.filter((id) => !misleading.includes(id)));
+    if (misleading.length > 0) await slot.acquire().then(() => discard(this.#run, misleading));
+    for (const { job, saved, problem, excludes = [] } of this.#members)
       this.#results.push({
-        ...itemOf(job),
-        saved: saved && { bytes: saved.totalBytes, addedBytes: saved.addedBytes, consistency: saved.consistency },
+        item: job.item,
+        saved: saved && { ...saved, bytes: saved.totalBytes },
         problem: saved === undefined || saved.consistency === "inconsistent" ? problem : undefined,
+        excludes: [...excludes],
         frozenMs: this.#frozenMs,
       });
     return this.#results;
   }
 
-  #fail(job: VolumeJob, error: unknown): void {
-    this.#results.push({ ...itemOf(job), problem: describeError(error) });
+  #fail({ item }: StorageJob, error: unknown): void {
+    this.#results.push({ item, problem: describeError(error) });
   }
 
   /** A member for which `work` rejects has failed, and leaves the group. */
@@ -104,40 +109,54 @@ export class GroupBackup {
       });
   }
 
-  async #admit(job: VolumeJob): Promise<void> {
-    const { pool, disk, nodeName } = this.#effects;
-    const { volume, path } = job;
-    await this.#checkOwnership(job);
-    if (path === undefined) {
-      if (!(await pool.hasData(volume))) throw new BackupError(`its data is missing from the pool of node ${nodeName}`);
-      const canSnapshot = (await pool.nestedSubvolumes(volume)).length === 0;
-      this.#members.push({ job, directory: pool.dataPath(volume), canSnapshot });
-      return;
-    }
-    if (!(await disk.exists(path)))
-      throw new BackupError(`${path} does not exist on node ${nodeName}: mount its disk, or restore the volume`);
-    if (job.mustHaveFiles && (await disk.list(path)).length === 0)
-      throw new BackupError(
-        `${path} on node ${nodeName} is empty, but had data at the last backup: mount its disk, or create a file in it if it is meant to be empty`,
-      );
-    this.#members.push({ job, directory: path, canSnapshot: false });
+  async #admit(job: StorageJob): Promise<void> {
+    const { clock, nodeName } = this.#effects;
+    const overdue = Promise.withResolvers<never>();
+    const problem = `node ${nodeName} could not inspect it within ${inspectTimeoutMs / 1000}s: check its disk or share`;
+    const timer = clock.schedule(inspectTimeoutMs, () => overdue.reject(new BackupError(problem)));
+    const found = await Promise.race([this.#inspect(job), overdue.promise]).finally(() => timer.cancel());
+    if ("skipped" in found) this.#results.push({ item: job.item, skipped: found.skipped });
+    else this.#members.push(found);
   }
 
-  async #checkOwnership({ volume: name, path }: VolumeJob): Promise<void> {
+  async #inspect(job: StorageJob): Promise<Member | { readonly skipped: string }> {
+    const { pool, nodeName } = this.#effects;
+    await this.#checkOwnership(job);
+    if (job.kind === "path") {
+      const found = await inspectHostPath(this.#effects, job, this.#run.to);
+      return "skipped" in found ? found : { job, directory: found.path, excludes: found.excludes };
+    }
+    const { volume, path } = job;
+    if (path !== undefined) {
+      await requireData(this.#effects, path, job.mustHaveFiles);
+      return { job, directory: path };
+    }
+    if (!(await pool.hasData(volume))) throw new BackupError(`its data is missing from the pool of node ${nodeName}`);
+    const canSnapshot = (await pool.nestedSubvolumes(volume)).length === 0;
+    return { job, directory: pool.dataPath(volume), poolVolume: canSnapshot ? volume : undefined };
+  }
+
+  async #checkOwnership(job: StorageJob): Promise<void> {
     const { client, nodeName } = this.#effects;
-    const volume = await client.get(persistentVolumeKind, { name });
+    if (job.kind === "path") {
+      if ((await pathHoldOf(client, { nodeName, namespace: job.namespace, path: job.path })) === undefined) return;
+      throw new BackupError("it is held by a restore: finish the restore, and back up again");
+    }
+    const volume = await client.get(persistentVolumeKind, { name: job.volume });
     const hold = holdOf(volume);
     if (hold !== undefined) throw new BackupError(describeHold(hold));
-    const reason = path === undefined ? whyNotMountable(replicaRecordOf(volume), nodeName) : undefined;
+    const reason = job.path === undefined ? whyNotMountable(replicaRecordOf(volume), nodeName) : undefined;
     if (reason !== undefined) throw new BackupError(`${reason}: back it up again afterwards`);
   }
 
+  async #deletePoolSnapshot({ poolVolume }: Member): Promise<void> {
+    if (poolVolume !== undefined) await this.#effects.pool.deleteSnapshot(poolVolume, poolSnapshot);
+  }
+
   async #capture(): Promise<void> {
-    const { pool } = this.#effects;
-    const snapshotted = this.#members.filter(({ canSnapshot }) => canSnapshot);
-    const deleteSnapshot = ({ job }: Member) => pool.deleteSnapshot(job.volume, poolSnapshot);
+    const admitted = this.#members;
     // A crash may have left one behind.
-    await this.#forEach(snapshotted, deleteSnapshot);
+    await this.#forEach(admitted, (member) => this.#deletePoolSnapshot(member));
     try {
       if (await this.#captureUnused()) return;
       const obstacle = await this.#captureInUse().then(() => undefined, describeError);
@@ -147,7 +166,7 @@ export class GroupBackup {
       const unsaved = this.#members.filter(({ saved }) => saved === undefined);
       await this.#forEach(unsaved, (member) => this.#livePass(member));
     } finally {
-      for (const member of snapshotted) await deleteSnapshot(member).catch(() => undefined);
+      for (const member of admitted) await this.#deletePoolSnapshot(member).catch(() => undefined);
     }
   }
 
@@ -157,12 +176,11 @@ export class GroupBackup {
     if (before.running.length > 0) return false;
     const summaries = new Map<Member, BackupSummary>();
     await this.#forEach(this.#members, async (member) => {
-      if (member.canSnapshot) await this.#effects.pool.snapshot(member.job.volume, poolSnapshot);
+      if (member.poolVolume !== undefined) await this.#effects.pool.snapshot(member.poolVolume, poolSnapshot);
       else summaries.set(member, await this.#pass(member, "unused"));
     });
     if ((await this.#containers()).started.some((id) => !before.started.includes(id))) {
-      for (const { job, canSnapshot } of this.#members)
-        if (canSnapshot) await this.#effects.pool.deleteSnapshot(job.volume, poolSnapshot);
+      for (const member of this.#members) await this.#deletePoolSnapshot(member);
       return false;
     }
     await this.#keep(summaries, "unused");
@@ -172,9 +190,9 @@ export class GroupBackup {
   /** Rejects with the reason if the volumes cannot be captured at one instant. */
   async #captureInUse(): Promise<void> {
     const pods = (await this.#containers()).runningPods.map(podSettings);
-    const [first] = this.#members;
-    if (this.#members.length === 1 && first?.canSnapshot) {
-      await this.#betweenCommands(pods, () => this.#effects.pool.snapshot(first.job.volume, poolSnapshot));
+    const poolVolume = this.#members[0]?.poolVolume;
+    if (this.#members.length === 1 && poolVolume !== undefined) {
+      await this.#betweenCommands(pods, () => this.#effects.pool.snapshot(poolVolume, poolSnapshot));
       return this.#keep(new Map(), "snapshot");
     }
     const unfreezable = pods.find(({ freezeLimitMs }) => freezeLimitMs === 0);
@@ -182,7 +200,7 @@ export class GroupBackup {
       await this.#betweenCommands(pods, () => this.#forEach(this.#members, (member) => this.#livePass(member)));
       throw new BackupError(`pod ${unfreezable.name} was not frozen, because its ${podAnnotations.freezeLimit} is 0`);
     }
-    const plain = this.#members.filter(({ canSnapshot }) => !canSnapshot);
+    const plain = this.#members.filter((member) => member.poolVolume === undefined);
     await this.#forEach(plain, (member) => this.#livePass(member));
     if (this.#members.length === 0) return;
     // The live pass can take hours, during which the pods may have been replaced.
@@ -194,6 +212,8 @@ export class GroupBackup {
 
   async #frozenPass(limitMs: number): Promise<Map<Member, BackupSummary>> {
     const { clock, freezer, pool } = this.#effects;
+    // Frozen pods must never wait for another job's restic.
+    await this.#run.slot.acquire();
     const before = await this.#containers();
     const summaries = new Map<Member, BackupSummary>();
     const startedMs = clock.monotonicMs();
@@ -207,7 +227,7 @@ export class GroupBackup {
     const readAll = async () => {
       for (const member of this.#members) {
         deadline.signal.throwIfAborted();
-        if (member.canSnapshot) await pool.snapshot(member.job.volume, poolSnapshot);
+        if (member.poolVolume !== undefined) await pool.snapshot(member.poolVolume, poolSnapshot);
         else summaries.set(member, await this.#pass(member, "frozen", deadline.signal));
       }
     };
@@ -230,19 +250,28 @@ export class GroupBackup {
 
   /** Post commands run even if a pre command failed or the backup was cancelled, because they release locks. */
   async #betweenCommands<T>(pods: readonly PodSettings[], work: () => Promise<T>): Promise<T> {
+    const { slot, budget, postBudget, signal, problems } = this.#run;
     const begun: PodSettings[] = [];
-    try {
+    const runPreCommands = async () => {
       for (const pod of pods) {
-        begun.push(pod);
-        if (pod.commands.pre !== undefined) await runCommand(this.#effects, pod, "pre", this.#run.signal);
+        // A post command must not run if its pre command was never tried.
+        const spent = pod.commands.pre === undefined ? undefined : budget.whySpent();
+        if (spent === undefined) begun.push(pod);
+        if (pod.commands.pre !== undefined) await runCommand(this.#effects, pod, "pre", budget, signal);
       }
-      return await work();
-    } finally {
+    };
+    const runPostCommands = async () => {
       for (const pod of begun.reverse())
         if (pod.commands.post !== undefined)
-          await runCommand(this.#effects, pod, "post").catch((error: unknown) => {
-            this.#results.push({ kind: "command", name: pod.name, problem: describeError(error) });
+          await runCommand(this.#effects, pod, "post", postBudget).catch((error: unknown) => {
+            problems.push(describeError(error));
           });
+    };
+    try {
+      await slot.waitForCommand(runPreCommands());
+      return await work();
+    } finally {
+      await slot.waitForCommand(runPostCommands());
     }
   }
 
@@ -251,7 +280,11 @@ export class GroupBackup {
     return this.#forEach(this.#members, async (member) => {
       const summary = summaries.get(member) ?? (await this.#pass(member, "snapshot"));
       const addedBytes = summary.addedBytes + (member.saved?.addedBytes ?? 0);
-      member.saved = { ...summary, addedBytes, consistency: member.canSnapshot ? "snapshot" : consistency };
+      member.saved = {
+        ...summary,
+        addedBytes,
+        consistency: member.poolVolume === undefined ? consistency : "snapshot",
+      };
     });
   }
 
@@ -260,28 +293,44 @@ export class GroupBackup {
   }
 
   async #pass(member: Member, consistency: Consistency, signal?: AbortSignal): Promise<BackupSummary> {
-    const { repository, backup, parents, report } = this.#run;
+    const { repository, parents, report, slot } = this.#run;
     const { pool, nodeName: node } = this.#effects;
-    const { volume, claim, excludes } = member.job;
-    const subject = `${describeItem(itemOf(member.job))}${consistency === "frozen" ? " (pods frozen)" : ""}`;
-    const directory = consistency === "snapshot" ? pool.snapshotPath(volume, poolSnapshot) : member.directory;
-    const summary = await repository.backUpDirectory(directory, {
-      tags: tagsOf({ kind: "volume", backup, node, volume, claim, consistency }),
-      parentId: member.saved?.snapshotId ?? parents.get(volume),
-      excludes,
-      onProgress: (progress) => report({ subject, ...progress }),
-      ...(signal === undefined ? {} : { signal }),
+    const { job, poolVolume, excludes = [] } = member;
+    const subject = `${job.title}${consistency === "frozen" ? " (pods frozen)" : ""}`;
+    const isFromPool = consistency === "snapshot" && poolVolume !== undefined;
+    const label = this.#labelOf(job, consistency);
+    const backUp = (parentId: string | undefined) =>
+      repository.backUpDirectory(isFromPool ? pool.snapshotPath(poolVolume, poolSnapshot) : member.directory, {
+        tags: this.#run.tagsOf(label),
+        parentId,
+        excludes: [...job.excludes, ...excludes, ...(job.kind === "path" ? standardExcludes : [])],
+        onProgress: (progress) => report({ subject, ...progress }),
+        ...(signal === undefined ? {} : { signal }),
+      });
+    await slot.acquire();
+    const parentId = member.saved?.snapshotId ?? parents.get(subjectOf(label));
+    const summary = await backUp(parentId).catch((error: unknown) => {
+      // Retention may have forgotten the parent since this backup began.
+      if (parentId === undefined || !describeError(error).includes(parentId.slice(0, 8))) throw error;
+      return backUp(undefined);
     });
-    this.#created.push(summary.snapshotId);
+    this.#created.set(summary.snapshotId, consistency);
     // Files may vanish during a live pass.
     if (summary.unreadable === undefined || consistency === "inconsistent") return summary;
     throw new BackupError(`some files cannot be read: check the disk of node ${node} (${summary.unreadable})`);
   }
 
-  /** The containers of the pods that use the group's volumes. */
+  #labelOf(job: StorageJob, consistency: Consistency): SnapshotLabel {
+    const common = { backup: this.#run.backup, node: this.#effects.nodeName, item: job.item, group: this.#group.id };
+    return job.kind === "path"
+      ? { kind: "path", ...common, namespace: job.namespace, path: job.path, consistency }
+      : { kind: "volume", ...common, volume: job.volume, claim: job.claim, consistency };
+  }
+
+  /** The containers of the pods that use the group's volumes and paths. */
   async #containers() {
     const all = (await this.#effects.runtime.list()).containers;
-    const pods = this.#effects.pods().filter((pod) => this.#jobs.some((job) => usesVolume(pod, job)));
+    const pods = this.#effects.pods().filter((pod) => this.#group.members.some((job) => usesStorage(pod, job)));
     const containers = all.filter(({ pod }) => pods.some(({ metadata }) => metadata.uid === pod.uid));
     const running = containers.filter(({ state }) => state === "running");
     return {
@@ -292,5 +341,3 @@ export class GroupBackup {
     };
   }
 }
-
-const itemOf = ({ volume, claim }: VolumeJob) => ({ kind: "volume", name: volume, claim }) as const;

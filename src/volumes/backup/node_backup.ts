@@ -1,36 +1,50 @@
-/** A node's side of a backup: saves its dumps, volumes and images, and maintains the repository on request. */
+/** A node's side of a backup: saves its groups, images and dumps, and maintains the repository on request. */
 import { BackupError } from "../../backup/backup_error.ts";
+import type { Disk } from "../../env/disk.ts";
 import { describeError } from "../../env/log.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import { wholeName } from "../../node/images/exchange.ts";
 import type { OperationContext } from "../operations/operation.ts";
-import { type BackupRun, GroupBackup, type GroupEffects } from "./group_backup.ts";
+import { CommandBudget } from "./command_budget.ts";
 import {
-  type BackupProgress,
-  type BackupRequest,
-  describeItem,
-  type ItemResult,
-  type LocalImage,
-  type MaintenanceRequest,
-  type Survey,
+  type EarlierProgress,
+  type EarlierRequest,
+  type EarlierResult,
+  earlierNames,
+  jobsOfEarlierRequest,
+} from "./earlier_release.ts";
+import { GroupBackup, type GroupEffects } from "./group_backup.ts";
+import type { JobRun, NodeRun } from "./node_run.ts";
+import type {
+  ForgetRequest,
+  JobResult,
+  LocalImage,
+  MaintenanceRequest,
+  SaveProgress,
+  SaveRequest,
+  SaveResult,
+  Survey,
 } from "./operations.ts";
-import { commandOutput } from "./pod_commands.ts";
-import { hasDumpCommand, podName, podSettings } from "./pod_settings.ts";
 import type { Repository } from "./repository.ts";
 import { type Restic, ResticError, type ResticRepository } from "./restic.ts";
+import { Mutex, ResticSlot } from "./restic_queue.ts";
 import { expiredSnapshots } from "./retention.ts";
-import { formatTag, labelSnapshots, type SnapshotLabel, tagsOf } from "./tags.ts";
-import { groupVolumes } from "./volume_groups.ts";
+import { saveDump, saveImage } from "./stream_backup.ts";
+import { describeUnshared } from "./survey.ts";
+import { formatTag, isConsistent, labelSnapshots, subjectOf, tagsOf } from "./tags.ts";
 
 export interface NodeBackupEffects extends GroupEffects {
-  readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "imageStatus" | "saveImage">;
+  readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "version" | "imageStatus" | "saveImage">;
+  readonly disk: Pick<Disk, "exists">;
   readonly restic: Restic | undefined;
 }
 
 export class NodeBackup {
   readonly #effects: NodeBackupEffects;
   /** Only one restic runs at a time, so that the memory limit holds for the node. */
-  #queue: Promise<unknown> = Promise.resolve();
+  readonly #resticLock = new Mutex();
+  /** Two backups must not capture a namespace's groups, and run its commands, at the same time. */
+  readonly #namespaceLocks = new Map<string, Mutex>();
 
   constructor(effects: NodeBackupEffects) {
     this.#effects = effects;
@@ -39,37 +53,74 @@ export class NodeBackup {
   async survey(images: readonly string[], file: string | undefined): Promise<Survey> {
     const { runtime, disk } = this.#effects;
     const localImages: LocalImage[] = [];
-    for (const name of images) {
-      const whole = wholeName(name);
-      const found = whole === undefined ? undefined : await runtime.imageStatus(name);
-      const image = found?.tags.find((tag) => wholeName(tag) === whole);
-      if (found?.hasRegistryDigest === false && image !== undefined) localImages.push({ image, imageId: found.id });
-    }
+    const imageProblems: Survey["imageProblems"] = [];
+    for (const name of images)
+      try {
+        const whole = wholeName(name);
+        const found = whole === undefined ? undefined : await runtime.imageStatus(name);
+        const image = found?.tags.find((tag) => wholeName(tag) === whole);
+        if (found?.hasRegistryDigest === false && image !== undefined) localImages.push({ image, imageId: found.id });
+      } catch (error) {
+        const problem = describeError(error);
+        const isInvalidName = name.length > 255 || /invalid reference|repository name/i.test(problem);
+        imageProblems.push({ image: name, problem, isInvalidName });
+      }
     const resticProblem = await (async () => this.#restic().version())().then(() => undefined, describeError);
-    return { resticProblem, localImages, hasFile: file !== undefined && (await disk.exists(file)) };
+    return { resticProblem, localImages, imageProblems, hasFile: file !== undefined && (await disk.exists(file)) };
   }
 
-  backUp(request: BackupRequest, { signal, report }: OperationContext<BackupProgress>): Promise<ItemResult[]> {
-    return this.#withRepository(request.repository, signal, async (repository) => {
-      // Each restic command takes half a second to derive its key, so this one also finds a missing repository.
-      const found = await repository.snapshots([formatTag, "kind=volume"]).catch(async (error: unknown) => {
-        if (!(error instanceof ResticError && error.code === "NoRepository")) throw error;
-        await repository.init();
-        return [];
-      });
-      const earlier = labelSnapshots(found);
-      const parents = new Map(
-        earlier.flatMap(({ id, label }) => (label.kind === "volume" ? [[label.volume, id]] : [])),
-      );
-      const run: BackupRun = { repository, backup: request.backup, signal, parents, report };
-      const results: ItemResult[] = [];
-      for await (const finished of this.#saveAll(request, run)) {
-        signal.throwIfAborted();
-        results.push(finished);
-        report({ finished });
-      }
-      return results;
+  async save(
+    request: SaveRequest,
+    { signal, report }: OperationContext<SaveProgress>,
+    tagsFor = tagsOf,
+  ): Promise<SaveResult> {
+    const { backup, repository: access } = request;
+    const repository = this.#restic().open(access, signal);
+    const parents = await this.#resticLock.run(signal, () => this.#findParents(repository, request));
+    report({ finished: [] });
+    const run: NodeRun = {
+      ...{ repository, to: access.to, backup, signal, parents, report },
+      ...{ superseded: [], problems: [], tagsOf: tagsFor },
+    };
+    const results: JobResult[] = [];
+    await this.#saveAll(request, run, (finished) => {
+      signal.throwIfAborted();
+      results.push(...finished);
+      report({ finished });
     });
+    return { results, problems: run.problems, superseded: run.superseded };
+  }
+
+  /** Serves a CLI or a leader of an earlier release. */
+  async saveForEarlierRelease(request: EarlierRequest, { signal, report }: OperationContext<EarlierProgress>) {
+    const { repository, backup } = request;
+    const jobs = jobsOfEarlierRequest(request, this.#effects.pods());
+    const names = earlierNames(jobs);
+    const convert = ({ item, ...result }: JobResult): EarlierResult[] => {
+      const name = names.get(item);
+      return name === undefined ? [] : [{ ...name, ...result }];
+    };
+    const forward = (progress: SaveProgress) => {
+      if (!("finished" in progress)) return report(progress);
+      for (const finished of progress.finished.flatMap(convert)) report({ finished });
+    };
+    const { results, problems, superseded } = await this.save(
+      { ...jobs, repository, backup },
+      { signal, report: forward },
+      (label) => tagsOf(label).filter((tag) => !/^(item|group)=/.test(tag)),
+    );
+    await this.forget({ repository, snapshots: superseded }, signal).catch(() => {
+      // Readers prefer the consistent snapshot, and retention removes the other one.
+    });
+    return [
+      ...results.flatMap(convert),
+      ...problems.map((problem) => ({ kind: "command", name: "", problem }) as const),
+    ];
+  }
+
+  async forget({ repository: access, snapshots }: ForgetRequest, signal: AbortSignal): Promise<null> {
+    await this.#withRepository(access, signal, (repository) => repository.forget(snapshots));
+    return null;
   }
 
   backupNames(access: Repository, signal: AbortSignal): Promise<string[]> {
@@ -88,25 +139,62 @@ export class NodeBackup {
     });
   }
 
-  async *#saveAll({ volumes, images }: BackupRequest, run: BackupRun): AsyncGenerator<ItemResult> {
+  /** Creates the repository if there is none. */
+  async #findParents(repository: ResticRepository, { backup, repository: { to } }: SaveRequest) {
+    const { disk, nodeName } = this.#effects;
+    // The disk may have been unmounted since the survey.
+    if (to.startsWith("/") && !(await disk.exists(`${to}/${backup}`)))
+      throw new BackupError(describeUnshared(nodeName, to));
+    // Each restic command takes half a second to derive its key, so this one also finds a missing repository.
+    const found = await repository.snapshots([formatTag]).catch(async (error: unknown) => {
+      if (!(error instanceof ResticError && error.code === "NoRepository")) throw error;
+      await repository.init();
+      return [];
+    });
+    // The newest consistent snapshot wins, because another backup may be about to forget an inconsistent one.
+    const earlier = labelSnapshots(found).sort((a, b) => Number(isConsistent(a)) - Number(isConsistent(b)));
+    return new Map(earlier.map(({ id, label }) => [subjectOf(label), id]));
+  }
+
+  /**
+   * Each namespace works through its own jobs, and they take turns at restic. Dumps come last, because a dump occupies
+   * restic for as long as its command runs.
+   */
+  async #saveAll(request: SaveRequest, run: NodeRun, finish: (results: JobResult[]) => void): Promise<void> {
     const effects = this.#effects;
-    const { backup, signal } = run;
-    const { nodeName: node, runtime } = effects;
-    for (const pod of effects.pods().filter(hasDumpCommand)) {
-      const label = { kind: "dump", backup, node, pod: podName(pod) } as const;
-      yield await saveStream(run, label, async () => commandOutput(effects, podSettings(pod), "dump", signal));
-    }
-    for (const group of groupVolumes(volumes, effects.pods())) yield* await new GroupBackup(effects, run, group).save();
-    for (const { image, imageId } of images)
-      yield await saveStream(run, { kind: "image", backup, node, image, imageId }, () =>
-        runtime.saveImage(image, signal),
-      );
+    const { clock } = effects;
+    const { groups, images, dumps, commandLimitMs, dumpLimitBytes: limitBytes } = request;
+    const newBudget = () => new CommandBudget(clock, commandLimitMs);
+    const lanes = [...new Set([...groups, ...dumps].map(({ namespace }) => namespace))].map((namespace) => {
+      const budgets = { budget: newBudget(), postBudget: newBudget() };
+      const runJob = async (job: (jobRun: JobRun) => Promise<JobResult[]>) => {
+        const slot = new ResticSlot(this.#resticLock, clock, run.signal);
+        finish(await job({ ...run, ...budgets, slot }).finally(() => slot.release()));
+      };
+      return { namespace, runJob };
+    });
+    const savingGroups = lanes.map(async ({ namespace, runJob }) => {
+      const lock = this.#namespaceLocks.get(namespace) ?? new Mutex();
+      this.#namespaceLocks.set(namespace, lock);
+      for (const group of groups.filter((one) => one.namespace === namespace))
+        await lock.run(run.signal, () => runJob((jobRun) => new GroupBackup(effects, jobRun, group).save()));
+    });
+    const saveImages = async () => {
+      for (const image of images)
+        finish([await this.#resticLock.run(run.signal, () => saveImage(effects, run, image))]);
+    };
+    await allFinished([...savingGroups, saveImages()]);
+    const options = { limitBytes, taken: new Set(dumps.map(({ pod }) => pod)) };
+    await allFinished(
+      lanes.map(async ({ namespace, runJob }) => {
+        for (const dump of dumps.filter((one) => one.namespace === namespace))
+          await runJob(async (jobRun) => [await saveDump(effects, jobRun, dump, options)]);
+      }),
+    );
   }
 
   #withRepository<T>(access: Repository, signal: AbortSignal, work: (opened: ResticRepository) => Promise<T>) {
-    const result = this.#queue.then(() => work(this.#restic().open(access, signal)));
-    this.#queue = result.catch(() => undefined);
-    return result;
+    return this.#resticLock.run(signal, () => work(this.#restic().open(access, signal)));
   }
 
   #restic(): Restic {
@@ -115,20 +203,8 @@ export class NodeBackup {
   }
 }
 
-async function saveStream(
-  { repository, report }: BackupRun,
-  label: Exclude<SnapshotLabel, { kind: "volume" | "path" }>,
-  open: () => Promise<AsyncIterable<Uint8Array>>,
-): Promise<ItemResult> {
-  const item = { kind: label.kind, name: label.kind === "dump" ? label.pod : label.image };
-  try {
-    const fileName = label.kind === "dump" ? "dump" : "image.tar";
-    const { totalBytes: bytes, addedBytes } = await repository.backUpStream(fileName, await open(), {
-      tags: tagsOf(label),
-      onProgress: ({ doneBytes, elapsedSeconds }) => report({ subject: describeItem(item), doneBytes, elapsedSeconds }),
-    });
-    return { ...item, saved: { bytes, addedBytes } };
-  } catch (error) {
-    return { ...item, problem: describeError(error) };
-  }
+/** Like Promise.all, but waits for every promise before it rejects, so that all post commands have run. */
+async function allFinished(work: readonly Promise<void>[]): Promise<void> {
+  await Promise.allSettled(work);
+  await Promise.all(work);
 }

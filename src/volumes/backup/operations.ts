@@ -4,7 +4,7 @@ import type { Operation } from "../operations/operation.ts";
 import { Repository } from "./repository.ts";
 import { Consistency } from "./tags.ts";
 
-const LocalImage = z.object({ image: z.string(), imageId: z.string() });
+export const LocalImage = z.object({ image: z.string(), imageId: z.string() });
 export type LocalImage = z.infer<typeof LocalImage>;
 
 const SurveyRequest = z.object({
@@ -17,6 +17,8 @@ const Survey = z.object({
   resticProblem: z.string().optional(),
   /** Those of the requested images that the node has, and that came from no registry. */
   localImages: z.array(LocalImage),
+  /** The requested images that Docker gave an error for. */
+  imageProblems: z.array(z.object({ image: z.string(), problem: z.string(), isInvalidName: z.boolean() })).optional(),
   hasFile: z.boolean(),
 });
 export type Survey = z.infer<typeof Survey>;
@@ -28,61 +30,115 @@ export const surveyOperation: Operation<z.infer<typeof SurveyRequest>, Survey> =
   result: Survey,
 };
 
-const VolumeJob = z.object({
+/** The inventory's ID and title. */
+const named = { item: z.string(), title: z.string() };
+
+const storage = {
+  ...named,
+  excludes: z.array(z.string()),
+  /** An empty directory is an error, because it is probably the mount point of a missing disk. */
+  mustHaveFiles: z.boolean(),
+};
+
+export const VolumeJob = z.object({
+  ...storage,
+  kind: z.literal("volume"),
   volume: z.string(),
   /** "NAMESPACE/NAME". */
   claim: z.string().optional(),
   /** Absent for a replicated volume. */
   path: z.string().optional(),
-  excludes: z.array(z.string()),
   /** Set for the image volumes of a Compose service, which its pods do not list. */
   service: z.object({ namespace: z.string(), project: z.string(), service: z.string() }).optional(),
-  /** An empty directory is an error, because it is probably the mount point of a missing disk. */
-  mustHaveFiles: z.boolean(),
 });
 export type VolumeJob = z.infer<typeof VolumeJob>;
 
-const ItemResult = z.object({
-  /** "command" is a pod's post command, and "node" a node that could not be asked for its images. */
-  kind: z.enum(["volume", "dump", "image", "command", "node"]),
-  /** The PersistentVolume's name, the pod's "NAMESPACE/NAME", the image's tag or the node's name. */
-  name: z.string(),
-  claim: z.string().optional(),
-  /** Absent if nothing was saved. */
-  saved: z.object({ bytes: z.number(), addedBytes: z.number(), consistency: Consistency.optional() }).optional(),
-  /** Why it failed, or is inconsistent. */
-  problem: z.string().optional(),
-  frozenMs: z.number().optional(),
+/** A bind mount or host path. */
+const PathJob = z.object({
+  ...storage,
+  kind: z.literal("path"),
+  namespace: z.string(),
+  path: z.string().startsWith("/"),
 });
-export type ItemResult = z.infer<typeof ItemResult>;
+const StorageJob = z.discriminatedUnion("kind", [VolumeJob, PathJob]);
+export type StorageJob = z.infer<typeof StorageJob>;
 
-const BackupProgress = z.union([
-  z.object({ finished: ItemResult }),
-  z.object({
-    /** "volume shop/data". */
-    subject: z.string(),
-    doneBytes: z.number(),
-    totalBytes: z.number().optional(),
-    elapsedSeconds: z.number(),
-  }),
-]);
-export type BackupProgress = z.infer<typeof BackupProgress>;
+const GroupJob = z.object({ id: z.string(), namespace: z.string(), members: z.array(StorageJob) });
+export type GroupJob = z.infer<typeof GroupJob>;
 
-const BackupRequest = z.object({
+/** `pod` is "NAMESPACE/NAME". If it is gone, another pod of `workload` is dumped. */
+const DumpJob = z.object({ ...named, namespace: z.string(), workload: z.string(), pod: z.string() });
+export type DumpJob = z.infer<typeof DumpJob>;
+
+const ImageJob = LocalImage.extend(named);
+export type ImageJob = z.infer<typeof ImageJob>;
+
+const Jobs = z.object({ groups: z.array(GroupJob), dumps: z.array(DumpJob), images: z.array(ImageJob) });
+export type Jobs = z.infer<typeof Jobs>;
+
+const SaveRequest = Jobs.extend({
   repository: Repository,
   /** The archive's file name. */
   backup: z.string(),
-  volumes: z.array(VolumeJob),
-  images: z.array(LocalImage),
+  commandLimitMs: z.int().positive().optional(),
+  dumpLimitBytes: z.int().positive().optional(),
 });
-export type BackupRequest = z.infer<typeof BackupRequest>;
+export type SaveRequest = z.infer<typeof SaveRequest>;
 
-export const backupOperation: Operation<BackupRequest, ItemResult[], BackupProgress> = {
-  name: "backup",
+const JobResult = z.object({
+  item: z.string(),
+  /** Absent if nothing was saved. */
+  saved: z
+    .object({ snapshotId: z.string(), bytes: z.number(), addedBytes: z.number(), consistency: Consistency.optional() })
+    .optional(),
+  /** Why it failed, or is inconsistent. */
+  problem: z.string().optional(),
+  /** Why the node must not save this path. */
+  skipped: z.string().optional(),
+  /** The patterns that the node has added to the job's. */
+  excludes: z.array(z.string()).optional(),
+  frozenMs: z.number().optional(),
+});
+export type JobResult = z.infer<typeof JobResult>;
+
+const SaveResult = z.object({
+  results: z.array(JobResult),
+  /** The post commands that failed. */
+  problems: z.array(z.string()),
+  /** Snapshots that the caller is to forget when all nodes have finished. */
+  superseded: z.array(z.string()),
+});
+export type SaveResult = z.infer<typeof SaveResult>;
+
+export const Transfer = z.object({
+  /** "volume shop/data". */
+  subject: z.string(),
+  doneBytes: z.number(),
+  totalBytes: z.number().optional(),
+  elapsedSeconds: z.number(),
+});
+export type Transfer = z.infer<typeof Transfer>;
+
+/** The first report has no results, and comes when the repository exists. */
+const SaveProgress = z.union([z.object({ finished: z.array(JobResult) }), Transfer]);
+export type SaveProgress = z.infer<typeof SaveProgress>;
+
+export const saveOperation: Operation<SaveRequest, SaveResult, SaveProgress> = {
+  name: "backup-save",
   allowed: "admins",
-  request: BackupRequest,
-  result: z.array(ItemResult),
-  progress: BackupProgress,
+  request: SaveRequest,
+  result: SaveResult,
+  progress: SaveProgress,
+};
+
+const ForgetRequest = z.object({ repository: Repository, snapshots: z.array(z.string().regex(/^[0-9a-f]+$/)) });
+export type ForgetRequest = z.infer<typeof ForgetRequest>;
+
+export const forgetOperation: Operation<ForgetRequest, null> = {
+  name: "backup-forget",
+  allowed: "admins",
+  request: ForgetRequest,
+  result: z.null(),
 };
 
 const MaintenanceRequest = z.object({
@@ -109,10 +165,3 @@ export const backupNamesOperation: Operation<{ repository: Repository }, string[
   request: z.object({ repository: Repository }),
   result: z.array(z.string()),
 };
-
-/** "volume shop/data", "dump of pod shop/db-0" or "image shop:1". */
-export function describeItem({ kind, name, claim }: Pick<ItemResult, "kind" | "name" | "claim">): string {
-  if (kind === "dump") return `dump of pod ${name}`;
-  if (kind === "node") return `images on node ${name}`;
-  return kind === "command" ? `pod ${name}` : `${kind} ${claim ?? name}`;
-}

@@ -1,65 +1,67 @@
-/** Decides which volumes a backup saves, and on which node. */
-
-import { nodeOfVolume } from "../../inventory/volume_items.ts";
-import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
-import type { PersistentVolumeClaim } from "../../kinds/core/persistent_volume_claim.ts";
-import type { Pod } from "../../kinds/core/pod.ts";
-import type { Observed } from "../../kinds/kind.ts";
+/** Turns the inventory into the jobs of each node, and the gaps that are known beforehand. */
+import { backupStatusOfItem, type ItemStatuses } from "../../inventory/backup_status.ts";
+import type { Item } from "../../inventory/item.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
-import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
-import { backupAnnotation, backupStatusOf } from "../../kinds/storage/volume_backup.ts";
-import type { VolumeJob } from "./operations.ts";
-import { usesVolume } from "./volume_groups.ts";
+import type { Jobs, StorageJob } from "./operations.ts";
+import type { Gap } from "./outcome.ts";
 
-/** On a claim or a PersistentVolume: patterns of files to leave out, separated by commas or lines. */
-export const excludeAnnotation = "wherry.io/backup-exclude";
+/** What the administrator has chosen, with `backup now` or for the schedule. */
+export interface BackupSettings {
+  /** Absent in a schedule of an earlier release, which saves none. */
+  readonly bindMounts?: boolean | undefined;
+  readonly commandLimitMs?: number | undefined;
+  readonly dumpLimitBytes?: number | undefined;
+}
 
-export type VolumePlan = { readonly volume: Observed<PersistentVolume>; readonly job: VolumeJob } & (
-  | { readonly action: "save"; readonly node: string }
-  | { readonly action: "fail"; readonly problem: string }
-  /** "unsupported": its data is not in a directory that Wherry manages, as with NFS, CSI, hostPath and block volumes. */
-  | { readonly action: "exclude" | "unsupported" }
-);
-
-export function planVolumes(
-  volumes: readonly Observed<PersistentVolume>[],
-  claims: readonly Observed<PersistentVolumeClaim>[],
-  pods: readonly Observed<Pod>[],
-): VolumePlan[] {
-  const claimOf = new Map(claims.map((claim) => [claim.spec.volumeName, claim]));
-  return volumes.flatMap((volume): VolumePlan[] => {
-    const { metadata, spec, status } = volume;
-    const isBound = status.phase === "Bound";
-    const isReclaimed = status.phase === "Released" && spec.persistentVolumeReclaimPolicy === "Delete";
-    if (isReclaimed || (metadata.deletionTimestamp !== undefined && !isBound)) return [];
-    const annotations = { ...metadata.annotations, ...claimOf.get(metadata.name)?.metadata.annotations };
-    const isStatic = metadata.annotations?.[volumeAnnotations.provisionedBy] === undefined;
-    const compose = imageVolumeOf(volume);
-    const job: VolumeJob = {
-      volume: metadata.name,
-      claim: spec.claimRef?.name ? `${spec.claimRef.namespace}/${spec.claimRef.name}` : undefined,
-      path: spec.local?.path,
-      excludes: (annotations[excludeAnnotation] ?? "")
-        .split(/[,\n]/)
-        .map((pattern) => pattern.trim())
-        .filter((pattern) => pattern !== ""),
-      service: compose && { namespace: compose.namespace, project: compose.project, service: compose.service },
-      mustHaveFiles: isStatic && (backupStatusOf(volume)?.lastGood?.bytes ?? 0) > 0,
+/** Why the backup will not contain the item, or undefined if a node is to save it. */
+export function plannedGap({ kind, coverage }: Item, { bindMounts }: BackupSettings): Gap | undefined {
+  if (coverage.action !== "save" && coverage.action !== "invalid")
+    return { cause: coverage.action, reason: coverage.reason };
+  if (kind === "bind-mount" && bindMounts === false) return { cause: "excluded", reason: "--no-bind-mounts is set" };
+  if (kind === "bind-mount" && bindMounts === undefined)
+    return {
+      cause: "on-request",
+      reason: 'the schedule is from an earlier release: run "wherry backup schedule --bind-mounts"',
     };
-    const fail = (problem: string): VolumePlan[] => [{ volume, job, action: "fail", problem }];
-    const wanted = annotations[backupAnnotation] ?? "true";
-    if (wanted === "false") return [{ volume, job, action: "exclude" }];
-    if ((spec.local === undefined && !isReplicated(volume)) || spec.volumeMode === "Block")
-      return [{ volume, job, action: "unsupported" }];
-    if (wanted !== "true") return fail(`its annotation ${backupAnnotation} is "${wanted}": use "true" or "false"`);
-    if (job.excludes.some((pattern) => /^!|^[/*]+$|(^|\/)\.\.?(\/|$)/.test(pattern)))
-      return fail(
-        `its annotation ${excludeAnnotation} has a pattern that matches everything, or contains "!", "." or ".."`,
-      );
-    const node = nodeOfVolume(volume) ?? pods.find((pod) => pod.spec.nodeName && usesVolume(pod, job))?.spec.nodeName;
-    if (node) return [{ volume, job, action: "save", node }];
-    if (job.claim === undefined) return [];
-    return fail("its node is unknown, because its node affinity does not name one node and no pod uses it");
-  });
+  return coverage.action === "invalid" ? { cause: "failed", reason: coverage.reason } : undefined;
+}
+
+/** The jobs for `items`, which are all on one node. */
+export function jobsOf(items: readonly Item[], statuses: ItemStatuses): Jobs {
+  const storage = items.filter(({ kind }) => kind !== "dump" && kind !== "image");
+  return {
+    groups: [...Map.groupBy(storage, ({ group }) => group)].map(([id, members]) => ({
+      id,
+      namespace: members[0]?.namespace ?? "",
+      members: members.map((item) => storageJob(item, statuses)),
+    })),
+    dumps: items.flatMap(({ kind, id, title, namespace = "", workloads: [workload] }) =>
+      kind === "dump" && workload?.pod !== undefined
+        ? [{ item: id, title, namespace, workload: workload.name, pod: `${namespace}/${workload.pod.metadata.name}` }]
+        : [],
+    ),
+    images: items.flatMap(({ id, title, image }) =>
+      image === undefined ? [] : [{ item: id, title, image: image.name, imageId: image.id }],
+    ),
+  };
+}
+
+function storageJob(item: Item, statuses: ItemStatuses): StorageJob {
+  const { id, title, volume, path, namespace = "" } = item;
+  const common = { item: id, title, excludes: [...item.excludes] };
+  const hadData = (backupStatusOfItem(item, statuses)?.lastGood?.bytes ?? 0) > 0;
+  if (volume === undefined) return { ...common, kind: "path", namespace, path: path ?? "", mustHaveFiles: hadData };
+  const { metadata, spec } = volume;
+  const image = imageVolumeOf(volume);
+  return {
+    ...common,
+    kind: "volume",
+    volume: metadata.name,
+    claim: spec.claimRef?.name ? `${spec.claimRef.namespace}/${spec.claimRef.name}` : undefined,
+    path,
+    service: image && { namespace: image.namespace, project: image.project, service: image.service },
+    // Wherry's own directories are no mount points.
+    mustHaveFiles: hadData && metadata.annotations?.[volumeAnnotations.provisionedBy] === undefined,
+  };
 }

@@ -1,24 +1,26 @@
 /** Runs a pod's pre, post or dump command in its container. */
 import { BackupError } from "../../backup/backup_error.ts";
-import type { Clock } from "../../env/clock.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
-import { type CommandName, type PodSettings, podAnnotations } from "./pod_settings.ts";
+import type { CommandBudget } from "./command_budget.ts";
+import type { CommandName, PodSettings } from "./pod_settings.ts";
 
 export interface CommandEffects {
   readonly runtime: Pick<ContainerRuntime, "list" | "exec">;
-  readonly clock: Clock;
 }
 
 const stderrChars = 300;
 
 /** Yields the command's standard output, and throws at the end unless the command succeeded in time. */
 export async function* commandOutput(
-  { runtime, clock }: CommandEffects,
+  { runtime }: CommandEffects,
   pod: PodSettings,
   name: CommandName,
+  budget: CommandBudget,
   signal?: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
   const failure = (reason: string) => new BackupError(`the ${name} command of pod ${pod.name} ${reason}`);
+  const spent = budget.whySpent();
+  if (spent !== undefined) throw failure(spent);
   const container = (await runtime.list()).containers.find(
     (each) => each.pod.uid === pod.uid && each.name === pod.container && each.state === "running",
   );
@@ -32,9 +34,11 @@ export async function* commandOutput(
     stopped.reject(failure(reason));
     stream.close();
   };
-  const timeout = `did not finish within ${pod.timeoutMs / 1000}s: raise ${podAnnotations.timeout}`;
-  const timer = clock.schedule(pod.timeoutMs, () => stop(timeout));
-  const cancel = () => stop("was cancelled");
+  const stopCounting = budget.start(pod, stop);
+  const cancel = () => {
+    stopCounting();
+    stop("was cancelled");
+  };
   signal?.addEventListener("abort", cancel);
   try {
     let stderr = "";
@@ -49,7 +53,7 @@ export async function* commandOutput(
     const code = await Promise.race([stopped.promise, stream.exitCode]);
     if (code !== 0) throw failure(`failed with exit code ${code ?? "unknown"}${stderr ? `: ${stderr.trim()}` : ""}`);
   } finally {
-    timer.cancel();
+    stopCounting();
     signal?.removeEventListener("abort", cancel);
     stream.close();
   }

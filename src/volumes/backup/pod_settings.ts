@@ -1,6 +1,7 @@
 /** The annotations with which a pod takes part in its backup. */
 import { z } from "zod";
 import { BackupError } from "../../backup/backup_error.ts";
+import { dumpAnnotation } from "../../inventory/item.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { durationMs } from "../../kinds/meta/timestamp.ts";
@@ -8,7 +9,7 @@ import { durationMs } from "../../kinds/meta/timestamp.ts";
 export const podAnnotations = {
   pre: "wherry.io/backup-pre-command",
   post: "wherry.io/backup-post-command",
-  dump: "wherry.io/backup-dump-command",
+  dump: dumpAnnotation,
   container: "wherry.io/backup-container",
   timeout: "wherry.io/backup-command-timeout",
   freezeLimit: "wherry.io/backup-freeze-limit",

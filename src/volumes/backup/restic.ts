@@ -33,7 +33,7 @@ export interface ResticRepository {
   init(): Promise<void>;
   /** Removes the locks of processes that no longer run. */
   unlock(): Promise<void>;
-  /** Rejects with the code "NotFound" if `directory` does not exist. */
+  /** Also saves a single file. Rejects with the code "NotFound" if `directory` does not exist. */
   backUpDirectory(directory: string, options: BackupOptions): Promise<BackupSummary>;
   /** If `content` throws, no snapshot is created. */
   backUpStream(fileName: string, content: AsyncIterable<Uint8Array>, options: BackupOptions): Promise<BackupSummary>;

@@ -1,282 +1,243 @@
-/** Coordinates the volume half of one backup. The CLI and the leader's schedule both use it. */
+/** Coordinates the nodes of one backup, records each group's result, and writes the manifest. */
 import type { Destination } from "../../backup/destination.ts";
 import type { Encryption } from "../../backup/encryption.ts";
-import type { Client } from "../../client/client.ts";
-import { abortAfter, rfc3339, sleep } from "../../env/clock.ts";
+import { rfc3339 } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
-import type { Random } from "../../env/random.ts";
-import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
-import { deploymentKind } from "../../kinds/apps/deployment.ts";
-import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
-import { cronJobKind } from "../../kinds/batch/cron_job.ts";
-import { nodeKind } from "../../kinds/core/node.ts";
-import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
-import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
-import { type Pod, podKind } from "../../kinds/core/pod.ts";
-import type { Observed } from "../../kinds/kind.ts";
-import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
-import { backupStatusAnnotation, backupStatusOf, type VolumeBackupStatus } from "../../kinds/storage/volume_backup.ts";
+import type { ItemStatuses } from "../../inventory/backup_status.ts";
+import { takeInventory } from "../../inventory/inventory.ts";
+import type { Item } from "../../inventory/item.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { readInventoryInput } from "../groups/read_inventory.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
+import { saveOnEarlierNode } from "./earlier_release.ts";
+import { writeManifest } from "./manifest.ts";
 import {
-  type BackupProgress,
-  backupOperation,
-  type ItemResult,
-  type LocalImage,
-  type Survey,
-  surveyOperation,
-  type VolumeJob,
+  forgetOperation,
+  type JobResult,
+  type SaveRequest,
+  type SaveResult,
+  saveOperation,
+  type Transfer,
 } from "./operations.ts";
-import { ensurePassword } from "./password.ts";
-import { planVolumes, type VolumePlan } from "./plan.ts";
-import { hasDumpCommand, podName } from "./pod_settings.ts";
+import { hasFailed, judgeGroup, leftOut, manifestItemOf, type Outcome, outcomeOf } from "./outcome.ts";
+import { type BackupSettings, jobsOf, plannedGap } from "./plan.ts";
+import { type Attempt, dropItemStatuses, recordOutcomes } from "./record_status.ts";
+import type { VolumeBackupReport } from "./report.ts";
 import { type Repository, writeKeyFile } from "./repository.ts";
+import type { Obstacle } from "./survey.ts";
 
-export interface VolumeBackupOptions extends VolumeCluster {
-  readonly random: Random;
+/** `finished` is reported when the results of the item's whole group are known. */
+export type BackupProgress = Transfer | { readonly finished: Outcome };
+
+export interface BackupPlan {
+  readonly items: readonly Item[];
+  readonly statuses: ItemStatuses;
+  /** The IDs in `statuses` whose items no longer exist. */
+  readonly goneItems: readonly string[];
+  /** By node. */
+  readonly obstacles: ReadonlyMap<string, Obstacle>;
+  /** False if every node lacks restic or does not see the destination. */
+  readonly isSetUp: boolean;
+  /** Absent if nothing is to be written beside the archive. */
+  readonly password: string | undefined;
+  readonly clusterUid: string;
+  readonly problems: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+interface Options extends VolumeCluster {
   readonly target: Omit<Repository, "password">;
   readonly destination: Destination;
   readonly encryption: Encryption;
+  readonly settings: BackupSettings;
   readonly signal: AbortSignal;
-  /** How long to wait for a node that is unreachable or still starting (default: 0). */
-  readonly nodeWaitMs?: number;
   readonly onProgress?: (progress: BackupProgress) => void;
 }
 
-export interface ItemOutcome extends ItemResult {
-  /** The node cannot take part in any backup to this destination until its setup is changed. */
-  readonly needsSetup?: boolean;
-}
-
-export interface VolumeBackupReport {
-  readonly items: readonly ItemOutcome[];
-  /** The claims, or names, of the volumes whose kind of storage cannot be saved. */
-  readonly unsupported: readonly string[];
-  /** Absent if no node has written to it. `node` is one that has. */
-  readonly repository?: { readonly access: Repository; readonly node: string } | undefined;
-}
-
-interface NodeWork {
-  readonly name: string;
-  readonly volumes: readonly VolumeJob[];
-  readonly dumps: readonly string[];
-  readonly images: LocalImage[];
-  obstacle?: Obstacle | undefined;
-}
-
-interface Obstacle {
-  readonly problem: string;
-  readonly needsSetup: boolean;
-}
-
-/** A directory on a hung file system would otherwise block the backup of the objects too. */
-const surveyTimeoutMs = 60_000;
-
-/**
- * Call this before the archive is taken, so that the archive contains the repository's password. Call the returned
- * function with the archive's name when it is stored. A failure of a node or a volume is reported, not thrown.
- */
-export async function prepareVolumeBackup(
-  options: VolumeBackupOptions,
-): Promise<{ readonly hasVolumeData: boolean; save(backup: string): Promise<VolumeBackupReport> }> {
-  const { client, random } = options;
-  const { items: pods } = await client.listAll(podKind);
-  const { items: volumes } = await client.listAll(persistentVolumeKind);
-  const plans = planVolumes(volumes, (await client.listAll(persistentVolumeClaimKind)).items, pods);
-  const nodes = await assignWork(options, plans, pods);
-  const isNeeded = nodes.some((node) => node.obstacle === undefined && itemsOf(node).length > 0);
-  const password = isNeeded ? await ensurePassword(client, random) : "";
-  return {
-    hasVolumeData: isNeeded,
-    save: (backup) => new VolumeBackup(options, plans, backup, { ...options.target, password }).run(nodes),
-  };
-}
-
-async function assignWork(options: VolumeBackupOptions, plans: readonly VolumePlan[], pods: readonly Observed<Pod>[]) {
-  const { client } = options;
-  const images = await imagesInUse(client, pods);
-  const names = new Set([
-    ...(images.length === 0 ? [] : (await client.listAll(nodeKind)).items.map(({ metadata }) => metadata.name)),
-    ...plans.flatMap((plan) => (plan.action === "save" ? [plan.node] : [])),
-  ]);
-  const surveys = await Promise.all(
-    [...names].map(async (name) => ({ name, ...(await surveyWhenUp(options, name, images)) })),
-  );
-  const assigned = new Set<string>();
-  // Nodes that can run restic come first, so that they get the images that several nodes have.
-  surveys.sort((a, b) => Number(a.obstacle !== undefined) - Number(b.obstacle !== undefined));
-  return surveys.map(({ name, found, obstacle }): NodeWork => {
-    const isNew = ({ image, imageId }: LocalImage) => assigned.size < assigned.add(`${image}@${imageId}`).size;
-    return {
-      name,
-      obstacle,
-      volumes: plans.flatMap((plan) => (plan.action === "save" && plan.node === name ? [plan.job] : [])),
-      dumps: pods.filter((pod) => pod.spec.nodeName === name && hasDumpCommand(pod)).map(podName),
-      images: (found?.localImages ?? []).filter(isNew),
-    };
-  });
-}
-
-/** Includes the images of workloads that have no pod at the moment. */
-async function imagesInUse(client: Client, pods: readonly Observed<Pod>[]): Promise<string[]> {
-  const specs = [
-    ...pods.map(({ spec }) => spec),
-    ...(await client.listAll(deploymentKind)).items.map(({ spec }) => spec.template?.spec),
-    ...(await client.listAll(statefulSetKind)).items.map(({ spec }) => spec.template?.spec),
-    ...(await client.listAll(daemonSetKind)).items.map(({ spec }) => spec.template?.spec),
-    ...(await client.listAll(cronJobKind)).items.map(({ spec }) => spec.jobTemplate?.spec?.template?.spec),
-  ];
-  const containers = specs.flatMap((spec) => [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])]);
-  return [...new Set(containers.flatMap(({ image }) => image ?? []))];
-}
-
-async function surveyWhenUp(options: VolumeBackupOptions, node: string, images: string[]) {
-  const { clock, signal, nodeWaitMs = 0 } = options;
-  for (const deadlineMs = clock.monotonicMs() + nodeWaitMs; ; await sleep(clock, 5000, signal)) {
-    const result = await survey(options, node, images);
-    if (result.obstacle?.needsSetup !== false || clock.monotonicMs() >= deadlineMs) return result;
-  }
-}
-
-async function survey(
-  { caller, clock, signal }: VolumeBackupOptions,
-  node: string,
-  images: string[],
-  file?: string,
-): Promise<{ readonly found?: Survey; readonly obstacle?: Obstacle }> {
-  const timeout = abortAfter(clock, surveyTimeoutMs);
-  try {
-    const limits = { signal: AbortSignal.any([signal, timeout.signal]) };
-    const found = await caller.call(node, surveyOperation, { images, file }, limits);
-    if (found.resticProblem === undefined) return { found };
-    return { found, obstacle: { problem: `on node ${node}, ${found.resticProblem}`, needsSetup: true } };
-  } catch (error) {
-    signal.throwIfAborted();
-    if (timeout.signal.aborted)
-      return {
-        obstacle: { problem: `node ${node} did not respond within ${surveyTimeoutMs / 1000}s`, needsSetup: false },
-      };
-    // A server of an earlier release has no route for operations.
-    const needsSetup = error instanceof StatusError && (error.code === 501 || error.code === 404);
-    return { obstacle: { problem: describeError(error), needsSetup } };
-  } finally {
-    timeout.cancel();
-  }
-}
-
-function itemsOf({ volumes, dumps, images }: NodeWork): ItemResult[] {
-  return [
-    ...dumps.map((name) => ({ kind: "dump", name }) as const),
-    ...volumes.map(({ volume, claim }) => ({ kind: "volume", name: volume, claim }) as const),
-    ...images.map(({ image }) => ({ kind: "image", name: image }) as const),
-  ];
-}
-
-class VolumeBackup {
-  readonly #options: VolumeBackupOptions;
-  readonly #plans: readonly VolumePlan[];
-  readonly #backup: string;
-  readonly #access: Repository;
-  readonly #startedAt: string;
-  readonly #items: ItemOutcome[] = [];
-  #keyFile: Promise<void> | undefined;
+export class VolumeBackup {
+  readonly #options: Options;
+  readonly #plan: BackupPlan;
+  readonly #attempt: Attempt;
+  readonly #groups: ReadonlyMap<string, readonly Item[]>;
+  /** By item, before the rule for groups is applied. */
+  readonly #reported = new Map<string, Outcome>();
+  readonly #outcomes: Outcome[] = [];
+  readonly #problems: string[];
+  readonly #warnings: string[];
+  readonly #superseded: string[] = [];
+  /** Groups are concluded one after another, because their results share an object. */
+  #concluding = Promise.resolve();
   #writer: string | undefined;
 
-  constructor(options: VolumeBackupOptions, plans: readonly VolumePlan[], backup: string, access: Repository) {
+  constructor(options: Options, plan: BackupPlan, backup: string) {
     this.#options = options;
-    this.#plans = plans;
-    this.#backup = backup;
-    this.#access = access;
-    this.#startedAt = rfc3339(options.clock.now());
+    this.#plan = plan;
+    this.#attempt = { time: rfc3339(options.clock.now()), to: options.target.to, backup };
+    this.#groups = Map.groupBy(plan.items, ({ group }) => group);
+    this.#problems = [...plan.problems];
+    this.#warnings = [...plan.warnings];
   }
 
-  async run(nodes: readonly NodeWork[]): Promise<VolumeBackupReport> {
-    for (const plan of this.#plans) {
-      const { volume: name, claim } = plan.job;
-      if (plan.action === "fail") await this.#finish([{ kind: "volume", name, claim, problem: plan.problem }]);
-      if (plan.action === "exclude" && backupStatusOf(plan.volume)?.lastAttempt.result !== "excluded")
-        await this.#record(plan, "excluded");
+  async run(): Promise<VolumeBackupReport> {
+    const { client, target, destination, signal } = this.#options;
+    const { password, clusterUid, goneItems } = this.#plan;
+    const { backup, time: created } = this.#attempt;
+    const work = Map.groupBy(
+      this.#plan.items.filter((item) => !this.#settleBeforehand(item)),
+      ({ node = "" }) => node,
+    );
+    const access = password === undefined ? undefined : { ...target, password };
+    if (access !== undefined) await this.#saveOnNodes(access, work);
+    await this.#concluding;
+    signal.throwIfAborted();
+    const items = this.#outcomes.toSorted((a, b) => (a.item.id < b.item.id ? -1 : 1));
+    if (access !== undefined) {
+      const manifest = { version: 1 as const, backup, clusterUid, created, items: items.map(manifestItemOf) };
+      await writeManifest(destination, manifest, access.password).catch(this.#noteFailure("write the manifest"));
+      await this.#forgetSuperseded(access);
     }
-    for (const node of nodes) await this.#finish(await this.#runOn(node));
-    return {
-      items: this.#items,
-      unsupported: this.#plans.flatMap(({ action, job }) => (action === "unsupported" ? (job.claim ?? []) : [])),
-      repository: this.#writer === undefined ? undefined : { access: this.#access, node: this.#writer },
-    };
+    await dropItemStatuses(client, goneItems).catch(this.#noteFailure("record the results"));
+    const repository = access && this.#writer !== undefined ? { access, node: this.#writer } : undefined;
+    return { items, problems: this.#problems, warnings: this.#warnings, repository };
   }
 
-  async #runOn(node: NodeWork): Promise<ItemOutcome[]> {
-    const { caller, destination, encryption, signal, onProgress } = this.#options;
-    const expected = itemsOf(node);
-    if (expected.length === 0)
-      return node.obstacle?.needsSetup === false ? [{ kind: "node", name: node.name, ...node.obstacle }] : [];
-    const obstacle = node.obstacle ?? (await this.#checkDirectory(node.name));
-    if (obstacle !== undefined) return expected.map((item) => ({ ...item, ...obstacle }));
-    const finished: ItemResult[] = [];
+  /** Returns false if a node is to save the item. */
+  #settleBeforehand(item: Item): boolean {
+    const { obstacles, isSetUp } = this.#plan;
+    const gap = plannedGap(item, this.#options.settings);
+    const obstacle = obstacles.get(item.node ?? "");
+    if (gap !== undefined) this.#settle({ ...leftOut(item, gap), needsSetup: !isSetUp && item.volume === undefined });
+    else if (obstacle !== undefined)
+      this.#settle({
+        ...leftOut(item, { cause: "failed", reason: obstacle.problem }),
+        needsSetup: obstacle.needsSetup,
+      });
+    return gap !== undefined || obstacle !== undefined;
+  }
+
+  async #saveOnNodes(repository: Repository, work: ReadonlyMap<string, readonly Item[]>): Promise<void> {
+    const { destination, encryption, settings } = this.#options;
+    const { backup } = this.#attempt;
     try {
       // The key file comes first, so that no snapshot exists that the backup's key cannot open.
-      this.#keyFile ??= writeKeyFile(destination, this.#backup, this.#access.password, encryption);
-      await this.#keyFile;
-      const request = {
-        repository: this.#access,
-        backup: this.#backup,
-        volumes: [...node.volumes],
-        images: node.images,
-      };
-      const results = await caller.call(node.name, backupOperation, request, {
+      await writeKeyFile(destination, backup, repository.password, encryption);
+    } catch (error) {
+      this.#noteFailure("write the key file")(error);
+      return this.#failRest([...work.values()].flat(), describeError(error));
+    }
+    const { commandLimitMs, dumpLimitBytes } = settings;
+    const running: Promise<boolean>[] = [];
+    const requests = [...work].map(([node, items]) => {
+      const jobs = jobsOf(items, this.#plan.statuses);
+      return { node, items, request: { repository, backup, commandLimitMs, dumpLimitBytes, ...jobs } };
+    });
+    for (const { node, items, request } of requests) {
+      // Two nodes must not both create the repository.
+      const opened = Promise.withResolvers<void>();
+      running.push(this.#saveOnNode(node, items, request, opened.resolve).finally(opened.resolve));
+      await opened.promise;
+    }
+    const isDone = await Promise.all(running);
+    // A node of an earlier release locks the repository now and then, so it runs alone.
+    for (const { node, items, request } of requests.filter((_, index) => !isDone[index]))
+      await this.#saveOnEarlierNode(node, items, request);
+  }
+
+  /** Never rejects. Resolves to false if the node does not have the operation. */
+  async #saveOnNode(node: string, items: readonly Item[], request: SaveRequest, onOpened: () => void) {
+    const { caller, signal, onProgress } = this.#options;
+    try {
+      const result = await caller.call(node, saveOperation, request, {
         signal,
-        onProgress(progress) {
-          if ("finished" in progress) finished.push(progress.finished);
-          onProgress?.(progress);
+        onProgress: (progress) => {
+          onOpened();
+          if ("finished" in progress) this.#accept(items, progress.finished);
+          else onProgress?.(progress);
         },
       });
-      this.#writer = node.name;
-      return results;
+      this.#finishNode(node, items, result);
     } catch (error) {
-      signal.throwIfAborted();
-      const left = expected.filter(({ kind, name }) => !finished.some((one) => one.kind === kind && one.name === name));
-      return [...finished, ...left.map((item) => ({ ...item, problem: describeError(error) }))];
+      if (error instanceof StatusError && error.code === 501) return false;
+      if (!signal.aborted) this.#failRest(items, describeError(error));
+    }
+    return true;
+  }
+
+  async #saveOnEarlierNode(node: string, items: readonly Item[], request: SaveRequest): Promise<void> {
+    const { caller, signal, onProgress = () => {} } = this.#options;
+    if (request.commandLimitMs !== undefined || request.dumpLimitBytes !== undefined)
+      this.#warnings.push(`node ${node} runs an earlier release, which ignores --command-limit and --dump-limit`);
+    this.#finishNode(node, items, await saveOnEarlierNode(caller, node, request, { signal, onProgress }));
+  }
+
+  #finishNode(node: string, items: readonly Item[], { results, problems, superseded }: SaveResult): void {
+    this.#accept(items, results);
+    this.#failRest(items, `node ${node} did not report it: back up again`);
+    this.#problems.push(...problems);
+    this.#superseded.push(...superseded);
+    // Only a node of this release reports superseded snapshots, and only such a node can forget them.
+    if (superseded.length > 0 || (this.#writer === undefined && results.some(({ saved }) => saved)))
+      this.#writer = node;
+  }
+
+  #accept(items: readonly Item[], results: readonly JobResult[]): void {
+    for (const result of results) {
+      const item = items.find(({ id }) => id === result.item);
+      if (item !== undefined) this.#settle(outcomeOf(item, result));
     }
   }
 
-  async #checkDirectory(node: string): Promise<Obstacle | undefined> {
-    const { to } = this.#access;
-    if (!to.startsWith("/")) return undefined;
-    const { found, obstacle } = await survey(this.#options, node, [], `${to}/${this.#backup}`);
-    if (found?.hasFile !== false) return obstacle;
-    const advice = "mount the same share at that path on every node, or back up to an S3 bucket";
-    return {
-      problem: `node ${node} does not see the directory ${to} that has the archive: ${advice}`,
-      needsSetup: true,
-    };
+  #failRest(items: readonly Item[], reason: string): void {
+    for (const item of items) this.#settle(leftOut(item, { cause: "failed", reason }));
   }
 
-  async #finish(items: readonly ItemOutcome[]): Promise<void> {
-    for (const item of items) {
-      this.#items.push(item);
-      const plan = item.kind === "volume" ? this.#plans.find(({ job }) => job.volume === item.name) : undefined;
-      if (plan === undefined) continue;
-      const result = item.saved === undefined ? "failed" : item.problem === undefined ? "good" : "inconsistent";
-      await this.#record(plan, result, item);
-    }
+  /** The first outcome of an item counts. The last one of a group concludes it. */
+  #settle(outcome: Outcome): void {
+    const { id, group } = outcome.item;
+    if (this.#reported.has(id)) return;
+    this.#reported.set(id, outcome);
+    const members = (this.#groups.get(group) ?? []).map((item) => this.#reported.get(item.id));
+    if (members.every((member) => member !== undefined))
+      this.#concluding = this.#concluding.then(() => this.#conclude(members));
   }
 
-  async #record({ volume }: VolumePlan, result: VolumeBackupStatus["lastAttempt"]["result"], item?: ItemResult) {
-    const { client } = this.#options;
-    const { name, uid } = volume.metadata;
-    const time = this.#startedAt;
-    try {
-      const current = await client.get(persistentVolumeKind, { name });
-      if (current.metadata.uid !== uid) return;
-      const saved = { time, to: this.#access.to, backup: this.#backup, bytes: item?.saved?.bytes ?? 0 };
-      const status: VolumeBackupStatus = {
-        version: 1,
-        lastGood: result === "good" ? saved : backupStatusOf(current)?.lastGood,
-        lastAttempt: { time, result, problem: item?.problem },
-      };
-      const patch = { metadata: { annotations: { [backupStatusAnnotation]: JSON.stringify(status) } } };
-      await client.patch(persistentVolumeKind, { name }, "application/merge-patch+json", patch);
-    } catch (error) {
-      if (!isNotFound(error)) throw error;
-    }
+  /** Never rejects. */
+  async #conclude(reported: readonly Outcome[]): Promise<void> {
+    const { client, signal, onProgress } = this.#options;
+    if (signal.aborted) return;
+    const members = judgeGroup(await this.#skipDeleted(reported).catch(() => reported));
+    this.#outcomes.push(...members);
+    await recordOutcomes(client, members, this.#attempt).catch(this.#noteFailure("record the results"));
+    for (const finished of members) onProgress?.({ finished });
+  }
+
+  /** An item that has failed because it no longer exists is no failure. */
+  async #skipDeleted(members: readonly Outcome[]): Promise<readonly Outcome[]> {
+    const mayBeDeleted = (member: Outcome) =>
+      hasFailed(member) && member.item.kind !== "image" && member.needsSetup === undefined;
+    const suspect = members.find(mayBeDeleted);
+    if (suspect === undefined) return members;
+    const current = takeInventory(await readInventoryInput(this.#options.client, suspect.item.namespace));
+    const exists = ({ id, volume }: Item) =>
+      current.some((item) =>
+        volume === undefined ? item.id === id : item.volume?.metadata.uid === volume.metadata.uid,
+      );
+    const gap = { cause: "deleted", reason: "it was deleted during the backup" } as const;
+    return members.map((member) => (mayBeDeleted(member) && !exists(member.item) ? leftOut(member.item, gap) : member));
+  }
+
+  /** Forgetting locks the whole repository, so it waits until all nodes have finished. */
+  async #forgetSuperseded(repository: Repository): Promise<void> {
+    const { caller, signal } = this.#options;
+    if (this.#writer === undefined || this.#superseded.length === 0) return;
+    await caller
+      .call(this.#writer, forgetOperation, { repository, snapshots: this.#superseded }, { signal })
+      .catch(() => {
+        // The manifest does not name them, and they expire with their backup.
+      });
+  }
+
+  #noteFailure(action: string): (error: unknown) => void {
+    return (error) => void this.#problems.push(`cannot ${action}: ${describeError(error)}`);
   }
 }

@@ -3,8 +3,9 @@ import { readBackup } from "../../backup/destination.ts";
 import { verifyVolumes } from "../../backup/verify_volumes.ts";
 import { memoryLimitOption } from "../../backup/volume_data.ts";
 import type { Cli } from "../../cli.ts";
-import { UsageError } from "../../errors.ts";
+import { ExitError, UsageError } from "../../errors.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";
+import { printable } from "../../output/table.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -22,13 +23,15 @@ export function define(cli: Cli) {
       if (!volumes && memoryLimit !== undefined)
         throw new UsageError("--memory-limit has no effect with --no-volumes: remove one of them");
       const { manifest, decryption } = await readBackup(cli, file, flags, { versions: "check" });
+      const found = volumes ? await verifyVolumes(cli, file, manifest, decryption, memoryLimit) : undefined;
       const lines = [
-        `Backup:\tintact`,
+        `Backup:\t${found?.isComplete === false ? "INCOMPLETE" : "intact"}`,
         `Created:\t${manifest.created}, by Wherry ${manifest.wherry}`,
         `Cluster:\t${manifest.clusterUid}`,
         `Revisions:\t${manifest.oldestRevision} to ${manifest.revision}`,
       ];
       await cli.print(alignTabs(lines.join("\n"), describeStops));
-      if (volumes) await verifyVolumes(cli, file, decryption, memoryLimit);
+      for (const line of found?.lines ?? []) await cli.print(printable(line));
+      if (found?.isComplete === false) throw new ExitError(1);
     });
 }

@@ -1,6 +1,6 @@
 /** The `Restic` interface on the restic program. It uses only options that restic 0.14 has. */
 import { execFile } from "node:child_process";
-import { realpath, stat } from "node:fs/promises";
+import { realpath } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
@@ -152,8 +152,8 @@ class OpenRepository implements ResticRepository {
 
   async backUpDirectory(given: string, options: BackupOptions): Promise<BackupSummary> {
     const directory = await realpath(given).catch(() => undefined);
-    if (directory === undefined || directory === "/" || !(await stat(directory)).isDirectory())
-      throw new ResticError("NotFound", `${given} does not exist, or is not a directory below /`);
+    if (directory === undefined || directory === "/")
+      throw new ResticError("NotFound", `${given} does not exist, or is /`);
     // restic matches patterns against absolute paths, so an unanchored one could match a parent of the volume.
     const excludes = (options.excludes ?? []).map(
       (pattern) => `--exclude=${literal(directory)}${pattern.startsWith("/") ? "" : "/**/"}${pattern}`,

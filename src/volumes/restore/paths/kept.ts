@@ -4,9 +4,6 @@ import type { RestoreFiles } from "../files.ts";
 /** A pattern's segments. Undefined stands for "**". */
 type Pattern = readonly (RegExp | undefined)[];
 
-/** An exclude pattern that matches only this path, which is relative to the root. */
-export const exactPattern = (path: string): string => `/${path.replace(/[\\*?[\]]/g, "\\$&")}`;
-
 const quote = (character: string) => `\\u{${character.codePointAt(0)?.toString(16)}}`;
 
 /** The syntax of Go's filepath.Match, which restic uses. */

@@ -1,9 +1,10 @@
 /** The node's side of the restore of a bind mount or host path. See DESIGN.md. */
+
 import type { Clock } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
 import type { Random } from "../../../env/random.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { isSystemPath, isWithin } from "../../../kinds/storage/host_paths.ts";
+import { exactPattern, isSystemPath, isWithin } from "../../../kinds/storage/host_paths.ts";
 import type { Restic } from "../../backup/restic.ts";
 import type { OperationContext, OperationHandlers } from "../../operations/operation.ts";
 import { parentOf } from "../../paths.ts";
@@ -12,7 +13,7 @@ import type { RestoreFiles } from "../files.ts";
 import type { RestoreProgress } from "../operations.ts";
 import { unsafePathReason } from "../replace_path.ts";
 import { checkFreeSpace, withProgress } from "../staging.ts";
-import { exactPattern, findKept } from "./kept.ts";
+import { findKept } from "./kept.ts";
 import {
   type CommitPath,
   commitHostPath,

@@ -25,14 +25,17 @@ export const pathDigest = (path: string): string => createHash("sha256").update(
 
 const subjectOf = ({ nodeName, path }: NodePath) => `${path} on node "${nodeName}"`;
 
-function findHolds(client: Client, nodeName: string) {
+function findHolds(client: Pick<Client, "get">, nodeName: string) {
   return client.get(configMapKind, pathHoldsObject(nodeName)).catch((error: unknown) => {
     if (isNotFound(error)) return undefined;
     throw error;
   });
 }
 
-export async function pathHoldOf(client: Client, { nodeName, path }: NodePath): Promise<PathHold | undefined> {
+export async function pathHoldOf(
+  client: Pick<Client, "get">,
+  { nodeName, path }: NodePath,
+): Promise<PathHold | undefined> {
   return parsePathHolds((await findHolds(client, nodeName))?.data).get(pathDigest(path));
 }
 

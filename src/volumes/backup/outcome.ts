@@ -1,0 +1,46 @@
+/** What a backup did with each item, and the rule that a group is good only as a whole. */
+import type { Item } from "../../inventory/item.ts";
+import type { ManifestItem } from "./manifest.ts";
+import type { JobResult } from "./operations.ts";
+
+export type Gap = NonNullable<ManifestItem["gap"]>;
+
+/** The item has a good backup if it was saved and has no gap. */
+export interface Outcome extends Pick<JobResult, "saved" | "frozenMs"> {
+  readonly item: Item;
+  readonly gap?: Gap | undefined;
+  /** The item's own patterns, and those that the node added. */
+  readonly excludes: readonly string[];
+  /** It failed only because its node cannot take part in backups to this destination until its setup is changed. */
+  readonly needsSetup?: boolean | undefined;
+}
+
+export const hasFailed = ({ gap }: Outcome): boolean => gap?.cause === "failed";
+
+export const leftOut = (item: Item, gap: Gap): Outcome => ({ item, gap, excludes: item.excludes });
+
+export function outcomeOf(item: Item, { saved, problem, skipped, frozenMs, excludes = [] }: JobResult): Outcome {
+  if (skipped !== undefined) return leftOut(item, { cause: "system", reason: skipped });
+  const isGood = saved !== undefined && saved.consistency !== "inconsistent" && problem === undefined;
+  const gap = isGood ? undefined : ({ cause: "failed", reason: problem ?? "its node gave no reason" } as const);
+  return { item, saved, frozenMs, gap, excludes: [...item.excludes, ...excludes] };
+}
+
+/** A database's files are of no use without its log. If one member has failed, no other counts as good. */
+export function judgeGroup(members: readonly Outcome[]): Outcome[] {
+  const failed = members.find(hasFailed);
+  if (failed === undefined) return [...members];
+  const reason = `it must be restored together with ${failed.item.title}, which has no good snapshot in this backup`;
+  return members.map((member) => (member.gap === undefined ? { ...member, gap: { cause: "failed", reason } } : member));
+}
+
+export function manifestItemOf({ item, saved, gap, excludes }: Outcome): ManifestItem {
+  const { id, kind, title, namespace, group, node, path, volume, claim } = item;
+  return {
+    ...{ id, kind, title, namespace, group, node, path, gap },
+    volume: volume?.metadata.name,
+    claim: claim && { name: claim.metadata.name, uid: claim.metadata.uid },
+    excludes: [...excludes],
+    snapshot: saved && { id: saved.snapshotId, bytes: saved.bytes, consistency: saved.consistency },
+  };
+}
