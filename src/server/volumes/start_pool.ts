@@ -14,7 +14,7 @@ import type { Trash } from "../../volumes/trash/trash.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
 /** Starts the node's side of the `replicated` class. Other parts may add checks to `beforeMount`. */
-export function startPool({ client, handlers, config, env, lifecycle }: VolumeContext, trash: Trash) {
+export function startPool({ client, handlers, config, env, runtime, lifecycle }: VolumeContext, trash: Trash) {
   const { clock, random, pool, podFiles: files } = env;
   const { nodeName } = config;
   const log = env.log.with({ area: "pool" });
@@ -39,7 +39,7 @@ export function startPool({ client, handlers, config, env, lifecycle }: VolumeCo
     remove: (path) => pool.removeTrashed(path),
     contentsOf: (path) => `${path}/data`,
   });
-  serveSnapshots(handlers, options);
+  serveSnapshots(handlers, { ...options, runtime, freezer: env.freezer, files, podsDir });
   if (!config.disable.includes("local-storage"))
     lifecycle.run("replicated volume provisioner", runProvisioner(options, lifecycle.ending));
   lifecycle.run("pool headroom", maintainHeadroom(options, lifecycle.ending));

@@ -1,26 +1,19 @@
-/** Snapshots and rollback of a claim's volume, for the CLI and the console. */
+/** Takes, lists and deletes the snapshots of a claim's volume. */
+import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
-import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { replicaRecordOf, whyNotMountable } from "../../kinds/storage/replicated.ts";
-import { holdOf } from "../../kinds/storage/volume_hold.ts";
-import { holdVolume, releaseHold, type StopOptions } from "../hold/hold.ts";
+import { heldError } from "../hold/hold.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
+import { type ClaimName, readSnapshotGroup, type SnapshotMember } from "./snapshot_group.ts";
 import {
   createSnapshotOperation,
+  createSnapshotSetOperation,
   deleteSnapshotOperation,
   listSnapshotsOperation,
-  rollbackOperation,
   timeName,
   type VisibleSnapshot,
 } from "./snapshot_operations.ts";
-
-export interface ClaimName {
-  readonly namespace: string;
-  readonly name: string;
-}
 
 export interface SnapshotListing {
   /** Oldest first. */
@@ -29,30 +22,79 @@ export interface SnapshotListing {
   readonly failures: readonly { readonly nodeName: string; readonly error: string }[];
 }
 
-async function volumeOf({ client }: VolumeCluster, claim: ClaimName) {
-  const { volumeName } = (await client.get(persistentVolumeClaimKind, claim)).spec;
-  if (!volumeName) throw new StatusError(409, "Conflict", `claim "${claim.name}" has no volume yet`);
-  const volume = await client.get(persistentVolumeKind, { name: volumeName });
-  const record = replicaRecordOf(volume);
-  if (record !== undefined) return { volumeName, record, hold: holdOf(volume) };
-  const problem = `claim "${claim.name}" has class "${volume.spec.storageClassName ?? ""}", which has no snapshots`;
-  throw new StatusError(400, "BadRequest", `${problem}: use the class "replicated", or "wherry backup now"`);
+export interface CreatedSnapshot extends VisibleSnapshot {
+  readonly nodeName: string;
+  /** The other claims that have a snapshot of the same instant. */
+  readonly along: readonly string[];
+  /** What the workload also uses, and the snapshot lacks. */
+  readonly outsiders: readonly string[];
+  /** False if the snapshot had just been taken with another claim. */
+  readonly isNew: boolean;
 }
 
-/** The default name is the current time. */
-export async function createSnapshot(cluster: VolumeCluster, claim: ClaimName, name = timeName(cluster.clock.now())) {
-  const { volumeName, record } = await volumeOf(cluster, claim);
-  const snapshot = await cluster.caller.call(record.holder, createSnapshotOperation, { volumeName, name });
-  return { ...snapshot, nodeName: record.holder };
+const listTimeoutMs = 15_000;
+/** A script may name each claim of a group in turn. */
+const sameScriptMs = 60_000;
+
+export async function snapshotsOn(
+  { caller, clock }: VolumeCluster,
+  nodeName: string,
+  volumeName: string,
+): Promise<VisibleSnapshot[]> {
+  const { signal, cancel } = abortAfter(clock, listTimeoutMs);
+  try {
+    return (await caller.call(nodeName, listSnapshotsOperation, { volumeName }, { signal })).snapshots;
+  } catch (error) {
+    if (!signal.aborted) throw error;
+    throw new StatusError(504, "Timeout", `node ${nodeName} did not respond within ${listTimeoutMs / 1000} s`);
+  } finally {
+    cancel();
+  }
+}
+
+/** Takes a snapshot of the claim's whole group. The default name is the current time. */
+export async function createSnapshot(
+  cluster: VolumeCluster,
+  claim: ClaimName,
+  name = timeName(cluster.clock.now()),
+): Promise<CreatedSnapshot> {
+  const { named, others, outsiders } = await readSnapshotGroup(cluster.client, claim);
+  const {
+    volumeName,
+    record: { holder: nodeName },
+  } = named;
+  const result = { nodeName, along: others.map(({ claimName }) => claimName), outsiders, isNew: true };
+  if (others.length === 0)
+    return { ...(await cluster.caller.call(nodeName, createSnapshotOperation, { volumeName, name })), ...result };
+  const existing = (await snapshotsOn(cluster, nodeName, volumeName)).find((snapshot) => snapshot.name === name);
+  const isRecent = existing !== undefined && cluster.clock.now() - existing.createdAtMs < sameScriptMs;
+  if (isRecent && existing.wasTakenAlong && (await membersWith(cluster, others, existing)).length === others.length)
+    return { ...existing, ...result, isNew: false };
+  const volumeNames = [named, ...others].map((member) => member.volumeName);
+  return { ...(await cluster.caller.call(nodeName, createSnapshotSetOperation, { volumeNames, name })), ...result };
+}
+
+/** The members whose holder has a snapshot of the same instant as this one. */
+export async function membersWith(
+  cluster: VolumeCluster,
+  members: readonly SnapshotMember[],
+  { name, set }: Pick<VisibleSnapshot, "name" | "set">,
+): Promise<SnapshotMember[]> {
+  // Users who took a snapshot of each volume in turn gave them one name too. Only Wherry names kept data.
+  if (set === undefined && !name.startsWith("kept-")) return [];
+  const lists = await Promise.all(
+    members.map(({ record, volumeName }) => snapshotsOn(cluster, record.holder, volumeName)),
+  );
+  return members.filter((_, index) => lists[index]?.some((other) => other.name === name && other.set === set));
 }
 
 /** A snapshot stays on the node that took it, so every node is queried. */
 export async function listSnapshots(cluster: VolumeCluster, claim: ClaimName): Promise<SnapshotListing> {
-  const { volumeName } = await volumeOf(cluster, claim);
+  const { volumeName } = (await readSnapshotGroup(cluster.client, claim)).named;
   const failures: { nodeName: string; error: string }[] = [];
   const lists = (await cluster.client.list(nodeKind)).items.map(({ metadata: { name: nodeName } }) =>
-    cluster.caller.call(nodeName, listSnapshotsOperation, { volumeName }).then(
-      ({ snapshots }) => snapshots.map((snapshot) => ({ ...snapshot, nodeName })),
+    snapshotsOn(cluster, nodeName, volumeName).then(
+      (snapshots) => snapshots.map((snapshot) => ({ ...snapshot, nodeName })),
       (error: unknown) => {
         failures.push({ nodeName, error: describeError(error) });
         return [];
@@ -63,58 +105,40 @@ export async function listSnapshots(cluster: VolumeCluster, claim: ClaimName): P
   return { snapshots, failures };
 }
 
-async function nodesWith(cluster: VolumeCluster, claim: ClaimName, name: string): Promise<string[]> {
+/** Rejects with 404 if no node has a snapshot of that name. */
+export async function findSnapshots(
+  cluster: VolumeCluster,
+  claim: ClaimName,
+  name: string,
+): Promise<SnapshotListing["snapshots"]> {
   const { snapshots, failures } = await listSnapshots(cluster, claim);
-  const nodes = snapshots.filter((snapshot) => snapshot.name === name).map(({ nodeName }) => nodeName);
-  if (nodes.length > 0) return nodes;
+  const found = snapshots.filter((snapshot) => snapshot.name === name);
+  if (found.length > 0) return found;
   const advice = failures[0]?.error ?? `see "wherry volume snapshot list ${claim.name} -n ${claim.namespace}"`;
   throw new StatusError(404, "NotFound", `found no snapshot "${name}" of claim "${claim.name}": ${advice}`);
 }
 
-/** `nodeName` is needed only if several nodes have a snapshot of that name. */
-export async function deleteSnapshot(cluster: VolumeCluster, claim: ClaimName, name: string, nodeName?: string) {
-  const { volumeName } = await volumeOf(cluster, claim);
-  const nodes = await nodesWith(cluster, claim, name);
-  const chosen = nodeName ?? (nodes.length === 1 ? nodes[0] : undefined);
-  if (chosen === undefined || !nodes.includes(chosen))
-    throw new StatusError(
-      409,
-      "Conflict",
-      `snapshot "${name}" is on ${nodes.join(" and ")}: choose a node with --node`,
-    );
-  await cluster.caller.call(chosen, deleteSnapshotOperation, { volumeName, name });
-}
-
-/** Stops the claim's pods, replaces the data with the snapshot, and lets the pods start again. */
-export async function rollBack(
+/**
+ * Deletes only the named claim's snapshot, and resolves to the claims that still have one of the same instant.
+ * `nodeName` is needed only if several nodes have a snapshot of that name.
+ */
+export async function deleteSnapshot(
   cluster: VolumeCluster,
   claim: ClaimName,
   name: string,
-  options: Pick<StopOptions, "force" | "report"> = {},
-): Promise<{ keptAs: string }> {
-  const { volumeName, record, hold } = await volumeOf(cluster, claim);
-  const { holder } = record;
-  const operation = rollbackOperation.name;
-  const nodes = await nodesWith(cluster, claim, name);
-  const problem = nodes.includes(holder)
-    ? whyNotMountable(record, holder)
-    : `the snapshot is on node ${nodes[0]}, but node ${holder} holds the volume. Move the volume there first`;
-  if (problem !== undefined)
-    throw new StatusError(409, "Conflict", `cannot roll back claim "${claim.name}": ${problem}`);
-
-  const finish = `wherry volume rollback ${claim.name} ${name} -n ${claim.namespace}`;
-  // A rollback is atomic, so one to another snapshot may take over an interrupted one's hold.
-  const request = { operation, reason: "it is being rolled back to a snapshot", finish };
-  await holdVolume(cluster, volumeName, hold?.operation === operation ? hold : request, {
-    ...options,
-    nodeName: holder,
-  });
-  const release = () => releaseHold(cluster, volumeName, operation);
-  const result = await cluster.caller.call(holder, rollbackOperation, { volumeName, name }).catch(async (error) => {
-    // If the node did not respond, it may still be replacing the data, so the pods must keep waiting.
-    if (error instanceof StatusError && error.code < 500) await release();
-    throw error;
-  });
-  await release();
-  return result;
+  nodeName?: string,
+): Promise<string[]> {
+  const { named, others } = await readSnapshotGroup(cluster.client, claim);
+  const found = await findSnapshots(cluster, claim, name);
+  const chosen = found.find((snapshot) =>
+    nodeName === undefined ? found.length === 1 : snapshot.nodeName === nodeName,
+  );
+  if (chosen === undefined) {
+    const nodes = found.map((snapshot) => snapshot.nodeName).join(" and ");
+    throw new StatusError(409, "Conflict", `snapshot "${name}" is on ${nodes}: choose a node with --node`);
+  }
+  // Cancelling an interrupted rollback needs the data that it replaced.
+  if (named.hold?.data?.keepAs === name) throw heldError(named.volumeName, named.hold);
+  await cluster.caller.call(chosen.nodeName, deleteSnapshotOperation, { volumeName: named.volumeName, name });
+  return (await membersWith(cluster, others, chosen).catch(() => [])).map(({ claimName }) => claimName);
 }
