@@ -1,0 +1,72 @@
+/** Tests that `backup now` and `backup verify` report what a backup lacks. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { composeProjectLabel, composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
+import { runWherry } from "../command_line.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
+import { SimulatedNode } from "../node.ts";
+import { simulate } from "../simulation.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+const manifest = `
+kind: Pod
+apiVersion: v1
+metadata: { name: db, labels: { ${composeProjectLabel}: shop, ${composeServiceLabel}: db } }
+spec:
+  containers: [{ name: db, image: "nginx:1", volumeMounts: [{ name: data, mountPath: /data }] }]
+  volumes: [{ name: data, hostPath: { path: /srv/shop/pgdata } }]
+`;
+
+test("a lost or damaged part of a backup, and an item that was not saved, fail the commands", () =>
+  simulate(1, async (sim) => {
+    const { clock } = sim;
+    const node = new SimulatedNode(sim);
+    await clock.complete(node.start(), 60_000);
+    const wherry = async (line: string, code: number, text = "", input = "") => {
+      await clock.advance(1000);
+      const result = await clock.complete(runWherry(sim, node, line.split(" "), { input }), 600_000);
+      expect([result.code, result.stdout + result.stderr]).toEqual([code, expect.stringContaining(text)]);
+      return result.stdout;
+    };
+    const backUp = async (flags: string, code: number, text: string) =>
+      (await wherry(`backup now --to /mnt/backups${flags}`, code, text)).split(" ")[0] ?? "";
+    const { disk } = node.backups;
+    await node.files.writeFile("/srv/shop/pgdata/rows", Buffer.from("orders"), 0o644);
+    await wherry("apply -f -", 0, "", manifest);
+    await wherry("wait --for=condition=Ready pod/db", 0);
+
+    const objectsOnly = await backUp(" --no-volumes", 0, "");
+    expect(await disk.list("/mnt/backups")).toHaveLength(1);
+    await wherry(`backup verify ${objectsOnly}`, 0, "no volume data");
+
+    const title = "bind mount /srv/shop/pgdata of default";
+    const archive = await backUp("", 0, `${title}: 6 B`);
+    await wherry(`backup verify ${archive}`, 0, title);
+    const repository = `/mnt/backups/${(await disk.list("/mnt/backups")).find((name) => name.includes("volumes"))}`;
+    const snapshot = (await disk.list(repository)).find((name) => name !== "config");
+    const [keyFile = "", manifestFile = ""] = ["restic-key", "manifest"].map((end) => archive.replace("tar.gz.age", end));
+    for (const [path, text] of [
+      [keyFile, ".restic-key is missing"],
+      [manifestFile, ".manifest is missing"],
+      [`${repository}/config`, "there is no repository"],
+      [`${repository}/${snapshot}`, `${title}: LOST`],
+    ] as const) {
+      const content = await disk.readFile(path);
+      await disk.remove(path);
+      expect(await wherry(`backup verify ${archive}`, 1, text)).not.toContain("intact");
+      await disk.writeFileAtomic(path, content);
+    }
+    await disk.writeFileAtomic(manifestFile, (await disk.readFile(manifestFile)).slice(0, -1));
+    await wherry(`backup verify ${archive}`, 1, "is damaged");
+
+    const without = await backUp(" --no-bind-mounts", 0, `${title} is left out`);
+    await wherry(`backup verify ${without}`, 0, `${title} is left out`);
+    await node.files.moveDirectory("/srv/shop/pgdata", "/srv/shop/moved");
+    const failed = await backUp("", 1, `${title}: NOT SAVED`);
+    await wherry(`backup verify ${failed}`, 1, `${title}: NOT SAVED`);
+    await node.files.moveDirectory("/srv/shop/moved", "/srv/shop/pgdata");
+
+    node.backups.state = "unmounted";
+    await backUp("", 1, "--accept-missing");
+    await backUp(" --accept-missing", 0, `${title}: 6 B`);
+  }));
