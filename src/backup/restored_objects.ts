@@ -18,6 +18,9 @@ const last = ["pods", "limitranges", "resourcequotas"];
 const jobLabels = ["controller-uid", "job-name", "batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name"];
 const claimAnnotations = /^(pv\.kubernetes\.io|volume\.(beta\.)?kubernetes\.io)\//;
 
+/** An owner would generate new passwords and keys, which do not open the restored data. */
+export const hasGeneratedData = (plural: string): boolean => plural === "secrets" || plural === "configmaps";
+
 /** Returns the objects to restore, in creation order. */
 export function restorableObjects(objects: readonly BackedUpObject[]): RestorableObject[] {
   const uids = new Set(objects.map(({ object }) => record(object.metadata).uid));
@@ -33,10 +36,12 @@ export function restorableObjects(objects: readonly BackedUpObject[]): Restorabl
       const metadata = record(object.metadata);
       const owners = Array.isArray(metadata.ownerReferences) ? metadata.ownerReferences.map(record) : [];
       // Its owner re-creates it. A claim would then get an empty volume, which is right only for a pod's ephemeral one.
-      const isMade = owners.some(
-        ({ controller, uid, kind }) =>
-          controller === true && uids.has(uid) && (plural !== "persistentvolumeclaims" || kind === "Pod"),
-      );
+      const isMade =
+        !hasGeneratedData(plural) &&
+        owners.some(
+          ({ controller, uid, kind }) =>
+            controller === true && uids.has(uid) && (plural !== "persistentvolumeclaims" || kind === "Pod"),
+        );
       const isOfService = plural === "endpoints" && services.has(metadata.name);
       const isGoing = metadata.deletionTimestamp !== undefined && plural !== "namespaces";
       return !(

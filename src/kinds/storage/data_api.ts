@@ -120,6 +120,9 @@ export interface FileListing {
 }
 
 export interface RestorePreview {
+  /** A sentence that says which cluster and time the backup is of. */
+  readonly origin: string;
+  readonly warnings: readonly string[];
   /** "PLURAL/NAME". */
   readonly created: readonly string[];
   readonly unchanged: readonly string[];
@@ -127,6 +130,11 @@ export interface RestorePreview {
     readonly name: string;
     /** "keep": the cluster still has data for it. "none": the backup has no data for it. */
     readonly action: "create" | "replace" | "keep" | "none";
+    /** True for a bind mount or host path. Its name then says what it is. */
+    readonly isPath?: boolean | undefined;
+    /** The backup that its data comes from, and that backup's time. */
+    readonly backup?: string | undefined;
+    readonly time?: string | undefined;
     /** The pods that are restarted, and where the replaced data goes. */
     readonly pods: readonly string[];
     readonly oldData?: string | undefined;

@@ -65,6 +65,8 @@ export const RestoreRequest = SavedBackup.extend({
   /** Of the claim if one is given, and otherwise of the namespace. */
   newName: ObjectName.optional(),
   inPlace: z.boolean().default(false),
+  allowMixed: z.boolean().default(false),
+  fromOtherCluster: z.boolean().default(false),
 })
   .refine(({ claim, path }) => path === undefined || claim !== undefined, "a path requires a claim")
   .refine(

@@ -8,14 +8,17 @@ import { restorableObjects } from "../../backup/restored_objects.ts";
 import type { BackupSchedule } from "../../backup/schedule.ts";
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { BackupContentsSummary, FileListing } from "../../kinds/storage/data_api.ts";
-import { readKeyFile } from "../../volumes/backup/repository.ts";
+import type { ChosenSnapshot } from "../../volumes/restore/contents.ts";
 import type { RestoreContext, RestoreSource } from "../../volumes/restore/context.ts";
 import { parseNodeMap } from "../../volumes/restore/node_map.ts";
 import { describeProgress } from "../../volumes/restore/progress.ts";
-import { claimsInBackup, DataRestore } from "../../volumes/restore/restore_data.ts";
-import { nameOf } from "../../volumes/restore/restore_namespace.ts";
+import { DataRestore, dataOf } from "../../volumes/restore/restore_data.ts";
+import { labelOf } from "../../volumes/restore/restore_namespace.ts";
+import { objectsOfKind } from "../../volumes/restore/saved_inventory.ts";
+import { readSource } from "../../volumes/restore/source.ts";
 import { serverWorkFactor } from "../datastore/scheduled_backup.ts";
 import { type BackupContext, requireSchedule } from "./context.ts";
 import type { JobOutput } from "./jobs.ts";
@@ -27,7 +30,7 @@ const silent: JobOutput = { print: async () => {}, warn: async () => {}, showPro
 /** The console asks for the key when it gets this code. */
 const needsKey = (message: string) => new StatusError(422, "Invalid", message);
 
-export function restoreContext(context: BackupContext, { print, warn, showProgress }: JobOutput): RestoreContext {
+export function restoreContext(context: BackupContext, { print, warn, showProgress } = silent): RestoreContext {
   return {
     ...{ ...context, print, warn },
     formatError: (error, doing) => `${doing === undefined ? "" : `${doing}: `}${describeError(error)}`,
@@ -62,19 +65,20 @@ async function checkWorkFactor(destination: Destination, name: string): Promise<
     );
 }
 
-async function unlock<T>(
-  context: BackupContext,
-  { backup: name, key }: SavedBackup,
-  read: (destination: Destination, decryption: Decryption) => Promise<T>,
-) {
+export async function openBackup(context: BackupContext, { backup: name, key }: SavedBackup): Promise<RestoreSource> {
   const schedule = await requireSchedule(context);
   const { to, s3 } = schedule;
   const open = async (destination: Destination) => {
     await checkWorkFactor(destination, name);
     const decryption = decryptionFor(schedule, key);
-    const content = await read(destination, decryption);
-    const password = await readKeyFile(destination, name, decryption);
-    return { content, path: `${to}/${name}`, repository: password === undefined ? undefined : { to, s3, password } };
+    const paced = async function* () {
+      for await (const chunk of destination.read(name)) {
+        yield chunk;
+        await sleep(context.clock, 0);
+      }
+    };
+    const backup = await readArchive(name, await decryptBackup(name, paced(), decryption));
+    return readSource({ destination, to, s3, name, backup, decryption, random: context.random });
   };
   try {
     return await context.decryptInTurn(() => context.destinations.use(schedule, open, readTimeoutMs));
@@ -88,22 +92,8 @@ async function unlock<T>(
   }
 }
 
-export async function openBackup(context: BackupContext, request: SavedBackup): Promise<RestoreSource> {
-  const name = request.backup;
-  const { content: backup, ...source } = await unlock(context, request, async (destination, decryption) => {
-    const paced = async function* () {
-      for await (const chunk of destination.read(name)) {
-        yield chunk;
-        await sleep(context.clock, 0);
-      }
-    };
-    return readArchive(name, await decryptBackup(name, paced(), decryption));
-  });
-  return { ...source, backup };
-}
-
 /** Undefined if the backup has no volume data. */
-export function openData(context: BackupContext, source: Omit<RestoreSource, "backup">, output = silent) {
+export function openData(context: BackupContext, source: RestoreSource, output = silent) {
   return DataRestore.open(restoreContext(context, output), source, parseNodeMap([], []));
 }
 
@@ -116,20 +106,22 @@ export async function backupContents(
   const { backup } = source;
   const namespaces = namesIn(backup, "namespaces").sort();
   if (namespace === undefined) return { namespaces, objects: [], claims: [] };
-  const restorable = restorableObjects(objectsOf(backup, namespace, undefined, context.random).objects);
-  const saved = claimsInBackup(backup, namespace, undefined, context.random).claims;
-  let data: DataRestore | undefined;
+  const { objects } = objectsOf(backup, namespace, undefined, context.random);
+  const savedClaims = objectsOfKind(objects, persistentVolumeClaimKind);
+  const chosen = new Map<string, ChosenSnapshot | undefined>();
   let dataProblem: string | undefined;
   try {
-    if (saved.length > 0) data = await openData(context, source);
+    const saved = savedClaims.length > 0 ? (await openData(context, source))?.saved(namespace) : undefined;
+    for (const item of saved?.items ?? [])
+      if (saved && item.claim) chosen.set(item.claim.metadata.name, dataOf(saved, item));
   } catch (error) {
     dataProblem = describeError(error);
   }
-  const claims = saved.map(({ metadata: { name }, spec: { volumeName: volume } }) => {
-    const chosen = data?.dataOf(volume ?? "");
-    return { name, volume, hasData: chosen !== undefined, warnings: chosen?.warnings ?? [] };
+  const claims = savedClaims.map(({ metadata: { name }, spec: { volumeName: volume } }) => {
+    const data = chosen.get(name);
+    return { name, volume, hasData: data !== undefined, warnings: data?.warnings ?? [] };
   });
-  return { namespaces, objects: restorable.map((each) => `${each.plural}/${nameOf(each)}`), claims, dataProblem };
+  return { namespaces, objects: restorableObjects(objects).map(labelOf), claims, dataProblem };
 }
 
 export async function backupFiles(
@@ -137,7 +129,7 @@ export async function backupFiles(
   request: SavedBackup & { readonly volume: string; readonly path?: string | undefined },
 ): Promise<FileListing> {
   const { volume, path = "" } = request;
-  const data = await openData(context, await unlock(context, request, async () => undefined));
+  const data = await openData(context, await openBackup(context, request));
   if (data === undefined) throw new BackupError(`${request.backup} has no volume data`);
   const { entries, omitted } = await data.files(volume, path);
   return { entries: entries.filter((entry) => entry.path !== path), omitted };

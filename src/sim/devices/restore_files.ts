@@ -73,6 +73,10 @@ export class SimRestoreFiles implements RestoreFiles {
     else await this.#files.writeFile(to, file.content, file.mode);
   }
 
+  shareTree(from: string, to: string): Promise<void> {
+    return this.linkTree(from, to);
+  }
+
   /** It takes time, so that a fault can fall between two steps. */
   async sync(): Promise<void> {
     await sleep(this.#clock, 20);

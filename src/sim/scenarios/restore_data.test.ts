@@ -19,8 +19,10 @@ import type { ResticRepository, Snapshot } from "../../volumes/backup/restic.ts"
 import { tagsOf } from "../../volumes/backup/tags.ts";
 import type { RestoreSource } from "../../volumes/restore/context.ts";
 import type { RestoreFiles } from "../../volumes/restore/files.ts";
-import { claimsInBackup, DataRestore } from "../../volumes/restore/restore_data.ts";
+import { planData } from "../../volumes/restore/plan_data.ts";
+import { DataRestore } from "../../volumes/restore/restore_data.ts";
 import { restoreNamespace } from "../../volumes/restore/restore_namespace.ts";
+import { runPlan } from "../../volumes/restore/run_plan.ts";
 import { SimulatedPki } from "../devices/pki.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";
@@ -246,11 +248,15 @@ test("a backup without volume data warns and starts no pod, and a small disk is 
 test("a claim is restored in place only on request, a failure changes nothing, and a power cut is finished", async () => {
   await simulate(1, async (sim) => {
     const { node, cli, cutPower, lines, state, source, now, watch } = await shop(sim, ["n1"]);
-    const { claims, volumes } = claimsInBackup(source.backup, namespace, undefined, sim.random);
-    const claim = claims.find(({ metadata }) => metadata.name === "data-db-0") ?? expect.unreachable();
+    const { items: volumes } = await now(node.client.list(persistentVolumeKind));
     const restore = async (inPlace: boolean) => {
-      const data = await DataRestore.open(await restoreContext(cli), source, {});
-      await data?.restoreClaim(claim, volumes, { namespace, name: "data-db-0", inPlace });
+      const context = await restoreContext(cli);
+      const data = (await DataRestore.open(context, source, {})) ?? expect.unreachable();
+      await runPlan(
+        context,
+        data,
+        await planData(context, data, { namespace, claim: "data-db-0", inPlace }, undefined),
+      );
     };
     expect(await now(restore(false).catch(String))).toContain("Add --in-place");
     state.failure = "the repository is damaged";

@@ -30,6 +30,8 @@ export interface MissingData {
   readonly reason: string;
   /** True if backups were not meant to contain the item. */
   readonly isIntended: boolean;
+  /** True if the reason names a backup. */
+  readonly isElsewhere: boolean;
 }
 
 /** Every item is in one of the two maps, by its ID. */
@@ -194,17 +196,21 @@ export class BackupContents {
       return {
         reason: `no backup has it together with the other volumes of its workload. Its last data is in ${other.backup}`,
         isIntended: false,
+        isElsewhere: true,
       };
     const last = this.#saved.find((saved) => isSameVolume(item, saved) || hasSameId(item, saved));
-    const hint = last === undefined ? "" : `. Older data of this name is in ${last.backup}`;
+    const because = (cause: string, isIntended: boolean): MissingData => ({
+      reason: last === undefined ? cause : `${cause}. Older data of this name is in ${last.backup}`,
+      isIntended,
+      isElsewhere: last !== undefined,
+    });
     const leftOut = this.#whyLeftOut(item);
-    if (leftOut !== undefined) return { reason: `it was left out: ${leftOut}${hint}`, isIntended: true };
-    const entry = this.#entriesOf(this.#backup)?.find(({ id }) => id === item.id);
-    if (entry?.snapshot !== undefined)
-      return { reason: `its snapshot ${entry.snapshot.id} is no longer in the repository${hint}`, isIntended: false };
-    if (entry?.gap !== undefined) return { reason: `its backup failed: ${entry.gap.reason}${hint}`, isIntended: false };
+    if (leftOut !== undefined) return because(`it was left out: ${leftOut}`, true);
+    const { snapshot, gap } = this.#entriesOf(this.#backup)?.find(({ id }) => id === item.id) ?? {};
+    if (snapshot !== undefined) return because(`its snapshot ${snapshot.id} is no longer in the repository`, false);
+    if (gap !== undefined) return because(`its backup failed: ${gap.reason}`, false);
     // Earlier releases saved no paths.
-    return { reason: `this backup did not save it${hint}`, isIntended: item.volume === undefined };
+    return because("this backup did not save it", item.volume === undefined);
   }
 
   #describe(item: Item, saved: Saved, usable: readonly Saved[]): ChosenSnapshot {

@@ -25,4 +25,6 @@ export interface RestoreSource {
   readonly manifests?: Manifests | undefined;
   /** True if the archive has no key file. That is an error if it turns out to have volume data. */
   readonly lacksKeyFile?: boolean | undefined;
+  /** True if the user asked for the password in the archive to stand in for the key file. */
+  readonly isKeyRecovered?: boolean | undefined;
 }

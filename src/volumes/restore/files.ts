@@ -24,6 +24,8 @@ export interface RestoreFiles {
   copyAttributes(from: string, to: string): Promise<void>;
   /** Creates `to` as a copy of the file or tree `from` that shares its files by hard links. */
   linkTree(from: string, to: string): Promise<void>;
+  /** Like `linkTree`, but clones or copies the files if it must, as into a project quota or another subvolume. */
+  shareTree(from: string, to: string): Promise<void>;
   /** Writes everything on the file system of `path` to disk. */
   sync(path: string): Promise<void>;
   /** On the file system that has `path`, or its nearest existing parent. */

@@ -71,7 +71,7 @@ function host(changes: Partial<NodeRestoreOptions> = {}) {
       async put({ path, volume }) {
         if (!fs.existsSync(path)) return undefined;
         if (Object.keys(read(path)).length > 0) trashed.push(read(path));
-        claims.push(volume.spec.claimRef?.name);
+        claims.push(volume?.spec.claimRef?.name);
         fs.rmSync(path, { recursive: true });
         return { path: "in the trash" } as TrashEntry;
       },

@@ -12,6 +12,7 @@ import { parentOf } from "../paths.ts";
 import { type Pool, snapshotPrefixes } from "../pool/pool.ts";
 import type { Trash } from "../trash/trash.ts";
 import type { RestoreFiles } from "./files.ts";
+import { keepExcluded, planExcluded } from "./keep_excluded.ts";
 import type { CommitRequest, Committed, RestoreProgress, StageRequest, Target } from "./operations.ts";
 import { findInnerPath, replacePath } from "./replace_path.ts";
 import { checkFreeSpace, withProgress } from "./staging.ts";
@@ -37,6 +38,7 @@ interface Stage {
   readonly directory: string;
   /** The restored root directory of the volume. */
   readonly root: string;
+  readonly excludes: readonly string[];
 }
 
 const refused = (message: string) => new StatusError(409, "RestoreFailed", message);
@@ -65,7 +67,7 @@ export class NodeRestore {
 
   stage(request: StageRequest, context: OperationContext<RestoreProgress>) {
     const { restic, files, directories, random } = this.#options;
-    const { snapshot, path } = request;
+    const { snapshot, path, excludes = [] } = request;
     return this.#alone(request.target.volume, async () => {
       const target = await this.#resolve(request.target);
       const repository = restic.open(request.repository, context.signal);
@@ -87,9 +89,12 @@ export class NodeRestore {
         if ((await files.kindOf(root)) !== "directory") throw refused(`snapshot ${snapshot.id} is not a directory`);
         if (path !== undefined && (await findInnerPath(files, root, path)) !== path)
           throw refused(`the backup does not contain ${path}`);
+        // A conflict is found now, before another member of the group is committed.
+        if (excludes.length > 0)
+          await planExcluded(files, { live: this.#dataOf(target), staged: root, excludes, path });
         await files.sync(directory);
-        this.#stages.set(target.volume, { id, target, directory, root });
-        return { stageId: id, bytes };
+        this.#stages.set(target.volume, { id, target, directory, root, excludes });
+        return { stageId: id, bytes, keepsExcluded: true };
       } catch (error) {
         await this.#tryRemoveStage(target);
         throw error;
@@ -99,7 +104,7 @@ export class NodeRestore {
 
   commit(request: CommitRequest): Promise<Committed> {
     const { volume } = request.target;
-    const { isInUse, nodeName } = this.#options;
+    const { isInUse, nodeName, files } = this.#options;
     return this.#alone(volume, async () => {
       const stage = this.#stages.get(volume);
       if (stage?.id !== request.stageId)
@@ -111,9 +116,13 @@ export class NodeRestore {
       this.#stages.delete(volume);
       const { directory } = stage.target;
       try {
+        const wasSwapped = directory !== undefined && (await this.#finishSwap(volume, directory));
+        const { root: staged, excludes } = stage;
+        if (excludes.length > 0)
+          await keepExcluded(files, { live: this.#dataOf(stage.target), staged, excludes, path: request.path });
         return await (directory === undefined
           ? this.#commitToPool(stage, request)
-          : this.#commitToDirectory(stage, directory, request));
+          : this.#commitToDirectory(stage, directory, request, wasSwapped));
       } finally {
         await this.#tryRemoveStage(stage.target);
       }
@@ -129,22 +138,34 @@ export class NodeRestore {
     });
   }
 
-  async #commitToDirectory(stage: Stage, directory: string, { path, volume }: CommitRequest): Promise<Committed> {
+  async #commitToDirectory(
+    stage: Stage,
+    directory: string,
+    request: CommitRequest,
+    wasSwapped: boolean,
+  ): Promise<Committed> {
     const { files, trash } = this.#options;
-    if (path === undefined) {
-      // The rename replaces an empty directory. In the trash, it could be undeleted in place of the data.
-      const isEmpty = (await files.list(directory)).length === 0;
-      const trashPath = isEmpty ? undefined : (await trash.put({ path: directory, reason: "restored", volume }))?.path;
-      await files.rename(stage.root, directory);
-      return { trashPath };
-    }
+    const { path, volume, backupTimeMs: timeMs, runId: group } = request;
+    const about = { reason: "restored", replacement: timeMs === undefined ? undefined : { timeMs } } as const;
     // Under another name and without a claim, so that `wherry undelete` never takes one path for the entire volume.
     const part = {
       ...volume,
       metadata: { ...volume.metadata, name: `${volume.metadata.name}-path` },
-      spec: { ...volume.spec, claimRef: undefined },
+      spec: { ...volume.spec, claimRef: { namespace: volume.spec.claimRef?.namespace } },
     };
-    const keep = async (old: string) => (await trash.put({ path: old, reason: "restored", volume: part }))?.path;
+    if (path === undefined) {
+      // The rename replaces an empty directory. In the trash, it could be undeleted in place of the data.
+      const isEmpty = (await files.list(directory)).length === 0;
+      // Data with excluded files must survive a crash between the two renames, and a stage does not.
+      const source = stage.excludes.length === 0 ? stage.root : incomingDirectory(stage.target.volume, directory);
+      if (source !== stage.root) await files.rename(stage.root, source);
+      // After an interrupted swap, the workload's own data is in the trash already.
+      const owner = wasSwapped ? { volume: part } : { volume, group };
+      const trashPath = isEmpty ? undefined : (await trash.put({ path: directory, ...about, ...owner }))?.path;
+      await files.rename(source, directory);
+      return { trashPath };
+    }
+    const keep = async (old: string) => (await trash.put({ path: old, ...about, volume: part }))?.path;
     // This is outside the stage, so that cleaning up after a crash cannot delete what was replaced.
     const aside = `${parentOf(directory)}/.replaced-${stage.target.volume}`;
     await keep(aside);
@@ -152,12 +173,29 @@ export class NodeRestore {
     return { trashPath: await keep(aside) };
   }
 
-  async #commitToPool(stage: Stage, { path, epoch, target }: CommitRequest): Promise<Committed> {
+  /** After a crash between the two renames, this brings the excluded files back to where they are looked for. */
+  async #finishSwap(volume: string, directory: string): Promise<boolean> {
+    const { files } = this.#options;
+    const incoming = incomingDirectory(volume, directory);
+    if ((await files.kindOf(incoming)) === undefined) return false;
+    const isMissing = (await files.list(directory)).length === 0;
+    await (isMissing ? files.rename(incoming, directory) : files.remove(incoming));
+    return isMissing;
+  }
+
+  #dataOf({ volume, directory }: Target): string {
+    return directory ?? this.#options.pool.dataPath(volume);
+  }
+
+  async #commitToPool(stage: Stage, { path, epoch, target, runId }: CommitRequest): Promise<Committed> {
     const { files, clock, pool } = this.#options;
     const { volume, limitBytes } = target;
     if (limitBytes === undefined) throw refused(`volume ${volume} has no capacity`);
     const time = new Date(clock.now()).toISOString().replace(/\D/g, "").slice(0, 14);
-    const keepAs = `${snapshotPrefixes.kept}restore-${time}-${stage.id.slice(0, 4)}`;
+    // The members of a group share the name, so that a rollback finds them all. A repeated commit needs another one.
+    const shared = `${snapshotPrefixes.kept}restore-${runId}`;
+    const isFree = runId !== undefined && !(await pool.snapshots(volume)).some(({ name }) => name === shared);
+    const keepAs = isFree ? shared : `${snapshotPrefixes.kept}restore-${time}-${stage.id.slice(0, 4)}`;
     const hadData = await pool.hasData(volume);
     if (path === undefined) {
       await files.moveContents(stage.root, stage.directory);
@@ -222,6 +260,7 @@ export class NodeRestore {
   }
 }
 
+const incomingDirectory = (volume: string, directory: string) => `${parentOf(directory)}/.incoming-${volume}`;
 const stageDirectory = (volume: string, directory: string) => `${parentOf(directory)}/.restore-${volume}`;
 
 /** More directories than this are not listed one by one; the size of the snapshot is used as an upper bound. */

@@ -86,15 +86,20 @@ const StageRequest = z.object({
   snapshot: Snapshot,
   target: Target,
   path: InnerPath.optional(),
+  /** Patterns of the files that the commit leaves in the target. */
+  excludes: z.array(z.string()).readonly().optional(),
 });
 export type StageRequest = z.infer<typeof StageRequest>;
 
+/** A node of an earlier release ignores `excludes`, and does not return `keepsExcluded`. */
+const Staged = z.object({ stageId: z.string(), bytes: z.number(), keepsExcluded: z.boolean().optional() });
+
 /** Writes a snapshot beside the target, and syncs it. The target is not changed, so its pods may be running. */
-export const stageData: Operation<StageRequest, { stageId: string; bytes: number }, RestoreProgress> = {
+export const stageData: Operation<StageRequest, z.infer<typeof Staged>, RestoreProgress> = {
   name: "restore-stage",
   allowed: "admins",
   request: StageRequest,
-  result: z.object({ stageId: z.string(), bytes: z.number() }),
+  result: Staged,
   progress: RestoreProgress,
 };
 
@@ -105,6 +110,11 @@ const CommitRequest = z.object({
   path: InnerPath.optional(),
   /** Recorded in the trash with the data that is replaced. */
   volume: TrashEntry.shape.volume,
+  backupTimeMs: z.number().optional(),
+  runId: z
+    .string()
+    .regex(/^\d{14}-[0-9a-f]+$/)
+    .optional(),
   /** Written as the pool's epoch marker. */
   epoch: z.int().positive().optional(),
 });

@@ -63,17 +63,20 @@ export interface NewIdentity {
   readonly claimUid: string | undefined;
   /** Makes a Compose service's image volume an ordinary volume, so that the service does not mount it. */
   readonly isDetached: boolean;
+  /** For an image volume (default: its old slot). */
+  readonly slot?: string | undefined;
 }
 
 /** A new volume with the settings of one in a backup. It still has to be placed on a node. */
-export function renamed(old: Volume, { volumeName, namespace, claimName, claimUid, isDetached }: NewIdentity): Volume {
+export function renamed(old: Volume, identity: NewIdentity): Volume {
+  const { volumeName, namespace, claimName, claimUid, isDetached, slot } = identity;
   const record = imageVolumeOf(old);
   const isPlain = record !== undefined && isDetached;
   const provisioner = isPlain ? localPathProvisioner : old.metadata.annotations?.[volumeAnnotations.provisionedBy];
   const annotations: Record<string, string> = provisioner ? { [volumeAnnotations.provisionedBy]: provisioner } : {};
   if (record !== undefined && !isPlain) {
     const dockerVolume = `wherry_${namespace}_${record.project}_${record.service}_${volumeName.slice(-12)}`;
-    annotations[imageVolumeKey] = JSON.stringify({ ...record, namespace, dockerVolume });
+    annotations[imageVolumeKey] = JSON.stringify({ ...record, namespace, dockerVolume, slot: slot ?? record.slot });
   }
   const claimRef = { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace, name: claimName, uid: claimUid };
   return {

@@ -1,6 +1,8 @@
 /** Restores the data of one claim into a running cluster: in place, or as a new claim with a new volume. */
 import { createHash } from "node:crypto";
 import { BackupError } from "../../backup/backup_error.ts";
+import type { Client } from "../../client/client.ts";
+import { isOwner } from "../../inventory/volume_items.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -10,92 +12,95 @@ import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import { imageVolumeKey, imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { isReplicated, replicaRecordOf, whyNotMountable } from "../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
-import type { Repository } from "../backup/repository.ts";
 import type { Snapshot } from "../backup/restic.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
-import { mappedNode, type NodeMap } from "./node_map.ts";
+import { listTrash } from "../trash/operations.ts";
+import { readyNodes } from "./group_node.ts";
 import { inspectTarget } from "./operations.ts";
 import { nodeOfVolume, renamed, targetOf, type Volume } from "./placement.ts";
+import type { StagedMember } from "./restore_group.ts";
 import {
+  checkRestorable,
   find,
   nextEpoch,
   placeVolume,
-  type RestoredVolume,
   type RestoreListener,
-  restoreVolume,
+  restoreHoldOf,
+  stageVolume,
   type VolumeRestore,
 } from "./restore_volume.ts";
 
 type Claim = Observed<PersistentVolumeClaim>;
 
 export interface ClaimRestore {
-  readonly repository: Repository;
   readonly snapshot: Snapshot;
-  /** The claim and its volume as they are in the backup, and the node that saved the data. */
+  /** The claim and its volume as they are in the backup. */
   readonly claim: Claim;
   readonly volume: Volume;
-  readonly savedOn: string;
   /** The claim to restore into. It is created if it does not exist. */
   readonly into: { readonly namespace: string; readonly name: string };
-  /** Without it, an existing claim is an error. */
-  readonly inPlace: boolean;
-  readonly path?: string | undefined;
-  readonly nodeMap: NodeMap;
-  /** The command that finishes this restore if it is interrupted. */
-  readonly finish: string;
-}
-
-export interface RestoredClaim extends RestoredVolume {
   readonly nodeName: string;
+  readonly path?: string | undefined;
+  /** Makes a new image volume an ordinary volume, or gives it another slot. */
+  readonly isDetached: boolean;
+  readonly slot?: string | undefined;
 }
 
-type Placement = Pick<VolumeRestore, "volume" | "nodeName" | "epoch">;
+export interface PreparedClaim {
+  readonly nodeName: string;
+  stage(
+    settings: Omit<VolumeRestore, keyof Placement | "snapshot" | "path">,
+    listener: RestoreListener,
+  ): Promise<StagedMember>;
+}
 
-export async function restoreClaim(
-  cluster: VolumeCluster,
-  request: ClaimRestore,
-  listener: RestoreListener,
-): Promise<RestoredClaim> {
+interface Placement extends Pick<VolumeRestore, "volume" | "nodeName" | "epoch"> {
+  /** Whether the volume still needs a directory on the node. */
+  readonly needsPlace?: boolean;
+}
+
+/** Makes every check that needs no data, and changes nothing. */
+export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore): Promise<PreparedClaim> {
   const { client } = cluster;
-  const { into, inPlace } = request;
+  const { into, snapshot, path } = request;
   const label = `${into.namespace}/${into.name}`;
   const claim = await find(client, persistentVolumeClaimKind, into);
-  if (claim !== undefined && !inPlace)
-    throw new BackupError(
-      `the claim ${label} exists. Add --in-place to replace its data, or --new-name NAME to restore beside it`,
-    );
   if (claim?.metadata.deletionTimestamp !== undefined)
     throw new BackupError(`the claim ${label} is being deleted. Wait until it is gone, and restore again`);
   const volumeName = claim?.spec.volumeName;
   const current = volumeName ? await find(client, persistentVolumeKind, { name: volumeName }) : undefined;
-  const owner = current?.spec.claimRef;
-  if (current !== undefined && (owner?.namespace !== into.namespace || owner.name !== into.name))
+  if (claim !== undefined && current !== undefined && !isOwner(claim, current) && !isReservedFor(current, into))
     throw new BackupError(
       `the claim ${label} names the volume ${volumeName}, but is not bound to it. Delete the claim first`,
     );
-  const placement = await (current ? placeExisting(cluster, request, current) : placeNew(cluster, request, claim));
-  const restored = await restoreVolume(cluster, { ...request, ...placement }, listener);
-  if (current === undefined) await bindClaim(cluster, request, claim, placement.volume);
-  return { ...restored, nodeName: placement.nodeName };
+  // An interrupted run may have created the volume, but not the claim.
+  const existing = current ?? (volumeName ? undefined : await findUnclaimed(client, into));
+  const known = existing && (await placeExisting(cluster, request, existing));
+  return {
+    nodeName: known?.nodeName ?? request.nodeName,
+    async stage(settings, listener) {
+      const { needsPlace, ...placement } =
+        known ?? placeNew(request, claim, volumeName || (await findVolumeName(cluster, request)));
+      const volume = needsPlace ? await placeVolume(cluster, placement.volume, placement.nodeName) : placement.volume;
+      const staged = await stageVolume(cluster, { ...settings, ...placement, volume, snapshot, path }, listener);
+      const commit = async () => {
+        const committed = await staged.commit();
+        if (current === undefined) await bindClaim(cluster, request, claim, volume);
+        return committed;
+      };
+      return { ...staged, commit };
+    },
+  };
 }
 
-/** The node that replaces `oldNode`: the mapped one, else that node itself, else the first node that is ready. */
-export async function chooseNode({ client }: VolumeCluster, nodeMap: NodeMap, oldNode: string): Promise<string> {
-  const names = (await client.list(nodeKind)).items.map(({ metadata }) => metadata.name);
-  const mapped = mappedNode(nodeMap, oldNode);
-  if (mapped !== undefined && !names.includes(mapped))
-    throw new BackupError(`node ${oldNode} is mapped to ${mapped}, which is not in the cluster: ${names.join(", ")}`);
-  return mapped ?? (names.includes(oldNode) ? oldNode : (await readyNodes({ client }))[0]);
+function isReservedFor({ spec: { claimRef } }: Volume, { namespace, name }: ClaimRestore["into"]): boolean {
+  return claimRef?.namespace === namespace && claimRef.name === name && !claimRef.uid;
 }
 
-/** By name, with cordoned nodes last. */
-export async function readyNodes({ client }: Pick<VolumeCluster, "client">): Promise<[string, ...string[]]> {
-  const [first, ...others] = (await client.list(nodeKind)).items
-    .filter(({ status }) => status.conditions?.some(({ type, status }) => type === "Ready" && status === "True"))
-    .sort((a, b) => Number(a.spec.unschedulable ?? false) - Number(b.spec.unschedulable ?? false))
-    .map(({ metadata }) => metadata.name);
-  if (first === undefined) throw new BackupError("no node is ready, so no data can be restored: see wherry get nodes");
-  return [first, ...others];
+/** A volume that an administrator has reserved for the claim has other data, so only a restore's own volume counts. */
+async function findUnclaimed(client: Client, into: ClaimRestore["into"]): Promise<Volume | undefined> {
+  const { items } = await client.listAll(persistentVolumeKind);
+  return items.find((volume) => isReservedFor(volume, into) && restoreHoldOf(volume)?.isNew);
 }
 
 async function placeExisting(cluster: VolumeCluster, request: ClaimRestore, volume: Volume): Promise<Placement> {
@@ -105,9 +110,11 @@ async function placeExisting(cluster: VolumeCluster, request: ClaimRestore, volu
     throw new BackupError(
       `volume ${name} is not a local or replicated volume, so it cannot be restored in place. Restore with --new-name, and copy the files`,
     );
-  const nodeName = await chooseNode(cluster, request.nodeMap, oldNode);
+  await checkRestorable(cluster.client, volume, request.path);
+  const hasNode = (await find(cluster.client, nodeKind, { name: oldNode })) !== undefined;
+  const nodeName = hasNode && restoreHoldOf(volume)?.isNew ? oldNode : request.nodeName;
   const isMoved = nodeName !== oldNode;
-  if (isMoved && (await find(cluster.client, nodeKind, { name: oldNode })) !== undefined)
+  if (isMoved && hasNode)
     throw new BackupError(
       `volume ${name} is on node ${oldNode}, which may still be using it. If that node is permanently lost, run "wherry delete node ${oldNode}" first. Otherwise, use "wherry volume move"`,
     );
@@ -121,39 +128,34 @@ async function placeExisting(cluster: VolumeCluster, request: ClaimRestore, volu
   }
   const problem = record && whyNotMountable(record, nodeName);
   if (problem !== undefined) throw new BackupError(`volume ${name} cannot be restored now, because ${problem}`);
-  return { volume: isMoved || imageVolumeOf(volume) ? await placeVolume(cluster, volume, nodeName) : volume, nodeName };
+  return { volume, nodeName, needsPlace: isMoved || imageVolumeOf(volume) !== undefined };
 }
 
-async function placeNew(cluster: VolumeCluster, request: ClaimRestore, claim: Claim | undefined): Promise<Placement> {
-  const { into, volume: old } = request;
-  const nodeName = await chooseNode(cluster, request.nodeMap, request.savedOn);
-  const found = claim?.spec.volumeName || (await findVolumeName(cluster, request));
-  // An interrupted run has created the volume, but not the claim.
-  if (typeof found !== "string") return placeExisting(cluster, request, found);
-  const volume = renamed(old, {
-    volumeName: found,
-    namespace: into.namespace,
-    claimName: into.name,
-    claimUid: claim?.metadata.uid,
-    isDetached: into.name !== request.claim.metadata.name || request.path !== undefined,
-  });
-  return { volume: await placeVolume(cluster, volume, nodeName), nodeName, epoch: isReplicated(old) ? 1 : undefined };
+function placeNew(request: ClaimRestore, claim: Claim | undefined, volumeName: string): Placement {
+  const { into, volume: old, nodeName, isDetached, slot } = request;
+  const identity = { volumeName, namespace: into.namespace, claimName: into.name, claimUid: claim?.metadata.uid };
+  const volume = renamed(old, { ...identity, isDetached, slot });
+  return { volume, nodeName, needsPlace: true, epoch: isReplicated(old) ? 1 : undefined };
 }
 
-/** A free name, which is the same in a repeated run, or the volume that such a run has created. */
-async function findVolumeName({ client }: VolumeCluster, { snapshot, into }: ClaimRestore): Promise<string | Volume> {
+/**
+ * A name that no volume has, in the cluster or in the trash. It is the same in a repeated run, which therefore removes
+ * the stage of an interrupted one.
+ */
+async function findVolumeName(cluster: VolumeCluster, { snapshot, into }: ClaimRestore): Promise<string> {
+  const { client, caller } = cluster;
   const { uid } = (await client.get(namespaceKind, { name: into.namespace })).metadata;
+  const listings = (await readyNodes(cluster)).map((node) => caller.call(node, listTrash, { sizes: false }));
+  const entries = (await Promise.allSettled(listings)).flatMap((each) => ("value" in each ? each.value.entries : []));
+  const taken = new Set(entries.map(({ volume }) => volume.metadata.name));
   for (let attempt = 0; ; attempt++) {
     const hash = createHash("sha256").update(`${snapshot.id}/${uid}/${into.name}/${attempt}`).digest("hex");
     const name = hash.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, "pvc-$1-$2-$3-$4-$5");
-    const volume = await find(client, persistentVolumeKind, { name });
-    if (volume === undefined) return name;
-    const { claimRef } = volume.spec;
-    if (claimRef?.namespace === into.namespace && claimRef.name === into.name && !claimRef.uid) return volume;
+    if (!taken.has(name) && (await find(client, persistentVolumeKind, { name })) === undefined) return name;
   }
 }
 
-/** The claim comes last, so that no pod can start before the data is complete. */
+/** The claim comes after the volume, so that no provisioner gives it an empty one. */
 async function bindClaim({ client }: VolumeCluster, request: ClaimRestore, claim: Claim | undefined, volume: Volume) {
   const { into } = request;
   const volumeName = volume.metadata.name;

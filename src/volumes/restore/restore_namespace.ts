@@ -1,66 +1,125 @@
 /** Restores one namespace from a backup into the running cluster. */
+import { isDeepStrictEqual } from "node:util";
 import type { Backup } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import { objectsOf } from "../../backup/objects.ts";
-import { type RestorableObject, restorableObjects, withoutAllocatedAddresses } from "../../backup/restored_objects.ts";
+import { type BackedUpObject, objectsOf } from "../../backup/objects.ts";
+import { hasGeneratedData, type RestorableObject, restorableObjects } from "../../backup/restored_objects.ts";
 import type { Client } from "../../client/client.ts";
+import { describeError } from "../../env/log.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
-import { isRecord } from "../../lib/record.ts";
-import { createIfMissing } from "../trash/create_objects.ts";
+import { createIfMissing, kindOf } from "../trash/create_objects.ts";
+import { keyOf, metadataOf } from "../trash/undeleted_objects.ts";
+import { imageFilter, type Origin, type SavedImage } from "./contents.ts";
 import type { RestoreContext } from "./context.ts";
-import { readVolumeState, VolumeRestore } from "./namespace_volumes.ts";
+import { inNamespace, withoutSharedWrites } from "./copy.ts";
+import { type BackedUpStorage, readVolumeState, VolumeRestore } from "./namespace_volumes.ts";
+import { loadImage } from "./operations.ts";
+import { type DataOptions, isWritten } from "./plan.ts";
+import { type DataPlan, planData } from "./plan_data.ts";
+import { followingData } from "./pod_specs.ts";
 import type { DataRestore } from "./restore_data.ts";
 import { find } from "./restore_volume.ts";
-import { type Claim, planRestoredClaim, type Volume } from "./restored_claims.ts";
+import { planRestoredClaim } from "./restored_claims.ts";
+import { type BackupOrigin, describePlan, readOrigin, runPlan } from "./run_plan.ts";
+import { objectsOfKind } from "./saved_inventory.ts";
 
-export interface NamespaceRestoreOptions {
+export interface NamespaceRestoreOptions extends Omit<DataOptions, "path"> {
   /** Absent if no volume data is restored. */
   readonly data?: DataRestore | undefined;
   readonly newName?: string | undefined;
-  /** Also replace the data of claims that exist. */
-  readonly inPlace?: boolean | undefined;
   readonly allowEmpty?: boolean | undefined;
 }
 
-/** What a restore does with the data of one claim. */
-export interface ClaimDataPlan {
-  readonly claim: Claim;
-  /** "keep": the cluster still has data for it. "none": the backup has no data for it. */
-  readonly action: "create" | "replace" | "keep" | "none";
+export interface NamespacePlan {
+  /** The namespace that is restored into. */
+  readonly namespace: string;
+  readonly origin: BackupOrigin;
+  /** The objects as they are in the backup, and as they are created if they are missing. */
+  readonly originals: readonly BackedUpObject[];
+  readonly restorable: readonly RestorableObject[];
+  readonly storage: BackedUpStorage;
+  readonly dataPlan: DataPlan | undefined;
+  readonly images: readonly (SavedImage & Origin)[];
+  readonly warnings: readonly string[];
 }
 
-/** Decides what `restoreNamespace` does, and changes nothing. */
+/** Decides what `restoreNamespace` does, and changes nothing. Rejects if the restore must not run. */
 export async function planNamespaceRestore(
-  { client, random }: Pick<RestoreContext, "client" | "random">,
+  context: RestoreContext,
   backup: Backup,
   original: string,
   revision: number | undefined,
-  { data, newName: namespace = original, inPlace = false }: NamespaceRestoreOptions,
-) {
-  const backedUp = objectsOf(backup, original, revision, random);
-  const restorable = restorableObjects(backedUp.objects).map((each) => inNamespace(each, original, namespace));
-  const claimNames = new Set(restorable.filter(isClaim).map(nameOf));
-  // Sound: stored objects were validated against their kinds' schemas.
-  const saved = backedUp.objects
-    .filter((each) => isClaim(each) && claimNames.has(nameOf(each)))
-    .map(({ object }) => object as unknown as Claim);
-  const volumes = backedUp.volumes.map(({ object }) => object as unknown as Volume);
-  const clusterUid = namespace === original ? backup.manifest.clusterUid : undefined;
+  { data, newName: namespace = original, inPlace, allowMixed, fromOtherCluster }: NamespaceRestoreOptions,
+): Promise<NamespacePlan> {
+  const { client, random } = context;
+  const isCopy = namespace !== original;
+  const { objects: originals, volumes } = objectsOf(backup, original, revision, random);
+  const moved = restorableObjects(originals).map((each) => inNamespace(each, original, namespace));
+  const claimNames = new Set(moved.filter(isClaim).map(nameOf));
+  const storage = {
+    clusterUid: isCopy ? undefined : backup.manifest.clusterUid,
+    claims: objectsOfKind(originals, persistentVolumeClaimKind).filter(({ metadata }) => claimNames.has(metadata.name)),
+    volumes: objectsOfKind(volumes, persistentVolumeKind),
+  };
   await checkNotTerminating(client, namespace, claimNames);
-  const now = data && (await readVolumeState(client, namespace, { clusterUid, claims: saved, volumes }));
-  const plans = saved.map((claim): ClaimDataPlan => {
-    if (now === undefined || !data?.hasData(claim)) return { claim, action: "none" };
-    const { state, existing } = now;
-    const current = existing.find(({ metadata }) => metadata.name === claim.metadata.name);
-    const { action } = planRestoredClaim(claim, state);
-    const survives = namespace === original && (action === "rebind" || action === "recreate");
-    // A claim without a volume has no data to replace.
-    const hasVolume = state.present?.some(({ metadata }) => metadata.name === current?.spec.volumeName) ?? false;
-    if (!inPlace && (hasVolume || (current === undefined && survives))) return { claim, action: "keep" };
-    return { claim, action: hasVolume ? "replace" : "create" };
-  });
-  return { objects: backedUp.objects, restorable, plans, volumes, clusterUid };
+  const origin = await readOrigin(client, backup);
+  const request = { namespace: original, revision, newName: isCopy ? namespace : undefined };
+  const dataPlan =
+    data &&
+    (await planData(context, data, { ...request, inPlace, allowMixed, fromOtherCluster }, origin.otherCluster, {
+      restorable: claimNames,
+      surviving: isCopy ? new Set() : await survivingClaims(client, namespace, storage),
+    }));
+  // The claim of an image volume is not needed if its service has one under another name.
+  const superseded = (dataPlan?.groups.flat() ?? []).flatMap(({ saved, claimName }) =>
+    saved?.claim === undefined || saved.claim.metadata.name === claimName ? [] : [saved.claim.metadata.name],
+  );
+  const copies = moved
+    .filter((each) => !(isClaim(each) && superseded.includes(nameOf(each))))
+    .map((each) => followingData(each, dataPlan?.nodes.moves ?? {}))
+    .map((each) => ({ label: labelOf(each), ...(isCopy ? withoutSharedWrites(each) : { copy: each }) }));
+  const isUsed = imageFilter(() => originals);
+  return {
+    ...{ namespace, origin, originals, dataPlan },
+    restorable: copies.flatMap(({ copy }) => copy ?? []),
+    storage: { ...storage, claims: storage.claims.filter(({ metadata }) => !superseded.includes(metadata.name)) },
+    images: data?.contents.images(isUsed).filter(({ image }) => isUsed(image)) ?? [],
+    warnings: copies.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
+  };
+}
+
+async function survivingClaims(client: Client, namespace: string, storage: BackedUpStorage): Promise<Set<string>> {
+  const { state, existing } = await readVolumeState(client, namespace, storage);
+  const surviving = storage.claims.filter(
+    (claim) =>
+      !existing.some(({ metadata }) => metadata.name === claim.metadata.name) &&
+      "volume" in planRestoredClaim(claim, state),
+  );
+  return new Set(surviving.map(({ metadata }) => metadata.name));
+}
+
+export function describeNamespacePlan({ origin, dataPlan, images, warnings }: NamespacePlan): string[] {
+  return [
+    origin.text,
+    ...(dataPlan === undefined ? [] : describePlan(dataPlan)),
+    ...images.map(
+      ({ image, time, backup }) =>
+        `image ${image} will be loaded from the data of ${time} (${backup}) if it is missing`,
+    ),
+    ...warnings.map((warning) => `WARNING: ${warning}`),
+  ];
+}
+
+/** The objects that would be created, and those that exist, as "PLURAL/NAME". */
+export async function previewObjects(client: Client, { namespace, restorable }: NamespacePlan) {
+  const [created, unchanged]: [string[], string[]] = [[], []];
+  for (const each of restorable) {
+    const present = await find(client, kindOf(each), { namespace, name: nameOf(each) });
+    (present === undefined ? created : unchanged).push(labelOf(each));
+  }
+  return { created, unchanged };
 }
 
 /** Creates the objects that are missing, and leaves the others as they are. Resolves to whether that is complete. */
@@ -71,83 +130,118 @@ export async function restoreNamespace(
   revision: number | undefined,
   options: NamespaceRestoreOptions = {},
 ): Promise<boolean> {
-  const { data, newName: namespace = original, inPlace = false, allowEmpty = false } = options;
-  const planned = await planNamespaceRestore(context, backup, original, revision, options);
-  const { objects, restorable, plans, volumes, clusterUid } = planned;
-  const claimNames = new Set(plans.map(({ claim }) => claim.metadata.name));
+  const { data, allowEmpty = false } = options;
+  const plan = await planNamespaceRestore(context, backup, original, revision, options);
+  const { namespace, restorable, dataPlan } = plan;
+  for (const line of describeNamespacePlan(plan)) await context.warn(line);
+  const written = dataPlan?.groups.flat().filter(isWritten) ?? [];
+  const isRestored = (name: string) => written.some(({ claimName }) => claimName === name);
+  const objects = new ObjectCreator(context, written.length > 0);
 
   // The data comes before any workload, because a StatefulSet would create its missing claim with an empty volume.
-  const done = new Set<RestorableObject | undefined>();
+  const [first, ...rest] = restorable;
+  if (first !== undefined && !(await objects.create(first)) && data !== undefined) return false;
   let failed = false;
-  if (data !== undefined) {
-    const first = restorable.find(({ plural }) => plural === "namespaces");
-    if (first !== undefined && !(await createAndReport(context, first))) return false;
-    done.add(first);
-    for (const { claim, action } of plans.filter((each) => each.action !== "none")) {
-      const { name } = claim.metadata;
-      if (action === "keep") {
-        await context.warn(`persistentvolumeclaims/${name} keeps the data that it has. To replace it, add --in-place`);
-        continue;
-      }
-      await data.restoreClaim(claim, volumes, { namespace, name, inPlace: true });
-      done.add(restorable.find((each) => isClaim(each) && nameOf(each) === name));
-      claimNames.delete(name);
-    }
-    for (const { claim } of inPlace ? plans.filter(({ action }) => action === "none") : [])
-      await context.warn(
-        `WARNING: the backup has NO DATA for persistentvolumeclaims/${claim.metadata.name}, so none was replaced`,
-      );
-    failed = !(await data.restoreImages(objects));
+  if (data !== undefined && dataPlan !== undefined) {
+    await runPlan(context, data, dataPlan);
+    failed = !(await restoreImages(context, data, plan.images, dataPlan));
   }
 
-  const found = restorable.filter((each) => !done.has(each));
-  const claims = plans
-    .filter(({ claim }) => claimNames.has(claim.metadata.name))
-    .map(({ claim }) => ({ ...claim, metadata: { ...claim.metadata, namespace } }));
+  const claims = plan.storage.claims
+    .filter(({ metadata }) => !isRestored(metadata.name))
+    .map((claim) => ({ ...claim, metadata: { ...claim.metadata, namespace } }));
   const storage = new VolumeRestore(context, namespace);
-  await storage.reserve({ clusterUid, claims, volumes }, allowEmpty);
-  for (const each of found) {
+  await storage.reserve({ ...plan.storage, claims }, allowEmpty);
+  for (const each of rest) {
+    if (isClaim(each) && isRestored(nameOf(each))) continue;
     const claim = isClaim(each) ? claims.find(({ metadata }) => metadata.name === nameOf(each)) : undefined;
     const object = claim === undefined ? each.object : storage.claimToCreate(each.object, claim);
-    if (object !== undefined && !(await createAndReport(context, { ...each, object }))) failed = true;
+    if (object !== undefined) await objects.create({ ...each, object });
   }
-  return (await storage.finish()) && !failed;
+  await objects.restoreOwners(plan);
+  return (await storage.finish()) && objects.isComplete && !failed;
 }
 
-/** Returns false if the object neither exists nor could be created. */
-async function createAndReport(context: RestoreContext, each: RestorableObject): Promise<boolean> {
-  const name = `${each.plural}/${nameOf(each)}`;
-  let isCreated: boolean;
-  try {
-    isCreated = (await createIfMissing(context.client, each)) !== undefined;
-  } catch (error) {
-    await context.warn(context.formatError(error, `${name} could not be restored`));
-    return false;
-  }
-  await context.print(isCreated ? `${name} restored` : `${name} already exists, unchanged`);
-  return true;
+/** Resolves to false if an image could not be loaded. */
+async function restoreImages(
+  context: RestoreContext,
+  { repository }: DataRestore,
+  images: readonly SavedImage[],
+  { nodes }: DataPlan,
+): Promise<boolean> {
+  let isComplete = true;
+  for (const { snapshot, image, node } of images)
+    try {
+      const nodeName = nodes.forImage(node);
+      const { isLoaded } = await context.caller.call(nodeName, loadImage, { repository, snapshot, image });
+      if (isLoaded) await context.print(`image ${image} restored on node ${nodeName}`);
+    } catch (error) {
+      isComplete = false;
+      await context.warn(`error: image ${image} could not be restored: ${describeError(error)}`);
+    }
+  return isComplete;
 }
 
-/** Moves an object to another namespace. References to the old one are changed only in role bindings. */
-function inNamespace({ plural, object }: RestorableObject, from: string, to: string): RestorableObject {
-  if (from === to) return { plural, object };
-  const metadata = isRecord(object.metadata) ? object.metadata : {};
-  if (plural === "namespaces") {
-    const labels = { ...(isRecord(metadata.labels) ? metadata.labels : {}), "kubernetes.io/metadata.name": to };
-    return { plural, object: { ...object, metadata: { ...metadata, name: to, labels } } };
+class ObjectCreator {
+  isComplete = true;
+  readonly #context: RestoreContext;
+  readonly #hasRestoredData: boolean;
+  readonly #created: RestorableObject[] = [];
+
+  constructor(context: RestoreContext, hasRestoredData: boolean) {
+    this.#context = context;
+    this.#hasRestoredData = hasRestoredData;
   }
-  const moved = { ...object, metadata: { ...metadata, namespace: to } };
-  if (plural === "services" && isRecord(object.spec) && object.spec.clusterIP !== "None")
-    return { plural, object: { ...moved, spec: withoutAllocatedAddresses(object.spec) } };
-  if (plural !== "rolebindings" || !Array.isArray(object.subjects)) return { plural, object: moved };
-  const subjects = object.subjects.map((subject: unknown) =>
-    isRecord(subject) && subject.namespace === from ? { ...subject, namespace: to } : subject,
-  );
-  return { plural, object: { ...moved, subjects } };
+
+  /** Resolves to false if the object neither exists nor could be created. */
+  async create(each: RestorableObject): Promise<boolean> {
+    const { client, print, warn, formatError } = this.#context;
+    const label = labelOf(each);
+    try {
+      const isCreated = (await createIfMissing(client, each)) !== undefined;
+      await print(isCreated ? `${label} restored` : `${label} already exists, unchanged`);
+      if (isCreated) this.#created.push(each);
+      else if (each.plural === "secrets" && each.object.data !== undefined && this.#hasRestoredData) {
+        const present: RestorableObject["object"] = { ...(await client.get(kindOf(each), metadataOf(each.object))) };
+        if (!isDeepStrictEqual(present.data, each.object.data))
+          await warn(
+            `WARNING: ${label} has changed since the backup. If the restored data needs its old values, delete it and restore again`,
+          );
+      }
+      return true;
+    } catch (error) {
+      await warn(formatError(error, `${label} could not be restored`));
+      this.isComplete = false;
+      return false;
+    }
+  }
+
+  /** Operators refuse to update a Secret or ConfigMap that is not their own. */
+  async restoreOwners({ namespace, originals }: NamespacePlan): Promise<void> {
+    const { client, warn, formatError } = this.#context;
+    const byUid = new Map(originals.map((each) => [metadataOf(each.object).uid, each]));
+    const byKey = new Map(originals.map((each) => [keyOf(each), metadataOf(each.object)]));
+    for (const each of this.#created.filter(({ plural }) => hasGeneratedData(plural)))
+      try {
+        const ownerReferences = [];
+        for (const reference of byKey.get(keyOf(each))?.ownerReferences ?? []) {
+          const old = byUid.get(reference.uid);
+          const owner = old && (await find(client, kindOf(old), { namespace, name: reference.name }));
+          if (owner !== undefined) ownerReferences.push({ ...reference, uid: owner.metadata.uid });
+        }
+        if (ownerReferences.length === 0) continue;
+        const patch = { metadata: { ownerReferences } };
+        await client.patch(kindOf(each), metadataOf(each.object), "application/merge-patch+json", patch);
+      } catch (error) {
+        await warn(formatError(error, `the owner of ${labelOf(each)} could not be set`));
+        this.isComplete = false;
+      }
+  }
 }
 
 const isClaim = ({ plural }: RestorableObject) => plural === "persistentvolumeclaims";
-export const nameOf = ({ object: { metadata } }: RestorableObject) => (isRecord(metadata) ? String(metadata.name) : "");
+const nameOf = ({ object }: RestorableObject) => metadataOf(object).name;
+export const labelOf = (each: RestorableObject): string => `${each.plural}/${nameOf(each)}`;
 
 /** A claim that is being deleted would count as existing, and its app would be restored without a volume. */
 async function checkNotTerminating(client: Client, namespace: string, claims: ReadonlySet<string>): Promise<void> {

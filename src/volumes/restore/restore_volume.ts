@@ -13,13 +13,20 @@ import {
   replicaRecordPatch,
 } from "../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
-import { holdOf } from "../../kinds/storage/volume_hold.ts";
+import { holdOf, type VolumeHold } from "../../kinds/storage/volume_hold.ts";
 import type { Repository } from "../backup/repository.ts";
 import type { Snapshot } from "../backup/restic.ts";
-import { checkStoppable, heldError, releaseHold, stopPods, updateHold } from "../hold/hold.ts";
+import {
+  checkStoppable,
+  type HoldRequest,
+  heldError,
+  holdAnnotations,
+  releaseHold,
+  stopPods,
+  updateHold,
+} from "../hold/hold.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
 import {
-  type Committed,
   commitData,
   describeStorage,
   discardStage,
@@ -27,8 +34,16 @@ import {
   type RestoreProgress,
   stageData,
 } from "./operations.ts";
-import { directoryName, manifestOfVolume, nodeOfVolume, relocated, targetOf, type Volume } from "./placement.ts";
-import { unsafePathReason } from "./replace_path.ts";
+import {
+  directoryName,
+  displayName,
+  manifestOfVolume,
+  nodeOfVolume,
+  relocated,
+  targetOf,
+  type Volume,
+} from "./placement.ts";
+import { type RestoredMember, restoreGroup, type StagedMember } from "./restore_group.ts";
 
 export const restoreOperation = "restore";
 
@@ -51,10 +66,11 @@ export interface VolumeRestore {
   readonly epoch?: number | undefined;
   /** The command that finishes this restore if it is interrupted. */
   readonly finish: string;
-}
-
-export interface RestoredVolume extends Committed {
-  readonly bytes: number;
+  /** Patterns of the files that backups leave out. An existing volume keeps these files. */
+  readonly excludes?: readonly string[] | undefined;
+  /** For the trash: the time of the backup, and an ID that the members of one group share. */
+  readonly backupTimeMs?: number | undefined;
+  readonly runId?: string | undefined;
 }
 
 export function find<T extends KubeObject>(
@@ -73,62 +89,118 @@ export async function restoreVolume(
   cluster: VolumeCluster,
   request: VolumeRestore,
   listener: RestoreListener,
-): Promise<RestoredVolume> {
-  const { client, caller } = cluster;
-  const { repository, snapshot, volume, nodeName, path, epoch } = request;
+): Promise<RestoredMember> {
+  const [restored = { bytes: 0 }] = await restoreGroup([() => stageVolume(cluster, request, listener)]);
+  return restored;
+}
+
+/** Rejects if the volume has a hold that this restore cannot finish, or a pod that must not be stopped. */
+export async function checkRestorable(client: Client, volume: Volume, path: string | undefined): Promise<void> {
+  checkHold(volume.metadata.name, holdOf(volume), path);
+  await checkStoppable(client, volume.metadata.name);
+}
+
+/** Writes the data beside the volume, unless an interrupted restore has already committed it. */
+export async function stageVolume(
+  cluster: VolumeCluster,
+  request: VolumeRestore,
+  listener: RestoreListener,
+): Promise<StagedMember> {
+  const { client, caller, clock } = cluster;
+  const { repository, snapshot, volume, nodeName, path, epoch, backupTimeMs, runId } = request;
   const { name } = volume.metadata;
   const { signal, onProgress, report } = listener;
   const target = targetOf(volume);
   const existing = await find(client, persistentVolumeKind, { name });
-  if (existing !== undefined) {
-    checkHold(existing, path);
-    await checkStoppable(client, name);
-  }
+  if (existing !== undefined) await checkRestorable(client, existing, path);
+  const earlier = existing && holdOf(existing)?.data;
+  const isCommitted = earlier?.committed === `${snapshot.id}@${nodeName}` && earlier.path === path;
+  const excludes = existing === undefined || request.excludes?.length === 0 ? undefined : request.excludes;
   const options = { ...(signal && { signal }), ...(onProgress && { onProgress }) };
-  const { stageId, bytes } = await caller.call(nodeName, stageData, { repository, snapshot, target, path }, options);
-
-  let isNewHold = false;
-  let mayBeChanged = false;
-  let committed: Committed;
-  try {
-    if (existing !== undefined) {
-      isNewHold = await hold(cluster, request);
+  const stage = isCommitted
+    ? undefined
+    : await caller.call(nodeName, stageData, { repository, snapshot, target, path, excludes }, options);
+  const discard = async () => {
+    if (stage !== undefined) await caller.call(nodeName, discardStage, { target, stageId: stage.stageId });
+  };
+  if (stage !== undefined && excludes !== undefined && stage.keepsExcluded !== true) {
+    await discard().catch(() => undefined);
+    throw new StatusError(
+      501,
+      "NotImplemented",
+      `node ${nodeName} runs an earlier release, which would remove the files of volume ${displayName(volume)} that backups exclude (${excludes.join(", ")}). Upgrade that node, or restore with --new-name`,
+    );
+  }
+  const bytes = stage?.bytes ?? Number(earlier?.bytes ?? 0);
+  const done = { committed: `${snapshot.id}@${nodeName}`, bytes: String(bytes) };
+  return {
+    bytes,
+    discard,
+    hold: async () => existing !== undefined && hold(cluster, request, isCommitted ? done : undefined),
+    async stop() {
+      if (existing === undefined) return;
       await checkUnmoved(client, existing);
       await stopPods(cluster, name, { nodeName, signal, report });
-    }
-    mayBeChanged = true;
-    const commit = { target, stageId, path: existing && path, volume, epoch };
-    committed = await caller.call(nodeName, commitData, commit);
-  } catch (error) {
-    await caller.call(nodeName, discardStage, { target, stageId }).catch(() => undefined);
-    const isUnchanged = !mayBeChanged || (error instanceof StatusError && error.reason === unsafePathReason);
-    if (isNewHold && isUnchanged) await releaseHold(cluster, name, restoreOperation).catch(() => undefined);
-    throw error;
-  }
-  await publishVolume(cluster, volume, epoch === undefined ? undefined : { holder: nodeName, epoch });
-  await releaseHold(cluster, name, restoreOperation);
-  return { ...committed, bytes };
+    },
+    async commit() {
+      if (stage === undefined) return {};
+      const commit = { target, stageId: stage.stageId, path: existing && path, volume, epoch, backupTimeMs, runId };
+      const committed = await caller.call(nodeName, commitData, commit);
+      const replica = epoch === undefined ? undefined : { holder: nodeName, epoch };
+      if (existing === undefined) {
+        // A new volume is held too, so that its pods wait for the other members of its group.
+        const held = holdAnnotations(holdRequest(request, { ...done, isNew: "true" }), clock.now());
+        const metadata = { ...volume.metadata, annotations: { ...volume.metadata.annotations, ...held } };
+        await publishVolume(cluster, { ...volume, metadata }, replica);
+      } else {
+        await publishVolume(cluster, volume, replica);
+        await updateHold(client, name, (held) => held && { ...held, data: { ...held.data, ...done } });
+      }
+      return committed;
+    },
+    release: () => releaseHold(cluster, name, restoreOperation),
+  };
+}
+
+/** The hold of a restore that was interrupted, or is still running. */
+export function restoreHoldOf(volume: Volume): { readonly isNew: boolean; readonly runId?: string } | undefined {
+  const { operation, data: { isNew, runId } = {} } = holdOf(volume) ?? {};
+  return operation === restoreOperation ? { isNew: isNew !== undefined, ...(runId && { runId }) } : undefined;
 }
 
 /** A restore of the entire volume finishes any interrupted restore. A path finishes only a restore of that path. */
-function checkHold(volume: Volume, path: string | undefined): void {
-  const held = holdOf(volume);
+function checkHold(name: string, held: VolumeHold | undefined, path: string | undefined): void {
   if (held === undefined) return;
   if (held.operation !== restoreOperation || (path !== undefined && held.data?.path !== path))
-    throw heldError(volume.metadata.name, held);
+    throw heldError(name, held);
 }
 
-/** Resolves to false if an earlier restore had left its hold. */
-async function hold({ client, clock }: VolumeCluster, { volume, path, finish }: VolumeRestore): Promise<boolean> {
-  const { name } = volume.metadata;
+function holdRequest({ path, finish, runId }: VolumeRestore, data: Readonly<Record<string, string>>): HoldRequest {
+  const reason = `${path ?? "its data"} is being restored from a backup`;
+  return {
+    operation: restoreOperation,
+    reason,
+    finish,
+    data: { ...data, ...(path && { path }), ...(runId && { runId }) },
+  };
+}
+
+/** Resolves to false if an earlier restore had left its hold. `done` is given if that restore's commit is relied on. */
+async function hold(
+  { client, clock }: VolumeCluster,
+  request: VolumeRestore,
+  done: { readonly committed: string } | undefined,
+): Promise<boolean> {
+  const { name } = request.volume.metadata;
   let isNew = false;
   await updateHold(client, name, (held) => {
     isNew = held === undefined;
-    if (held?.operation === restoreOperation && held.data?.path === path) return held;
-    if (held !== undefined && (held.operation !== restoreOperation || path !== undefined)) throw heldError(name, held);
-    const reason = `${path ?? "its data"} is being restored from a backup`;
-    const own = { version: 1, operation: restoreOperation, reason, finish, since: rfc3339(clock.now()) } as const;
-    return { ...own, data: path === undefined ? undefined : { path }, pods: held?.pods };
+    checkHold(name, held, request.path);
+    const { committed, path: _path, ...data } = held?.data ?? {};
+    if (done !== undefined && committed !== done.committed)
+      throw new StatusError(409, "RestoreFailed", `another restore has changed volume ${name}. Run the restore again`);
+    const own = holdRequest(request, { ...data, ...done });
+    return { version: 1, ...own, since: held?.since ?? rfc3339(clock.now()), pods: held?.pods };
   });
   return isNew;
 }

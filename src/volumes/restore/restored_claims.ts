@@ -45,6 +45,10 @@ export function planRestoredClaim(claim: Claim, state: VolumeState): ClaimPlan {
   const wasBound = has(claim, volumeAnnotations.bindCompleted) || boundLater !== undefined;
   const old = backedUp.find(({ metadata }) => metadata.name === volumeName);
   const volume = present.find(({ metadata }) => metadata.name === volumeName);
+  // Any user can write a claim's volumeName and annotations. Only the volume says whose it was.
+  const owner = old?.spec.claimRef;
+  if (old && owner && owner.uid !== claim.metadata.uid && !namesClaim(old, claim) && boundLater === undefined)
+    return { action: "keep" };
   if (!wasBound && (volume === undefined || !namesClaim(volume, claim))) return { action: "keep" };
   if (volume === undefined) return planWithoutVolume(claim, volumeName, old, { ...state, present });
   if (volume.metadata.deletionTimestamp !== undefined)

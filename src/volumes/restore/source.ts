@@ -1,4 +1,4 @@
-/** Reads what lies beside an archive: the key to its volume data, and the manifests. The CLI and the console use it. */
+/** Reads the files beside an archive: the key to its volume data, and the manifests. The CLI and the console use it. */
 import type { Backup } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import type { Destination } from "../../backup/destination.ts";
@@ -67,7 +67,7 @@ export async function readSource(options: SourceOptions): Promise<RestoreSource>
         if (found !== undefined) manifests.set(each, found);
       }),
     );
-  return { path, backup, repository: { to, s3, password }, manifests, lacksKeyFile };
+  return { path, backup, repository: { to, s3, password }, manifests, lacksKeyFile, isKeyRecovered: recoverKey };
 }
 
 /** The error matters only if the backup is needed. The manifests of other clusters cannot be read either. */

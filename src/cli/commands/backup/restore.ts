@@ -4,12 +4,20 @@ import { keyFileName } from "../../../backup/names.ts";
 import { namesIn } from "../../../backup/objects.ts";
 import { checkEmpty } from "../../../backup/restore.ts";
 import { dnsLabelProblems, dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
+import type { RestoreContext } from "../../../volumes/restore/context.ts";
 import { parseNodeMap } from "../../../volumes/restore/node_map.ts";
-import { claimsInBackup, DataRestore } from "../../../volumes/restore/restore_data.ts";
-import { restoreNamespace } from "../../../volumes/restore/restore_namespace.ts";
+import { planData, UnknownClaimError } from "../../../volumes/restore/plan_data.ts";
+import { DataRestore } from "../../../volumes/restore/restore_data.ts";
+import {
+  describeNamespacePlan,
+  planNamespaceRestore,
+  previewObjects,
+  restoreNamespace,
+} from "../../../volumes/restore/restore_namespace.ts";
+import { describePlan, readClusterUid, readOrigin, runPlan } from "../../../volumes/restore/run_plan.ts";
 import { restoreCluster } from "../../backup/restore_cluster.ts";
 import { restoreContext } from "../../backup/restore_context.ts";
-import { openSource, parsePointInTime } from "../../backup/restore_source.ts";
+import { type OpenedSource, openSource, parsePointInTime } from "../../backup/restore_source.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { commaSeparated, parseInteger } from "../../flags.ts";
@@ -19,6 +27,7 @@ const examples = `
 Examples:
   wherry restore /mnt/backups --data-dir /var/lib/wherry
   wherry restore /mnt/backups/wherry-20261123T120000Z.tar.gz.age --namespace shop
+  wherry restore /mnt/backups -n shop --in-place --dry-run
   wherry restore /mnt/backups --at 2d -n shop --volume data --new-name data-old
   wherry restore /mnt/backups -n shop --volume uploads --path images/logo.png --in-place
   wherry restore /mnt/backups -n shop --dump db-0 > shop.sql`;
@@ -37,12 +46,18 @@ export function define(cli: Cli) {
       (text) => parsePointInTime(text, cli.env.clock.now()),
     )
     .option("--data-dir <dir>", "Empty directory to restore into (default: $WHERRY_DATA_DIR, or /var/lib/wherry)")
-    .option("--volume <claim>", "Restore only the data of this PersistentVolumeClaim")
+    .option(
+      "--volume <claim>",
+      "Restore only this PersistentVolumeClaim, and the volumes that its workload uses with it",
+    )
     .option("--path <path>", "Restore only this file or directory, relative to the root of --volume", parseInnerPath)
     .option(
       "--in-place",
-      "Replace the data of existing claims. Their pods are restarted, and the old data goes to the trash",
+      "Replace the data of existing claims and bind mounts. Their pods are restarted, and the old data goes to the trash",
     )
+    .option("--allow-mixed", "Restore volumes even if other volumes of the same workload keep newer data")
+    .option("--from-other-cluster", "With --in-place, allow another cluster's backup to replace data")
+    .option("--dry-run", "Show which cluster and time each item would come from, and change nothing")
     .option("--new-name <name>", "Restore the namespace, or the claim of --volume, under this name")
     .option("--map-node <old=new>", "Restore the volumes of node OLD onto node NEW; repeatable", commaSeparated)
     .option("--dump <pod>", "Write the saved output of this pod's dump command to standard output")
@@ -58,11 +73,12 @@ export function define(cli: Cli) {
       "Decrypt with the passphrase in this file (default: $WHERRY_BACKUP_PASSPHRASE, or a prompt)",
     )
     .option("-i, --identity <file>", "Decrypt with the age private key in this file")
+    .option("--recover-key", "If the backup's .restic-key file is lost, use the copy of that key in the archive")
     .addOption(new Option("--starting", "Set by wherry up --restore").hideHelp())
     .addHelpText("after", examples)
     .action(async (given, flags) => {
       const { env } = cli;
-      const { volume, dump, path, newName, revision, inPlace = false } = flags;
+      const { volume, dump, revision, inPlace = false } = flags;
       const scope = scopeOf(cli, flags);
       checkFlags(scope, flags);
       if (scope === "cluster") {
@@ -76,30 +92,75 @@ export function define(cli: Cli) {
       }
       // Fail on a bad kubeconfig before prompting for a passphrase.
       const { namespace } = await cli.session();
-      const source = await openSource(cli, given, flags);
-      const nodeMap = parseNodeMap(flags.mapNode ?? [], namesIn(source.backup, "nodes", revision));
       const context = await restoreContext(cli);
-      const data = await DataRestore.open(context, source, nodeMap);
+      const { source, data } = await openData(
+        context,
+        await openSource(cli, given, flags, await readClusterUid(context.client)),
+        namespace,
+        flags,
+      );
+      const { backup } = source;
+      const show = flags.dryRun ? cli.print : cli.warn;
       if (scope === "namespace" && (data !== undefined || !(inPlace || flags.mapNode))) {
-        if (await restoreNamespace(context, source.backup, namespace, revision, { ...flags, data })) return;
-        throw new ExitError(1);
+        const options = { ...flags, data };
+        if (!flags.dryRun) {
+          if (await restoreNamespace(context, backup, namespace, revision, options)) return;
+          throw new ExitError(1);
+        }
+        const plan = await planNamespaceRestore(context, backup, namespace, revision, options);
+        const { created } = await previewObjects(context.client, plan);
+        for (const line of [...describeNamespacePlan(plan), ...created.map((name) => `${name} will be created`)])
+          await show(line);
+        return;
       }
       if (data === undefined)
         throw new BackupError(
           `${source.path} has NO VOLUME DATA, so nothing was restored: it was made without volumes, or ${keyFileName(baseName(source.path))} is missing beside it`,
         );
+      const origin = await readOrigin(context.client, backup);
       if (dump !== undefined) {
-        for await (const chunk of await data.readDump(namespace, dump)) await env.terminal.write(chunk);
+        const chosen = data.dumpOf(namespace, dump);
+        await show(`${origin.text}\nThe dump is of ${chosen.time} (${chosen.backup})`);
+        for (const warning of chosen.warnings) await show(`WARNING: pod ${dump}: ${warning}`);
+        if (!flags.dryRun) for await (const chunk of await data.readDump(chosen)) await env.terminal.write(chunk);
         return;
       }
-      const { claims, volumes } = claimsInBackup(source.backup, namespace, revision, env.random);
-      const claim = claims.find(({ metadata, spec }) => metadata.name === volume || spec.volumeName === volume);
-      if (claim === undefined)
-        throw new UsageError(
-          `the backup has no claim ${volume} in the namespace ${namespace}. Its claims there are: ${claims.map(({ metadata }) => metadata.name).join(", ") || "none"}`,
-        );
-      await data.restoreClaim(claim, volumes, { namespace, name: newName ?? claim.metadata.name, inPlace, path });
+      const plan = await planData(context, data, { ...flags, namespace, claim: volume }, origin.otherCluster).catch(
+        (error: unknown) => {
+          throw error instanceof UnknownClaimError ? new UsageError(error.message) : error;
+        },
+      );
+      for (const line of [origin.text, ...describePlan(plan)]) await show(line);
+      if (!flags.dryRun) await runPlan(context, data, plan);
     });
+}
+
+interface DataFlags {
+  readonly mapNode?: readonly string[] | undefined;
+  readonly revision?: number | undefined;
+  readonly volume?: string | undefined;
+  readonly dump?: string | undefined;
+}
+
+/** If the namespace or claim was deleted before the chosen backup, the last backup with its data is used. */
+async function openData(
+  context: RestoreContext,
+  source: OpenedSource,
+  namespace: string,
+  flags: DataFlags,
+): Promise<{ readonly source: OpenedSource; readonly data: DataRestore | undefined }> {
+  const { mapNode = [], revision, volume, dump } = flags;
+  const data = await DataRestore.open(
+    context,
+    source,
+    parseNodeMap(mapNode, namesIn(source.backup, "nodes", revision)),
+  );
+  const earlier = dump === undefined ? data?.earlierBackupFor(namespace, volume, revision) : undefined;
+  if (earlier === undefined) return { source, data };
+  const problem = `${baseName(source.path)} has no ${volume === undefined ? `namespace ${namespace}` : `claim ${namespace}/${volume}`}`;
+  await context.warn(`WARNING: ${problem}. The last backup with its data is ${earlier}`);
+  if (source.openOther === undefined || revision !== undefined) return { source, data };
+  return openData(context, await source.openOther(earlier), namespace, flags);
 }
 
 type Flags = Readonly<Record<string, unknown>> & { readonly newName?: string };
@@ -115,6 +176,9 @@ const scopesOfFlags: readonly (readonly [key: string, flag: string, scopes: read
   ["volume", "--volume", ["volume"], "a dump belongs to a pod"],
   ["path", "--path", ["volume"], "it requires --volume"],
   ["inPlace", "--in-place", ["namespace", "volume"], "it requires --namespace or --volume"],
+  ["allowMixed", "--allow-mixed", ["namespace", "volume"], "it requires --namespace or --volume"],
+  ["fromOtherCluster", "--from-other-cluster", ["namespace", "volume"], "it requires --namespace or --volume"],
+  ["dryRun", "--dry-run", ["namespace", "volume", "dump"], "it requires --namespace, --volume or --dump"],
   ["newName", "--new-name", ["namespace", "volume"], "it requires --namespace or --volume"],
   ["allowEmpty", "--allow-empty", ["namespace"], "it requires --namespace, without --volume"],
   ["mapNode", "--map-node", ["cluster", "namespace", "volume"], "a dump is not written to a node"],
@@ -129,9 +193,16 @@ function checkFlags(scope: Scope, flags: Flags): void {
           ? `${flag} cannot be used here: ${rule}`
           : `--${scope} and ${flag} cannot be used together: ${rule}`,
       );
-  const needsData = scope === "volume" || scope === "dump" ? `--${scope}` : flags.inPlace && "--in-place";
+  const needsData =
+    scope === "volume" || scope === "dump"
+      ? `--${scope}`
+      : (flags.inPlace && "--in-place") ||
+        (flags.allowMixed && "--allow-mixed") ||
+        (flags.recoverKey && "--recover-key");
   if (flags.volumes === false && needsData)
     throw new UsageError(`--no-volumes and ${needsData} cannot be used together`);
+  if (flags.fromOtherCluster && !flags.inPlace)
+    throw new UsageError("--from-other-cluster requires --in-place: a restore that replaces nothing needs neither");
   const { newName } = flags;
   const [problem] =
     newName === undefined ? [] : (scope === "volume" ? dnsSubdomainProblems : dnsLabelProblems)(newName);

@@ -1,5 +1,5 @@
 import { isUtf8 } from "node:buffer";
-import { chmod, chown, lstat, mkdir, open, readdir, rename, rmdir, utimes } from "node:fs/promises";
+import { chmod, chown, link, lstat, mkdir, open, readdir, rename, rmdir, utimes } from "node:fs/promises";
 import { dirname } from "node:path";
 import { isMountPoint, mountsBelow, runCommand } from "../../../env/real/fs/mounts.ts";
 import { resolvePath } from "../../../env/real/fs/resolve_path.ts";
@@ -88,6 +88,18 @@ export const realRestoreFiles: RestoreFiles = {
 
   copyAttributes,
   linkTree: (from, to) => runCommand("cp", ["--archive", "--link", "--no-target-directory", "--", from, to]),
+
+  async shareTree(from, to) {
+    try {
+      // A pattern can match thousands of single files, which are linked without a child process.
+      if ((await lstat(encodePath(from))).isFile()) await link(encodePath(from), encodePath(to));
+      else await realRestoreFiles.linkTree(from, to);
+    } catch {
+      await realVolumeDirectories.remove(to);
+      await runCommand("cp", ["--archive", "--reflink=auto", "--no-target-directory", "--", from, to]);
+    }
+  },
+
   sync: (path) => runCommand("sync", ["--file-system", "--", path]),
   freeBytes: (path) => realVolumeDirectories.freeBytes(path),
 };

@@ -21,12 +21,21 @@ interface RestoreFormProps {
   readonly cancel: () => void;
 }
 
+const overrides = { allowMixed: "add --allow-mixed", fromOtherCluster: "add --from-other-cluster" };
+
 type ClaimPreview = RestorePreview["claims"][number];
 
-function consequence({ name, action, oldData, pods, warnings }: ClaimPreview, path: string | undefined): string {
-  const what = action === "replace" ? text.replace(text.dataOf(name, path), oldData) : text[action](name);
+function consequence(preview: ClaimPreview, path: string | undefined): string {
+  const { name, isPath, action, time, oldData, pods, warnings } = preview;
+  const item = isPath ? name : `volume ${name}`;
+  const what = action === "replace" ? text.replace(text.dataOf(item, path), oldData) : text[action](item);
   const notes = warnings.map((warning) => `Warning: ${warning}.`);
-  return [what, ...(pods.length > 0 ? [text.restarts(pods)] : []), ...notes].join(" ");
+  return [
+    what,
+    ...(time === undefined ? [] : [text.from(time)]),
+    ...(pods.length > 0 ? [text.restarts(pods)] : []),
+    ...notes,
+  ].join(" ");
 }
 
 export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
@@ -38,14 +47,16 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
   const [mode, setMode] = useState(claim === undefined ? "missing" : "beside");
   const [newName, setNewName] = useState(`${claim ?? namespace}-restored`);
   const [previewed, setPreviewed] = useState<RestorePreview & { readonly choice: string }>();
+  const [allowed, setAllowed] = useState({ allowMixed: false, fromOtherCluster: false });
   const { run, isBusy, failure } = useAction();
   const request = {
     ...access,
     ...scope,
+    ...allowed,
     inPlace: mode === "inPlace",
     newName: mode === "beside" ? newName : undefined,
   };
-  const choice = `${mode} ${newName}`;
+  const choice = `${mode} ${newName} ${allowed.allowMixed} ${allowed.fromOtherCluster}`;
   // A preview counts only for the settings that it was computed with.
   const preview = previewed?.choice === choice ? previewed : undefined;
   const subject = [path, claim && `volume ${claim}`].filter(Boolean).join(" in ") || `namespace ${namespace}`;
@@ -53,9 +64,10 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
     event.preventDefault();
     void run(async () => setPreviewed({ ...(await send<RestorePreview>("POST", "backups/preview", request)), choice }));
   };
-  const restore = async ({ created, claims }: RestorePreview) => {
+  const restore = async ({ origin, warnings, created, claims }: RestorePreview) => {
     const replaces = claims.some(({ action }) => action === "replace");
     const lines = [
+      ...[origin, ...warnings].map((line) => `${line}.`),
       ...(created.length > 0 ? [`${text.created(created.length)}.`] : []),
       ...claims.map((each) => consequence(each, path)),
     ];
@@ -84,6 +96,15 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
             <input required value={newName} onInput={({ currentTarget }) => setNewName(currentTarget.value)} />
           </Field>
         )}
+        {(["allowMixed", "fromOtherCluster"] as const).map(
+          (name) =>
+            // A refusal names the flag that overrides it.
+            (allowed[name] || failure?.message.includes(overrides[name])) && (
+              <Choice key={name} checked={allowed[name]} set={() => setAllowed({ ...allowed, [name]: !allowed[name] })}>
+                {text[name]}
+              </Choice>
+            ),
+        )}
         {preview !== undefined && <Preview preview={preview} path={path} />}
         <div class="buttons">
           {preview !== undefined && (
@@ -105,7 +126,7 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
 }
 
 function Preview({ preview, path }: { readonly preview: RestorePreview; readonly path: string | undefined }) {
-  const { created, unchanged, claims } = preview;
+  const { origin, warnings, created, unchanged, claims } = preview;
   const isEmpty = created.length === 0 && claims.every(({ action }) => action === "keep" || action === "none");
   const isRisky = ({ action, warnings }: ClaimPreview) =>
     action === "replace" || action === "none" || warnings.length > 0;
@@ -115,6 +136,12 @@ function Preview({ preview, path }: { readonly preview: RestorePreview; readonly
   ] as const;
   return (
     <div class="restore-preview">
+      <p>{origin}.</p>
+      {warnings.map((warning) => (
+        <Notice key={warning} tone="warning">
+          {warning}.
+        </Notice>
+      ))}
       {isEmpty && <Notice tone="info">{text.nothing}</Notice>}
       {claims.map((claim) => (
         <Notice key={claim.name} tone={isRisky(claim) ? "warning" : "info"}>

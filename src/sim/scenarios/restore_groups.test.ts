@@ -1,0 +1,234 @@
+/** Tests restores into a running cluster through the command line: groups, other clusters, copies and exclusions. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { runWherry } from "../command_line.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
+import { SimulatedNode, type SimulatedNodeOptions } from "../node.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+const accessModes = ["ReadWriteOnce"];
+const claim = (name: string, annotations = {}) => ({
+  ...{ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name, annotations } },
+  spec: { accessModes, resources: { requests: { storage: "1Gi" } } },
+});
+const template = (volumes: readonly { name: string }[]) => ({
+  metadata: { labels: { app: "db" } },
+  spec: {
+    volumes,
+    containers: [
+      { name: "db", image: "nginx:1", volumeMounts: volumes.map(({ name }) => ({ name, mountPath: `/${name}` })) },
+    ],
+  },
+});
+const workload = (kind: string, volumes: readonly { name: string }[]) => ({
+  ...{ apiVersion: "apps/v1", kind, metadata: { name: "db" } },
+  spec: { selector: { matchLabels: { app: "db" } }, template: template(volumes) },
+});
+const app = (...claims: string[]) =>
+  workload(
+    "StatefulSet",
+    claims.map((name) => ({ name, persistentVolumeClaim: { claimName: name } })),
+  );
+
+async function cluster(sim: Simulation, options: SimulatedNodeOptions = {}) {
+  const { clock } = sim;
+  const node = new SimulatedNode(sim, options);
+  await clock.complete(node.start(), 60_000);
+  const start = (line: string, how: { input?: string; killAfterMs?: number } = {}) =>
+    runWherry(sim, node, line.split(" "), how);
+  const run = (line: string, how = {}) => clock.complete(start(line, how), 600_000);
+  const wherry = async (line: string, input = "") => {
+    const result = await run(line, { input });
+    expect(result).toMatchObject({ code: 0 });
+    return result.stderr + result.stdout;
+  };
+  const fails = async (line: string) => {
+    const { code, stderr } = await run(line);
+    expect(code).toBe(1);
+    return stderr;
+  };
+  const apply = async (...objects: object[]) => {
+    await wherry("apply -n shop -f -", objects.map((each) => JSON.stringify(each)).join("\n---\n"));
+    await clock.advance(15_000);
+  };
+  const mounts = () =>
+    [...node.engine.containers.values()]
+      .filter(({ state }) => state === "running")
+      .map(({ config }) => config.mounts.filter(({ containerPath }) => /^\/(data|wal)$/.test(containerPath)));
+  /** For each running container, the file in each of its volumes. */
+  const seen = (file = "f") =>
+    mounts().map((all) => all.map(({ hostPath }) => node.files.text(`${hostPath}/${file}`)).join(" "));
+  const write = async (text: string, file = "f") => {
+    for (const { hostPath } of mounts().flat())
+      await node.files.writeFile(`${hostPath}/${file}`, Buffer.from(text), 0o644);
+  };
+  const settled = async (file = "f") => {
+    await clock.advance(40_000);
+    return seen(file);
+  };
+  const backUp = async (flags = "--volumes") => {
+    await clock.advance(1000);
+    return (await run(`backup now --to /mnt/backups ${flags}`)).stdout.split(" ")[0] ?? "";
+  };
+  const remove = async (objects: string) => {
+    await wherry(`delete -n shop ${objects}`);
+    await clock.advance(15_000);
+  };
+  await wherry("create namespace shop");
+  await clock.advance(1000);
+  return { node, start, remove, wherry, fails, apply, seen, settled, write, backUp };
+}
+
+async function database(sim: Simulation) {
+  const shop = await cluster(sim);
+  await shop.apply(claim("data"), claim("wal"), app("data", "wal"));
+  await shop.write("old");
+  const archive = await shop.backUp();
+  await shop.write("new");
+  return { ...shop, archive };
+}
+
+test.each(["-n shop --in-place", "-n shop --volume wal --in-place", "-n shop"])(
+  "restore %s, killed at any moment and run again, never starts a pod on a mix",
+  (flags) =>
+    simulate(1, async (sim) => {
+      const { start, wherry, remove, seen, settled, write } = await database(sim);
+      const command = `restore /mnt/backups ${flags}`;
+      const startedMs = sim.clock.now();
+      await wherry("restore /mnt/backups -n shop --in-place");
+      const stepMs = Math.ceil((sim.clock.now() - startedMs) / 5);
+      for (let killAfterMs = stepMs, code = -1; code !== 0; killAfterMs += stepMs) {
+        await settled();
+        await write("new");
+        if (!flags.includes("--in-place")) await remove("statefulset/db pvc/data pvc/wal");
+        let result: { code: number } | undefined;
+        void start(command, { killAfterMs }).then((each) => {
+          result = each;
+        });
+        for (let waitedMs = 0; result === undefined || waitedMs < killAfterMs + 3000; waitedMs += 100) {
+          await sim.clock.advance(100);
+          for (const files of seen()) expect(["old old", "new new"]).toContain(files);
+        }
+        code = result.code;
+        await wherry(command);
+        expect(await settled()).toEqual(["old old"]);
+      }
+    }),
+);
+
+test("a restore that would mix instants is refused, unless the user allows it", () =>
+  simulate(1, async (sim) => {
+    const { wherry, fails, apply, remove, settled, write, archive } = await database(sim);
+    const plan = await wherry("restore /mnt/backups -n shop --volume data --in-place --dry-run");
+    expect(plan).toMatch(
+      /is of this cluster.*\n.*data will be replaced with the data of \S+ \(wherry-.*\n.*wal will be/,
+    );
+    expect(await settled()).toEqual(["new new"]);
+    await wherry("restore /mnt/backups -n shop --volume data --in-place --allow-mixed");
+    expect(await settled()).toEqual(["old new"]);
+
+    await remove("statefulset/db pvc/wal");
+    expect(await fails("restore /mnt/backups -n shop")).toContain("To restore all of them, add --in-place");
+    expect(await fails("restore /mnt/backups -n shop --volume wal")).toContain("data of different times");
+    expect(await fails("restore /mnt/backups -n shop --volume wal --path f --in-place")).toContain("does not exist");
+    await wherry("restore /mnt/backups -n shop --in-place");
+    expect(await settled()).toEqual(["old old"]);
+
+    await apply(claim("index"), app("data", "wal", "index"));
+    await settled();
+    await write("new");
+    expect(await fails(`restore ${archive} -n shop --in-place`)).toContain("index has no data in the backup");
+    expect(await settled()).toEqual(["new new"]);
+  }));
+
+test("a backup without volume data, or without the claim, hides no earlier one", () =>
+  simulate(1, async (sim) => {
+    const { node, wherry, fails, settled, backUp, archive } = await database(sim);
+    await backUp("--no-volumes");
+    expect(await wherry("restore /mnt/backups -n shop --in-place")).toContain(
+      `older data of ${archive.split("/").at(-1)}`,
+    );
+    expect(await settled()).toEqual(["old old"]);
+    await wherry("delete namespace shop");
+    await backUp("--no-volumes");
+    expect(await wherry("restore /mnt/backups -n shop")).toContain("The last backup with its data is");
+    expect(await settled()).toEqual(["old old"]);
+
+    await sim.clock.complete(node.backups.disk.remove(archive.replace(".tar.gz.age", ".restic-key")), 10_000);
+    expect(await fails(`restore ${archive} -n shop --in-place`)).toContain(".restic-key is missing");
+    await wherry(`restore ${archive} -n shop --in-place --recover-key`);
+  }));
+
+test("another cluster's backup is imported, but replaces data only on request", () =>
+  simulate(1, async (sim) => {
+    const production = await database(sim);
+    const staging = await cluster(sim, { name: "staging", address: "192.0.2.99", backups: production.node.backups });
+    expect(await staging.wherry("restore /mnt/backups -n shop")).toContain("ANOTHER CLUSTER");
+    expect(await staging.settled()).toEqual(["old old"]);
+    await staging.write("staging");
+    expect(await staging.fails("restore /mnt/backups -n shop --in-place")).toContain("add --from-other-cluster");
+    const foreign = await staging.backUp();
+
+    expect(await production.fails(`restore ${foreign} -n shop --volume data --in-place`)).toContain("ANOTHER CLUSTER");
+    expect(await production.settled()).toEqual(["new new"]);
+    await production.wherry("restore /mnt/backups -n shop --in-place");
+    expect(await production.settled()).toEqual(["old old"]);
+    await production.wherry(`restore ${foreign} -n shop --in-place --from-other-cluster`);
+    expect(await production.settled()).toEqual(["staging staging"]);
+  }));
+
+test("files that the backup or the claim excludes stay in place", () =>
+  simulate(1, async (sim) => {
+    const { wherry, apply, seen, settled, write, backUp } = await cluster(sim);
+    await apply(claim("data", { "wherry.io/backup-exclude": "*.mp4" }), app("data"));
+    await write("old");
+    await backUp();
+    await apply(claim("data", { "wherry.io/backup-exclude": "/cache" }));
+    const files = ["f", "a.mp4", "cache", "other"];
+    for (const file of files) await write("new", file);
+    await wherry("restore /mnt/backups -n shop --in-place");
+    await settled();
+    expect(files.flatMap(seen)).toEqual(["old", "new", "new", ""]);
+  }));
+
+test("a copy starts no workload on the original's storage, and has the Secrets that controllers own", () =>
+  simulate(1, async (sim) => {
+    const { node, wherry, apply, backUp } = await cluster(sim);
+    const volumes = [{ name: "data", hostPath: { path: "/srv/db", type: "DirectoryOrCreate" } }];
+    const job = { template: { spec: { ...template(volumes).spec, restartPolicy: "OnFailure" } } };
+    const metadata = { name: "db" };
+    await apply(
+      ...["Deployment", "StatefulSet", "DaemonSet"].map((kind) => workload(kind, volumes)),
+      { apiVersion: "v1", kind: "Pod", metadata, spec: template(volumes).spec },
+      { apiVersion: "batch/v1", kind: "Job", metadata, spec: job },
+      {
+        apiVersion: "batch/v1",
+        kind: "CronJob",
+        metadata,
+        spec: { schedule: "* * * * *", jobTemplate: { spec: job } },
+      },
+    );
+    const uidIn = (namespace: string) => wherry(`get -n ${namespace} statefulset/db -o jsonpath={.metadata.uid}`);
+    const owner = {
+      apiVersion: "apps/v1",
+      kind: "StatefulSet",
+      name: "db",
+      controller: true,
+      uid: await uidIn("shop"),
+    };
+    await apply({
+      apiVersion: "v1",
+      kind: "Secret",
+      metadata: { ...metadata, ownerReferences: [owner] },
+      data: { key: "a2V5" },
+    });
+    await backUp();
+    const said = await wherry("restore /mnt/backups -n shop --new-name copy");
+    expect(said.match(/would write to the original's \/srv\/db/g)).toHaveLength(6);
+    await sim.clock.advance(130_000);
+    expect([...node.engine.containers.values()].filter(({ config }) => config.pod.namespace === "copy")).toEqual([]);
+    expect(await wherry("get -n copy secret/db -o jsonpath={.data.key},{.metadata.ownerReferences[0].uid}")).toBe(
+      `a2V5,${await uidIn("copy")}`,
+    );
+  }));

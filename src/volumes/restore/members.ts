@@ -1,0 +1,103 @@
+/** Matches the items of a backup with those of the running cluster, and joins them into groups. Pure. */
+import { groupsOf } from "../../inventory/inventory.ts";
+import type { Item } from "../../inventory/item.ts";
+import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
+import type { Claim } from "./restored_claims.ts";
+
+/** A claim, a bind mount or a host path. At least one of `saved` and `live` is set. */
+export interface Member {
+  readonly saved?: Item | undefined;
+  readonly live?: Item | undefined;
+  /** The claim that gets the data. Absent for a path. */
+  readonly claimName?: string | undefined;
+  /** That claim, if it exists. It need not be bound. */
+  readonly claim?: Claim | undefined;
+}
+
+/** The target namespace, as it is now. */
+export interface LiveState {
+  readonly namespace: string;
+  readonly items: readonly Item[];
+  readonly claims: readonly Claim[];
+}
+
+export const isPath = ({ kind }: Item): boolean => kind === "bind-mount" || kind === "host-path";
+
+/** A volume without an owner is never restored into a namespace, and a system path is never restored. */
+export const isMember = (item: Item): boolean =>
+  item.claim !== undefined || (isPath(item) && item.coverage.action !== "system");
+
+/** The ID that the item has in another namespace. */
+export const idIn = ({ id }: Item, namespace: string): string => id.replace(/\/[^/]+\//, `/${namespace}/`);
+
+/** The claim with this name, whatever it holds now. */
+export function memberNamed(saved: Item, claimName: string, { items, claims }: LiveState): Member {
+  const claim = claims.find(({ metadata }) => metadata.name === claimName);
+  return { saved, claimName, claim, live: items.find((item) => item.claim?.metadata.name === claimName) };
+}
+
+/** An image volume's claim has a random name, so a service that was installed again is matched by the item's ID. */
+export function matchMembers(saved: readonly Item[], state: LiveState): Member[] {
+  const names = new Set(saved.map(({ claim }) => claim?.metadata.name));
+  return saved.map((item) => {
+    const id = idIn(item, state.namespace);
+    if (item.claim === undefined) {
+      const paths = state.items.filter(({ path, claim }) => claim === undefined && path === item.path);
+      const onSameNode = paths.find(({ node }) => node === item.node || node === undefined);
+      return { saved: item, live: paths.find((each) => each.id === id) ?? onSameNode };
+    }
+    const named = memberNamed(item, item.claim.metadata.name, state);
+    const live = state.items.find((each) => each.id === id && !names.has(each.claim?.metadata.name));
+    return named.live === undefined && live?.claim ? memberNamed(item, live.claim.metadata.name, state) : named;
+  });
+}
+
+/**
+ * Two members are restored together if they are in one group in the backup, or in the cluster. The other members of
+ * the cluster's groups are added, because their data must fit too.
+ */
+export function joinGroups(members: readonly Member[], state: LiveState): Member[][] {
+  const matched = new Set(members.map(({ live }) => live));
+  const others = groupsOf(state.items)
+    .filter(({ items }) => items.some((item) => matched.has(item)))
+    .flatMap(({ items }) => items.filter((item) => !matched.has(item)))
+    .map((live): Member => ({ live, claim: live.claim, claimName: live.claim?.metadata.name }));
+  const areJoined = (a: Member, b: Member) =>
+    (a.saved !== undefined && a.saved.group === b.saved?.group) ||
+    (a.live !== undefined && a.live.group === b.live?.group);
+  let groups: Member[][] = [];
+  for (const member of [...members, ...others]) {
+    const joined = groups.filter((group) => group.some((other) => areJoined(member, other)));
+    groups = [...groups.filter((group) => !joined.includes(group)), [...joined.flat(), member]];
+  }
+  return groups;
+}
+
+/** "persistentvolumeclaims/data" or "bind mount /srv/shop/pgdata". */
+export function labelOf({ saved, live, claimName }: Member): string {
+  const item = saved ?? live;
+  return claimName === undefined
+    ? `${item?.kind.replace("-", " ")} ${item?.path}`
+    : `persistentvolumeclaims/${claimName}`;
+}
+
+/**
+ * The slot for a new image volume of a service that has others, or undefined if it has none. A service prefers its
+ * oldest slot, so the slot from the backup would take over from the live one at the next restart.
+ */
+export function slotFor(saved: Item, { namespace, items }: LiveState): string | undefined {
+  const replicaOf = (id: string) => id.split("/").slice(0, 4).join("/");
+  const replica = replicaOf(idIn(saved, namespace));
+  const [service, rank = "0"] = replica.split("#");
+  const slots = items
+    .filter(({ id }) => replicaOf(id).split("#")[0] === service)
+    .flatMap(({ id, volume }) => {
+      const slot = volume && imageVolumeOf(volume)?.slot;
+      return slot === undefined ? [] : [{ slot, isOwn: replicaOf(id) === replica }];
+    });
+  const newest = slots
+    .map(({ slot }) => slot)
+    .sort()
+    .at(-1);
+  return slots.find(({ isOwn }) => isOwn)?.slot ?? (newest && `${newest}-${rank.padStart(3, "0")}`);
+}

@@ -1,0 +1,90 @@
+/** Decides what a restore does with each member of a group, or why it must not run. Pure. */
+import { BackupError } from "../../backup/backup_error.ts";
+import type { BackupContents, ChosenSnapshot, MissingData } from "./contents.ts";
+import { labelOf, type Member } from "./members.ts";
+
+export interface DataOptions {
+  /** Replace data that exists. */
+  readonly inPlace?: boolean | undefined;
+  /** Restore members of a group even if others keep newer data. */
+  readonly allowMixed?: boolean | undefined;
+  /** Allow another cluster's backup to replace data. */
+  readonly fromOtherCluster?: boolean | undefined;
+  /** Restore only this file or directory of a volume. */
+  readonly path?: string | undefined;
+}
+
+/** A member of the backup has `data` or `missing`. A member that only the cluster has has neither. */
+export interface ChosenMember extends Member {
+  readonly data?: ChosenSnapshot | undefined;
+  readonly missing?: MissingData | undefined;
+}
+
+/** "unfinished": an interrupted restore has created it, and no pod has used it. */
+export type Presence = "absent" | "unfinished" | "present";
+
+export interface PlannedMember extends ChosenMember {
+  /** "keep": the cluster still has data for it. "none": the backup has no data for it. */
+  readonly action: "create" | "replace" | "keep" | "none";
+  readonly warnings: readonly string[];
+}
+
+export const isWritten = ({ action }: PlannedMember): boolean => action === "create" || action === "replace";
+
+export function chooseData(members: readonly Member[], contents: BackupContents): ChosenMember[] {
+  const { chosen, missing } = contents.group(members.flatMap(({ saved }) => saved ?? []));
+  return members.map((member) => {
+    const id = member.saved?.id ?? "";
+    return { ...member, data: chosen.get(id), missing: missing.get(id) };
+  });
+}
+
+/** `otherCluster` is the backup's cluster if that is not the running one. Throws if the restore must not run. */
+export function planGroup<T extends ChosenMember & { readonly presence: Presence }>(
+  members: readonly T[],
+  options: DataOptions,
+  otherCluster: string | undefined,
+): (T & PlannedMember)[] {
+  const { inPlace = false, allowMixed = false, fromOtherCluster = false, path } = options;
+  const actionOf = ({ data, presence }: T): PlannedMember["action"] => {
+    if (data === undefined) return "none";
+    if (presence !== "present") return "create";
+    return inPlace ? "replace" : "keep";
+  };
+  const planned = members.map((member) => ({ ...member, action: actionOf(member), warnings: [] as string[] }));
+  const written = planned.filter(isWritten);
+  if (written.length === 0) return planned;
+  const replaced = planned.filter(({ action }) => action === "replace");
+  if (otherCluster !== undefined && replaced.length > 0 && !fromOtherCluster)
+    throw new BackupError(
+      `this backup is of ANOTHER CLUSTER (${otherCluster}), and would replace the data of ${listOf(replaced)}, so nothing was restored. Use a backup of this cluster, or restore with --new-name. If you mean to replace the data, add --from-other-cluster`,
+    );
+
+  const newer = planned.filter((member) => member.presence === "present" && !isWritten(member));
+  const blocking = allowMixed || path !== undefined ? [] : newer.filter((member) => !isLeftOutOnPurpose(member));
+  if (blocking.length > 0) throw mixError(written, blocking);
+  for (const member of written) member.warnings.push(...(member.data?.warnings ?? []));
+  if (newer.length > 0)
+    written[0]?.warnings.push(`its workload also uses ${listOf(newer)}, whose present data is kept and may not match`);
+  return planned;
+}
+
+/** Backups do not contain it, and the user knows that. Nothing could ever be restored together with it. */
+function isLeftOutOnPurpose({ saved, live, missing }: ChosenMember): boolean {
+  if (saved !== undefined) return missing?.isIntended === true;
+  return live?.claim === undefined || live.coverage.action === "excluded";
+}
+
+const listOf = (members: readonly Member[]): string => members.map(labelOf).join(", ");
+
+function mixError(written: readonly PlannedMember[], blocking: readonly PlannedMember[]): BackupError {
+  const lacking = blocking.filter(({ action }) => action === "none");
+  const causes = lacking.map(
+    (member) => `${labelOf(member)} has no data in the backup, because ${member.missing?.reason ?? "it is newer"}. `,
+  );
+  const way =
+    lacking.length === 0 ? "To restore all of them, add --in-place" : "Use another backup, or restore with --new-name";
+  return new BackupError(
+    `a workload uses ${listOf(written)} together with ${listOf(blocking)}, and would start on data of different times, so nothing was restored. ${causes.join("")}${way}. If they need not match, add --allow-mixed`,
+  );
+}

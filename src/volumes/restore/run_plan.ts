@@ -1,0 +1,147 @@
+/** Shows a plan for volumes and paths, and carries it out one group at a time. */
+import type { Backup } from "../../backup/archive.ts";
+import type { Client } from "../../client/client.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { formatBytes } from "../../lib/byte_size.ts";
+import type { RestoreContext } from "./context.ts";
+import { labelOf } from "./members.ts";
+import { isWritten } from "./plan.ts";
+import type { DataPlan, ReadyMember } from "./plan_data.ts";
+import type { DataRestore } from "./restore_data.ts";
+import { type RestoredMember, restoreGroup } from "./restore_group.ts";
+import { restoreHoldOf } from "./restore_volume.ts";
+
+/** Undefined if the user may not read it. */
+export function readClusterUid(client: Client): Promise<string | undefined> {
+  return client.get(namespaceKind, { name: "kube-system" }).then(
+    ({ metadata }) => metadata.uid,
+    (error: unknown) => {
+      if (error instanceof StatusError && error.code === 403) return undefined;
+      throw error;
+    },
+  );
+}
+
+export interface BackupOrigin {
+  /** The backup's cluster, unless that is known to be the running one. */
+  readonly otherCluster: string | undefined;
+  readonly text: string;
+}
+
+export async function readOrigin(client: Client, { manifest: { clusterUid, created } }: Backup): Promise<BackupOrigin> {
+  const running = await readClusterUid(client);
+  const cluster = running === undefined ? "cluster" : running === clusterUid ? "this cluster," : "ANOTHER CLUSTER,";
+  const text = `The backup of ${created} is of ${cluster} ${clusterUid}`;
+  return { otherCluster: running === clusterUid ? undefined : clusterUid, text };
+}
+
+/** The members that the user should hear about. A host path that is saved only on request is not expected back. */
+export function shownMembers({ groups, request }: DataPlan): ReadyMember[] {
+  return groups
+    .flat()
+    .filter(({ saved, data }) => saved !== undefined && (data !== undefined || saved.coverage.action !== "on-request"))
+    .filter((member) => request.claim === undefined || isWritten(member));
+}
+
+export function describePlan(plan: DataPlan): string[] {
+  const { request } = plan;
+  const members = shownMembers(plan);
+  const lines = members.flatMap((member) => {
+    const { action, data, missing, write, warnings, claimName } = member;
+    const label = labelOf(member);
+    if (action === "keep") return [`${label} keeps the data that it has. To replace it, add --in-place`];
+    if (data === undefined) {
+      // What becomes of a claim without data is reported when it is bound.
+      if (!request.inPlace && claimName !== undefined && !missing?.isElsewhere) return [];
+      return [`WARNING: the backup has NO DATA for ${label}, because ${missing?.reason}`];
+    }
+    const what = request.path === undefined ? label : `${request.path} in ${label}`;
+    const verb = action === "replace" ? "replaced with" : "created from";
+    return [
+      `${what} will be ${verb} the data of ${data.time} (${data.backup}), on node ${write?.nodeName}`,
+      ...warnings.map((warning) => `WARNING: ${label}: ${warning}`),
+    ];
+  });
+  if (request.claim === undefined || members.length < 2) return lines;
+  return [
+    ...lines,
+    `These are restored together, because one workload uses them. For only ${request.claim}, add --allow-mixed`,
+  ];
+}
+
+const quoted = (text: string) => (/^[\w./:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+
+/** The command that finishes this group. If possible, it leaves the groups alone that are finished already. */
+function finishCommand({ source, nodeMap }: DataRestore, plan: DataPlan, written: readonly ReadyMember[]): string {
+  const { namespace, newName, path, revision, inPlace, allowMixed, fromOtherCluster } = plan.request;
+  const isNarrowed = inPlace && !allowMixed && plan.namespace === namespace;
+  const claim = plan.request.claim ?? (isNarrowed ? written.find(({ claimName }) => claimName)?.claimName : undefined);
+  const values = {
+    namespace,
+    volume: claim,
+    "new-name": newName === namespace && claim ? undefined : newName,
+    path,
+    revision,
+  };
+  const switches = {
+    "in-place": inPlace,
+    "allow-mixed": allowMixed,
+    "from-other-cluster": fromOtherCluster,
+    "recover-key": source.isKeyRecovered,
+  };
+  return [
+    ...["wherry", "restore", source.path],
+    ...Object.entries(values).flatMap(([flag, value]) => (value === undefined ? [] : [`--${flag}`, String(value)])),
+    ...Object.entries(nodeMap).flatMap(([from, to]) => ["--map-node", `${from}=${to}`]),
+    ...Object.entries(switches).flatMap(([flag, isSet]) => (isSet ? [`--${flag}`] : [])),
+  ]
+    .map(quoted)
+    .join(" ");
+}
+
+/** It becomes part of the names of the snapshots that keep replaced data. */
+function newRunId({ clock, random }: RestoreContext): string {
+  const time = new Date(clock.now()).toISOString().replace(/\D/g, "").slice(0, 14);
+  return `${time}-${Buffer.from(random.bytes(2)).toString("hex")}`;
+}
+
+export async function runPlan(context: RestoreContext, data: DataRestore, plan: DataPlan): Promise<void> {
+  for (const group of plan.groups) {
+    const writes = group.flatMap((member) => (member.write === undefined ? [] : [{ ...member, ...member.write }]));
+    const finish = finishCommand(data, plan, writes);
+    const [runId = newRunId(context)] = group.flatMap(
+      ({ live }) => (live?.volume && restoreHoldOf(live.volume)?.runId) ?? [],
+    );
+    const stages = writes.map((member) => () => {
+      const progress = context.progress(labelOf(member));
+      const report = (line: string) => void context.warn(line);
+      return member.stage({ finish, runId }, { onProgress: progress.show, report }).finally(progress.clear);
+    });
+    const labels = writes.map(labelOf).join(", ");
+    const restored = await restoreGroup(stages, () =>
+      context.warn(`The restore of ${labels} is unfinished, and their pods stay stopped. To finish it, run: ${finish}`),
+    );
+    for (const [index, member] of writes.entries())
+      for (const line of describeResult(plan, member, restored[index] ?? { bytes: 0 })) await context.print(line);
+  }
+}
+
+function describeResult({ namespace, request }: DataPlan, member: ReadyMember, restored: RestoredMember): string[] {
+  const { bytes, trashPath, keptSnapshot } = restored;
+  const { claimName, saved, write } = member;
+  const what = request.path ?? `its data (${formatBytes(bytes)})`;
+  const lines = [`${labelOf(member)} restored with ${what} on node ${write?.nodeName}`];
+  if (trashPath !== undefined) {
+    const subject = claimName === undefined ? `path ${quoted(saved?.path ?? "")}` : `pvc ${claimName}`;
+    lines.push(`The replaced data is in the trash of node ${write?.nodeName} until you purge it: ${trashPath}`);
+    if (request.path === undefined)
+      lines.push(`To get it back, run: wherry undelete ${subject} -n ${namespace} --replace`);
+  }
+  if (keptSnapshot !== undefined)
+    lines.push(
+      `The replaced data is kept as the snapshot ${keptSnapshot}`,
+      `To get it back, run: wherry volume rollback ${claimName} ${keptSnapshot} -n ${namespace}`,
+    );
+  return lines;
+}
