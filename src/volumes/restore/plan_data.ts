@@ -43,7 +43,7 @@ export interface DataRequest extends DataOptions {
   /** In the backup. */
   readonly namespace: string;
   readonly revision?: number | undefined;
-  /** Restore only this claim, with its group. A volume's name also selects its claim. */
+  /** Restore only this claim, with its group. It may also be a volume's name, or a path on the host. */
   readonly claim?: string | undefined;
   /** Of the claim if one is given, and otherwise of the namespace. */
   readonly newName?: string | undefined;
@@ -119,6 +119,8 @@ export async function planData(
     groups.push(
       await prepareGroup({ context, data, request, live, paths, saved, nodes, claims }, members, otherCluster),
     );
+  const kept = request.claim === undefined ? undefined : groups.flat().find(({ action }) => action === "keep");
+  if (kept !== undefined) throw new BackupError(`${labelOf(kept)} has data. Add --in-place to replace it`);
   return { request, namespace, groups, nodes };
 }
 
@@ -133,18 +135,19 @@ async function chooseForClaim(
   const { namespace, claim: name, newName, path, inPlace, allowMixed } = request;
   const matched = matchMembers(saved.items, live);
   const own = matched.find(({ saved: item, claimName }) =>
-    [item?.claim?.metadata.name, item?.volume?.metadata.name, claimName].includes(name),
+    [item?.claim?.metadata.name, item?.volume?.metadata.name, claimName ?? item?.path].includes(name),
   );
+  const subject = name?.startsWith("/") ? `${name} of ${namespace}` : `the claim ${namespace}/${name}`;
   const noData = (reason = "it was not bound to a volume") =>
-    new BackupError(
-      `${data.source.path} has no data for the claim ${namespace}/${name}, because ${reason}. Nothing was changed`,
-    );
+    new BackupError(`${data.source.path} has no data for ${subject}, because ${reason}. Nothing was changed`);
   if (own?.saved === undefined) {
     const names = (saved.input.claims ?? []).map(({ metadata }) => metadata.name);
     throw names.includes(name ?? "") ? noData() : new UnknownClaimError(namespace, name ?? "", names);
   }
   if ((await find(client, namespaceKind, { name: namespace })) === undefined)
     throw new BackupError(`the namespace ${namespace} does not exist. Restore the namespace instead`);
+  if (own.claimName === undefined && (newName !== undefined || path !== undefined))
+    throw new BackupError(`the ${labelOf(own)} can only be restored entirely, without --new-name and --path`);
   const isRenamed = newName !== undefined && newName !== own.claimName;
   const target = isRenamed ? memberNamed(own.saved, newName, live) : own;
   const label = `${namespace}/${target.claimName}`;
@@ -167,7 +170,7 @@ async function chooseForClaim(
         allowMixed ? alone : { ...alone, data: dataOf(saved, own.saved) },
         ...group.filter((member) => member !== target && member.live).map(({ saved: _, ...member }) => member),
       ];
-  const result = members.find(({ claimName }) => claimName === target.claimName);
+  const result = members.find(({ saved: item }) => item === own.saved);
   if (result?.data === undefined) throw noData(result?.missing?.reason);
   if (path !== undefined) await data.list(result.data.snapshot, path);
   return members;

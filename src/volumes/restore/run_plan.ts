@@ -76,7 +76,8 @@ const quoted = (text: string) => (/^[\w./:=@-]+$/.test(text) ? text : `'${text.r
 function finishCommand({ source, nodeMap }: DataRestore, plan: DataPlan, written: readonly ReadyMember[]): string {
   const { namespace, newName, path, revision, inPlace, allowMixed, fromOtherCluster } = plan.request;
   const isNarrowed = inPlace && !allowMixed && plan.namespace === namespace;
-  const claim = plan.request.claim ?? (isNarrowed ? written.find(({ claimName }) => claimName)?.claimName : undefined);
+  const claim =
+    plan.request.claim ?? (isNarrowed ? (written.at(-1)?.claimName ?? written.at(-1)?.saved?.path) : undefined);
   const values = {
     namespace,
     volume: claim,

@@ -48,7 +48,7 @@ export function define(cli: Cli) {
     .option("--data-dir <dir>", "Empty directory to restore into (default: $WHERRY_DATA_DIR, or /var/lib/wherry)")
     .option(
       "--volume <claim>",
-      "Restore only this PersistentVolumeClaim, and the volumes that its workload uses with it",
+      "Restore only this claim or bind mount (its path on the host), and the volumes that its workload uses with it",
     )
     .option("--path <path>", "Restore only this file or directory, relative to the root of --volume", parseInnerPath)
     .option(
