@@ -41,15 +41,18 @@ test("a lost or damaged part of a backup, and an item that was not saved, fail t
 
     const title = "bind mount /srv/shop/pgdata of default";
     const archive = await backUp("", 0, `${title}: 6 B`);
-    await wherry(`backup verify ${archive}`, 0, title);
+    const verified = await wherry(`backup verify ${archive}`, 0, title);
     const repository = `/mnt/backups/${(await disk.list("/mnt/backups")).find((name) => name.includes("volumes"))}`;
-    const snapshot = (await disk.list(repository)).find((name) => name !== "config");
-    const [keyFile = "", manifestFile = ""] = ["restic-key", "manifest"].map((end) => archive.replace("tar.gz.age", end));
+    const id = /default \(snapshot (\w+)\)/.exec(verified)?.[1] ?? "";
+    const snapshot = (await disk.list(`${repository}/snapshots`)).find((name) => name.startsWith(id));
+    const [keyFile = "", manifestFile = ""] = ["restic-key", "manifest"].map((end) =>
+      archive.replace("tar.gz.age", end),
+    );
     for (const [path, text] of [
       [keyFile, ".restic-key is missing"],
       [manifestFile, ".manifest is missing"],
       [`${repository}/config`, "there is no repository"],
-      [`${repository}/${snapshot}`, `${title}: LOST`],
+      [`${repository}/snapshots/${snapshot}`, `${title}: LOST`],
     ] as const) {
       const content = await disk.readFile(path);
       await disk.remove(path);
