@@ -139,7 +139,7 @@ export class GroupBackup {
   async #checkOwnership(job: StorageJob): Promise<void> {
     const { client, nodeName } = this.#effects;
     if (job.kind === "path") {
-      if ((await pathHoldOf(client, { nodeName, namespace: job.namespace, path: job.path })) === undefined) return;
+      if ((await pathHoldOf(client, { nodeName, path: job.path })) === undefined) return;
       throw new BackupError("it is held by a restore: finish the restore, and back up again");
     }
     const volume = await client.get(persistentVolumeKind, { name: job.volume });
