@@ -1,16 +1,10 @@
 import { expect, test } from "bun:test";
 import { ownerOf } from "../../backup/names.ts";
-import { type Consistency, type SnapshotLabel, tagsOf } from "../backup/tags.ts";
-import { BackupContents, chooseBackup, imageFilter } from "./choose.ts";
+import { chooseBackup } from "./choose.ts";
 import { parseNodeMap } from "./node_map.ts";
 import { describeProgress } from "./progress.ts";
 
 const day = (number: number, owner = "") => `wherry-2026110${number}T030000Z${owner}.tar.gz.age`;
-const snapshot = (id: string, label: SnapshotLabel) => ({ id, time: "", root: "data", tags: tagsOf(label) });
-const volume = (id: string, number: number, consistency: Consistency = "frozen") =>
-  snapshot(id, { kind: "volume", backup: day(number), node: "n1", volume: "pv", consistency });
-const image = (id: string, number: number, name: string) =>
-  snapshot(id, { kind: "image", backup: day(number), node: "n1", image: name, imageId: id });
 
 /** `clusters` has the cluster of each manual backup that the key opens. */
 const choose = (files: string[], clusters: Record<string, string>, clusterUid?: string, at?: string) =>
@@ -42,23 +36,6 @@ test("a running cluster gets its own backup, whatever other clusters have writte
   await expect(choose(files, clusters, "a", "2026-11-01T12:00:00Z")).rejects.toThrow("oldest is from 2026-11-02");
   await expect(choose(files, clusters, "c")).rejects.toThrow("several clusters, and none of this cluster");
   expect((await choose([day(1), day(4)], clusters, "c")).name).toBe(day(4));
-});
-
-test("an older or inconsistent snapshot comes with a warning, and a later one is never used", () => {
-  const snapshots = [volume("a", 2), volume("b", 4, "inconsistent"), volume("c", 5), volume("d", 5, "inconsistent")];
-  const chosen = (number: number) => {
-    const found = new BackupContents(day(number), snapshots).volume("pv");
-    return found && [found.snapshot.id, ...found.warnings];
-  };
-  expect([chosen(1), chosen(2), chosen(5)]).toEqual([undefined, ["a"], ["c"]]);
-  expect(chosen(3)).toEqual(["a", expect.stringContaining(`the older data of ${day(2)}`)]);
-  expect(chosen(4)).toEqual(["b", expect.stringMatching(/INCONSISTENT.*last consistent backup is wherry-20261102/)]);
-});
-
-test("an image that a backup lacks comes from an earlier one only if an object names it", () => {
-  const snapshots = [image("a", 1, "shop:latest"), image("b", 1, "shop:old"), image("c", 2, "tool:1")];
-  const isUsed = imageFilter(() => [{ spec: { containers: [{ image: "docker.io/library/shop" }] } }]);
-  expect(new BackupContents(day(2), snapshots).images(isUsed).map((each) => each.snapshot.id)).toEqual(["a", "c"]);
 });
 
 test("a node mapping must name a node of the backup, once", () => {

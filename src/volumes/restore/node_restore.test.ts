@@ -121,6 +121,43 @@ test.each([
   }
 });
 
+test("excluded files stay, also if the restore crashes at any step", async () => {
+  const excludes = ["/videos", "*.log"];
+  const kept = { "videos/a": "film", "orders/x.log": "log", "new/deep/y.log": "log" };
+  for (let steps = 0, hasCrashed = true; hasCrashed; steps++) {
+    const { directory, trashed, options, restore } = host();
+    write(directory, kept);
+    let left = steps;
+    const crash = async () => {
+      if (left-- <= 0) throw new Error("power cut");
+    };
+    const { files, trash } = options;
+    const node = new NodeRestore({
+      ...options,
+      files: { ...files, rename: (from, to) => crash().then(() => files.rename(from, to)) },
+      trash: { put: (item) => crash().then(() => trash.put(item)) },
+    });
+    hasCrashed = await restore({ excludes }, node).then(
+      () => false,
+      () => true,
+    );
+    if (hasCrashed) await restore({ excludes });
+    expect([read(directory), trashed[0]]).toEqual([
+      { ...saved, ...kept },
+      { ...live, ...kept },
+    ]);
+    expect(fs.readdirSync(dirname(directory))).toEqual(["pv"]);
+  }
+  const { directory, restore } = host();
+  write(directory, kept);
+  await restore({ excludes, path: "orders" });
+  expect(read(directory)).toEqual({ "orders/1": "saved 1", "orders/[2]*": "saved 2", note: "live note", ...kept });
+  // The backup has a file where the volume has a directory with excluded files.
+  fs.rmSync(join(directory, "orders/1"));
+  write(directory, { "orders/1/z.log": "log" });
+  await expect(restore({ excludes })).rejects.toThrow("is not a directory in the backup");
+});
+
 test("a path restore neither follows a link that a pod planted, nor deletes through one", async () => {
   const { root, directory, claims, restore } = host();
   const outside = write(join(root, "outside"), { "big/a.png": "secret", "1": "secret" });

@@ -8,6 +8,8 @@ export interface DataOptions {
   readonly inPlace?: boolean | undefined;
   /** Restore members of a group even if others keep newer data. */
   readonly allowMixed?: boolean | undefined;
+  /** Start a workload even if its data is gone, and is not in the backup. */
+  readonly allowEmpty?: boolean | undefined;
   /** Allow another cluster's backup to replace data. */
   readonly fromOtherCluster?: boolean | undefined;
   /** Restore only this file or directory of a volume. */
@@ -53,6 +55,18 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   };
   const planned = members.map((member) => ({ ...member, action: actionOf(member), warnings: [] as string[] }));
   const written = planned.filter(isWritten);
+  // A claim without data waits, but nothing keeps a pod from starting on an empty directory.
+  const empty = planned.find(
+    ({ claimName, missing, presence, live }) =>
+      claimName === undefined &&
+      missing?.isIntended === false &&
+      presence === "absent" &&
+      (!live || written.length > 0),
+  );
+  if (empty !== undefined && !options.allowEmpty && !allowMixed)
+    throw new BackupError(
+      `the ${labelOf(empty)} is missing or empty, and has NO DATA in the backup, because ${empty.missing?.reason}. Nothing was restored. Put its files back, or use another backup. To start its workload without them, restore the namespace with --allow-empty`,
+    );
   if (written.length === 0) return planned;
   const replaced = planned.filter(({ action }) => action === "replace");
   if (otherCluster !== undefined && replaced.length > 0 && !fromOtherCluster)

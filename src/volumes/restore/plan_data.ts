@@ -195,7 +195,7 @@ async function prepareGroup(
   const found: (ChosenMember & { readonly nodeName: string; readonly presence: Presence })[] = [];
   for (const member of members) {
     const nodeName = nodes.fixedNodeOf(member) ?? node;
-    found.push({ ...member, nodeName, presence: hasData ? await presenceOf(planning, member, nodeName) : "absent" });
+    found.push({ ...member, nodeName, presence: await presenceOf(planning, member, nodeName, hasData) });
   }
   const ready: ReadyMember[] = [];
   let placementWarning = warning;
@@ -215,17 +215,26 @@ async function prepareGroup(
   return ready.sort((a, b) => depthOf(b) - depthOf(a));
 }
 
-async function presenceOf(planning: Planning, member: ChosenMember, nodeName: string): Promise<Presence> {
+/** `hasData` says whether the backup has any member of the group. If it has none, most members need no check. */
+async function presenceOf(
+  planning: Planning,
+  member: ChosenMember,
+  nodeName: string,
+  hasData: boolean,
+): Promise<Presence> {
   const { context, request, claims } = planning;
   const { saved, claim, claimName, data, missing } = member;
   if (claimName === undefined) {
-    if (data === undefined && missing?.isIntended !== false) return "present";
+    if (data === undefined && (missing?.isIntended !== false || saved?.node === undefined)) return "present";
+    if (!hasData && member.live !== undefined) return "present";
+    if (!hasData && planning.nodes.fixedNodeOf(member) === undefined) return "absent";
     const target = pathTarget(planning, member, nodeName);
     const { path, excludes, keep } = target;
     const { contains } = await context.caller.call(nodeName, inspectHostPath, { path, excludes, keep });
     if (contains === "nothing") return "absent";
     return (await pathHoldOf(context.client, target)) && !request.inPlace ? "unfinished" : "present";
   }
+  if (!hasData) return "absent";
   const volume = member.live?.volume;
   const hold = volume && holdOf(volume);
   const restoring = volume && restoreHoldOf(volume);

@@ -29,7 +29,6 @@ export interface NamespaceRestoreOptions extends Omit<DataOptions, "path"> {
   /** Absent if no volume data is restored. */
   readonly data?: DataRestore | undefined;
   readonly newName?: string | undefined;
-  readonly allowEmpty?: boolean | undefined;
 }
 
 export interface NamespacePlan {
@@ -51,9 +50,10 @@ export async function planNamespaceRestore(
   backup: Backup,
   original: string,
   revision: number | undefined,
-  { data, newName: namespace = original, inPlace, allowMixed, fromOtherCluster }: NamespaceRestoreOptions,
+  options: NamespaceRestoreOptions,
 ): Promise<NamespacePlan> {
   const { client, random } = context;
+  const { data, newName: namespace = original } = options;
   const isCopy = namespace !== original;
   const { objects: originals, volumes } = objectsOf(backup, original, revision, random);
   const moved = restorableObjects(originals).map((each) => inNamespace(each, original, namespace));
@@ -65,10 +65,10 @@ export async function planNamespaceRestore(
   };
   await checkNotTerminating(client, namespace, claimNames);
   const origin = await readOrigin(client, backup);
-  const request = { namespace: original, revision, newName: isCopy ? namespace : undefined };
+  const request = { ...options, namespace: original, revision, newName: isCopy ? namespace : undefined };
   const dataPlan =
     data &&
-    (await planData(context, data, { ...request, inPlace, allowMixed, fromOtherCluster }, origin.otherCluster, {
+    (await planData(context, data, request, origin.otherCluster, {
       restorable: claimNames,
       surviving: isCopy ? new Set() : await survivingClaims(client, namespace, storage),
     }));

@@ -62,7 +62,7 @@ export function define(cli: Cli) {
     .option("--map-node <old=new>", "Restore the volumes of node OLD onto node NEW; repeatable", commaSeparated)
     .option("--dump <pod>", "Write the saved output of this pod's dump command to standard output")
     .option("--no-volumes", "Restore only the objects, without volume data and images")
-    .option("--allow-empty", "Give a namespace's claim a new, empty volume if its data is gone and not in the backup")
+    .option("--allow-empty", "Start a claim or bind mount empty if its data is gone and not in the backup")
     .option(
       "--revision <number>",
       "Restore the objects at an earlier revision that the backup contains (default: the latest)",

@@ -1,0 +1,117 @@
+import { expect, test } from "bun:test";
+import { BackupError } from "../../backup/backup_error.ts";
+import { takeInventory } from "../../inventory/inventory.ts";
+import { claim, pod, podSpec, volume } from "../../inventory/objects.test_support.ts";
+import { imageVolumeKey } from "../../kinds/storage/image_volumes.ts";
+import type { Snapshot } from "../backup/restic.ts";
+import { type Consistency, type SnapshotLabel, tagsOf } from "../backup/tags.ts";
+import { BackupContents, imageFilter, type Manifests } from "./contents.ts";
+import { joinGroups, matchMembers, slotFor } from "./members.ts";
+
+const day = (number: number) => `wherry-2026110${number}T030000Z.tar.gz.age`;
+const snapshot = (id: string, label: SnapshotLabel) => ({ id, time: "", root: "data", tags: tagsOf(label) });
+const saved = (name: string, number: number, consistency: Consistency = "frozen", more = {}) =>
+  snapshot(`${name}${number}${consistency[0]}`, {
+    ...{ kind: "volume", backup: day(number), node: "n1", volume: `pv-${name}`, claim: `shop/${name}`, consistency },
+    ...more,
+  });
+
+function contentsOf(number: number, snapshots: readonly Snapshot[], manifests?: Manifests, since = "2026-10-01") {
+  const namespaces = [{ metadata: { name: "shop", creationTimestamp: since } }] as never;
+  const source = { path: `/b/${day(number)}`, backup: { manifest: { created: "" } }, manifests };
+  return new BackupContents(source, snapshots, namespaces);
+}
+
+const itemsOf = (names: readonly string[], more = {}) =>
+  takeInventory({
+    volumes: names.map((name) => volume(name)),
+    claims: names.map((name) => claim(name, more)),
+    pods: [pod("db", podSpec(names))],
+  });
+const [alone, pair] = [itemsOf(["data"]), itemsOf(["data", "wal"])];
+const idsOf = (contents: BackupContents, items = pair) =>
+  [...contents.group(items).chosen.values()].map(({ snapshot }) => snapshot.id);
+
+test("an older or inconsistent snapshot comes with a warning, and a later one is never used", () => {
+  const snapshots = [
+    saved("data", 2),
+    saved("data", 4, "inconsistent"),
+    saved("data", 5),
+    saved("data", 5, "inconsistent"),
+  ];
+  const chosen = (number: number) => {
+    const found = contentsOf(number, snapshots).group(alone).chosen.get("claim/shop/data");
+    return found && [found.snapshot.id, ...found.warnings];
+  };
+  expect([chosen(1), chosen(2), chosen(5)]).toEqual([undefined, ["data2f"], ["data5f"]]);
+  expect(chosen(3)).toEqual(["data2f", expect.stringContaining(`the older data of ${day(2)}`)]);
+  expect(chosen(4)).toEqual([
+    "data4i",
+    expect.stringMatching(/INCONSISTENT.*last consistent backup is wherry-20261102/),
+  ]);
+});
+
+test("the members of a group come from one backup, in which they are of one instant", () => {
+  const snapshots = [
+    saved("data", 1),
+    saved("wal", 1),
+    saved("data", 2),
+    saved("wal", 2, "inconsistent"),
+    saved("wal", 3),
+  ];
+  for (const number of [1, 2, 3, 4]) expect(idsOf(contentsOf(number, snapshots))).toEqual(["data1f", "wal1f"]);
+  const apart = contentsOf(2, [saved("data", 1), saved("wal", 2)]);
+  expect(idsOf(apart)).toEqual(["wal2f"]);
+  expect(apart.group(pair).missing.get("claim/shop/data")?.reason).toContain(day(1));
+});
+
+test("a manifest overrides the tags, and a damaged one is an error only if its backup is needed", () => {
+  const snapshots = [saved("data", 1), saved("data", 2)];
+  const failed = { items: [{ id: "claim/shop/data", gap: { cause: "failed", reason: "full" } }] } as never;
+  expect(idsOf(contentsOf(2, snapshots, new Map([[day(2), failed]])), alone)).toEqual(["data1f"]);
+  const damaged = new Map([[day(1), new BackupError("damaged")]]);
+  expect(idsOf(contentsOf(2, snapshots, damaged), alone)).toEqual(["data2f"]);
+  expect(() => idsOf(contentsOf(2, snapshots.slice(0, 1), damaged), alone)).toThrow("damaged");
+});
+
+test("a claim gets no data of another claim, of an earlier namespace, or from before it was excluded", () => {
+  expect(idsOf(contentsOf(2, [saved("data", 1, "frozen", { claim: "bank/data" })]), alone)).toEqual([]);
+  const earlier = [saved("data", 1, "frozen", { volume: "pv-deleted" })];
+  expect(idsOf(contentsOf(2, earlier), alone)).toEqual(["data1f"]);
+  expect(idsOf(contentsOf(2, earlier, undefined, "2026-11-02"), alone)).toEqual([]);
+  const excluded = itemsOf(["data"], { annotations: { "wherry.io/backup": "false" } });
+  expect(idsOf(contentsOf(2, [saved("data", 1)]), excluded)).toEqual([]);
+});
+
+test("an image that a backup lacks comes from an earlier one only if an object names it, and so does a dump", () => {
+  const image = (id: string, number: number, name: string) =>
+    snapshot(id, { kind: "image", backup: day(number), node: "n1", image: name, imageId: id });
+  const dump = snapshot("d", { kind: "dump", backup: day(1), node: "n1", pod: "shop/db-a", item: "dump/shop/db" });
+  const contents = contentsOf(2, [
+    image("a", 1, "shop:latest"),
+    image("b", 1, "shop:old"),
+    image("c", 2, "tool:1"),
+    dump,
+  ]);
+  const isUsed = imageFilter(() => [{ spec: { containers: [{ image: "docker.io/library/shop" }] } }]);
+  expect(contents.images(isUsed).map((each) => each.snapshot.id)).toEqual(["c", "a"]);
+  expect(contents.dump("shop/db-b", "dump/shop/db")?.warnings).toEqual([expect.stringContaining(day(1))]);
+  expect(contents.dump("shop/db-b")).toBeUndefined();
+});
+
+test("an image volume is matched by its service and path, and a new replica never takes over from a live one", () => {
+  const imageVolumes = (slots: Readonly<Record<string, string>>) => {
+    const record = { namespace: "shop", project: "p", service: "db", path: "/state", node: "n1", dockerVolume: "v" };
+    const claims = Object.keys(slots).map((name) => claim(name));
+    const volumes = Object.entries(slots).map(([name, slot]) =>
+      volume(name, { annotations: { [imageVolumeKey]: JSON.stringify({ ...record, slot }) } }),
+    );
+    return { namespace: "shop", claims, items: takeInventory({ claims, volumes }) };
+  };
+  const [old, live] = [imageVolumes({ first: "a", second: "b" }), imageVolumes({ fresh: "x" })];
+  const members = joinGroups(matchMembers(old.items, live), live).flat();
+  const targets = members.map(
+    ({ saved, claimName }) => `${saved?.claim?.metadata.name} ${claimName} ${saved && slotFor(saved, live)}`,
+  );
+  expect(targets.sort()).toEqual(["first fresh x", "second second x-001"]);
+});
