@@ -12,6 +12,7 @@ export function startMoves(context: VolumeContext, trash: Trash): void {
     ...context,
     log,
     trash,
+    docker: env.dockerVolumes?.(context.clusterUid),
     nodeName: config.nodeName,
     baseDirectory: config.localStoragePath,
     files: env.podFiles,

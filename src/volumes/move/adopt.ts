@@ -3,11 +3,15 @@
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { localPathLocation } from "../../kinds/storage/local_path.ts";
+import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
+import { whyNotPlaceable } from "../groups/placement.ts";
 import { checkStoppable, heldError, holdVolume, releaseHold } from "../hold/hold.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
-import { existingNode, refusal, volumeArguments } from "./move_checks.ts";
+import { existingNode, pinnedNodeOf, readGroup, refusal, volumeArguments } from "./move_checks.ts";
+import { locationOf } from "./move_record.ts";
 import { inspectDirectory } from "./operations.ts";
 import { findNode, lastSegment, relocate } from "./relocate.ts";
 
@@ -35,6 +39,15 @@ export async function adoptDirectory(
   const [oldNode, oldPath] = [nodeOfVolume(volume), volume.spec.local?.path];
   if (oldPath === undefined || volume.spec.volumeMode === "Block")
     throw refusal(`volume "${volumeName}" is not a local directory, so it cannot adopt one`);
+  const dockerVolume = imageVolumeOf(volume)?.dockerVolume;
+  if (
+    dockerVolume !== undefined &&
+    options.path !== undefined &&
+    !options.path.replace(/\/+$/, "").endsWith(`/${dockerVolume}/_data`)
+  )
+    throw refusal(
+      `volume "${volumeName}" is the Docker volume ${dockerVolume}, so it can adopt only that volume's directory`,
+    );
   const hold = holdOf(volume);
   if (hold !== undefined && hold.operation !== "adopt") throw heldError(volumeName, hold);
   await existingNode(client, nodeName);
@@ -48,6 +61,7 @@ export async function adoptDirectory(
     );
 
   await checkStoppable(client, volumeName, options.force);
+  const warnings = hold === undefined ? await checkGroup(cluster, volume, nodeName, path) : [];
   const command = `wherry volume adopt ${volumeArguments(volume)}`;
   const flags = `--node ${nodeName} --path ${shellWord(path)}${options.allowEmpty ? " --allow-empty" : ""}`;
   const request = {
@@ -69,7 +83,43 @@ export async function adoptDirectory(
     report("the volume's reclaim policy is now Retain, because Wherry did not create this directory");
   if (remaining !== undefined && (oldNode !== nodeName || oldPath !== path))
     report(`nothing was deleted at the previous location, ${oldPath} on ${oldNode}`);
+  for (const warning of warnings) report(`Warning: ${warning}`);
   return path;
+}
+
+/** Rejects if the pods could not run afterwards, although a move could bring them along. Returns warnings. */
+async function checkGroup(cluster: VolumeCluster, volume: Volume, nodeName: string, path: string): Promise<string[]> {
+  const group = await readGroup(cluster.client, volume);
+  const unfit = (await whyNotPlaceable(cluster, group, [nodeName], { ignoreCordon: true })).get(nodeName);
+  const warnings = unfit === undefined ? [] : [unfit];
+  for (const item of group.items.filter((each) => each.volume?.metadata.name !== volume.metadata.name)) {
+    const pinned = pinnedNodeOf(item) ?? nodeName;
+    const uses = `the same pods also use ${item.title}`;
+    if (pinned === nodeName) {
+      warnings.push(`${uses}. Check that its data is from the same instant as the adopted directory`);
+      continue;
+    }
+    const isMovable = item.volume !== undefined && (locationOf(item.volume) !== undefined || isReplicated(item.volume));
+    const canMove = isMovable && (await findNode(cluster.client, pinned)) !== undefined;
+    const verb = canMove ? "move" : "adopt";
+    const command =
+      item.volume && `wherry volume ${verb} ${volumeArguments(item.volume)} ${canMove ? "--to" : "--node"} ${nodeName}`;
+    // Otherwise a move would refuse: it needs this volume's data, and a free name for it on the target.
+    const isSplitting =
+      canMove &&
+      locationOf(volume)?.nodeName === pinned &&
+      lastSegment(path) !== lastSegment(volume.spec.local?.path ?? "");
+    if (isSplitting && (await hasData(cluster, volume)))
+      throw refusal(`${uses} on node "${pinned}", so they could not start. First move all of them: ${command}`);
+    warnings.push(`${uses} on node ${pinned}, and stay Pending${command ? ` until you run "${command}"` : ""}`);
+  }
+  return warnings;
+}
+
+async function hasData({ caller }: VolumeCluster, volume: Volume): Promise<boolean> {
+  const { nodeName = "", path } = locationOf(volume) ?? {};
+  const { state } = await caller.call(nodeName, inspectDirectory, { volumeName: volume.metadata.name, path });
+  return state === "data" || state === "empty";
 }
 
 const shellWord = (text: string) => (/^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);

@@ -1,14 +1,20 @@
 /** The checks that run before a move or an adoption changes anything. */
 import type { Client } from "../../client/client.ts";
+import { type Group, groupOfVolume, takeInventory } from "../../inventory/inventory.ts";
+import type { Item } from "../../inventory/item.ts";
 import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import type { Node } from "../../kinds/core/node.ts";
-import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
-import { matchesNodeSelection, tolerates } from "../../kinds/core/pod/node_fit.ts";
+import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
+import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
-import { podsOfVolume } from "../hold/volume_pods.ts";
+import { whyNotPlaceable } from "../groups/placement.ts";
+import { readInventoryInput } from "../groups/read_inventory.ts";
 import { volumeSizes } from "../listing/volume_sizes.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
+import { parentOf } from "../paths.ts";
+import { locationOf } from "./move_record.ts";
 import { inspectDirectory } from "./operations.ts";
 import { findNode } from "./relocate.ts";
 
@@ -30,59 +36,84 @@ export async function existingNode(client: Client, name: string): Promise<Observ
   return node;
 }
 
-/** Rejects if the volume's pods could not run on the node. Returns warnings about their other volumes. */
-export async function checkPodsFit(client: Client, volume: Volume, nodeName: string): Promise<string[]> {
-  const node = await existingNode(client, nodeName);
-  const pods = await podsOfVolume(client, volume);
-  if (pods.length === 0) return [];
-  if (node.spec.unschedulable)
-    throw refusal(`node "${nodeName}" is cordoned, so no pod could start there: run "wherry uncordon ${nodeName}"`);
-  const { items: volumes } = await client.listAll(persistentVolumeKind);
-  return pods.flatMap(({ metadata: { namespace, name }, spec }) => {
-    const taint = node.spec.taints?.find(
-      (each) => each.effect !== "PreferNoSchedule" && !tolerates(spec.tolerations ?? [], each),
-    );
-    const cannotRun = `pod "${namespace}/${name}" cannot run on node "${nodeName}"`;
-    if (taint !== undefined) throw refusal(`${cannotRun}, because it does not tolerate the taint ${taint.key}`);
-    if (!matchesNodeSelection(spec, node))
-      throw refusal(`${cannotRun}, because of its nodeSelector or node affinity. Change that first`);
-    const claims = (spec.volumes ?? []).map(({ persistentVolumeClaim }) => persistentVolumeClaim?.claimName);
-    return volumes
-      .filter(({ metadata, status }) => metadata.name !== volume.metadata.name && status.phase === "Bound")
-      .filter(({ spec: { claimRef } }) => claimRef?.namespace === namespace && claims.includes(claimRef?.name))
-      .filter((other) => (nodeOfVolume(other) ?? nodeName) !== nodeName)
-      .map(
-        (other) =>
-          `pod ${namespace}/${name} has another volume on ${nodeOfVolume(other)}, and stays Pending until you also ` +
-          `run "wherry volume move ${volumeArguments(other)} --to ${nodeName}"`,
-      );
-  });
+/** Empty for a volume that never had a claim. */
+export async function readGroup(client: Client, volume: Volume): Promise<Pick<Group, "items" | "workloads">> {
+  const namespace = volume.spec.claimRef?.namespace;
+  const items = namespace ? takeInventory(await readInventoryInput(client, namespace)) : [];
+  return groupOfVolume(items, volume.metadata.name) ?? { items: [], workloads: [] };
 }
 
-/** Rejects unless the source has the data, and the target has space and no such directory. */
+/** The node that the item ties its pods to. Undefined for storage that every node can reach. */
+export const pinnedNodeOf = ({ volume, node }: Item): string | undefined =>
+  volume === undefined ? node : nodeOfVolume(volume);
+
+/** Rejects unless the scheduler would run the group's workloads on the node, and every member can go there. */
+export async function checkGroupFits(
+  cluster: VolumeCluster,
+  group: Pick<Group, "items" | "workloads">,
+  nodeName: string,
+) {
+  const node = await existingNode(cluster.client, nodeName);
+  for (const item of group.items) {
+    const { volume, title } = item;
+    const pinned = pinnedNodeOf(item) ?? nodeName;
+    if (pinned === nodeName || (volume !== undefined && (locationOf(volume) || isReplicated(volume)))) continue;
+    const advice =
+      volume === undefined
+        ? "Turn it into a named volume or a claim first"
+        : `Copy its directory, and run "wherry volume adopt ${volumeArguments(volume)} --node ${nodeName}" first`;
+    throw refusal(`the same pods also use ${title} on node "${pinned}", which Wherry cannot move. ${advice}`);
+  }
+  if (group.workloads.length === 0) return;
+  if (node.spec.unschedulable)
+    throw refusal(`node "${nodeName}" is cordoned, so no pod could start there: run "wherry uncordon ${nodeName}"`);
+  const reason = (await whyNotPlaceable(cluster, group, [nodeName])).get(nodeName);
+  if (reason !== undefined) throw refusal(`${reason}. Change that first, or choose another node`);
+}
+
+export interface Transfer {
+  readonly volumeName: string;
+  readonly from: string;
+  readonly fromPath: string;
+  readonly toPath: string;
+  readonly usedBytes: number;
+}
+
+/** Rejects unless the sources have the data, and the target has space for all of it and no such directories. */
 export async function checkDirectories(
   { caller }: VolumeCluster,
-  volumeName: string,
-  source: { readonly nodeName: string; readonly path: string },
+  volumes: readonly Volume[],
   to: string,
-): Promise<{ readonly toPath: string; readonly usedBytes: number }> {
-  const [sizes, target] = await Promise.all([
-    caller.call(source.nodeName, volumeSizes, { volumes: [{ name: volumeName, path: source.path }] }),
-    caller.call(to, inspectDirectory, { volumeName }),
-  ]);
-  const usedBytes = sizes[volumeName];
-  if (usedBytes === undefined)
-    throw refusal(
-      `the directory ${source.path} is missing or unreadable on node "${source.nodeName}". If the data is elsewhere, use "wherry volume adopt"`,
-    );
-  if (target.state !== "missing")
-    throw refusal(
-      `${target.path} already exists on node "${to}". Rename it there, or use it as the volume's data with "wherry volume adopt"`,
-    );
-  if (target.freeBytes < usedBytes + reserveBytes)
-    throw refusal(
-      `node "${to}" has ${formatBytes(target.freeBytes)} free for ${target.path}, but the volume needs ` +
-        `${formatBytes(usedBytes)} and a reserve of ${formatBytes(reserveBytes)}. Free some space there, or choose another node`,
-    );
-  return { toPath: target.path, usedBytes };
+): Promise<Transfer[]> {
+  const transfers: Transfer[] = [];
+  /** By the directory that contains the targets, which stands for their file system. */
+  const needed = new Map<string, number>();
+  for (const volume of volumes) {
+    const { name: volumeName } = volume.metadata;
+    const { nodeName: from = "", path: fromPath = "" } = locationOf(volume) ?? {};
+    const [sizes, target] = await Promise.all([
+      caller.call(from, volumeSizes, { volumes: [{ name: volumeName, path: fromPath }] }),
+      caller.call(to, inspectDirectory, { volumeName }),
+    ]);
+    const usedBytes = sizes[volumeName];
+    if (usedBytes === undefined)
+      throw refusal(
+        `the directory ${fromPath} is missing or unreadable on node "${from}". If the data is elsewhere, use "wherry volume adopt"`,
+      );
+    const isImageVolume = imageVolumeOf(volume) !== undefined;
+    if (target.state !== "missing" && !(isImageVolume && target.state === "empty"))
+      throw refusal(
+        `${target.path} already exists on node "${to}". Rename it there, or use it as the volume's data with "wherry volume adopt"`,
+      );
+    const base = isImageVolume ? "docker" : parentOf(target.path);
+    const bytes = (needed.get(base) ?? 0) + usedBytes;
+    needed.set(base, bytes);
+    if (target.freeBytes < bytes + reserveBytes)
+      throw refusal(
+        `node "${to}" has ${formatBytes(target.freeBytes)} free for ${target.path}, but the move needs ` +
+          `${formatBytes(bytes)} and a reserve of ${formatBytes(reserveBytes)}. Free some space there, or choose another node`,
+      );
+    transfers.push({ volumeName, from, fromPath, toPath: target.path, usedBytes });
+  }
+  return transfers;
 }

@@ -7,16 +7,17 @@ import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/pe
 import type { Observed } from "../../kinds/kind.ts";
 import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import { localPathLocation } from "../../kinds/storage/local_path.ts";
+import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { KeyedMutex } from "../../node/csi/keyed_mutex.ts";
 import type { PodFiles } from "../../node/host.ts";
+import type { DockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
 import type { StorageDirectories } from "../../node/local_path/storage_directories.ts";
 import type { NodeCaller, OperationContext, OperationHandlers } from "../operations/operation.ts";
 import { parentOf } from "../paths.ts";
 import type { Trash } from "../trash/trash.ts";
 import type { Baseline, Bytes, DirectoryCopies } from "./directory_copies.ts";
-import { moveRecordOf } from "./move_record.ts";
+import { locationOf, moveRecordOf } from "./move_record.ts";
 import {
   type Copied,
   copyLive,
@@ -28,6 +29,7 @@ import {
   readVolume,
   summarizeVolume,
 } from "./operations.ts";
+import { relocated } from "./relocate.ts";
 
 export interface NodeMovesOptions {
   readonly nodeName: string;
@@ -42,6 +44,8 @@ export interface NodeMovesOptions {
   /** Loaded on first use. */
   readonly copies: () => Promise<DirectoryCopies>;
   readonly trash: Pick<Trash, "put">;
+  /** Absent if the runtime has no volumes. */
+  readonly docker?: Pick<DockerVolumes, "exists" | "ensure" | "remove"> | undefined;
 }
 
 type Volume = Observed<PersistentVolume>;
@@ -56,7 +60,12 @@ const reportEveryMs = 500;
 const abandonAfterMs = 3_600_000;
 
 const refusal = (message: string) => new StatusError(409, "MoveRefused", message);
-const stagingOf = (path: string, volumeName: string) => `${parentOf(path)}/${stagingPrefix}${volumeName}`;
+
+/** Beside the directory. For an image volume it is in Docker's root, because Docker owns everything in `volumes`. */
+function stagingOf(path: string, volume: Volume): string {
+  const base = imageVolumeOf(volume) === undefined ? parentOf(path) : parentOf(parentOf(parentOf(path)));
+  return `${base}/${stagingPrefix}${volume.metadata.name}`;
+}
 
 export class NodeMoves {
   readonly #options: NodeMovesOptions;
@@ -107,8 +116,9 @@ export class NodeMoves {
   }
 
   #locationOf(volume: Volume) {
-    const location = localPathLocation(volume);
-    if (location === undefined) throw refusal(`volume "${volume.metadata.name}" is not a local-path volume`);
+    const location = locationOf(volume);
+    if (location === undefined)
+      throw refusal(`volume "${volume.metadata.name}" is neither a local-path volume nor an image volume`);
     return location;
   }
 
@@ -116,9 +126,22 @@ export class NodeMoves {
   async #ownPath(volume: Volume): Promise<string> {
     const { client, baseDirectory } = this.#options;
     const { path } = this.#locationOf(volume);
+    const image = imageVolumeOf(volume);
+    if (image !== undefined) return this.#dockerPath(image.dockerVolume);
     const { items } = await client.list(storageClassKind);
     const storageClass = items.find(({ metadata }) => metadata.name === volume.spec.storageClassName);
     return (storageClass?.parameters?.nodePath ?? baseDirectory) + path.slice(path.lastIndexOf("/"));
+  }
+
+  /** Docker reports a volume's directory only if the volume exists, so a missing one is created for a moment. */
+  async #dockerPath(name: string): Promise<string> {
+    const { docker, directories, nodeName } = this.#options;
+    if (docker === undefined) throw refusal(`node "${nodeName}" has no Docker volumes`);
+    const isNew = !(await docker.exists(name));
+    const path = await docker.ensure(name);
+    // Docker adopts any data that it finds in a new volume's directory.
+    if (isNew && (await directories.list(path)).length === 0) await docker.remove(name);
+    return path;
   }
 
   async #inspect(path: string): Promise<Inspection> {
@@ -190,6 +213,8 @@ export class NodeMoves {
     const { directories } = this.#options;
     await this.#clearStaging(metadata.name, staging);
     await directories.make(staging);
+    // An image volume's capacity is nominal.
+    if (imageVolumeOf({ metadata }) !== undefined) return;
     await directories.limit(staging, integerValue(parseQuantity(spec.capacity?.storage ?? "0")));
   }
 
@@ -198,7 +223,7 @@ export class NodeMoves {
     const { clock, log } = this.#options;
     const copies = await this.#options.copies();
     const volume = await this.#volume(volumeName);
-    const staging = stagingOf(await this.#ownPath(volume), volumeName);
+    const staging = stagingOf(await this.#ownPath(volume), volume);
     const { download, copied } = this.#downloader(this.#locationOf(volume).nodeName, attempt, context);
     try {
       await this.#newStaging(volume, staging);
@@ -222,13 +247,13 @@ export class NodeMoves {
   async #copyRest(attempt: Attempt, context: OperationContext<Copied>): Promise<Copied> {
     const { volumeName, id } = attempt;
     const { signal } = context;
-    const { nodeName, caller, files, log } = this.#options;
+    const { nodeName, caller, directories, docker, log } = this.#options;
     const copies = await this.#options.copies();
     const volume = await this.#volume(volumeName);
     const move = moveRecordOf(volume);
     if (move?.to !== nodeName || move.cancelled || move.toPath !== (await this.#ownPath(volume)))
       throw refusal(`volume "${volumeName}" is not held for a move to node "${nodeName}"`);
-    const staging = stagingOf(move.toPath, volumeName);
+    const staging = stagingOf(move.toPath, volume);
     const { download, copied } = this.#downloader(move.from, attempt, context);
     const verify = async (path: string) => {
       const [theirs, ours] = await Promise.all([
@@ -258,7 +283,9 @@ export class NodeMoves {
     };
     try {
       // An interrupted command got as far as the rename, and the volume has been held since.
-      if ((await files.kindOf(move.toPath)) !== undefined) await verify(move.toPath);
+      const dockerVolume = imageVolumeOf(volume)?.dockerVolume;
+      const { state } = await this.#inspect(move.toPath);
+      if (state !== "missing" && (state !== "empty" || dockerVolume === undefined)) await verify(move.toPath);
       else {
         if (this.#staged.get(volumeName)?.id !== id || !(await copyChanges())) {
           await this.#newStaging(volume, staging);
@@ -266,6 +293,10 @@ export class NodeMoves {
           await verify(staging);
         }
         await copies.sync(staging, signal);
+        if (dockerVolume !== undefined) {
+          await docker?.ensure(dockerVolume);
+          await directories.removeEmpty(move.toPath);
+        }
         await copies.rename(staging, move.toPath);
       }
       return copied;
@@ -275,11 +306,11 @@ export class NodeMoves {
   }
 
   async #discard(volumeName: string): Promise<object> {
-    const { nodeName, caller, trash } = this.#options;
+    const { nodeName, caller, trash, docker } = this.#options;
     const volume = await this.#volume(volumeName);
     const move = moveRecordOf(volume);
     const current = this.#locationOf(volume);
-    await this.#clearStaging(volumeName, stagingOf(await this.#ownPath(volume), volumeName));
+    await this.#clearStaging(volumeName, stagingOf(await this.#ownPath(volume), volume));
     if (move === undefined || current.nodeName === nodeName) return {};
     const isSource = move.from === nodeName;
     if (!isSource && !(move.to === nodeName && move.cancelled)) return {};
@@ -287,7 +318,12 @@ export class NodeMoves {
     const { state } = await caller.call(current.nodeName, inspectDirectory, { volumeName, path: current.path });
     if (state !== "data" && state !== "empty")
       throw refusal(`the directory ${current.path} is missing on node "${current.nodeName}", so this copy is kept`);
-    await trash.put({ path: isSource ? move.fromPath : move.toPath, reason: "moved", volume });
+    const group = isSource && move.id !== undefined ? `move-${move.id}` : undefined;
+    const path = isSource ? move.fromPath : move.toPath;
+    // An undelete binds the data where it is, not where the volume went.
+    const image = imageVolumeOf(volume);
+    await trash.put({ path, reason: "moved", volume: image ? relocated(volume, { nodeName, path }) : volume, group });
+    if (image !== undefined) await docker?.remove(image.dockerVolume);
     return {};
   }
 }

@@ -9,7 +9,7 @@ import { volumeCluster } from "../../volumes/volume_cluster.ts";
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Move a volume to another node. The data is copied while the pods run; they stop only while the last changes are copied. The old directory goes to the trash",
+      "Move a volume to another node, with the other volumes that its pods use. The data is copied while the pods run; they stop only while the last changes are copied. The old directory goes to the trash",
     )
     .argument("<claim>", "PersistentVolumeClaim, or pv/NAME")
     .option("--to <node>", "Node to move the volume to")
