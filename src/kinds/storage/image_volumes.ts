@@ -13,6 +13,9 @@ export const composeServiceLabel = "app.kubernetes.io/name";
 /** On a volume: the UID of the pod that last used it. */
 export const lastPodAnnotation = "compose.wherry.io/last-pod";
 
+/** On a volume: when a pod last took it or gave it up, in milliseconds since 1970. */
+export const lastUsedAnnotation = "compose.wherry.io/last-used";
+
 const ImageVolume = z.object({
   namespace: z.string(),
   project: z.string(),

@@ -20,9 +20,9 @@ import {
   dockerVolumesOn,
   ensureClaim,
   ensureRecreateStrategy,
+  markUsed,
   type Recorded,
   recordsOf,
-  setLastPod,
   unavailableSlots,
 } from "./records.ts";
 
@@ -58,6 +58,8 @@ export class ImageVolumes {
   readonly #adopted = new Set<string>();
   /** Per service, so that two replicas never choose the same volumes. */
   readonly #locks = new Map<string, Promise<unknown>>();
+  /** The UIDs of the pods that have a slot. */
+  readonly #users = new Set<string>();
   readonly #firstPass = Promise.withResolvers<void>();
   #isSurveyed = false;
 
@@ -65,6 +67,24 @@ export class ImageVolumes {
     const { client, clock, log, nodeName } = options;
     this.#options = options;
     this.#events = new EventRecorder({ client, clock, log, component: "kubelet", host: nodeName });
+    options.pods.on({
+      update: (pod) => void (pod.metadata.deletionTimestamp && this.#release(pod)),
+      delete: (pod) => this.#release(pod),
+    });
+  }
+
+  /** Marks the pod's slot as the most recently used, so that its replacement takes that one and no other. */
+  #release(pod: Observed<Pod>): void {
+    const { client, clock, log, nodeName } = this.#options;
+    const { uid } = pod.metadata;
+    const service = composeServiceOf(pod);
+    if (service === undefined || !this.#users.delete(uid)) return;
+    this.#locked(service, async () => {
+      for (const record of await recordsOf(client, service, nodeName))
+        if (record.lastPod === uid) await markUsed(client, record, uid, clock.now());
+    }).catch((error: unknown) =>
+      log.warn("cannot record the last use of an image volume", { error: describeError(error) }),
+    );
   }
 
   /** `runtime`, with image volumes for the containers of Compose services. */
@@ -138,9 +158,13 @@ export class ImageVolumes {
   }
 
   async #adopt({ pod, service, volumes }: Existing): Promise<void> {
-    const { client, nodeName } = this.#options;
+    const { client, clock, nodeName } = this.#options;
     const records = await recordsOf(client, service, nodeName);
+    this.#users.add(pod.metadata.uid);
     const known = records.filter(({ dockerVolume }) => volumes.some(({ name }) => name === dockerVolume));
+    for (const record of known)
+      if (record.lastUsedMs === 0 && record.lastPod === pod.metadata.uid)
+        await markUsed(client, record, record.lastPod, clock.now());
     const slot = known[0]?.slot ?? this.#newSlot();
     await ensureRecreateStrategy(client, service);
     for (const { name, containerPath } of volumes)
@@ -181,7 +205,7 @@ export class ImageVolumes {
   }
 
   async #assign(pod: Observed<Pod>, service: ComposeService, paths: readonly string[]): Promise<MountedVolume[]> {
-    const { client, docker, nodeName } = this.#options;
+    const { client, clock, docker, nodeName } = this.#options;
     const { uid } = pod.metadata;
     // This is read first, so that a volume that becomes available in between is among the records.
     const unavailable = await unavailableSlots(client, service);
@@ -192,7 +216,8 @@ export class ImageVolumes {
     const slot = chosen ?? this.#newSlot();
     const own = records.filter((record) => record.slot === slot);
     await ensureRecreateStrategy(client, service);
-    for (const record of own) if (record.lastPod !== uid) await setLastPod(client, record, uid);
+    for (const record of own) if (record.lastPod !== uid) await markUsed(client, record, uid, clock.now());
+    this.#users.add(uid);
     const volumes: MountedVolume[] = [];
     for (const path of paths) {
       const record = own.find((each) => each.path === path);
@@ -209,7 +234,7 @@ export class ImageVolumes {
     return volumes;
   }
 
-  /** The pod's own slot, or else the oldest unused one. Throws while a terminating pod is about to free one. */
+  /** The pod's own slot, or else the unused one that was used last. Throws while a terminating pod is about to free that. */
   async #chooseSlot(records: readonly Recorded[], podUid: string): Promise<string | undefined> {
     const { pods, docker } = this.#options;
     const own = records.find(({ lastPod }) => lastPod === podUid);
@@ -222,15 +247,14 @@ export class ImageVolumes {
         .filter(isActive)
         .map(({ metadata }) => metadata.uid),
     );
-    let isBeingFreed = false;
-    for (const slot of [...new Set(records.map((record) => record.slot))].sort()) {
+    const byUse = records.toSorted((a, b) => b.lastUsedMs - a.lastUsedMs || (a.slot < b.slot ? -1 : 1));
+    for (const slot of new Set(byUse.map((record) => record.slot))) {
       const volumes = records.filter((record) => record.slot === slot);
       if (volumes.some(({ lastPod = "" }) => active.has(lastPod))) continue;
       const users = await Promise.all(volumes.map(({ dockerVolume }) => docker.usersOf(dockerVolume)));
       if (!users.flat().some(({ state }) => state === "running" || state === "paused")) return slot;
-      isBeingFreed = true;
+      throw new RuntimeError("Unknown", "waiting for the previous pod to release the image's volumes");
     }
-    if (isBeingFreed) throw new RuntimeError("Unknown", "waiting for the previous pod to release the image's volumes");
     return undefined;
   }
 
@@ -247,18 +271,21 @@ export class ImageVolumes {
     path: string,
     existing?: string,
   ): Promise<string> {
-    const { client, docker, random, nodeName } = this.#options;
+    const { client, clock, docker, random, nodeName } = this.#options;
     const id = nameSuffix(random, 12);
     const dockerVolume = existing ?? `wherry_${service.namespace}_${service.project}_${service.service}_${id}`;
     const record = { ...service, slot, path, node: nodeName, dockerVolume };
     const hostPath = await docker.ensure(dockerVolume);
-    const volume = await createVolume(client, record, { id, hostPath, podUid: pod.metadata.uid });
+    const volume = await createVolume(client, record, { id, hostPath, podUid: pod.metadata.uid, nowMs: clock.now() });
     await this.#claim(pod, { ...record, volume });
     return dockerVolume;
   }
 
   /** The volume works without its claim, so a quota on claims does not stop the pod. */
-  async #claim(pod: Observed<Pod>, { volume, ...record }: Omit<Recorded, "lastPod" | "isLive">): Promise<void> {
+  async #claim(
+    pod: Observed<Pod>,
+    { volume, ...record }: Omit<Recorded, "lastPod" | "lastUsedMs" | "isLive">,
+  ): Promise<void> {
     const { namespace, project, service, slot, path, node, dockerVolume } = record;
     await ensureClaim(this.#options.client, volume, {
       namespace,

@@ -14,6 +14,7 @@ import {
   isClaimed,
   isSameService,
   lastPodAnnotation,
+  lastUsedAnnotation,
 } from "../../kinds/storage/image_volumes.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
@@ -21,6 +22,8 @@ import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 export interface Recorded extends ImageVolume {
   readonly volume: Observed<PersistentVolume>;
   readonly lastPod: string | undefined;
+  /** 0 if it is not known. */
+  readonly lastUsedMs: number;
   /** False once the claim was deleted: the volume is not mounted again. */
   readonly isLive: boolean;
 }
@@ -40,7 +43,8 @@ export async function recordsOf(client: Client, service: ComposeService, node: s
     const uid = volume.spec.claimRef?.uid;
     const hasClaim = !uid || claims.items.some(({ metadata }) => metadata.uid === uid && !metadata.deletionTimestamp);
     const lastPod = volume.metadata.annotations?.[lastPodAnnotation];
-    return [{ ...record, volume, lastPod, isLive: isClaimed(volume) && hasClaim }];
+    const lastUsedMs = Number(volume.metadata.annotations?.[lastUsedAnnotation]) || 0;
+    return [{ ...record, volume, lastPod, lastUsedMs, isLive: isClaimed(volume) && hasClaim }];
   });
 }
 
@@ -86,7 +90,12 @@ function claimNameOf({ service, path }: ImageVolume, id: string): string {
 export function createVolume(
   client: Client,
   record: ImageVolume,
-  { id, hostPath, podUid }: { readonly id: string; readonly hostPath: string; readonly podUid: string },
+  {
+    id,
+    hostPath,
+    podUid,
+    nowMs,
+  }: { readonly id: string; readonly hostPath: string; readonly podUid: string; readonly nowMs?: number },
 ): Promise<Observed<PersistentVolume>> {
   const onNode = { key: "kubernetes.io/hostname", operator: "In", values: [record.node] };
   return client.create(persistentVolumeKind, {
@@ -97,6 +106,7 @@ export function createVolume(
         [volumeAnnotations.provisionedBy]: imageVolumeKey,
         [imageVolumeKey]: JSON.stringify(record),
         [lastPodAnnotation]: podUid,
+        ...(nowMs !== undefined && { [lastUsedAnnotation]: String(Math.floor(nowMs)) }),
       },
     },
     spec: {
@@ -134,8 +144,9 @@ export async function ensureClaim(
     });
 }
 
-export async function setLastPod(client: Client, { volume }: Recorded, podUid: string): Promise<void> {
-  const patch = { metadata: { annotations: { [lastPodAnnotation]: podUid } } };
+export async function markUsed(client: Client, { volume }: Recorded, podUid: string, nowMs: number): Promise<void> {
+  const annotations = { [lastPodAnnotation]: podUid, [lastUsedAnnotation]: String(Math.floor(nowMs)) };
+  const patch = { metadata: { annotations } };
   await client.patch(persistentVolumeKind, volume.metadata, mergePatch, patch);
 }
 
