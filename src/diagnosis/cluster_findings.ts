@@ -12,6 +12,7 @@ import { type CertificateView, certificateFindings } from "./certificate_finding
 import { command, quoted } from "./command_text.ts";
 import type { Finding } from "./finding.ts";
 import { heldVolumeFindings } from "./held_volumes.ts";
+import { type KeptData, keptDataFindings } from "./kept_data_findings.ts";
 import type { NodeStorage } from "./node_storage_findings.ts";
 import { isDone, isPodFailing, isReady } from "./pod_view.ts";
 import { protectionFindings } from "./protection_findings.ts";
@@ -47,6 +48,7 @@ export interface ClusterSnapshot {
   readonly backups: Backups;
   /** The reports of those nodes that have volumes and responded. */
   readonly nodeStorage?: readonly NodeStorage[];
+  readonly keptData?: readonly KeptData[];
   readonly certificates: readonly CertificateView[];
 }
 
@@ -62,6 +64,7 @@ export function clusterFindings(snapshot: ClusterSnapshot): Finding[] {
     ...snapshot.nodes.flatMap(nodeFindings),
     ...volumeFindings(snapshot),
     ...heldVolumeFindings(snapshot),
+    ...keptDataFindings(snapshot.keptData ?? []),
     ...stuckPodFindings(snapshot),
     ...clockFindings(snapshot),
     ...backupFindings(snapshot),

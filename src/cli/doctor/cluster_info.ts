@@ -13,7 +13,7 @@ import { serviceKind } from "../../kinds/core/service.ts";
 import { findBackupState } from "../backup/schedule.ts";
 import type { Cli } from "../cli.ts";
 import { readMembers } from "../status/members.ts";
-import { readLastKnownVolumes, readNodeStorage } from "./volume_info.ts";
+import { readKeptData, readLastKnownVolumes, readNodeStorage } from "./volume_info.ts";
 
 const nothing = { nodes: [], leases: [], pods: [], claims: [], services: [], backups: undefined, certificates: [] };
 
@@ -40,8 +40,25 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
     ),
     servedCertificates(cli).catch(none),
   ]);
-  const nodeStorage = await readNodeStorage(cli, nodes, volumes);
-  return { nowMs, servers, nodes, leases, pods, claims, volumes, events, services, backups, certificates, nodeStorage };
+  const [nodeStorage, keptData] = await Promise.all([
+    readNodeStorage(cli, nodes, volumes),
+    readKeptData(cli).catch(none),
+  ]);
+  return {
+    nowMs,
+    servers,
+    nodes,
+    leases,
+    pods,
+    claims,
+    volumes,
+    events,
+    services,
+    backups,
+    certificates,
+    nodeStorage,
+    keptData,
+  };
 }
 
 /** Those that applications show to the world. Their keys come along, and are not looked at. */

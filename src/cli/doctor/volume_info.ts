@@ -1,9 +1,12 @@
 /** Reads the input of the volume findings, for `wherry doctor` and `wherry status`. */
 import type { ClusterSnapshot } from "../../diagnosis/cluster_findings.ts";
+import type { KeptData } from "../../diagnosis/kept_data_findings.ts";
 import { isUnreachable } from "../../diagnosis/node_causes.ts";
 import { abortAfter } from "../../env/clock.ts";
+import { describeKeepReason } from "../../inventory/gate.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { readNodeHealth } from "../../volumes/health/node_health.ts";
+import { listDeletions } from "../../volumes/trash/deletions.ts";
 import type { Cli } from "../cli.ts";
 import { volumeCluster } from "../volumes/volume_cluster.ts";
 
@@ -12,6 +15,24 @@ type Volumes = NonNullable<ClusterSnapshot["volumes"]>;
 export async function readNodeStorage(cli: Cli, nodes: ClusterSnapshot["nodes"], volumes: Volumes) {
   const names = nodes.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
   return readNodeHealth(await volumeCluster(cli), names, volumes);
+}
+
+const trashTimeoutMs = 3000;
+
+/** Sizes are measured only if the trash keeps something. */
+export async function readKeptData(cli: Cli): Promise<KeptData[]> {
+  const cluster = await volumeCluster(cli);
+  const read = async (sizes: boolean, limitMs: number) => {
+    const { signal, cancel } = abortAfter(cluster.clock, limitMs);
+    const { deletions } = await listDeletions(cluster, sizes, signal).finally(cancel);
+    return deletions.flatMap(({ id, kind, namespace, name, entries }) =>
+      entries.flatMap(({ keptBecause, nodeName: node, bytes, disk }) => {
+        const subject = kind === "pvc" ? `${namespace}/${name}` : name;
+        return keptBecause ? [{ id, subject, node, reason: describeKeepReason(keptBecause), bytes, disk }] : [];
+      }),
+    );
+  };
+  return (await read(false, trashTimeoutMs)).length === 0 ? [] : read(true, 10 * trashTimeoutMs);
 }
 
 const lastKnownTimeoutMs = 2000;

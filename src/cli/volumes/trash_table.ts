@@ -1,36 +1,44 @@
 /** Shows the contents of the trash, for `wherry undelete --list` and `wherry volume purge`. */
 import { rfc3339 } from "../../env/clock.ts";
+import { describeKeepReason } from "../../inventory/gate.ts";
 import { formatFileSize } from "../../lib/byte_size.ts";
 import { humanDuration } from "../../lib/duration.ts";
-import type { Deletion, TrashContents } from "../../volumes/trash/deletions.ts";
+import { type Deletion, type TrashContents, undeleteCommand, volumesIn } from "../../volumes/trash/deletions.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { alignTabs, describeStops } from "../output/tab_writer.ts";
 
-/** Accepts "TYPE NAME" and "TYPE/NAME", with kubectl's names for the two types. */
+/** Accepts "TYPE NAME" and "TYPE/NAME", with kubectl's names for the types, and "path /DIRECTORY". */
 export async function parseSubject(cli: Cli, first: string, second: string | undefined) {
+  if (first === "path") {
+    if (!second?.startsWith("/")) throw new UsageError('give an absolute path, as in "path /srv/shop/pgdata"');
+    return { kind: "path", namespace: (await cli.session()).namespace, name: second.replace(/\/+$/, "") } as const;
+  }
   const [type = "", name, ...rest] = [...first.split("/"), ...(second === undefined ? [] : [second])];
   const isNamespace = /^(ns|namespaces?)$/.test(type);
   if (!isNamespace && !/^(pvcs?|persistentvolumeclaims?)$/.test(type))
-    throw new UsageError(`the trash has no objects of type "${type}": use namespace or pvc`);
+    throw new UsageError(`the trash has no objects of type "${type}": use namespace, pvc or path`);
   if (!name || rest.length > 0) throw new UsageError(`give one name, as in "${type} NAME"`);
   if (isNamespace) return { kind: "namespace", namespace: name, name } as const;
   return { kind: "pvc", namespace: (await cli.session()).namespace, name } as const;
 }
 
 export function trashTable(deletions: readonly Deletion[], nowMs: number): string {
-  const rows = deletions.map(({ id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, kept, entries }) => {
+  const rows = deletions.map((deletion) => {
+    const { id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, kept, entries } = deletion;
+    const count = volumesIn(deletion).length;
+    const expires = expiresAtMs > nowMs ? humanDuration(expiresAtMs - nowMs) : "soon";
     const sizes = entries.flatMap(({ bytes }) => bytes ?? []);
     return [
       id,
       namespace,
-      `${kind}/${name}`,
+      kind === "path" ? name : `${kind}/${name}`,
       reason,
-      `${entries.length}/${kept?.claims.length ?? entries.length}`,
+      `${count}/${kept?.claims.length ?? count}`,
       sizes.length === 0 ? "-" : formatFileSize(sizes.reduce((sum, bytes) => sum + bytes)),
       [...new Set(entries.map(({ nodeName }) => nodeName))].join(",") || "-",
       humanDuration(nowMs - deletedAtMs),
-      expiresAtMs > nowMs ? humanDuration(expiresAtMs - nowMs) : "soon",
+      keptBecause === undefined ? expires : "never",
     ].join("\t");
   });
   return alignTabs(
@@ -39,20 +47,37 @@ export function trashTable(deletions: readonly Deletion[], nowMs: number): strin
   );
 }
 
+/** Prints the table, and for each deletion that does not expire, why and how to get it back. */
+export async function printTrashTable(cli: Cli, deletions: readonly Deletion[]): Promise<void> {
+  await cli.print(trashTable(deletions, cli.env.clock.now()));
+  for (const deletion of deletions) {
+    const { id, keptBecause, entries } = deletion;
+    if (keptBecause === undefined) continue;
+    const part = entries.find(({ volume, hostPath }) => hostPath === undefined && !volume.spec.claimRef?.name);
+    const back = part ? `copy it from ${part.path} on node ${part.nodeName}` : `${undeleteCommand(deletion)} --replace`;
+    await cli.warn(
+      `${id} is kept because ${describeKeepReason(keptBecause)}.\n  To get it back: ${back}\n  To delete it: wherry volume purge --id ${id}`,
+    );
+  }
+}
+
 export function trashJson({ deletions, unreachable }: TrashContents): string {
-  const items = deletions.map(({ id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, kept, entries }) => ({
-    ...{ id, kind, namespace, name, reason },
-    deletedAt: rfc3339(deletedAtMs),
-    expiresAt: rfc3339(expiresAtMs),
-    objects: kept?.objectCount ?? 0,
-    omitted: kept?.omitted ?? [],
-    volumes: entries.map(({ volume, nodeName, path, bytes }) => ({
-      name: volume.metadata.name,
-      nodeName,
-      path,
-      bytes,
-    })),
-  }));
+  const items = deletions.map(
+    ({ id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, kept, entries }) => ({
+      ...{ id, kind, namespace, name, reason },
+      deletedAt: rfc3339(deletedAtMs),
+      expiresAt: rfc3339(expiresAtMs),
+      keptBecause,
+      objects: kept?.objectCount ?? 0,
+      omitted: kept?.omitted ?? [],
+      volumes: entries.map(({ volume, nodeName, path, bytes }) => ({
+        name: volume.metadata.name,
+        nodeName,
+        path,
+        bytes,
+      })),
+    }),
+  );
   return JSON.stringify({ items, unreachableNodes: [...unreachable.keys()] }, undefined, 2);
 }
 

@@ -45,13 +45,15 @@ export interface VolumeSummary {
 
 export interface TrashItem {
   readonly id: string;
-  readonly kind: "namespace" | "pvc";
+  readonly kind: "namespace" | "pvc" | "path";
   readonly namespace: string;
   readonly name: string;
   /** "deleted", or the operation that replaced the data. */
   readonly reason: string;
   readonly deletedAt: string;
   readonly expiresAt: string;
+  /** Set if its data does not expire. Completes "It is kept because ...". */
+  readonly keptBecause?: string | undefined;
   readonly objects: number;
   readonly volumes: readonly string[];
   readonly bytes?: number | undefined;

@@ -11,7 +11,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { type DataJob, dataPath } from "../../kinds/storage/data_api.ts";
 import { removeSchedule } from "../../volumes/backup/schedule_objects.ts";
 import { connectedCluster, type VolumeCluster } from "../../volumes/operations/cluster.ts";
-import { listDeletions, purgeDeletion } from "../../volumes/trash/deletions.ts";
+import { lacksData, listDeletions, purgeDeletion } from "../../volumes/trash/deletions.ts";
 import { purgeFromTrash, recoverFromTrash } from "../../volumes/trash/operations.ts";
 import { undelete } from "../../volumes/trash/undelete.ts";
 import type { Caller } from "../api/caller_routes.ts";
@@ -77,7 +77,7 @@ export class DataService {
         const { kind, namespace, name } = await this.#findDeletion(caller, recoverFromTrash.name, options.id);
         const cluster = connectedCluster(caller.api, clock);
         return start("undelete", {
-          subject: kind === "namespace" ? `namespace ${name}` : `volume ${namespace}/${name}`,
+          subject: kind === "namespace" ? `namespace ${name}` : kind === "path" ? name : `volume ${namespace}/${name}`,
           work: ({ print, warn }) => undelete({ ...cluster, print, warn }, { kind, namespace, name, ...options }),
         });
       }
@@ -151,7 +151,7 @@ export class DataService {
     const deletion = deletions.find((each) => each.id === id);
     if (deletion === undefined)
       throw new StatusError(410, "Gone", "This is no longer in the trash: it expired, or was purged or undeleted.");
-    const isPartial = unreachable.size > 0 && deletion.entries.length < (deletion.kept?.claims.length ?? 0);
+    const isPartial = unreachable.size > 0 && lacksData(deletion);
     if (operation !== purgeFromTrash.name || !isPartial) return deletion;
     const nodes = [...unreachable.keys()].join(", ");
     throw new StatusError(409, "Conflict", `Nothing was purged, because an unreachable node may have data: ${nodes}.`);

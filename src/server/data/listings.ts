@@ -1,9 +1,10 @@
 /** The volumes and the trash, limited to the namespaces that the caller may see. */
 import { rfc3339 } from "../../env/clock.ts";
+import { describeKeepReason } from "../../inventory/gate.ts";
 import type { DataList, TrashItem, VolumeSummary } from "../../kinds/storage/data_api.ts";
 import { listVolumes } from "../../volumes/listing/list_volumes.ts";
 import type { VolumeCluster } from "../../volumes/operations/cluster.ts";
-import { listDeletions } from "../../volumes/trash/deletions.ts";
+import { listDeletions, volumesIn } from "../../volumes/trash/deletions.ts";
 
 /** Undefined stands for all namespaces, and for a volume without a claim. */
 export type IsVisible = (namespace: string | undefined) => boolean;
@@ -23,14 +24,15 @@ export async function visibleTrash(cluster: VolumeCluster, isVisible: IsVisible)
   const { deletions, unreachable } = await listDeletions(cluster, !isFiltered);
   const items = deletions
     .filter(({ namespace }) => isVisible(namespace || undefined))
-    .map(({ id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, kept, entries }) => {
+    .map(({ id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, kept, entries }) => {
       const sizes = entries.flatMap(({ bytes }) => bytes ?? []);
       return {
         ...{ id, kind, namespace, name, reason },
         deletedAt: rfc3339(deletedAtMs),
         expiresAt: rfc3339(expiresAtMs),
         objects: kept?.objectCount ?? 0,
-        volumes: entries.map(({ volume }) => volume.spec.claimRef?.name ?? volume.metadata.name),
+        keptBecause: keptBecause && describeKeepReason(keptBecause),
+        volumes: volumesIn({ entries }).map(({ volume }) => volume.spec.claimRef?.name ?? volume.metadata.name),
         bytes: sizes.length === 0 ? undefined : sizes.reduce((sum, bytes) => sum + bytes),
       };
     });

@@ -79,4 +79,5 @@ export const PurgeRequest = z.strictObject({ id: z.string() });
 export const UndeleteRequest = PurgeRequest.extend({
   replace: z.boolean().default(false),
   partial: z.boolean().default(false),
+  allowMixed: z.boolean().default(false),
 });

@@ -8,9 +8,9 @@ import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
 import { maintainHeadroom } from "../../volumes/pool/headroom.ts";
 import { type MountCheck, poolStoragePlugin } from "../../volumes/pool/pool_storage.ts";
-import { poolStorage, runProvisioner } from "../../volumes/pool/provisioner.ts";
+import { runProvisioner } from "../../volumes/pool/provisioner.ts";
 import { serveSnapshots } from "../../volumes/pool/snapshot_operations.ts";
-import type { Trash } from "../../volumes/trash/trash.ts";
+import { poolStorage, type Trash } from "../../volumes/trash/trash.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
 /** Starts the node's side of the `replicated` class. Other parts may add checks to `beforeMount`. */

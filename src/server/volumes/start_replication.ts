@@ -29,6 +29,7 @@ export function startReplication(
     caller,
     clock,
     pool: env.pool,
+    trash,
     log: env.log.with({ area: "replication" }),
     isInUse: (name) => isLocalVolumeInUse(env.podFiles, podsDir, name),
     isInTrash: async (name) =>

@@ -1,22 +1,36 @@
+import { EventRecorder } from "../../client/events.ts";
 import { NodeTrash } from "../../volumes/trash/node_trash.ts";
-import { serveTrash } from "../../volumes/trash/operations.ts";
+import { readTrashOf, serveTrash } from "../../volumes/trash/operations.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
-export function startTrash({ handlers, config, env, lifecycle }: VolumeContext): NodeTrash {
+export function startTrash(context: VolumeContext): NodeTrash {
+  const { client, handlers, config, env, lifecycle } = context;
   const { clock, random, disk, diskStats } = env;
+  const { nodeName } = config;
+  const log = env.log.with({ area: "trash" });
+  const events = new EventRecorder({ client, clock, log, component: "trash", host: nodeName });
+  // The kubelet also uses the node's name as its UID in events.
+  const node = { apiVersion: "v1", kind: "Node", metadata: { name: nodeName, uid: nodeName } };
   const trash = new NodeTrash({
     clock,
     random,
     disk,
     diskStats,
-    log: env.log.with({ area: "trash" }),
+    log,
     directories: env.storageDirectories,
     dataDir: config.dataDir,
     baseDirectory: config.localStoragePath,
     retentionMs: config.trashRetentionMs,
     thresholds: config.node.eviction.thresholds,
+    listOnNode: (other) => readTrashOf(context, other),
+    onPurgedEarly({ volume: { metadata, spec }, reason }, hasOtherCopy) {
+      const what = spec.claimRef?.name ? `claim ${spec.claimRef.namespace}/${spec.claimRef.name}` : metadata.name;
+      const outcome = hasOtherCopy ? "Nothing is lost" : "It can no longer be undeleted";
+      const message = `the ${reason} data of ${what} was purged from the trash early, because its disk is short of space. ${outcome}`;
+      events.report(node, hasOtherCopy ? "Normal" : "Warning", "TrashPurgedEarly", message);
+    },
   });
-  serveTrash(handlers, trash, diskStats);
+  serveTrash(handlers, trash, { client, diskStats, nodeName });
   lifecycle.run("trash", trash.run(lifecycle.ending));
   return trash;
 }

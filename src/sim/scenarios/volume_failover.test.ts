@@ -306,7 +306,7 @@ test("a power cut at each step of a failover loses no more than the failover, an
     expect(copies.filter(({ kind }) => kind === "kept")).toMatchObject([{ node: holder.name }]);
   }));
 
-test("a standby that misses a deletion removes its copy when the trash has expired", () =>
+test("a standby that misses a deletion moves its copy to the trash, where it expires", () =>
   run(
     byHand,
     async ({ ledger, standby, third, until, holder, wait }) => {
@@ -315,9 +315,10 @@ test("a standby that misses a deletion removes its copy when the trash has expir
       await third.client.delete(namespaceKind, { name: ledgerNamespace });
       await until("in the trash", async () => (await holder.pool.volumes()).length === 0);
       await standby.start();
-      await wait(10_000);
-      expect(await standby.pool.volumes()).toEqual([ledger.volume]);
-      await until("removed", async () => (await standby.pool.volumes()).length === 0, 1_500_000);
+      await until("moved", async () => (await standby.pool.volumes()).length === 0);
+      const trashed = () => standby.files.list(`${standby.pool.root}/.trash`);
+      expect(await trashed()).toEqual([expect.stringContaining(ledger.volume)]);
+      await until("removed", async () => (await trashed()).length === 0, 600_000);
     },
     1,
     ["--trash-retention", "2m"],

@@ -25,7 +25,8 @@ import {
 } from "../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
-import type { Trash, TrashReason } from "../trash/trash.ts";
+import { trashPoolVolume } from "../trash/pool_volumes.ts";
+import type { Trash } from "../trash/trash.ts";
 import { bytesOf, limitOf, whyUnsupported } from "./claim_checks.ts";
 import type { Pool } from "./pool.ts";
 
@@ -49,8 +50,6 @@ export interface ProvisionerOptions {
   readonly isInUse: (volumeName: string) => Promise<boolean>;
 }
 
-/** The name of the pool's TrashStorage. It is stored in trash entries. */
-export const poolStorage = "pool";
 const inUseRetryMs = 500;
 
 /**
@@ -61,7 +60,7 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
   const { claims, volumes, nodeName } = options;
   // A claim's key contains a slash, and a volume's key does not.
   const queue = new WorkQueue(options.clock);
-  /** Deleted volumes whose copy this node still has as their standby. */
+  /** Deleted volumes of other holders. This node may have a copy or snapshots of them. */
   const copies = new Map<string, Volume>();
   const onClaim = (claim: Claim) => {
     const volume = volumes.byKey(claim.spec.volumeName ?? "");
@@ -70,7 +69,7 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
   const onVolume = (volume: Volume) => {
     const { metadata, spec } = volume;
     const record = replicaRecordOf(volume);
-    if (record?.standby === nodeName && isBeingDeleted(volume)) copies.set(metadata.name, volume);
+    if (record !== undefined && record.holder !== nodeName && isBeingDeleted(volume)) copies.set(metadata.name, volume);
     else if (record?.holder !== nodeName) return;
     queue.add(metadata.name);
     queue.add(`${spec.claimRef?.namespace}/${spec.claimRef?.name}`);
@@ -83,8 +82,7 @@ export function runProvisioner(options: ProvisionerOptions, signal: AbortSignal)
     if (claim !== undefined) await (isPendingHere(claim, nodeName) ? provision : expand)(options, claim);
     else if (copy !== undefined) {
       // If the volume has been undeleted in the meantime, the copy is needed again.
-      if (volume === undefined || volume.metadata.uid === copy.metadata.uid)
-        await moveToTrash(options, copy, "replaced");
+      if (volume === undefined || volume.metadata.uid === copy.metadata.uid) await moveToTrash(options, copy);
       copies.delete(key);
     } else if (volume !== undefined && isReleased(volume) && replicaRecordOf(volume)?.holder === nodeName) {
       if (await options.isInUse(key)) return { requeueAfterMs: inUseRetryMs };
@@ -178,7 +176,7 @@ async function reclaim(options: ProvisionerOptions, cached: Volume): Promise<voi
   if (volume.spec.persistentVolumeReclaimPolicy === "Delete") {
     if (deletionTimestamp === undefined)
       await client.delete(persistentVolumeKind, { name }, { preconditions: { uid, resourceVersion } });
-    await moveToTrash(options, volume, "deleted");
+    await moveToTrash(options, volume);
   } else if (deletionTimestamp === undefined) return;
   const latest = await findVolume(client, name);
   if (latest?.metadata.uid !== uid) return;
@@ -187,16 +185,11 @@ async function reclaim(options: ProvisionerOptions, cached: Volume): Promise<voi
   await client.update(persistentVolumeKind, copy);
 }
 
-async function moveToTrash({ pool, trash, events }: ProvisionerOptions, volume: Volume, reason: TrashReason) {
-  const { name } = volume.metadata;
-  try {
-    // This rejects if the pool is missing, which the trash would take for a volume that is already gone.
-    if (!(await pool.volumes()).includes(name)) return;
-    await trash.put({ path: pool.directoryOf(name), reason, volume, storage: poolStorage, baseDirectory: pool.root });
-  } catch (error) {
-    events.report(volume, "Warning", "VolumeFailedDelete", describeError(error));
+async function moveToTrash(options: ProvisionerOptions, volume: Volume): Promise<void> {
+  await trashPoolVolume(options, volume).catch((error: unknown) => {
+    options.events.report(volume, "Warning", "VolumeFailedDelete", describeError(error));
     throw error;
-  }
+  });
 }
 
 function findVolume(client: Client, name: string): Promise<Volume | undefined> {

@@ -3,6 +3,7 @@ import type { Clock } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
 import type { NodeCaller } from "../operations/operation.ts";
 import type { Pool } from "../pool/pool.ts";
+import type { Trash } from "../trash/trash.ts";
 
 /** What replication needs on a node. */
 export interface NodeContext {
@@ -10,6 +11,7 @@ export interface NodeContext {
   readonly client: Client;
   readonly caller: NodeCaller;
   readonly pool: Pool;
+  readonly trash: Pick<Trash, "put" | "list" | "recover">;
   readonly clock: Clock;
   readonly log: Log;
   /** Whether a container on this node uses the volume, or is about to. */

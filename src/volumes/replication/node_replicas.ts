@@ -18,7 +18,7 @@ import type { OperationHandlers } from "../operations/operation.ts";
 import { snapshotPrefixes } from "../pool/pool.ts";
 import { changeRecord } from "./change_record.ts";
 import { readCopyStatuses } from "./copy_status.ts";
-import { removeIfDeleted } from "./deleted_volumes.ts";
+import { recoverParts, trashIfDeleted } from "./deleted_volumes.ts";
 import type { NodeContext } from "./node_context.ts";
 import { conflicted, disagreement, type PoolState, planNode } from "./node_plan.ts";
 import { copyStatus, copyStream, deleteCopy, poolVolumes, type SyncRequest, syncCopy } from "./operations.ts";
@@ -45,7 +45,6 @@ export class NodeReplicas {
   readonly #lastTask = new Map<string, Promise<unknown>>();
   /** Aborted when the roles change, so that a transfer from or to a dead node does not delay a promotion. */
   readonly #transfers = new Map<string, AbortController>();
-  readonly #deleted = new Set<string>();
   /** The epoch in which each volume's record was last compared with the other pools. */
   readonly #compared = new Map<string, number>();
 
@@ -66,7 +65,6 @@ export class NodeReplicas {
       update: changed,
       delete: (volume) => {
         if (!isReplicated(volume)) return;
-        this.#deleted.add(volume.metadata.name);
         this.#transfers.get(volume.metadata.name)?.abort();
         changed(volume);
       },
@@ -182,13 +180,11 @@ export class NodeReplicas {
       this.#senders.delete(name);
       this.#compared.delete(name);
       if ((await this.#read(name)) !== undefined) return undefined;
-      if (!(await removeIfDeleted(context, name, this.#deleted.has(name)))) return deletedPollMs;
-      this.#deleted.delete(name);
-      return undefined;
+      return (await trashIfDeleted(context, name)) ? undefined : deletedPollMs;
     }
-    this.#deleted.delete(name);
     const known = replicaRecordOf(cached);
     if (known === undefined || isBeingDeleted(cached)) return undefined;
+    await recoverParts(context, cached);
     const sender = this.#senders.get(name);
     // The pool was checked when the sender began. An unreadable pool must still lead to Behind.
     const isSending = sender?.epoch === known.epoch && sender.standby === known.standby;
@@ -242,6 +238,10 @@ export class NodeReplicas {
         const message = `node ${nodeName} is not the standby of node ${request.holder} in epoch ${request.epoch}`;
         throw new StatusError(409, "Conflict", message);
       }
+      await recoverParts(
+        this.#context,
+        this.#volumes.get(undefined, request.volume) ?? (await this.#read(request.volume)),
+      );
       await this.#receiver.sync(request, own);
       return null;
     });

@@ -4,13 +4,10 @@ import type { Disk } from "../../env/disk.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
-import { isRecord } from "../../lib/record.ts";
 import type { DockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
 import type { StorageDirectories } from "../../node/local_path/storage_directories.ts";
 import { parentOf } from "../paths.ts";
-import type { Trash } from "./trash.ts";
-
-const storage = "docker-volume";
+import { dockerStorage, type Trash } from "./trash.ts";
 
 interface Options {
   readonly trash: Trash;
@@ -21,7 +18,7 @@ interface Options {
 
 /** Registers the storage. Returns a function that moves a volume's data to the trash, and can be repeated. */
 export function imageVolumeTrash({ trash, docker, disk, directories }: Options) {
-  trash.registerStorage(storage, {
+  trash.registerStorage(dockerStorage, {
     remove: (path) => directories.remove(path),
     prepareRecovery: ({ originalPath }) => disk.makeDirectory(parentOf(originalPath)),
     async recovered({ volume }) {
@@ -33,14 +30,7 @@ export function imageVolumeTrash({ trash, docker, disk, directories }: Options) 
   return async (volume: Observed<PersistentVolume>): Promise<void> => {
     const name = imageVolumeOf(volume)?.dockerVolume;
     if (name === undefined || !(await docker.exists(name))) return;
-    // DOCKER-ROOT/volumes/NAME/_data. The path comes from Docker, so that an edited object cannot name another one.
-    const path = await docker.ensure(name);
-    const volumes = parentOf(parentOf(path));
-    const put = (baseDirectory: string) => trash.put({ path, volume, reason: "deleted", storage, baseDirectory });
-    // Docker takes every directory in `volumes` for a volume, so the trash is there only if that is a separate mount.
-    await put(parentOf(volumes)).catch((error: unknown) => {
-      if (isRecord(error) && error.code === "EXDEV") return put(volumes);
-      throw error;
-    });
+    // The path comes from Docker, so that an edited object cannot name another one.
+    await trash.put({ path: await docker.ensure(name), volume, reason: "deleted" });
   };
 }

@@ -18,7 +18,7 @@ const partBytes = 512 * 1024;
 const Summary = z.object({
   version: z.literal(1),
   id: z.string(),
-  kind: z.enum(["namespace", "pvc"]),
+  kind: z.enum(["namespace", "pvc", "path"]),
   namespace: z.string(),
   name: z.string(),
   deletedAtMs: z.number(),
@@ -28,6 +28,9 @@ const Summary = z.object({
   claims: z.array(z.object({ name: z.string(), uid: z.string(), volumeName: z.string() })),
   /** What could not be kept, and why. */
   omitted: z.array(z.string()),
+  /** These two are the trash entry's, if an undelete wrote this record so that it can be repeated. */
+  group: z.string().optional(),
+  nodeName: z.string().optional(),
   parts: z.number(),
   bytes: z.number(),
 });

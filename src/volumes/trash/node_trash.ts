@@ -6,6 +6,8 @@ import type { Disk } from "../../env/disk.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
+import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { isRecord } from "../../lib/record.ts";
 import { KeyedMutex } from "../../node/csi/keyed_mutex.ts";
 import { conditionOf, isMet } from "../../node/eviction/pressure.ts";
@@ -14,7 +16,8 @@ import type { StorageDirectories } from "../../node/local_path/storage_directori
 import type { DiskStats } from "../../node/metrics/disk_stats.ts";
 import { parentOf } from "../paths.ts";
 import { Expiry } from "./expiry.ts";
-import { type Trash, TrashEntry, type TrashItem, type TrashStorage } from "./trash.ts";
+import { dispensability, type Evidence, holderStateOf, isPart, whyKeepEntry } from "./keep.ts";
+import { dockerStorage, poolStorage, type Trash, TrashEntry, type TrashItem, type TrashStorage } from "./trash.ts";
 
 export interface NodeTrashOptions {
   readonly clock: Clock;
@@ -26,10 +29,14 @@ export interface NodeTrashOptions {
   readonly dataDir: string;
   /** The default directory of local volumes. Its trash is found even if the data directory was replaced. */
   readonly baseDirectory: string;
-  /** 0 turns the trash off. */
+  /** 0 turns the trash off, except for data that must be kept. */
   readonly retentionMs: number;
   /** The kubelet's eviction thresholds. */
   readonly thresholds: readonly Threshold[];
+  /** The entries of another node. Rejects if that node does not respond. */
+  readonly listOnNode?: ((nodeName: string) => Promise<readonly TrashEntry[]>) | undefined;
+  /** Called after data was deleted before its retention had passed, because its disk is short of space. */
+  readonly onPurgedEarly?: ((entry: TrashEntry, hasOtherCopy: boolean) => void) | undefined;
 }
 
 export const trashDirectoryName = ".trash";
@@ -79,28 +86,42 @@ export class NodeTrash implements Trash {
   }
 
   async put(item: TrashItem): Promise<TrashEntry | undefined> {
-    const { clock, random, disk, directories, log, retentionMs } = this.#options;
-    const { path, reason, storage, hostPath, replacement, group, snapshots, baseDirectory = parentOf(path) } = item;
-    const volume = item.volume ?? placeholderFor(path);
+    const { path, volume, baseDirectory } = item;
+    const directory = parentOf(path);
+    const dockerVolume = volume && imageVolumeOf(volume)?.dockerVolume;
+    if (baseDirectory !== undefined || dockerVolume !== nameOf(directory))
+      return this.#put(item, baseDirectory ?? directory);
+    // The path is DOCKER-ROOT/volumes/NAME/_data. Docker removes NAME with the volume, and takes every directory in
+    // `volumes` for a volume, so the trash is in `volumes` only if that is a separate mount.
+    const volumes = parentOf(directory);
+    const inDocker = nameOf(path) === "_data" ? { ...item, storage: dockerStorage } : item;
+    return this.#put(inDocker, parentOf(volumes)).catch((error: unknown) => {
+      if (codeOf(error) === "EXDEV") return this.#put(inDocker, volumes);
+      throw error;
+    });
+  }
+
+  async #put(item: TrashItem, baseDirectory: string): Promise<TrashEntry | undefined> {
+    const { clock, random, disk, directories, log, retentionMs, onPurgedEarly } = this.#options;
+    const { path, volume = placeholderFor(path), baseDirectory: _base, ...about } = item;
     if (!(await this.#exists(path))) return undefined;
-    if (retentionMs === 0) {
-      await this.#storageOf(storage).remove(path);
-      return undefined;
-    }
     const id = Buffer.from(random.bytes(5)).toString("hex");
     const root = `${baseDirectory}/${trashDirectoryName}`;
     const { managedFields: _, ...metadata } = volume.metadata;
     const entry: TrashEntry = {
       version: 1,
       id,
-      reason,
-      ...(storage === undefined ? {} : { storage }),
+      ...about,
       originalPath: path,
       path: `${root}/${id}_${nameOf(path).slice(0, 200)}`,
       trashedAtMs: clock.now(),
       volume: { ...volume, metadata },
-      ...{ hostPath, replacement, group, snapshots },
     };
+    const mayDelete = async () => whyKeepEntry(entry, await this.#evidenceOf({ ...entry, path })) === undefined;
+    if (retentionMs === 0 && (await mayDelete())) {
+      await this.#storageOf(entry.storage).remove(path);
+      return undefined;
+    }
     try {
       await this.#mutex.take(id, async () => {
         await this.#remember(baseDirectory);
@@ -111,17 +132,34 @@ export class NodeTrash implements Trash {
       });
     } catch (error) {
       if (await this.#exists(path)) await disk.remove(recordOf(entry)).catch(() => undefined);
-      if (codeOf(error) !== "ENOSPC" || reason !== "deleted") throw error;
+      if (codeOf(error) !== "ENOSPC" || entry.reason !== "deleted") throw error;
       // Deleting a volume is how a user frees a full disk, so it has to work there.
-      if (await this.purgeOldest(baseDirectory)) return this.put(item);
+      if (await this.purgeOldest(baseDirectory)) return this.#put(item, baseDirectory);
+      if (!(await mayDelete())) throw error;
       log.warn("deleting a volume permanently because its disk is too full to move it to the trash", { path });
-      await this.#storageOf(storage).remove(path);
+      await this.#storageOf(entry.storage).remove(path);
+      onPurgedEarly?.(entry, false);
       return undefined;
     }
     this.#expiry.isExpired(id, entry.trashedAtMs);
     this.#added.abort();
-    log.info("moved a volume's data to the trash", { volume: metadata.name, reason, path: entry.path });
+    log.info("moved a volume's data to the trash", { volume: metadata.name, reason: entry.reason, path: entry.path });
     return entry;
+  }
+
+  /** Whether the entry is a directory without files, such as that of a claim that was created again and never used. */
+  async isEmpty({ path, storage, hostPath }: TrashEntry): Promise<boolean> {
+    if (storage === poolStorage || hostPath !== undefined) return false;
+    return this.#options.directories.list(path).then(
+      (names) => names.length === 0,
+      () => false,
+    );
+  }
+
+  async #evidenceOf(entry: TrashEntry): Promise<Evidence> {
+    const holder = isPart(entry) ? replicaRecordOf(entry.volume)?.holder : undefined;
+    if (holder === undefined) return { isEmpty: await this.isEmpty(entry) };
+    return { holder: holderStateOf(entry, await this.#options.listOnNode?.(holder).catch(() => undefined)) };
   }
 
   async list(): Promise<readonly TrashEntry[]> {
@@ -130,7 +168,6 @@ export class NodeTrash implements Trash {
     return entries;
   }
 
-  /** Moves an entry's data to `path`, in the directory that it came from. Does nothing if that was done before. */
   recover(id: string, path: string): Promise<void> {
     return this.#mutex.take(id, async () => {
       const entry = (await this.#records()).find((each) => each.id === id);
@@ -151,6 +188,22 @@ export class NodeTrash implements Trash {
     });
   }
 
+  /** Moves an entry's data to `current.path`, and the data that is there into the trash. It can be repeated. */
+  swap(id: string, current: TrashItem): Promise<void> {
+    const { directories, disk } = this.#options;
+    return this.#mutex.take(id, async () => {
+      const entry = (await this.list()).find((each) => each.id === id);
+      if (entry === undefined)
+        throw new StatusError(410, "Gone", `the trash entry ${id} has expired or was purged`, {});
+      const displaced = await this.put(current);
+      await directories.move(entry.path, current.path).catch(async (error: unknown) => {
+        if (displaced !== undefined) await this.recover(displaced.id, current.path);
+        throw error;
+      });
+      await disk.remove(recordOf(entry));
+    });
+  }
+
   /** It is not an error if the entry does not exist. */
   async purge(id: string): Promise<void> {
     const entry = (await this.#records()).find((each) => each.id === id);
@@ -158,18 +211,34 @@ export class NodeTrash implements Trash {
   }
 
   async purgeOldest(directory: string): Promise<boolean> {
-    const entry = (await this.list()).find(({ path }) => path.startsWith(`${directory}/`));
-    if (entry !== undefined) await this.#purge(entry, "disk pressure");
-    return entry !== undefined;
+    const [first] = await this.#dispensable((await this.list()).filter(({ path }) => path.startsWith(`${directory}/`)));
+    await first?.purge();
+    return first !== undefined;
   }
 
-  /** Purges entries, oldest first, while their own file system is below the threshold. Never rejects. */
+  /** Purges entries, the most dispensable first, while their own file system is below the threshold. Never rejects. */
   async relieve(threshold: Threshold): Promise<void> {
     if (conditionOf(threshold.signal) !== "DiskPressure") return;
     await this.#logFailure(async () => {
+      const short: TrashEntry[] = [];
       for (const entry of await this.#records())
-        if (await this.#isShort(entry, [threshold])) await this.#logFailure(() => this.#purge(entry, "disk pressure"));
+        if (!(await this.#exists(entry.path))) await this.#logFailure(() => this.#purge(entry, "leftover"));
+        else if (await this.#isShort(entry, [threshold])) short.push(entry);
+      for (const { entry, purge } of await this.#dispensable(short))
+        if (await this.#isShort(entry, [threshold])) await this.#logFailure(purge);
     });
+  }
+
+  /** The entries that may be purged early, in the order in which to purge them. */
+  async #dispensable(entries: readonly TrashEntry[]) {
+    const ranked = entries.map(async (entry) => {
+      const rank = dispensability(entry, await this.#evidenceOf(entry));
+      const purge = async () => {
+        if (await this.#purge(entry, "disk pressure")) this.#options.onPurgedEarly?.(entry, rank === 0);
+      };
+      return rank === undefined ? [] : [{ entry, rank, purge }];
+    });
+    return (await Promise.all(ranked)).flat().sort((a, b) => a.rank - b.rank);
   }
 
   /** Purges expired entries, and watches the disks that the kubelet does not. Runs until `signal` is aborted. */
@@ -191,9 +260,10 @@ export class NodeTrash implements Trash {
         let isShort = false;
         for (const entry of records) {
           if (signal.aborted) return;
-          if (this.#expiry.isExpired(entry.id, entry.trashedAtMs))
+          const isExpired = this.#expiry.isExpired(entry.id, entry.trashedAtMs);
+          if (!(await this.#exists(entry.path))) await this.#logFailure(() => this.#purge(entry, "leftover"));
+          else if (isExpired && whyKeepEntry(entry, await this.#evidenceOf(entry)) === undefined)
             await this.#logFailure(() => this.#purge(entry, "expired"));
-          else if (!(await this.#exists(entry.path))) await this.#logFailure(() => this.#purge(entry, "leftover"));
           else isShort ||= await this.#isShort(entry, thresholds);
         }
         // The first minute of a shortage is left to the kubelet, which removes unused images first.
@@ -206,13 +276,14 @@ export class NodeTrash implements Trash {
     }
   }
 
-  /** "leftover" only clears up after an interrupted call. */
-  #purge(entry: TrashEntry, cause: "requested" | "disk pressure" | "expired" | "leftover"): Promise<void> {
+  /** Resolves to whether the entry had data. "leftover" only clears up after an interrupted call. */
+  #purge(entry: TrashEntry, cause: "requested" | "disk pressure" | "expired" | "leftover"): Promise<boolean> {
     const { directories, disk, log } = this.#options;
     return this.#mutex.take(entry.id, async () => {
       const storage = this.#storageOf(entry.storage);
-      if (await this.#exists(entry.path)) {
-        if (cause === "leftover") return;
+      const hasData = await this.#exists(entry.path);
+      if (hasData) {
+        if (cause === "leftover") return true;
         // Half-deleted data must never be undeleted, so it loses its name first. A full disk may refuse the rename.
         await directories.move(entry.path, purgingPathOf(entry)).catch(async (error: unknown) => {
           if (codeOf(error) !== "ENOSPC") throw error;
@@ -224,6 +295,7 @@ export class NodeTrash implements Trash {
       }
       await storage.remove(purgingPathOf(entry));
       await disk.remove(recordOf(entry));
+      return hasData;
     });
   }
 
@@ -295,7 +367,7 @@ export class NodeTrash implements Trash {
     });
   }
 
-  async #logFailure(work: () => Promise<void>): Promise<void> {
+  async #logFailure(work: () => Promise<unknown>): Promise<void> {
     try {
       await work();
     } catch (error) {

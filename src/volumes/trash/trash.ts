@@ -25,7 +25,24 @@ export const Replacement = z.object({
 export type Replacement = z.infer<typeof Replacement>;
 
 /** A bind mount or a host path: its ID in the inventory, and the path that pods mount (default: `originalPath`). */
-const HostPath = z.object({ id: z.string(), namespace: z.string(), path: z.string().optional() });
+const HostPath = z.object({
+  id: z.string(),
+  namespace: z.string(),
+  path: z.string().optional(),
+  /** The patterns and the paths that stayed in place. They stay again if the data is swapped back. */
+  excludes: z.array(z.string()).readonly().optional(),
+  keep: z.array(z.string()).readonly().optional(),
+});
+
+/** What the directory of a replicated volume contains. */
+const PoolContents = z.object({
+  /** When the newest standby copy was taken. */
+  copiedAtMs: z.number().optional(),
+  /** The newest snapshot that a user took, or that Wherry kept. */
+  snapshot: z.object({ name: z.string(), createdAtMs: z.number() }).optional(),
+  /** Whether it has data that a promotion, a rollback or a restore displaced. */
+  hasKeptData: z.boolean(),
+});
 
 export interface TrashItem {
   /** The directory, file or subvolume. No pod may be using it. */
@@ -38,8 +55,7 @@ export interface TrashItem {
   readonly replacement?: Replacement | undefined;
   /** The same text for all data that one operation displaced from one group. An undelete brings all of it back. */
   readonly group?: string | undefined;
-  /** The snapshots in a pool's directory, oldest first. */
-  readonly snapshots?: readonly string[] | undefined;
+  readonly pool?: z.infer<typeof PoolContents> | undefined;
   /** The name of a TrashStorage (default: a plain directory). */
   readonly storage?: string | undefined;
   /** The data goes to `.trash` in this directory, which must be on its file system (default: the parent of `path`). */
@@ -66,7 +82,7 @@ export const TrashEntry = z.object({
   hostPath: HostPath.optional(),
   replacement: Replacement.optional(),
   group: z.string().optional(),
-  snapshots: z.array(z.string()).readonly().optional(),
+  pool: PoolContents.optional(),
 });
 export type TrashEntry = z.infer<typeof TrashEntry>;
 
@@ -91,6 +107,8 @@ export interface Trash {
   put(item: TrashItem): Promise<TrashEntry | undefined>;
   /** Oldest first. */
   list(): Promise<readonly TrashEntry[]>;
+  /** Moves an entry's data to `path`, in the directory that it came from. Does nothing if that was done before. */
+  recover(id: string, path: string): Promise<void>;
   /** Permanently deletes the most dispensable entry below `directory`. Resolves to false if all must be kept. */
   purgeOldest(directory: string): Promise<boolean>;
   /** Call this at startup. Entries of a storage that is not registered are kept. */

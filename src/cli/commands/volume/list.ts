@@ -4,7 +4,7 @@ import { listDeletions } from "../../../volumes/trash/deletions.ts";
 import type { Cli } from "../../cli.ts";
 import { allNamespacesOption } from "../../flags.ts";
 import { printable } from "../../output/table.ts";
-import { trashJson, trashTable, warnOfUnreachable } from "../../volumes/trash_table.ts";
+import { printTrashTable, trashJson, warnOfUnreachable } from "../../volumes/trash_table.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 import { volumeTable } from "../../volumes/volume_table.ts";
 
@@ -25,7 +25,7 @@ export function define(cli: Cli) {
         await warnOfUnreachable(cli, all);
         if (output === "json") return cli.print(trashJson({ ...all, deletions }));
         if (deletions.length === 0) return cli.warn(`Nothing found in the trash${where}.`);
-        return cli.print(trashTable(deletions, cluster.clock.now()));
+        return printTrashTable(cli, deletions);
       }
       const { volumes, warnings } = await listVolumes(cluster, namespace);
       if (output === "json") await cli.print(JSON.stringify({ items: volumes }, undefined, 2));

@@ -1,6 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { readLines } from "../../../client/rest/watch.ts";
-import { listDeletions, purgeDeletion } from "../../../volumes/trash/deletions.ts";
+import { lacksData, listDeletions, purgeDeletion } from "../../../volumes/trash/deletions.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { parseSubject, trashTable, warnOfUnreachable } from "../../volumes/trash_table.ts";
@@ -9,8 +9,8 @@ import { volumeCluster } from "../../volumes/volume_cluster.ts";
 export function define(cli: Cli) {
   return new Command()
     .description("Permanently delete volumes, and the objects that were kept with them, from the trash")
-    .argument("[type]", "namespace (includes its claims that were deleted separately) or pvc")
-    .argument("[name]", "Name of the deleted namespace or claim")
+    .argument("[type]", "namespace (includes its claims that were deleted separately), pvc or path")
+    .argument("[name]", "Name of the deleted namespace or claim, or the path")
     .option("--id <id>", 'Purge one deletion, as listed by "wherry undelete --list"')
     .option("--all", "Purge the trash of all namespaces, or of the one given with -n")
     .option("-y, --yes", "Do not ask for confirmation")
@@ -26,7 +26,9 @@ export function define(cli: Cli) {
         (each) =>
           (id === undefined || each.id === id) &&
           (namespace === undefined || each.namespace === namespace) &&
-          (subject?.kind !== "pvc" || (each.kind === "pvc" && each.name === subject.name)),
+          (subject === undefined ||
+            subject.kind === "namespace" ||
+            (each.kind === subject.kind && each.name === subject.name)),
       );
       await warnOfUnreachable(cli, trash);
       if (chosen.length === 0 && !all)
@@ -38,7 +40,7 @@ export function define(cli: Cli) {
         await purgeDeletion(cluster, deletion);
         await cli.print(`${deletion.kind}/${deletion.name} purged (${deletion.id})`);
       }
-      const mayRemain = all || chosen.some(({ kept, entries }) => entries.length < (kept?.claims.length ?? 0));
+      const mayRemain = all || chosen.some(lacksData);
       if (trash.unreachable.size > 0 && mayRemain)
         throw new Error(
           `data may remain on ${[...trash.unreachable.keys()].join(", ")}. When it is reachable again, see: wherry undelete --list`,

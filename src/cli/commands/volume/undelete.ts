@@ -3,34 +3,35 @@ import { listDeletions } from "../../../volumes/trash/deletions.ts";
 import { undelete } from "../../../volumes/trash/undelete.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
-import { parseSubject, trashJson, trashTable, warnOfUnreachable } from "../../volumes/trash_table.ts";
+import { parseSubject, printTrashTable, trashJson, warnOfUnreachable } from "../../volumes/trash_table.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
     .description("Bring back a deleted namespace or PersistentVolumeClaim with the data of its volumes")
-    .argument("[type]", "namespace or pvc")
-    .argument("[name]", "Name of the deleted namespace or claim")
+    .argument("[type]", "namespace, pvc, or path for a bind mount that a restore replaced")
+    .argument("[name]", "Name of the deleted namespace or claim, or the path")
     .option("--list", "List the trash of all namespaces, or of the one given with -n")
     .addOption(new Option("-o, --output <format>", "Output format of --list").choices(["json"]))
     .option("--id <id>", "Deletion to bring back, if the name is in the trash more than once")
     .option("--replace", "Replace claims that exist again: restart their pods and move their data to the trash")
     .option("--partial", "Continue if data or objects are missing; a claim without its data stays Pending")
+    .option("--allow-mixed", "Continue if the same pods also use a volume whose data is from another instant")
     .addHelpText(
       "after",
       "\nExamples:\n  wherry undelete --list\n  wherry undelete namespace shop\n  wherry undelete pvc data-db-0 -n shop --replace",
     )
-    .action(async (type, name, { list, output, id, replace, partial }) => {
+    .action(async (type, name, { list, output, id, replace, partial, allowMixed }) => {
       if (list) {
-        if (type !== undefined || id !== undefined || replace || partial)
-          throw new UsageError("--list cannot be combined with a name, --id, --replace or --partial");
+        if (type !== undefined || id !== undefined || replace || partial || allowMixed)
+          throw new UsageError("--list cannot be combined with a name, --id, --replace, --partial or --allow-mixed");
         return printTrash(cli, output === "json");
       }
       if (type === undefined) throw new UsageError('give "namespace NAME" or "pvc NAME", or use --list');
       if (output !== undefined) throw new UsageError("--output can be used only with --list");
       const subject = await parseSubject(cli, type, name);
       const context = { ...(await volumeCluster(cli)), print: cli.print, warn: cli.warn };
-      if (!(await undelete(context, { ...subject, id, replace, partial }))) throw new ExitError(1);
+      if (!(await undelete(context, { ...subject, id, replace, partial, allowMixed }))) throw new ExitError(1);
     });
 }
 
@@ -40,6 +41,6 @@ async function printTrash(cli: Cli, asJson: boolean): Promise<void> {
   const deletions = trash.deletions.filter(({ namespace }) => wanted === undefined || namespace === wanted);
   await warnOfUnreachable(cli, trash);
   if (asJson) await cli.print(trashJson({ ...trash, deletions }));
-  else if (deletions.length > 0) await cli.print(trashTable(deletions, cli.env.clock.now()));
+  else if (deletions.length > 0) await printTrashTable(cli, deletions);
   else await cli.warn(`There is nothing to undelete${wanted === undefined ? "" : ` in the namespace ${wanted}`}.`);
 }

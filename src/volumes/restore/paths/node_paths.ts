@@ -179,7 +179,7 @@ export class NodePaths {
     const { itemId: id, namespace, path, group, replacement } = request;
     const trashPaths: string[] = [];
     const putInTrash = async (old: string) => {
-      const hostPath = { id, namespace, path };
+      const hostPath = { id, namespace, path, excludes: scope.excludes, keep: scope.keep };
       const entry = await trash.put({
         path: old,
         reason: "restored",

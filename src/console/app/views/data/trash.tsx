@@ -24,11 +24,11 @@ export function Trash({ namespace, nowMs }: ViewProps) {
   const items = listing.value?.items.filter((item) => namespace === undefined || item.namespace === namespace);
   const isDisabled = isBusy || jobs.some(({ state }) => state === "running");
   const undelete = async ({ id, name }: TrashItem) => {
-    const options = { replace: false, partial: false };
+    const options = { replace: false, partial: false, allowMixed: false };
     const question = (
       <>
         <p>{text.undeleteText}</p>
-        {(["replace", "partial"] as const).map((option) => (
+        {(["replace", "partial", "allowMixed"] as const).map((option) => (
           <Choice key={option} set={(checked) => Object.assign(options, { [option]: checked })}>
             {text[option]}
           </Choice>
@@ -77,9 +77,16 @@ export function Trash({ namespace, nowMs }: ViewProps) {
                     {strings.ago(ageOf(item.deletedAt, Math.max(nowMs, Date.parse(item.deletedAt))))}
                   </td>
                   <td data-name={expires}>
-                    <Badge tone={leftMs < dayMs ? "warning" : "neutral"}>
-                      {leftMs > 0 ? strings.within(humanDuration(leftMs)) : text.soon}
-                    </Badge>
+                    {item.keptBecause === undefined ? (
+                      <Badge tone={leftMs < dayMs ? "warning" : "neutral"}>
+                        {leftMs > 0 ? strings.within(humanDuration(leftMs)) : text.soon}
+                      </Badge>
+                    ) : (
+                      <>
+                        <Badge tone="neutral">{text.kept}</Badge>
+                        <small>{text.keptBecause(item.keptBecause)}</small>
+                      </>
+                    )}
                   </td>
                   <td>
                     <div class="buttons">

@@ -1,0 +1,182 @@
+/** Relates deleted claims to the inventory: what has their identity now, and which data belongs with them. Pure. */
+import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
+import type { Item } from "../../inventory/item.ts";
+import { isOwner } from "../../inventory/volume_items.ts";
+import { type Workload, workloadsOf } from "../../inventory/workloads.ts";
+import { type ImageVolume, imageVolumeOf, isSameService } from "../../kinds/storage/image_volumes.ts";
+import { type ClaimState, createdAtMsOf, hasDataOf, type Volume, type Wanted } from "./claim_plan.ts";
+import { type Deletion, volumesIn } from "./deletions.ts";
+import { originOf } from "./marks.ts";
+
+/** One namespace, as it is now. */
+export interface Present {
+  readonly input: InventoryInput;
+  readonly items: readonly Item[];
+  readonly workloads: readonly Workload[];
+}
+
+export const presentOf = (input: InventoryInput): Present => ({
+  input,
+  items: takeInventory(input),
+  workloads: workloadsOf(input),
+});
+
+/** Claims that are deleted together lose their finalizers, and reach the trash, within this time. */
+const sameMomentMs = 60_000;
+
+/** A claim's annotation does not count, because any user can write it. */
+const imageOf = (volume: Volume | undefined) => volume && imageVolumeOf(volume);
+const isSamePath = (a: ImageVolume | undefined, b: ImageVolume) => isSameService(a, b) && a?.path === b.path;
+
+/** Adds the claim that has each one's identity now: its name, or for an image volume its service and path. */
+export function withCurrent(wanted: readonly Wanted[], present: Present): Omit<ClaimState, "poolCopies">[] {
+  const { claims = [], volumes = [] } = present.input;
+  const named = (one: Wanted) => claims.find(({ metadata }) => metadata.name === one.claim.metadata.name);
+  const own = (one: Wanted) => present.items.find(({ volume, claim }) => claim && volume && hasDataOf(volume, one));
+  const exact = wanted.map((one) => (imageOf(one.oldVolume) && own(one)?.claim) ?? named(one));
+  const taken = new Set(exact);
+  // Replicas are paired in the order of their slots, so that the volumes of one replica stay together.
+  const slotOf = ({ oldVolume }: Wanted) => imageOf(oldVolume)?.slot ?? "";
+  const successors = new Map(
+    wanted
+      .filter((_, index) => exact[index] === undefined)
+      .sort((a, b) => slotOf(a).localeCompare(slotOf(b)))
+      .map((one) => {
+        const claim = successorsOf(one, present).find((item) => !taken.has(item.claim))?.claim;
+        taken.add(claim);
+        return [one, claim];
+      }),
+  );
+  return wanted.map((one, index) => {
+    const current = exact[index] ?? successors.get(one);
+    return { ...one, current, currentVolume: current && volumes.find((volume) => isOwner(current, volume)) };
+  });
+}
+
+/** The image volumes that may have taken the place of a deleted one, the most likely first. */
+function successorsOf({ oldVolume, deletion }: Wanted, { items, workloads }: Present): Item[] {
+  const image = imageOf(oldVolume);
+  if (image === undefined) return [];
+  const same = items.filter(({ kind, volume }) => kind === "image-volume" && isSamePath(imageOf(volume), image));
+  const pods = workloads.filter(({ service, pod }) => pod !== undefined && isSameService(service, image)).length;
+  /** Another replica's volume, which was in use at the same time. */
+  const isPeer = ({ volume }: Item) =>
+    volume !== undefined &&
+    imageOf(volume)?.slot !== image.slot &&
+    (originOf(volume)?.createdAtMs ?? createdAtMsOf(volume)) < deletion.deletedAtMs - 1000 &&
+    (originOf(volume)?.deletedAtMs ?? Number.POSITIVE_INFINITY) > createdAtMsOf(oldVolume);
+  const rank = (item: Item) => (imageOf(item.volume)?.slot === image.slot ? 0 : isPeer(item) ? 2 : 1);
+  // Running pods use every volume, so one more would lie beside them until a restart.
+  return same.filter((item) => (pods > 0 && same.length >= pods) || !isPeer(item)).sort((a, b) => rank(a) - rank(b));
+}
+
+/** The data of one claim in the trash. */
+export interface Companion {
+  readonly deletion: Deletion;
+  readonly name: string;
+}
+
+export interface GroupPlan {
+  /** Was deleted together with the wanted data, and must come back with it. */
+  readonly along: readonly Companion[];
+  /** Is in the trash, and a pod waits for it. */
+  readonly awaited: readonly Companion[];
+  /** Would stay, although its data is of another instant. */
+  readonly mixed: readonly Item[];
+}
+
+interface Trashed extends Companion {
+  readonly volume: Volume;
+}
+
+/** `states` and `paths` are all that is to come back so far. */
+export function planGroup(
+  states: readonly Omit<ClaimState, "poolCopies">[],
+  paths: readonly string[],
+  present: Present,
+  deletions: readonly Deletion[],
+): GroupPlan {
+  const { items, workloads, input } = present;
+  const isCovered = ({ path, claim, volume }: Item) =>
+    (volume === undefined && paths.includes(path ?? "")) ||
+    states.some((state) => (claim && claim === state.current) || (volume && hasDataOf(volume, state)));
+  const trashed = deletions
+    .filter(({ kind }) => kind !== "path")
+    .flatMap((deletion) =>
+      volumesIn(deletion).map(({ volume }): Trashed => ({ deletion, name: volume.spec.claimRef?.name ?? "", volume })),
+    )
+    .filter(({ name }) => name !== "" && !states.some(({ claim }) => claim.metadata.name === name));
+  const membersUsedBy = (users: readonly Workload[]) => {
+    const names = new Set(users.map(({ name }) => name));
+    const used = items.filter((item) => isMember(item) && item.workloads.some(({ name }) => names.has(name)));
+    return items.filter((item) => isMember(item) && !isCovered(item) && used.some(({ group }) => group === item.group));
+  };
+  const along = new Set<Trashed>();
+  const awaited = new Set<Trashed>();
+  const mixed = new Set(
+    membersUsedBy(items.filter((item) => !item.volume && isCovered(item)).flatMap((item) => item.workloads)),
+  );
+
+  for (const state of states) {
+    const { claim, oldVolume, currentVolume, deletion } = state;
+    const image = imageOf(oldVolume);
+    const users = workloads.filter(
+      ({ claims, service }) => claims.includes(claim.metadata.name) || (image && isSameService(service, image)),
+    );
+    const distance = (other: Trashed) => Math.abs(other.deletion.deletedAtMs - deletion.deletedAtMs);
+    const nearest = trashed.toSorted((a, b) => distance(a) - distance(b));
+    const successor = currentVolume && !hasDataOf(currentVolume, state) ? currentVolume : undefined;
+    const isOfSameInstant = (other: Trashed, otherSuccessor: Volume | undefined) => {
+      if (other.deletion.reason !== deletion.reason || other.deletion.group !== deletion.group) return false;
+      if (distance(other) <= sameMomentMs) return true;
+      const [first, last] = [deletion.deletedAtMs, other.deletion.deletedAtMs].sort((a, b) => a - b) as [
+        number,
+        number,
+      ];
+      const next = deletion.deletedAtMs === first ? successor : otherSuccessor;
+      // Both were in use when the first was deleted, and no pod could start before the second was.
+      const overlap = Math.max(createdAtMsOf(oldVolume), createdAtMsOf(other.volume)) <= first;
+      return overlap && (next === undefined || createdAtMsOf(next) >= last - sameMomentMs);
+    };
+
+    for (const item of membersUsedBy(users)) {
+      const { volume } = item;
+      const other = imageOf(volume);
+      const companion = nearest.find(
+        (each) =>
+          (other ? isSamePath(imageOf(each.volume), other) : each.name === item.claim?.metadata.name) &&
+          isOfSameInstant(each, volume),
+      );
+      if (companion !== undefined) along.add(companion);
+      else if (successor !== undefined || (volume !== undefined && isFromAnotherTime(volume, state))) mixed.add(item);
+    }
+    for (const each of nearest) {
+      const other = imageOf(each.volume);
+      if (!isOfSameInstant(each, undefined) || input.claims?.some(({ metadata }) => metadata.name === each.name))
+        continue;
+      if (other === undefined) {
+        const isUsed = users.some(({ claims }) => claims.includes(each.name));
+        if (isUsed && ![...awaited].some(({ name }) => name === each.name)) awaited.add(each);
+        continue;
+      }
+      // No pod waits for an image volume: the node would create an empty one.
+      const isTaken = [...items, ...along, ...states.map((one) => ({ volume: one.oldVolume }))].some(({ volume }) =>
+        isSamePath(imageOf(volume), other),
+      );
+      if (!isTaken && users.some(({ service }) => isSameService(service, other))) along.add(each);
+    }
+  }
+  return { along: [...along], awaited: [...awaited], mixed: [...mixed] };
+}
+
+const isMember = ({ kind, coverage: { action } }: Item) =>
+  kind !== "dump" && kind !== "image" && action !== "system" && action !== "on-request" && action !== "unsupported";
+
+/** Whether the volume was created after the deletion, with other data than it had then. */
+function isFromAnotherTime(volume: Volume, { oldVolume, deletion }: Wanted): boolean {
+  if (createdAtMsOf(volume) < deletion.deletedAtMs) return false;
+  const origin = originOf(volume);
+  return (
+    origin === undefined || origin.createdAtMs > deletion.deletedAtMs || origin.deletedAtMs < createdAtMsOf(oldVolume)
+  );
+}

@@ -1,0 +1,66 @@
+/** Puts a trash entry before the gate (inventory/gate.ts): may it expire, and how early may it be purged? Pure. */
+import { type Destruction, type KeepReason, whyKeep } from "../../inventory/gate.ts";
+import { backupStatusOf } from "../../kinds/storage/volume_backup.ts";
+import { replacedOf } from "./marks.ts";
+import { poolStorage, type TrashEntry } from "./trash.ts";
+
+export interface Evidence {
+  readonly isEmpty?: boolean | undefined;
+  /** Only for parts. */
+  readonly holder?: HolderState | undefined;
+}
+
+type HolderState = "has the data" | "responds" | "lost";
+
+/** What another node than the holder had of a deleted replicated volume: a standby's copy, or snapshots. */
+export const isPart = ({ reason, storage }: TrashEntry): boolean => reason === "replaced" && storage === poolStorage;
+
+/** Identifies the data: the UID of its deleted claim, which all parts share, or else the entry's ID. */
+export const dataKeyOf = (entry: TrashEntry): string =>
+  ((entry.reason === "deleted" || isPart(entry)) && entry.volume.spec.claimRef?.uid) || entry.id;
+
+/** `onHolder` is the holder's trash, or undefined if the holder does not respond. */
+export function holderStateOf(part: TrashEntry, onHolder: readonly TrashEntry[] | undefined): HolderState {
+  if (onHolder === undefined) return "lost";
+  return onHolder.some((each) => !isPart(each) && dataKeyOf(each) === dataKeyOf(part)) ? "has the data" : "responds";
+}
+
+/** An undelete replaces a volume by deleting its claim, so that entry has these facts in an annotation. */
+export function displacementOf(entry: TrashEntry): Pick<TrashEntry, "replacement" | "group"> {
+  return (entry.reason === "deleted" || isPart(entry) ? replacedOf(entry.volume) : undefined) ?? entry;
+}
+
+function destructionOf(entry: TrashEntry, { isEmpty, holder }: Evidence): Destruction {
+  const target = { timeMs: entry.trashedAtMs, isGood: true };
+  const replacedBy = (timeMs: number, descends: boolean) => ({
+    target,
+    remaining: [],
+    replacement: { timeMs, isGood: true, descends },
+  });
+  // Any data descends from an empty directory, and the target of a move was verified against its source.
+  if (isEmpty === true || entry.reason === "moved") return replacedBy(target.timeMs, true);
+  const { replacement } = displacementOf(entry);
+  if (replacement !== undefined) return replacedBy(replacement.timeMs, false);
+  // This includes the restores of earlier releases, which did not record the replacement.
+  if (entry.pool?.hasKeptData || (entry.reason !== "deleted" && !isPart(entry)))
+    return replacedBy(target.timeMs, false);
+  if (!isPart(entry)) return { target, remaining: [], isReleased: true };
+  const isOnlyCopy = entry.pool?.snapshot === undefined;
+  return { target, remaining: holder === "has the data" && isOnlyCopy ? [target] : [], isReleased: holder !== "lost" };
+}
+
+/** Why the entry neither expires nor is purged under disk pressure, or undefined if it may be. */
+export function whyKeepEntry(entry: TrashEntry, evidence: Evidence): KeepReason | undefined {
+  return whyKeep(destructionOf(entry, evidence));
+}
+
+/**
+ * The order under disk pressure: 0 if there is another good copy, 1 if there is an older backup, 2 if there is
+ * nothing else, and undefined if the entry must be kept.
+ */
+export function dispensability(entry: TrashEntry, evidence: Evidence): number | undefined {
+  const destruction = destructionOf(entry, evidence);
+  if (whyKeep(destruction) !== undefined) return undefined;
+  if (whyKeep({ ...destruction, isReleased: false }) === undefined) return 0;
+  return backupStatusOf(entry.volume)?.lastGood === undefined ? 2 : 1;
+}

@@ -1,0 +1,46 @@
+/** The annotations that an undelete writes on PersistentVolumes. */
+import { z } from "zod";
+import { Replacement } from "./trash.ts";
+
+interface Annotated {
+  readonly metadata: { readonly annotations?: Readonly<Record<string, string>> | undefined };
+}
+
+/** The operation of an undelete's holds. */
+export const undeleteOperation = "undelete";
+
+/** On a re-created volume until its data is back, so that an interrupted undelete can be finished. */
+export const recoveryAnnotation = "wherry.io/undeleting";
+const Recovery = z.object({ nodeName: z.string(), id: z.string(), path: z.string() });
+export type Recovery = z.infer<typeof Recovery>;
+
+/** On a volume whose data came out of the trash. Names are reused, so this is how that data is recognized. */
+export const originAnnotation = "wherry.io/undeleted";
+const Origin = z.object({
+  /** The `dataKeyOf` of the data. Those of earlier undeletes follow, for nodes that have been down since. */
+  keys: z.array(z.string()),
+  /** The time in which the data was in use. */
+  createdAtMs: z.number(),
+  deletedAtMs: z.number(),
+});
+export type Origin = z.infer<typeof Origin>;
+
+/** On a volume whose claim an undelete is about to delete. No user released that data, so the trash keeps it. */
+export const replacedAnnotation = "wherry.io/replaced";
+const Replaced = z.object({ replacement: Replacement, group: z.string() });
+export type Replaced = z.infer<typeof Replaced>;
+
+const reader =
+  <T>(annotation: string, schema: z.ZodType<T>) =>
+  ({ metadata }: Annotated): T | undefined => {
+    const text = metadata.annotations?.[annotation];
+    try {
+      return text === undefined ? undefined : schema.parse(JSON.parse(text));
+    } catch {
+      return undefined;
+    }
+  };
+
+export const recoveryOf = reader(recoveryAnnotation, Recovery);
+export const originOf = reader(originAnnotation, Origin);
+export const replacedOf = reader(replacedAnnotation, Replaced);
