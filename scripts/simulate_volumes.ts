@@ -1,6 +1,5 @@
 /** The `--volumes` mode of scripts/simulate.ts: generated sequences of operations on volumes and backups. */
-import { readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { loadLazyModules } from "../src/sim/lazy_modules.test_support.ts";
 import { SimulationFailure } from "../src/sim/simulation.ts";
 import { describeFields, drawPlan } from "../src/sim/workloads/volumes/plan.ts";
 import { describeResult } from "../src/sim/workloads/volumes/sequence.ts";
@@ -11,19 +10,6 @@ export interface VolumeOptions {
   readonly shrink: boolean;
   /** Print one line for each seed that fails, and none for the others. */
   readonly brief: boolean;
-}
-
-/**
- * Virtual time runs on while a module is read from the disk. Without this, a seed would depend on which modules the
- * seeds before it have loaded.
- */
-async function loadLazyModules(): Promise<void> {
-  const source = join(import.meta.dirname, "..", "src");
-  const isSimulated = (path: string) => !/\/(real|process)\/|\.test(_support)?\.ts$/.test(path);
-  await import("yaml");
-  for (const file of new Bun.Glob("{api,backup,cli,server,volumes}/**/*.ts").scanSync({ cwd: source, absolute: true }))
-    for (const [, target = ""] of readFileSync(file, "utf8").matchAll(/\bimport\("(\.[^"]+\.ts)"\)/g))
-      if (isSimulated(file) && isSimulated(target)) await import(join(dirname(file), target));
 }
 
 /** Returns the exit code. */

@@ -15,9 +15,9 @@ Parts:
   quick     Run check, the unit and simulator tests that need neither root nor Docker, with few seeds
   check     Check types, formatting, lint and import rules
   unit      Run the unit and contract tests, including those that need root or Docker
-  sim       Run the simulator tests and fleet seeds 1 to 10
+  sim       Run the simulator tests, fleet seeds 1 to 10 and volume sequences 1 to 35
   e2e       Build the executable and run the end-to-end tests
-  long      Run fleet seeds 11 to 200
+  long      Run fleet seeds 11 to 200, and volume sequences 36 to 2000
 
 Options:
   --serial  Run one unit or end-to-end test process at a time
@@ -104,6 +104,11 @@ function fleetTask(load: keyof typeof fleetLoads, seeds: string, options: { idle
   return () => step(`simulated fleet, ${load} seeds ${seeds}`, command, options);
 }
 
+function volumesTask(seeds: string, options: { idle?: boolean } = {}) {
+  const command = [...retainPages, bun, "scripts/simulate.ts", "--volumes", "--seeds", seeds];
+  return () => step(`simulated volume sequences, seeds ${seeds}`, command, options);
+}
+
 const soak = () => runTasks(batchTasks("soak", 1), 1);
 
 async function quick(): Promise<void> {
@@ -113,6 +118,7 @@ async function quick(): Promise<void> {
     ...batchTasks("sim", 6, { quick: true }),
     ...batchTasks("unit", filesPerBatch, { quick: true }),
     fleetTask("light", "1..2"),
+    volumesTask("1..4"),
   ];
   // One process more than cores, because many unit tests wait for sockets and timers.
   await Promise.all([runTasks(tasks, isSerial ? 1 : cores + 1), soak()]);
@@ -122,7 +128,7 @@ async function quick(): Promise<void> {
 function simulate(): Promise<void> {
   const idle = { idle: true };
   const fleets = [fleetTask("heavy", "8..10", idle), fleetTask("light", "1..7", idle)];
-  return runTasks([...batchTasks("sim", 6, idle), ...fleets], 2);
+  return runTasks([...batchTasks("sim", 6, idle), ...fleets, volumesTask("1..35", idle)], 2);
 }
 
 async function endToEnd(): Promise<void> {
@@ -194,7 +200,10 @@ if (parts.has("unit") || parts.has("e2e"))
     outcomes.push({ passed: 0, failed: [error instanceof Error ? error.message : String(error)], skipped: [] });
   });
 await Promise.all(background);
-if (parts.has("long")) await runTasks([fleetTask("light", "11..105"), fleetTask("light", "106..200")], 2);
+if (parts.has("long")) {
+  const fleets = [fleetTask("light", "11..105"), fleetTask("light", "106..200")];
+  await runTasks([...fleets, volumesTask("36..1000"), volumesTask("1001..2000")], 2);
+}
 
 const outcome = total(outcomes);
 const code = outcome.failed.length === 0 && outcome.passed > 0 ? 0 : 1;

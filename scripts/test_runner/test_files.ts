@@ -34,7 +34,8 @@ export function classify(path: string, source: string): TestFile {
     kind,
     hasProperties,
     mayRetry: kind === "e2e" && !hasProperties && !/\brunFaults\b/.test(source),
-    isIsolated: /\b(DockerInNamespace|consoleUnderTest)\b/.test(source) && !/\bNodeUnderTest\b/.test(source),
+    isIsolated:
+      /\b(DockerInNamespace|consoleUnderTest|RealCluster)\b/.test(source) && !/\bNodeUnderTest\b/.test(source),
   };
 }
 

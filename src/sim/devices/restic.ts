@@ -1,6 +1,6 @@
 /**
  * A simulated restic. A repository is a directory on the host's disk or share, with one JSON file for each snapshot, so
- * it vanishes or fills up with its destination.
+ * it vanishes or fills up with its destination. It passes the same contract suite as the real program.
  */
 import { type Clock, sleep } from "../../env/clock.ts";
 import { type Disk, DiskError } from "../../env/disk.ts";

@@ -87,6 +87,7 @@ export class App {
     if (second !== undefined) this.#violations.report("two-writers", `pods run on ${process.node} and ${second.node}`);
     const { volumes } = this.#setup;
     const texts = await process.read([...volumes.map((volume) => `/${volume}/${stateFile}`), excludedFile]);
+    if (texts === undefined) return false;
     const seen = volumes.map((volume, index) => versionIn(volume, texts[index]));
     const isNew = !this.#started.has(process.id);
     this.#started.add(process.id);

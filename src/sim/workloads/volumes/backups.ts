@@ -27,6 +27,8 @@ export interface Backup {
   readonly restored: Map<Item, Version>;
   /** True if it is the last good backup of a deleted volume. */
   isPinned: boolean;
+  /** True if files were deleted from the destination after the backup was written. */
+  hasSeenPruning: boolean;
   exists: boolean;
 }
 
@@ -104,7 +106,8 @@ export class Backups {
       added.push({
         ...{ path, timeMs, endedMs: cluster.nowMs(), versions: app.versionsSince(timeMs) },
         schedule: archivePattern.exec(name)?.[7] === undefined ? undefined : this.#schedule,
-        ...{ good: await this.#verify(path), released: new Set(), restored: new Map(), isPinned: false, exists: true },
+        ...{ good: await this.#verify(path), released: new Set(), restored: new Map() },
+        ...{ isPinned: false, hasSeenPruning: false, exists: true },
       });
     }
     this.all.push(...added);
@@ -113,13 +116,12 @@ export class Backups {
     return added;
   }
 
-  /** Restores each good item under another name. Unless `again` is set, an item is restored only once. */
+  /** Restores each good item under another name. With `again`, also those that pruning may have damaged since. */
   async probe({ again = false } = {}): Promise<void> {
     const { violations, setup } = this.#parts;
     for (const backup of this.all) {
-      const isLast = backup === this.all.at(-1) && backup.restored.size === 0;
       for (const item of backup.good)
-        if (!backup.restored.has(item) || (again && !isLast)) await this.#probe(backup, item);
+        if (!backup.restored.has(item) || (again && backup.hasSeenPruning)) await this.#probe(backup, item);
       const versions = new Set(setup.volumes.flatMap((volume) => backup.restored.get(volume) ?? []));
       if (versions.size > 1)
         violations.report("mixed-instants", `${backup.path} has its volumes at writes ${[...versions].join(" and ")}`);
@@ -168,6 +170,7 @@ export class Backups {
   }
 
   async #checkKept(backup: Backup, promises: (backup: Backup, item: Item) => ViolationName | undefined) {
+    backup.hasSeenPruning = true;
     backup.exists = this.#files.some((file) => backup.path.endsWith(`/${file}`));
     const left = backup.exists && backup.good.size > 0 ? await this.#verify(backup.path) : new Set<Item>();
     for (const item of [...backup.good].filter((each) => !left.has(each))) {

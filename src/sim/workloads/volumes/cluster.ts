@@ -5,7 +5,8 @@ import type { CommandOptions, CommandResult } from "../../command_line.ts";
 export interface AppProcess {
   readonly id: string;
   readonly node: string;
-  read(paths: readonly string[]): Promise<(string | undefined)[]>;
+  /** The text of each file that exists. Undefined if the process has stopped. */
+  read(paths: readonly string[]): Promise<(string | undefined)[] | undefined>;
   /** Writes and syncs all files at one instant. False if nothing was written, as on a full disk. */
   write(files: Readonly<Record<string, string>>): Promise<boolean>;
 }

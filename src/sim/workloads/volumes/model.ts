@@ -148,13 +148,24 @@ export class Model {
   /** Checks every invariant that the active faults let the model check. */
   async check({ isLast = false } = {}): Promise<void> {
     const { app, backups, copies, faults, cluster } = this;
+    const wasRunning = await app.observe();
+    let requestedMs = cluster.nowMs();
     await this.listVolumes();
-    if (this.isInstalled && this.isHealthy && !(await this.untilRunning(3000)) && !(await this.#untilSettled()))
+    if (
+      !wasRunning &&
+      this.isInstalled &&
+      this.isHealthy &&
+      !(await this.untilRunning(3000)) &&
+      !(await this.#untilSettled())
+    )
       await this.#reportDown();
     const isRunning = await app.observe();
     if (this.violations.isFatal) return;
-    const requestedMs = cluster.nowMs();
-    if (this.setup.servers > 1) await copies.checkAges(await this.listVolumes(), requestedMs);
+    if (isRunning && !wasRunning) {
+      requestedMs = cluster.nowMs();
+      await this.listVolumes();
+    }
+    if (this.setup.servers > 1) await copies.checkAges(this.rows, requestedMs);
     if (faults.isDestinationReadable) await backups.update();
     backups.checkAges(this.rows);
     await copies.checkKept();

@@ -1,7 +1,132 @@
-import { expect, test } from "bun:test";
-import { drawPlan } from "./plan.ts";
-import { simulatePlan } from "./simulate_plan.ts";
+/** Tests the model itself: each check must catch a fault that is injected on purpose. scripts/test.ts runs the seeds. */
+import { beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import type { CommandResult } from "../../command_line.ts";
+import { loadLazyModules } from "../../lazy_modules.test_support.ts";
+import { simulationTimeoutMs } from "../../limits.test_support.ts";
+import { drawPlan, type Operation, type Setup } from "./plan.ts";
+import { retained } from "./retention.ts";
+import type { SimCluster } from "./sim_cluster.ts";
+import { type Sabotage, shrinkPlan, simulatePlan } from "./simulate_plan.ts";
+import type { ViolationName } from "./violations.ts";
 
-test("a sequence runs", async () => {
-  expect((await simulatePlan(1, drawPlan(1))).value.violations).toEqual([]);
-}, 900_000);
+setDefaultTimeout(simulationTimeoutMs);
+beforeAll(loadLazyModules);
+
+const simple: Setup = {
+  ...{ servers: 1, kind: "StatefulSet", volumes: ["data"], storage: "local-path", maxLossSeconds: 60 },
+  ...{ hasDump: false, hasExcludes: false, isBusy: false, restic: "0.14.0" },
+};
+const write: Operation = { type: "write" };
+const backup: Operation = { type: "backup", withVolumes: true };
+const restore: Operation = { type: "restore", pick: 0 };
+const succeeded: CommandResult = { code: 0, stdout: "", stderr: "" };
+
+/** Replaces the commands that match. `run` runs the real one. */
+function onCommand(
+  pattern: RegExp,
+  replace: (run: () => Promise<CommandResult>, cluster: SimCluster) => Promise<CommandResult>,
+): Sabotage {
+  return (cluster) => {
+    const wherry = cluster.wherry.bind(cluster);
+    cluster.wherry = (argv, options) =>
+      pattern.test(argv.join(" ")) ? replace(() => wherry(argv, options), cluster) : wherry(argv, options);
+  };
+}
+
+/** After the matching commands, deletes the files on the nodes whose paths match. */
+function loseFiles(command: RegExp, paths: RegExp): Sabotage {
+  return onCommand(command, async (run, { servers }) => {
+    const result = await run();
+    for (const { files } of servers)
+      for (const path of files.files.keys()) if (paths.test(path)) files.files.delete(path);
+    return result;
+  });
+}
+
+function editOutput(command: RegExp, pattern: RegExp, replacement: string): Sabotage {
+  return onCommand(command, async (run) => {
+    const result = await run();
+    return { ...result, stdout: result.stdout.replace(pattern, replacement) };
+  });
+}
+
+const loseOldestArchive = onCommand(/^get configmap/, async (run, cluster) => {
+  const [oldest, next] = (await cluster.destinationFiles()).filter((name) => name.endsWith(".age"));
+  if (next !== undefined) await cluster.servers[0]?.hostDisk.remove(`${cluster.destination}/${oldest}`);
+  return run();
+});
+
+const neverFreeze: Sabotage = ({ servers }) => {
+  for (const node of servers) {
+    node.freezer.isPaused = () => false;
+    node.restic.commandMs = 1000;
+  }
+};
+
+const neverStart = onCommand(/^get namespace default/, (run, { servers }) => {
+  for (const { engine } of servers) engine.fail("start", 1);
+  return run();
+});
+
+const oneDay: Operation = { type: "days", days: 1, times: 1 };
+const faults: readonly [ViolationName, Partial<Setup>, readonly Operation[], Sabotage][] = [
+  ["mixed-instants", { volumes: ["data", "wal"], isBusy: true }, [backup], neverFreeze],
+  ["change-not-applied", {}, [backup, write, restore], onCommand(/--in-place/, async () => succeeded)],
+  ["unexpected-data", {}, [backup], loseFiles(/^backup now/, /state$/)],
+  ["backup-not-saved", {}, [backup], onCommand(/^backup now/, async () => succeeded)],
+  ["backup-not-restorable", {}, [backup], onCommand(/^restore/, async () => ({ ...succeeded, code: 1 }))],
+  ["backup-has-wrong-data", {}, [backup], loseFiles(/^restore/, /probe.*state$/)],
+  ["recent-backup-gone", {}, [{ type: "schedule", hour: 3, keep: 2 }, oneDay], loseOldestArchive],
+  ["unmanaged-backup-gone", {}, [backup, { type: "schedule", hour: 3 }], loseOldestArchive],
+  [
+    "backup-age-too-low",
+    {},
+    [backup],
+    editOutput(/^volume list/, /"lastGoodBackup": "2026/, '"lastGoodBackup": "2027'),
+  ],
+  ["replaced-data-gone", {}, [backup, write, restore], loseFiles(/--in-place/, /\.trash.*state$/)],
+  ["deleted-data-not-listed", {}, [{ type: "delete", scope: "claims" }], loseFiles(/^undelete --list/, /state$/)],
+  [
+    "snapshot-gone",
+    { storage: "replicated" },
+    [{ type: "snapshot", volume: "data" }],
+    loseFiles(/create/, /snapshots/),
+  ],
+  ["app-down", {}, [{ type: "down", node: "holder", outage: "power" }], neverStart],
+  [
+    "copy-age-too-low",
+    { servers: 3, storage: "replicated", isBusy: true },
+    [
+      { type: "wait", seconds: 5 },
+      { type: "wait", seconds: 5 },
+    ],
+    editOutput(/^volume list/, /"copyAgeSeconds": \d+/, '"copyAgeSeconds": 0'),
+  ],
+];
+
+test.each(faults)("an injected fault is reported as %s", async (name, setup, operations, sabotage) => {
+  const { value } = await simulatePlan(1, { setup: { ...simple, ...setup }, operations }, sabotage);
+  expect(value.violations.map((violation) => violation.name)).toContain(name);
+});
+
+test("a seed has the same trace each time", async () => {
+  const plan = drawPlan(2);
+  expect((await simulatePlan(2, plan)).hash).toBe((await simulatePlan(2, plan)).hash);
+});
+
+test("shrinking keeps only the operations that a violation needs", async () => {
+  const plan = { setup: simple, operations: [write, backup, write] };
+  const lie = onCommand(/^backup now/, async () => succeeded);
+  expect((await shrinkPlan(1, plan, "backup-not-saved", lie)).operations).toEqual([backup]);
+});
+
+test("the model's retention keeps the newest backups, and the last of each period that has one", () => {
+  const days = ["01-04", "01-30", "03-01", "03-02", "03-03"];
+  const backups = days.map((day) => ({ day, timeMs: Date.parse(`2026-${day}`) }));
+  const kept = retained(backups, { keep: 1, daily: 0, weekly: 2, monthly: 2 });
+  expect(Object.fromEntries([...kept].map(([{ day }, reason]) => [day, reason]))).toEqual({
+    "01-30": "periodic",
+    "03-01": "periodic",
+    "03-03": "recent",
+  });
+});

@@ -20,7 +20,7 @@ import type { Setup } from "./plan.ts";
 import { namespace, stateFile } from "./shop.ts";
 
 const image = "registry.example/db:1";
-const nodeOptions = { images: [], registry: [image] };
+const nodeOptions = { images: [], registry: [image], flags: ["--disable", "proxy,dns,ingress,load-balancer"] };
 
 export class SimCluster implements SequenceCluster, SimulatedFaults {
   readonly destination = backupDirectory;
@@ -139,6 +139,7 @@ export class SimCluster implements SequenceCluster, SimulatedFaults {
 
   async backUpOtherCluster(manifest: string): Promise<void> {
     const node = new SimulatedNode(this.#sim, { ...nodeOptions, name: "n1", backups: this.#share });
+    node.engine.programs.set("dump", () => ["sim", "print", "staging", "exit", "0"]);
     await node.start();
     await runWherry(this.#sim, node, ["apply", "-f", "-"], { input: manifest });
     for (let tries = 0; processesOn(node).length === 0 && tries < 100; tries++) await this.sleep(500);

@@ -5,12 +5,10 @@ import { runSequence, type SequenceResult } from "./sequence.ts";
 import { SimCluster } from "./sim_cluster.ts";
 import type { ViolationName } from "./violations.ts";
 
-/** `sabotage` lets a test break the cluster on purpose. */
-export function simulatePlan(
-  seed: number,
-  plan: Plan,
-  sabotage?: (cluster: SimCluster) => void,
-): Promise<SimulationResult<SequenceResult>> {
+/** Lets a test break the cluster on purpose. */
+export type Sabotage = (cluster: SimCluster) => void;
+
+export function simulatePlan(seed: number, plan: Plan, sabotage?: Sabotage): Promise<SimulationResult<SequenceResult>> {
   return simulate(seed, async (sim) => {
     const cluster = await SimCluster.start(sim, plan.setup);
     sabotage?.(cluster);
@@ -19,11 +17,11 @@ export function simulatePlan(
 }
 
 /** Removes operations for as long as the plan still violates the invariant `name`. */
-export async function shrinkPlan(seed: number, plan: Plan, name: ViolationName): Promise<Plan> {
+export async function shrinkPlan(seed: number, plan: Plan, name: ViolationName, sabotage?: Sabotage): Promise<Plan> {
   let shortest = plan;
   for (let index = plan.operations.length - 1; index >= 0; index--) {
     const shorter = { ...shortest, operations: shortest.operations.toSpliced(index, 1) };
-    const { violations } = (await simulatePlan(seed, shorter)).value;
+    const { violations } = (await simulatePlan(seed, shorter, sabotage)).value;
     if (violations.some((each) => each.name === name)) shortest = shorter;
   }
   return shortest;

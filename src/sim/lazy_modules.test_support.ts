@@ -1,0 +1,15 @@
+import { readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+
+/**
+ * Loads the modules that servers and commands import on first use. Virtual time runs on while a module is read from the
+ * disk, so otherwise a seed would depend on the seeds that ran before it.
+ */
+export async function loadLazyModules(): Promise<void> {
+  const source = join(import.meta.dirname, "..");
+  const isSimulated = (path: string) => !/\/(real|process)\/|\.test(_support)?\.ts$/.test(path);
+  await import("yaml");
+  for (const file of new Bun.Glob("{api,backup,cli,server,volumes}/**/*.ts").scanSync({ cwd: source }))
+    for (const [, target = ""] of readFileSync(join(source, file), "utf8").matchAll(/\bimport\("(\.[^"]+\.ts)"\)/g))
+      if (isSimulated(file) && isSimulated(target)) await import(join(source, dirname(file), target));
+}

@@ -1,0 +1,71 @@
+/** What the real and the simulated restic both do. The tests share one repository, and run in order. */
+import { expect, test } from "bun:test";
+import type { Restic, Snapshot } from "./restic.ts";
+
+export interface ResticUnderTest {
+  readonly restic: Restic;
+  /** An empty directory for the repository, and one for files. */
+  readonly destination: string;
+  readonly directory: string;
+  /** Creates the file's parents. */
+  write(path: string, text: string): Promise<void>;
+  /** The text of each file below the directory, by relative path. */
+  readFiles(directory: string): Promise<Record<string, string>>;
+}
+
+const timeoutMs = 60_000;
+const codeOf = (work: Promise<unknown>) => work.then(() => "no error").catch((error: { code: string }) => error.code);
+
+export function resticContract(subject: () => ResticUnderTest): void {
+  const open = () =>
+    subject().restic.open({ to: subject().destination, password: "secret" }, new AbortController().signal);
+  const saved = { file: "one", "kept/file": "two", "kept/videos/film": "three" };
+  let snapshot: Snapshot;
+
+  async function savesAndRestores(): Promise<void> {
+    const { directory, write, readFiles } = subject();
+    const excluded = { "videos/film": "anchored", "kept/a.tmp": "at any depth" };
+    for (const [path, text] of Object.entries({ ...saved, ...excluded }))
+      await write(`${directory}/data/${path}`, text);
+    expect(await codeOf(open().snapshots())).toBe("NoRepository");
+    await open().init();
+    const options = { tags: ["kind=volume", "node=a"], excludes: ["/videos", "*.tmp"] };
+    const { snapshotId, totalBytes, unreadable } = await open().backUpDirectory(`${directory}/data`, options);
+    [snapshot] = (await open().snapshots(["kind=volume", "node=a"])) as [Snapshot];
+    expect([snapshot.id.startsWith(snapshotId), snapshot.root, totalBytes, unreadable]).toEqual([
+      true,
+      "data",
+      11,
+      undefined,
+    ]);
+    await open().restore(snapshot, `${directory}/all`);
+    expect(await readFiles(`${directory}/all/data`)).toEqual(saved);
+  }
+
+  async function readsOnePath(): Promise<void> {
+    const { directory, readFiles } = subject();
+    expect(await open().ls(snapshot, "kept")).toEqual([
+      { path: "kept", type: "dir", bytes: 0 },
+      { path: "kept/file", type: "file", bytes: 3 },
+      { path: "kept/videos", type: "dir", bytes: 0 },
+    ]);
+    await open().restore(snapshot, `${directory}/part`, { path: "kept/videos" });
+    expect(await readFiles(`${directory}/part/data`)).toEqual({ "kept/videos/film": "three" });
+    expect(await codeOf(open().ls(snapshot, "videos"))).toBe("NotFound");
+  }
+
+  async function savesStreamsAndForgets(): Promise<void> {
+    async function* rows() {
+      yield Buffer.from("rows");
+    }
+    const { snapshotId } = await open().backUpStream("dump", rows(), { tags: ["kind=dump", "node=a"] });
+    const [dump] = (await open().snapshots(["kind=dump", "node=a"])) as [Snapshot];
+    expect(Buffer.concat(await Array.fromAsync(open().dump(dump))).toString()).toBe("rows");
+    await open().forget([snapshotId]);
+    expect(await open().snapshots()).toEqual([snapshot]);
+  }
+
+  test("saves a directory without its excluded files, and restores it", savesAndRestores, timeoutMs);
+  test("lists and restores one path", readsOnePath, timeoutMs);
+  test("saves a stream, selects by all tags, and forgets by an abbreviated ID", savesStreamsAndForgets, timeoutMs);
+}

@@ -1,0 +1,39 @@
+/**
+ * Runs the simulator's generated sequences on real servers, with btrfs and restic. By default it runs one short sequence
+ * on one server. WHERRY_TEST_SEQUENCES=A..B runs those seeds instead, on one or three servers, in minutes for each.
+ */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { drawPlan, type PlanLimits } from "../../src/sim/workloads/volumes/plan.ts";
+import { describeResult, runSequence } from "../../src/sim/workloads/volumes/sequence.ts";
+import { RealCluster } from "./support/sequence_cluster.ts";
+
+setDefaultTimeout(1_800_000);
+
+/** This seed backs up, restores in place, deletes, undeletes, takes a snapshot and rolls back. */
+const short = {
+  seed: 1159,
+  limits: { length: 6, setup: { servers: 1, storage: "replicated", volumes: ["data", "wal"] } },
+} as const;
+
+function chosenRuns(): { readonly seed: number; readonly limits: PlanLimits }[] {
+  const text = process.env.WHERRY_TEST_SEQUENCES;
+  if (text === undefined) return [short];
+  const [first, last] = /^(\d+)\.\.(\d+)$/.exec(text)?.slice(1).map(Number) ?? [];
+  if (first === undefined || last === undefined || last < first)
+    throw new Error(`WHERRY_TEST_SEQUENCES is "${text}": use a range of seeds, such as 1..10`);
+  return Array.from({ length: last - first + 1 }, (_, index) => ({ seed: first + index, limits: {} }));
+}
+
+for (const { seed, limits } of chosenRuns())
+  test(`the sequence of seed ${seed} violates no invariant`, async () => {
+    const plan = drawPlan(seed, { ...limits, isReal: true });
+    const cluster = await RealCluster.create("wherry-seq");
+    try {
+      await cluster.start(plan.setup.servers);
+      const result = await runSequence(cluster, plan);
+      console.log(describeResult(result));
+      expect(result.violations).toEqual([]);
+    } finally {
+      await cluster.destroy();
+    }
+  });
