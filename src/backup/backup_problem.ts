@@ -20,3 +20,6 @@ export function backupProblem({ due, active = due, last, problem, to }: BackupVi
     return `MISSED, ${since}: a backup to ${to} was due at ${due}`;
   return undefined;
 }
+
+/** Starts the error for a destination that has lost its backups. The console recognises it, and offers the way on. */
+export const vanishedPhrase = "earlier backups have vanished from";

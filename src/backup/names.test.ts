@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
-import { backupName, backupOfKeyFile, keyFileName, ownerOf, parseBackupName } from "./names.ts";
+import { backupName, backupOfSidecar, keyFileName, ownerOf, parseBackupName } from "./names.ts";
 
 const archives = [backupName(0), backupName(0, ownerOf("cluster", "incarnation", "schedule"))];
 
 test.each(archives)("the key file of %s leads back to it", (archive) => {
-  expect(backupOfKeyFile(keyFileName(archive))).toBe(archive);
-  expect(backupOfKeyFile(archive)).toBeUndefined();
+  expect(backupOfSidecar(keyFileName(archive))).toBe(archive);
+  expect(backupOfSidecar(archive)).toBeUndefined();
 });
 
 test.each(archives)("the patterns that scripts use to find %s do not match its key file", (archive) => {

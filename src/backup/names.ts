@@ -53,8 +53,8 @@ export const keyFileName = (backup: string): string => `${backup.replace(/\.tar\
 /** The file beside an archive that lists its volume data (volumes/backup/manifest.ts). */
 export const manifestFileName = (backup: string): string => `${backup.replace(/\.tar\.gz\.age$/, "")}.manifest`;
 
-/** The inverse of `keyFileName`. Returns undefined for any other name. */
-export function backupOfKeyFile(name: string): string | undefined {
-  const backup = name.replace(/\.restic-key$/, ".tar.gz.age");
+/** The inverse of `keyFileName` and `manifestFileName`. Returns undefined for any other name. */
+export function backupOfSidecar(name: string): string | undefined {
+  const backup = name.replace(/\.(restic-key|manifest)$/, ".tar.gz.age");
   return backup === name ? undefined : backup;
 }

@@ -1,17 +1,17 @@
 /** Retention: which backups a schedule may delete, and deleting them. */
 import { describeError } from "../env/log.ts";
 import type { Destination } from "./destination.ts";
-import { backupOfKeyFile, isWrittenBy, type Owner, parseBackupName } from "./names.ts";
+import { backupOfSidecar, isWrittenBy, type Owner, parseBackupName } from "./names.ts";
 import { policyOf, retainedBackups } from "./retention.ts";
 import type { BackupSchedule } from "./schedule.ts";
 
 export interface Retention {
-  readonly schedule: Pick<BackupSchedule, "keep" | "retention" | "adopted">;
+  readonly schedule: Pick<BackupSchedule, "keep" | "retention" | "adopted" | "released">;
   readonly owner: Owner;
   readonly incarnation: string;
   /** The backup that was just verified. It is always kept, even if a wrong clock makes others look newer. */
   readonly latest: string;
-  /** Kept beyond the policy, because each belongs to the last good backup of a volume. */
+  /** Kept beyond the policy, because of the volume data in them (volumes/backup/retention.ts). */
   readonly needed?: readonly string[];
 }
 
@@ -49,7 +49,7 @@ export interface PruneResult {
   readonly problem?: string;
 }
 
-/** Deletes the backups beyond the policy, their key files, and the schedule's own incomplete files. Never rejects. */
+/** Deletes the backups beyond the policy, the files beside them, and its own incomplete files. Never rejects. */
 export async function prune(destination: Destination, retention: Retention, signal: AbortSignal): Promise<PruneResult> {
   const problems: string[] = [];
   const note = (error: unknown) => void problems.push(describeError(error));
@@ -58,13 +58,13 @@ export async function prune(destination: Destination, retention: Retention, sign
   // One locked file must not keep the others from being deleted.
   const left = new Set(names);
   for (const name of remove) if (!signal.aborted) await destination.remove(name).then(() => left.delete(name), note);
-  // A key file is deleted only after its archive, which may be locked.
+  // A key file or manifest is deleted only after its archive, which may be locked.
   for (const name of names) {
-    const backup = backupOfKeyFile(name);
+    const backup = backupOfSidecar(name);
     if (backup !== undefined && !left.has(backup) && isManaged(backup, retention) && !signal.aborted)
       await destination.remove(name).catch(note);
   }
-  const isOwn = (name: string) => isWrittenBy(backupOfKeyFile(name) ?? name, retention.owner);
+  const isOwn = (name: string) => isWrittenBy(backupOfSidecar(name) ?? name, retention.owner);
   if (!signal.aborted) await destination.removeIncomplete?.(isOwn).catch(note);
   const [first] = problems;
   if (first === undefined) return { unadopted };

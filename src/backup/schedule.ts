@@ -14,6 +14,16 @@ export const scheduleObject = { namespace: "kube-system", name: "wherry-backup" 
 /** Of the Secret's data. */
 export const scheduleKey = "schedule.json";
 
+export const VolumeSettings = z.object({
+  memoryLimitBytes: z.int().positive().optional(),
+  /** Whether Compose's bind mounts are saved. Absent in a schedule of an earlier release, which saves none. */
+  bindMounts: z.boolean().optional(),
+  /** The longest that a pod's backup command may run, and the largest dump, whatever the pod asks for. */
+  commandLimitMs: z.int().positive().optional(),
+  dumpLimitBytes: z.int().positive().optional(),
+});
+export type VolumeSettings = z.infer<typeof VolumeSettings>;
+
 export const BackupSchedule = z.object({
   version: z.literal(1),
   /** RFC 3339: a schedule that is set anew begins with a backup. */
@@ -30,19 +40,9 @@ export const BackupSchedule = z.object({
     .object({ last: z.int().min(1), daily: z.int().min(0), weekly: z.int().min(0), monthly: z.int().min(0) })
     .optional(),
   /** False after --no-volumes, and absent in a schedule of an earlier release. Both save only the objects. */
-  volumes: z
-    .union([
-      z.literal(false),
-      z.object({
-        memoryLimitBytes: z.int().positive().optional(),
-        /** Whether Compose's bind mounts are saved. Absent in a schedule of an earlier release, which saves none. */
-        bindMounts: z.boolean().optional(),
-        /** The longest that a pod's backup command may run, and the largest dump, whatever the pod asks for. */
-        commandLimitMs: z.int().positive().optional(),
-        dumpLimitBytes: z.int().positive().optional(),
-      }),
-    ])
-    .optional(),
+  volumes: z.union([z.literal(false), VolumeSettings]).optional(),
+  /** While `volumes` is false: the settings that apply again after --volumes. */
+  pausedVolumes: VolumeSettings.optional(),
   /** Backups that retention may delete although they are the last good backup of an item (`--release`). */
   released: z.array(z.string()).optional(),
   /** Backups in `to` that the schedule did not write but may prune (`wherry backup adopt`). */
@@ -74,9 +74,6 @@ export const scheduleIdOf = ({ id, set }: BackupSchedule) => id ?? set;
 
 export const isSameDestination = (a: string, b: string): boolean => a.replace(/\/+$/, "") === b.replace(/\/+$/, "");
 
-/** Starts the error for a destination that has lost its backups. The console recognises it, and offers the way on. */
-export const vanishedPhrase = "earlier backups have vanished from";
-
 /** The ConfigMap's data. */
 export const BackupState = z.object({
   /** `BackupSchedule.set` of the schedule that it is about. */
@@ -98,6 +95,10 @@ export const BackupState = z.object({
   active: z.string().optional(),
   /** Whether the schedule saves volume data. Absent for a schedule of an earlier release. */
   volumes: z.enum(["on", "off"]).optional(),
+  /** Whether it saves bind mounts too. Absent for a schedule of an earlier release. */
+  bindMounts: z.enum(["on", "off"]).optional(),
+  /** `KeptBackup[]` as JSON. */
+  kept: z.string().optional(),
   /** The first volume, dump or image that the last backup did not save, or saved inconsistently. */
   volumeProblem: z.string().optional(),
   /** When part of the volume data was last read back successfully, and the number of that part. */
@@ -109,13 +110,27 @@ export const BackupState = z.object({
 export type BackupState = z.infer<typeof BackupState>;
 export type VolumeState = Pick<BackupState, "volumeProblem" | "checked" | "checkedPart" | "checkProblem">;
 
+/** A backup that stays although the policy alone would delete it. `reason` completes "It is kept because ...". */
+const KeptBackup = z.object({ backup: z.string(), reason: z.string(), namespace: z.string().optional() });
+export type KeptBackup = z.infer<typeof KeptBackup>;
+
+export function keptBackupsOf(state: BackupState | undefined): KeptBackup[] {
+  try {
+    return z.array(KeptBackup).parse(JSON.parse(state?.kept ?? "[]"));
+  } catch {
+    return [];
+  }
+}
+
 /** The fields of the state that repeat the schedule, for readers who may not read its Secret. */
-export function stateOfSchedule({ set, to, volumes }: BackupSchedule): {
-  set: string;
-  to: string;
-  volumes?: "on" | "off";
-} {
-  return volumes === undefined ? { set, to } : { set, to, volumes: volumes ? "on" : "off" };
+export function stateOfSchedule({ set, to, volumes }: BackupSchedule) {
+  const onOrOff = (isOn: boolean) => (isOn ? ("on" as const) : ("off" as const));
+  return {
+    set,
+    to,
+    ...(volumes === undefined ? {} : { volumes: onOrOff(volumes !== false) }),
+    ...(volumes && volumes.bindMounts !== undefined ? { bindMounts: onOrOff(volumes.bindMounts) } : {}),
+  };
 }
 
 export function readSchedule(data: Readonly<Record<string, string>> | undefined): BackupSchedule {

@@ -1,3 +1,4 @@
+import type { BackupObjects } from "../inventory/backup_status.ts";
 import type { Lease } from "../kinds/coordination/lease.ts";
 import type { Event } from "../kinds/core/event_versions.ts";
 import type { Node } from "../kinds/core/node.ts";
@@ -46,6 +47,7 @@ export interface ClusterSnapshot {
   readonly events?: readonly Observed<Event>[];
   readonly services: readonly Observed<Service>[];
   readonly backups: Backups;
+  readonly backupObjects?: BackupObjects | undefined;
   /** The reports of those nodes that have volumes and responded. */
   readonly nodeStorage?: readonly NodeStorage[];
   readonly keptData?: readonly KeptData[];

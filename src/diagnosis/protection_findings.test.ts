@@ -1,4 +1,7 @@
 import { describe, expect, test } from "bun:test";
+import { deployment, pod, podSpec } from "../inventory/objects.test_support.ts";
+import { composeProjectLabel } from "../kinds/meta/compose_label.ts";
+import { composeServiceLabel } from "../kinds/storage/image_volumes.ts";
 import { protectionFindings } from "./protection_findings.ts";
 import { replicaCauses } from "./replica_problems.ts";
 
@@ -12,7 +15,7 @@ const node = (name: string, status = "True") => ({
 });
 const volume = (annotations: Record<string, string>, spec: object, createdMinutesAgo = 9000) => ({
   metadata: { name: "pv1", annotations, creationTimestamp: ago(createdMinutesAgo) },
-  spec: { claimRef: { namespace: "shop", name: "data" }, ...spec },
+  spec: { claimRef: { namespace: "shop", name: "data", uid: "owner" }, ...spec },
   status: { phase: "Bound" },
 });
 const onN1 = {
@@ -52,6 +55,10 @@ const schedule = (fields: object = {}, problem?: string) => ({
     checked: ago(60),
     ...fields,
   },
+});
+const optedOut = (namespace: string, uid: string) => ({
+  metadata: { namespace, name: "data", uid, annotations: { "wherry.io/backup": "false" } },
+  spec: { volumeName: "pv1" },
 });
 // Sound: no other fields are read.
 const input = (given: object) =>
@@ -93,9 +100,57 @@ describe("backups", () => {
   });
 
   test("excluded volumes and NFS volumes are never overdue", () => {
-    const claims = [{ metadata: { annotations: { "wherry.io/backup": "false" } }, spec: { volumeName: "pv1" } }];
+    const claims = [optedOut("shop", "owner")];
     expect(ids({ volumes: [volume({}, onN1)], claims, backups: schedule() })).toEqual([]);
-    expect(ids({ volumes: [volume({}, { nfs: {} })], backups: schedule() })).toEqual([]);
+    expect(ids({ volumes: [volume({}, { nfs: {} })], backups: schedule() })).toEqual(["StorageNotBackedUp low"]);
+    expect(ids({ volumes: [volume({}, { nfs: {} })], claims, backups: schedule() })).toEqual([]);
+  });
+
+  test.each([optedOut("tenant", "other"), optedOut("shop", "successor")])(
+    "a claim that only names a volume does not hide its failed backup",
+    (claim) => {
+      const given = { volumes: [backedUp("failed", 59)], claims: [claim], backups: schedule() };
+      expect(ids(given)).toEqual(["VolumeBackupFailed high"]);
+    },
+  );
+
+  const compose = { labels: { [composeProjectLabel]: "shop", [composeServiceLabel]: "db" } };
+  const withBindMount = [pod("db", podSpec(["/srv/pgdata"]), compose)];
+
+  test.each([
+    [undefined, ["BindMountsNotBackedUp medium"]],
+    ["off", []],
+    ["on", []],
+  ])("a bind mount under a schedule whose bindMounts is %s is reported as %j", (bindMounts, expected) => {
+    expect(ids({ pods: withBindMount, backups: schedule({ bindMounts }) })).toEqual(expected);
+  });
+
+  test("a host path is a note until an annotation decides, also if its workload is scaled to zero", () => {
+    const of = (annotations: object) => {
+      const deployments = [deployment("web", podSpec(["/srv/logs"], { nodeName: "n1" }), { annotations })];
+      return ids({ backupObjects: { deployments, namespaces: [{ metadata: { name: "shop" } }] }, backups: schedule() });
+    };
+    expect(of({})).toEqual(["HostPathsNotBackedUp low"]);
+    expect(of({ "wherry.io/backup-skip-mounts": "/srv/logs" })).toEqual([]);
+    expect(of({ "wherry.io/backup-mounts": "/srv/logs" })).toEqual([]);
+  });
+
+  test("each item that failed has its own finding, and one that no longer exists has none", () => {
+    const dumped = pod("pg", podSpec([]), { annotations: { "wherry.io/backup-dump-command": "pg_dump" } });
+    const failed = { version: 1, title: "image shop:1", lastAttempt: { time: ago(59), result: "failed" } };
+    const items = ["bind-mount/shop/shop/srv/pgdata@n1", "dump/shop/pod/pg", "dump/shop/pod/gone", "image/shop:1"];
+    const found = find({
+      volumes: [backedUp("failed", 59)],
+      pods: [...withBindMount, dumped],
+      backupObjects: { itemStatuses: Object.fromEntries(items.map((id) => [id, failed])) },
+      backups: schedule({ bindMounts: "on" }),
+    });
+    expect(found.map(({ id, about, severity }) => `${id} ${about} ${severity}`)).toEqual([
+      "VolumeBackupFailed bind-mount/shop/shop/srv/pgdata@n1 high",
+      "BackupIncomplete dump/shop/pod/pg high",
+      "VolumeBackupFailed shop/data high",
+      "BackupIncomplete image/shop:1 medium",
+    ]);
   });
 
   test("a schedule of an earlier release is reported only if there are volumes", () => {

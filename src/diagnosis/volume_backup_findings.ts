@@ -1,15 +1,17 @@
-/** Finds volumes whose data is not in a recent, readable backup. */
+/** Finds the volumes, bind mounts, dumps and images that are not in a recent, readable backup. */
+import { includeMountsAnnotation, skipMountsAnnotation } from "../inventory/host_path_items.ts";
 import { timeMs } from "../kinds/meta/timestamp.ts";
+import { backupAnnotation } from "../kinds/storage/volume_backup.ts";
 import { humanDuration } from "../lib/duration.ts";
 import { command } from "./command_text.ts";
 import type { Finding } from "./finding.ts";
 import {
+  type ItemProtection,
   isBackedUpByWherry,
+  itemProtection,
   type ProtectionInput,
   type ScheduleState,
   scheduleOf,
-  type VolumeProtection,
-  volumeProtection,
 } from "./volume_protection.ts";
 
 /** Setting the schedule again starts a backup and a read-back check at once. */
@@ -18,61 +20,118 @@ const runSchedule = command(["backup", "schedule", "--volumes"]);
 const checkOverdueMs = 48 * 3_600_000;
 
 export function volumeBackupFindings(input: ProtectionInput & { readonly nowMs: number }): Finding[] {
-  const rows = volumeProtection(input).filter(isBackedUpByWherry);
+  const all = itemProtection(input);
+  const rows = all.filter(isBackedUpByWherry);
   const schedule = scheduleOf(input.backups);
   const isScheduled = schedule?.volumes === "on";
-  const ofVolumes = rows.flatMap((row) => volumeFinding(row, isScheduled, input.nowMs) ?? []);
-  if (schedule === undefined) return ofVolumes;
-  if (!isScheduled) return [...withoutVolumes(schedule, rows), ...ofVolumes];
-  return [...(ofVolumes.length > 0 ? ofVolumes : incomplete(schedule)), ...checkFindings(schedule, rows)];
+  const ofItems = rows.flatMap((row) => itemFinding(row, isScheduled, input.nowMs) ?? []);
+  if (schedule === undefined) return ofItems;
+  if (!isScheduled) return [...withoutVolumes(schedule, rows), ...ofItems];
+  return [...(ofItems.length > 0 ? ofItems : incomplete(schedule)), ...checkFindings(schedule, rows), ...leftOut(all)];
 }
 
-function volumeFinding(row: VolumeProtection, isScheduled: boolean, nowMs: number): Finding | undefined {
-  const { about, backup, backupProblem = "no cause was recorded", lastGoodMs } = row;
-  const common = {
-    about,
+const nameOf = ({ claim, namespace, title }: ItemProtection) =>
+  claim === undefined ? `the ${title}` : `the PVC ${namespace}/${claim}`;
+
+/** "the PVC shop/data and 2 more". */
+function namesOf([first, ...others]: readonly ItemProtection[]): string {
+  return `${first && nameOf(first)}${others.length === 0 ? "" : ` and ${others.length} more`}`;
+}
+
+const outcomes = {
+  failed: { id: "VolumeBackupFailed", severity: "high", text: "failed" },
+  inconsistent: { id: "VolumeBackupInconsistent", severity: "medium", text: "is inconsistent" },
+  overdue: { id: "VolumeBackupOverdue", severity: "high", text: "is overdue" },
+} as const;
+
+function itemFinding(row: ItemProtection, isScheduled: boolean, nowMs: number): Finding | undefined {
+  const { kind, claim, backup, backupProblem = "no cause was recorded", lastGoodMs } = row;
+  if (backup !== "failed" && backup !== "inconsistent" && backup !== "overdue") return undefined;
+  const { id, severity, text } = outcomes[backup];
+  return {
+    id: kind === "dump" || kind === "image" ? "BackupIncomplete" : id,
+    about: claim === undefined ? row.id : `${row.namespace}/${claim}`,
+    // Without a schedule, the user ran the backup and saw its error, and no later backup would clear the finding.
+    // An image can usually be built again.
+    severity: !isScheduled ? "low" : kind === "image" ? "medium" : severity,
+    finding: `the backup of ${nameOf(row)} ${text}${backup === "overdue" ? "" : `: ${backupProblem}`}`,
     risk:
       lastGoodMs === undefined
-        ? "the volume has no good backup, so its data is lost if its disk fails"
+        ? "it has no good backup, so its data is lost if its disk fails"
         : `its last good backup is ${humanDuration(nowMs - lastGoodMs)} old; later changes cannot be restored`,
     command: isScheduled
       ? `${runSchedule}   # after you fix the cause; backs up now`
       : `${command(["backup", "now", "--to", "DESTINATION"])}   # after you fix the cause`,
     autoFixable: false,
   };
-  // Without a schedule, the user ran the backup and saw its error, and no later backup would clear the finding.
-  if (backup === "failed") {
-    const finding = `the backup of the PVC ${about} failed: ${backupProblem}`;
-    return { id: "VolumeBackupFailed", severity: isScheduled ? "high" : "low", finding, ...common };
-  }
-  if (backup === "inconsistent") {
-    const finding = `the backup of the PVC ${about} is inconsistent: ${backupProblem}`;
-    return { id: "VolumeBackupInconsistent", severity: isScheduled ? "medium" : "low", finding, ...common };
-  }
-  if (backup !== "overdue") return undefined;
-  const finding = `the backup of the PVC ${about} is overdue`;
-  return { id: "VolumeBackupOverdue", severity: "high", finding, ...common };
 }
 
 /** A schedule with --no-volumes is the user's choice, so it is only informational. */
-function withoutVolumes({ volumes }: ScheduleState, rows: readonly VolumeProtection[]): Finding[] {
-  const [first, ...others] = rows;
-  if (first === undefined) return [];
+function withoutVolumes({ volumes }: ScheduleState, rows: readonly ItemProtection[]): Finding[] {
+  if (rows.length === 0) return [];
   const cause = volumes === "off" ? "was set with --no-volumes" : "is from an earlier release";
-  const which = `the PVC ${first.about}${others.length === 0 ? "" : ` and ${others.length} more`}`;
+  const hasBindMounts = volumes === undefined && rows.some(({ kind }) => kind === "bind-mount");
   return [
     {
       id: "VolumesNotBackedUp",
       severity: volumes === "off" ? "low" : "medium",
-      finding: `the backup schedule ${cause}, and does not save volume data`,
-      risk: `a restore brings back the objects, but not the data of ${which}`,
-      command: runSchedule,
+      finding: `the backup schedule ${cause}, and does not save volume data${hasBindMounts ? " or bind mounts" : ""}`,
+      risk: `a restore brings back the objects, but not the data of ${namesOf(rows)}`,
+      command: hasBindMounts ? `${runSchedule} --bind-mounts` : runSchedule,
       autoFixable: false,
     },
   ];
 }
 
-/** Covers dumps and images, which have no record of their own. */
+/** The findings about data that the schedule does not try to save. Each command also says how to accept that. */
+const leftOutIds = ["BindMountsNotBackedUp", "HostPathsNotBackedUp", "StorageNotBackedUp"] as const;
+export const isLeftOut = (findingId: string): boolean => leftOutIds.some((id) => id === findingId);
+
+/** Host paths and foreign storage are informational, because they are often logs, or have backups of their own. */
+function leftOut(all: readonly ItemProtection[]): Finding[] {
+  const unrequested = all.filter(({ backup }) => backup === "not-requested");
+  const finding = (
+    id: (typeof leftOutIds)[number],
+    rows: readonly ItemProtection[],
+    cause: string,
+    line: (first: ItemProtection) => string,
+  ): Finding[] =>
+    rows.slice(0, 1).map((first) => ({
+      id,
+      severity: id === "BindMountsNotBackedUp" ? "medium" : "low",
+      finding: `backups leave out ${namesOf(rows)}, because ${cause}`,
+      risk: "a restore does not bring that data back",
+      command: line(first),
+      autoFixable: false,
+    }));
+  return [
+    ...finding(
+      "BindMountsNotBackedUp",
+      unrequested.filter(({ kind }) => kind === "bind-mount"),
+      "the schedule is from an earlier release",
+      () => `${command(["backup", "schedule", "--bind-mounts"])}   # or --no-bind-mounts, if they need no backup`,
+    ),
+    ...finding(
+      "HostPathsNotBackedUp",
+      unrequested.filter(({ kind }) => kind === "host-path"),
+      "host paths are saved only on request",
+      ({ path = "", namespace, workload = "pod/NAME" }) =>
+        `${command(["edit", workload], namespace)}   # add the pod annotation ${includeMountsAnnotation}: ${path}, or ${skipMountsAnnotation} if it needs no backup`,
+    ),
+    ...finding(
+      "StorageNotBackedUp",
+      all.filter(({ backup }) => backup === "unsupported"),
+      "only local and replicated volumes are saved",
+      ({ id, claim, namespace }) => {
+        const target = claim === undefined ? ["pv", id.replace("volume/", "")] : ["pvc", claim];
+        const line = command(["annotate", ...target, `${backupAnnotation}=false`], claim && namespace);
+        return `${line}   # once something else backs it up`;
+      },
+    ),
+  ];
+}
+
+/** Covers failures that belong to no item, and a leader of an earlier release, which records only volumes. */
 function incomplete({ volumeProblem }: ScheduleState): Finding[] {
   if (volumeProblem === undefined) return [];
   return [
@@ -87,7 +146,7 @@ function incomplete({ volumeProblem }: ScheduleState): Finding[] {
   ];
 }
 
-function checkFindings(schedule: ScheduleState, rows: readonly VolumeProtection[]): Finding[] {
+function checkFindings(schedule: ScheduleState, rows: readonly ItemProtection[]): Finding[] {
   const { to, file = "FILE", set, last, checked, checkProblem } = schedule;
   if (checkProblem !== undefined)
     return [

@@ -4,6 +4,7 @@
  */
 import * as z from "zod/mini";
 import { backupStatusOf, VolumeBackupStatus } from "../kinds/storage/volume_backup.ts";
+import type { InventoryInput } from "./inventory.ts";
 import type { Item } from "./item.ts";
 
 export const itemStatusObject = { namespace: "kube-system", name: "wherry-backup-items" };
@@ -25,4 +26,10 @@ export function parseItemStatuses(data: Readonly<Record<string, string>> | undef
 
 export function backupStatusOfItem({ id, volume }: Item, statuses: ItemStatuses): VolumeBackupStatus | undefined {
   return volume === undefined ? statuses[id] : backupStatusOf(volume);
+}
+
+/** The objects that only the backup findings need. Without them, workloads that have no pod are not considered. */
+export interface BackupObjects
+  extends Pick<InventoryInput, "deployments" | "statefulSets" | "daemonSets" | "cronJobs" | "namespaces"> {
+  readonly itemStatuses?: ItemStatuses | undefined;
 }

@@ -66,7 +66,7 @@ export function startScheduledBackups(
     const { prepareScheduledVolumes } = await import("./datastore/scheduled_volumes.ts");
     return prepareScheduledVolumes({ ...backup, client, caller, clock: env.clock, random: env.random });
   };
-  const options = { ...env, client, archive, incarnation, volumes, nodeName: config.nodeName, log };
+  const options = { ...env, client, caller, archive, incarnation, volumes, nodeName: config.nodeName, log };
   lifecycle.run(
     "scheduled backups",
     runWhileLeader(store, lifecycle.ending, (_term, signal) => runBackupSchedule(options, signal)),

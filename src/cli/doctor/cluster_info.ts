@@ -10,7 +10,8 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
-import { findBackupState } from "../backup/schedule.ts";
+import { readBackupObjects } from "../../volumes/backup/read_protection.ts";
+import { clientOf, findBackupState } from "../backup/schedule.ts";
 import type { Cli } from "../cli.ts";
 import { readMembers } from "../status/members.ts";
 import { readKeptData, readLastKnownVolumes, readNodeStorage } from "./volume_info.ts";
@@ -40,25 +41,13 @@ export async function readClusterInfo(cli: Cli): Promise<ClusterSnapshot> {
     ),
     servedCertificates(cli).catch(none),
   ]);
-  const [nodeStorage, keptData] = await Promise.all([
+  const [nodeStorage, keptData, backupObjects] = await Promise.all([
     readNodeStorage(cli, nodes, volumes),
     readKeptData(cli).catch(none),
+    readBackupObjects(clientOf(api)),
   ]);
-  return {
-    nowMs,
-    servers,
-    nodes,
-    leases,
-    pods,
-    claims,
-    volumes,
-    events,
-    services,
-    backups,
-    certificates,
-    nodeStorage,
-    keptData,
-  };
+  const objects = { nodes, leases, pods, claims, volumes, events, services };
+  return { nowMs, servers, ...objects, backups, backupObjects, certificates, nodeStorage, keptData };
 }
 
 /** Those that applications show to the world. Their keys come along, and are not looked at. */

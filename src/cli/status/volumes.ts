@@ -3,14 +3,14 @@ import type { ClusterSnapshot } from "../../diagnosis/cluster_findings.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { protectionFindings } from "../../diagnosis/protection_findings.ts";
 import { volumeFindings } from "../../diagnosis/volume_problems.ts";
-import { type BackupResult, type VolumeProtection, volumeProtection } from "../../diagnosis/volume_protection.ts";
-import { formatTime } from "../../kinds/meta/timestamp.ts";
+import { type VolumeProtection, volumeProtection } from "../../diagnosis/volume_protection.ts";
 import { type ReplicaState, replicationParameters } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { exactCopyAgeMs } from "../../volumes/replication/copy_status.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 import { volumeCluster } from "../volumes/volume_cluster.ts";
+import { type BackupStatus, backupStatus, backupText } from "./backup_status.ts";
 
 /** This is the format of `-o json`. A field that does not apply, or is unknown, is absent. */
 export interface VolumeStatus {
@@ -18,12 +18,7 @@ export interface VolumeStatus {
   readonly claim: string;
   readonly volume: string;
   readonly node?: string | undefined;
-  readonly backup: {
-    readonly result: BackupResult;
-    /** RFC 3339. */
-    readonly lastGood?: string | undefined;
-    readonly ageSeconds?: number | undefined;
-  };
+  readonly backup: BackupStatus;
   readonly replication?:
     | {
         readonly state: ReplicaState;
@@ -42,7 +37,7 @@ export interface VolumesReport {
 
 type Input = Pick<
   ClusterSnapshot,
-  "nowMs" | "nodes" | "pods" | "volumes" | "claims" | "backups" | "servers" | "nodeStorage"
+  "nowMs" | "nodes" | "pods" | "volumes" | "claims" | "backups" | "backupObjects" | "servers" | "nodeStorage"
 >;
 
 export const volumeProblemsOf = (input: Input) =>
@@ -59,17 +54,14 @@ export async function readVolumesReport(cli: Cli, input: Input): Promise<Volumes
 }
 
 function volumeStatus(row: VolumeProtection, copyAgeMs: number | undefined, nowMs: number): VolumeStatus {
-  const { namespace, claim, volume, node, backup, lastGoodMs, record } = row;
+  const { namespace, claim, volume, node, record } = row;
   const seconds = (ms: number) => Math.max(0, Math.round(ms / 1000));
   return {
     namespace,
     claim,
     volume: volume.metadata.name,
     node,
-    backup:
-      lastGoodMs === undefined
-        ? { result: backup }
-        : { result: backup, lastGood: formatTime(lastGoodMs), ageSeconds: seconds(nowMs - lastGoodMs) },
+    backup: backupStatus(row, nowMs),
     replication: record && {
       state: record.state,
       standby: record.standby,
@@ -82,7 +74,8 @@ function volumeStatus(row: VolumeProtection, copyAgeMs: number | undefined, nowM
   };
 }
 
-export function volumeLines({ volumes, volumeProblems }: VolumesReport): string[] {
+/** `otherData` goes between the volumes and the problems, which concern both. */
+export function volumeLines({ volumes, volumeProblems }: VolumesReport, otherData: readonly string[] = []): string[] {
   const width = Math.max(0, ...volumes.map(({ namespace, claim }) => `${namespace}/${claim}`.length));
   const rows = volumes.map(({ namespace, claim, node, backup, replication }) => {
     const parts = [...(node ? [`on ${node}`] : []), backupText(backup), ...replicationText(replication)];
@@ -90,19 +83,12 @@ export function volumeLines({ volumes, volumeProblems }: VolumesReport): string[
   });
   return [
     ...rows.map((row, index) => `${index === 0 ? "Volumes:" : ""}\t${printable(row)}`),
+    ...otherData,
     ...volumeProblems.flatMap(({ severity, finding, command }) => [
       `${severity === "high" ? "Problem" : "Warning"}:\t${printable(finding)}`,
       `\t  ${printable(command)}`,
     ]),
   ];
-}
-
-function backupText({ result, ageSeconds }: VolumeStatus["backup"]): string {
-  if (result === "excluded") return "excluded from backups";
-  if (result === "unsupported") return "not backed up (not a local volume)";
-  const age = ageSeconds === undefined ? undefined : `${humanDuration(ageSeconds * 1000)} ago`;
-  if (result === "good" || result === "none") return age === undefined ? "never backed up" : `backed up ${age}`;
-  return `backup ${result.toUpperCase()} (last good: ${age ?? "never"})`;
 }
 
 function replicationText(replication: VolumeStatus["replication"]): string[] {

@@ -79,6 +79,8 @@ export interface ScheduleSummary {
   readonly to: string;
   readonly retention: Retention;
   readonly volumes: boolean;
+  /** Applies only if `volumes` is true. */
+  readonly bindMounts?: boolean | undefined;
   /** The public keys. Absent if backups are encrypted with a passphrase, which the cluster stores. */
   readonly recipients?: readonly string[] | undefined;
   readonly s3?: { readonly endpoint: string; readonly region: string; readonly accessKeyId: string } | undefined;
@@ -92,6 +94,8 @@ export interface BackupsOverview {
   /** Why the cluster is not, or not completely, backed up. */
   readonly problems: readonly string[];
   readonly warnings: readonly string[];
+  /** True if the last attempt failed because the destination has lost its earlier backups. */
+  readonly hasVanished?: boolean | undefined;
   /** Newest first. */
   readonly backups: readonly {
     readonly name: string;
@@ -99,6 +103,8 @@ export interface BackupsOverview {
     readonly bytes: number;
     readonly isScheduled: boolean;
     readonly hasVolumeData: boolean;
+    /** Why it stays although the policy alone would delete it. */
+    readonly keptBecause?: string | undefined;
   }[];
 }
 

@@ -32,6 +32,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { sourceFindings } from "../../sources/findings.ts";
+import { readBackupObjects } from "../../volumes/backup/read_protection.ts";
 import { readNodeHealth } from "../../volumes/health/node_health.ts";
 import type { NodeCaller } from "../../volumes/operations/operation.ts";
 import { reachabilityFindings } from "./reachability_findings.ts";
@@ -77,6 +78,7 @@ export async function alertFindings(sources: FindingSources): Promise<Finding[]>
   ]);
   const reachable = nodes.items.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
   const nodeStorage = await readNodeHealth(sources, reachable, volumes.items);
+  const workloads = { deployments: deployments.items, statefulSets: statefulSets.items, daemonSets: daemonSets.items };
   const facts: ClusterSnapshot = {
     nowMs: clock.now(),
     servers: servers(),
@@ -88,16 +90,11 @@ export async function alertFindings(sources: FindingSources): Promise<Finding[]>
     events: events.items,
     services: [],
     backups,
+    backupObjects: await readBackupObjects(client, workloads),
     nodeStorage,
     certificates: certificates,
   };
-  const applications = {
-    pods: pods.items,
-    deployments: deployments.items,
-    statefulSets: statefulSets.items,
-    daemonSets: daemonSets.items,
-    jobs: jobs.items,
-  };
+  const applications = { ...workloads, pods: pods.items, jobs: jobs.items };
   const disks = await Promise.all(nodes.items.map(({ metadata: { name } }) => diskOf(name, sources)));
   return [
     ...clusterFindings(facts).filter(({ id }) => id !== "PodFails" && id !== "PodsFail"),

@@ -25,11 +25,18 @@ const Location = z
   );
 
 export const ScheduleRequest = z.strictObject({
-  schedule: checked(scheduleProblem),
-  to: Location,
+  /** A setting that is absent stays as it is. */
+  schedule: checked(scheduleProblem).optional(),
+  to: Location.optional(),
   createDirectory: z.boolean().default(false),
-  retention: z.strictObject({ last: Count.min(1), daily: Count, weekly: Count, monthly: Count }),
-  volumes: z.boolean(),
+  /** The backups that have vanished from the destination were removed on purpose. */
+  acceptMissing: z.boolean().default(false),
+  retention: z
+    .strictObject({ last: Count.min(1), daily: Count, weekly: Count, monthly: Count })
+    .partial()
+    .optional(),
+  volumes: z.boolean().optional(),
+  bindMounts: z.boolean().optional(),
   /** Default: the key of the current schedule. */
   recipient: z
     .string()

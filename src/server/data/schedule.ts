@@ -1,10 +1,14 @@
 /** Shows the backup schedule without its secrets, and sets it after checking that a backup can succeed. */
 import { BackupError } from "../../backup/backup_error.ts";
-import { backupProblem } from "../../backup/backup_problem.ts";
+import { backupProblem, vanishedPhrase } from "../../backup/backup_problem.ts";
 import { encryptBackup } from "../../backup/encryption.ts";
 import { keyFileName, parseBackupName } from "../../backup/names.ts";
-import { policyOf, retentionFields } from "../../backup/retention.ts";
-import type { BackupSchedule } from "../../backup/schedule.ts";
+import { policyOf } from "../../backup/retention.ts";
+import { type BackupSchedule, keptBackupsOf } from "../../backup/schedule.ts";
+import type { Client } from "../../client/client.ts";
+import type { Finding } from "../../diagnosis/finding.ts";
+import { isLeftOut, volumeBackupFindings } from "../../diagnosis/volume_backup_findings.ts";
+import { type Backups, scheduleOf } from "../../diagnosis/volume_protection.ts";
 import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { uuid } from "../../env/random.ts";
@@ -12,13 +16,17 @@ import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { BackupsOverview, ScheduleSummary } from "../../kinds/storage/data_api.ts";
+import { checkDestination } from "../../volumes/backup/destination_history.ts";
 import { surveyOperation } from "../../volumes/backup/operations.ts";
+import { readBackupObjects } from "../../volumes/backup/read_protection.ts";
 import {
   findBackupState,
   findReplacedSchedule,
   findSchedule,
+  plannedSettings,
   setSchedule,
 } from "../../volumes/backup/schedule_objects.ts";
+import { readInventoryInput } from "../../volumes/groups/read_inventory.ts";
 import type { BackupContext } from "./context.ts";
 import type { ScheduleRequest } from "./requests.ts";
 
@@ -41,28 +49,47 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
     });
   const late = state && backupProblem(state, clock.now());
   if (late !== undefined) problems.push(late);
-  if (state?.volumeProblem) problems.push(`The last scheduled backup is incomplete: ${state.volumeProblem}`);
+  const gaps = await gapsOf(client, { problem: late, state }, clock.now());
+  const textOf = ({ finding }: Finding) => finding.charAt(0).toUpperCase() + finding.slice(1);
+  // A late schedule makes every item overdue, and is reported once.
+  const failures = gaps.filter(({ id }) => !isLeftOut(id) && late === undefined).map(textOf);
+  if (failures.length > 0) problems.push(...failures);
+  else if (state?.volumeProblem) problems.push(`The last scheduled backup is incomplete: ${state.volumeProblem}`);
   if (state?.checkProblem) problems.push(`Volume data cannot be read back: ${state.checkProblem}`);
   const warnings = [
     ...(schedule.volumes ? [] : ["This schedule does not save the data in volumes."]),
+    ...gaps.filter(({ id }) => isLeftOut(id)).map((gap) => `${textOf(gap)}. Run: ${gap.command}`),
     ...(state?.pruneProblem ? [`Old backups cannot be deleted: ${state.pruneProblem}`] : []),
   ];
+  const kept = new Map(keptBackupsOf(state).map(({ backup, reason }) => [backup, reason]));
   const names = new Set(files.map(({ name }) => name));
   const backups = files.toReversed().flatMap(({ name, bytes }) => {
     const { created, owner } = parseBackupName(name) ?? {};
     if (created === undefined) return [];
-    return [{ name, bytes, created, isScheduled: owner !== undefined, hasVolumeData: names.has(keyFileName(name)) }];
+    const hasVolumeData = names.has(keyFileName(name));
+    return [{ name, bytes, created, isScheduled: owner !== undefined, hasVolumeData, keptBecause: kept.get(name) }];
   });
-  return { schedule: summaryOf(schedule), due: state?.due, last: state?.last, problems, warnings, backups };
+  const hasVanished = state?.problem?.includes(vanishedPhrase) === true;
+  const { due, last } = state ?? {};
+  return { schedule: summaryOf(schedule), due, last, problems, warnings, hasVanished, backups };
+}
+
+/** The findings about single items, and about the items that are left out. */
+async function gapsOf(client: Client, backups: Backups, nowMs: number): Promise<Finding[]> {
+  if (scheduleOf(backups)?.volumes !== "on") return [];
+  const { volumes, claims, pods, ...known } = await readInventoryInput(client);
+  const input = { volumes, claims, pods, backups, backupObjects: await readBackupObjects(client, known), nowMs };
+  return volumeBackupFindings(input).filter(({ id, about }) => about !== undefined || isLeftOut(id));
 }
 
 function summaryOf(stored: BackupSchedule): ScheduleSummary {
-  const { schedule, to, volumes, seal, s3 } = stored;
+  const { schedule, to, volumes, pausedVolumes, seal, s3 } = stored;
   return {
     schedule,
     to,
     retention: policyOf(stored),
     volumes: Boolean(volumes),
+    bindMounts: (volumes || pausedVolumes)?.bindMounts === true,
     recipients: "recipients" in seal ? seal.recipients : undefined,
     s3: s3 && { endpoint: s3.endpoint, region: s3.region, accessKeyId: s3.accessKeyId },
   };
@@ -70,39 +97,30 @@ function summaryOf(stored: BackupSchedule): ScheduleSummary {
 
 /** The schedule is unchanged unless the key is valid, restic is installed and the destination can be written. */
 export async function changeSchedule(context: BackupContext, request: ScheduleRequest): Promise<void> {
-  const { schedule, to, recipient } = request;
-  const before = await findReplacedSchedule(context.client);
-  const seal = recipient === undefined ? before?.seal : { recipients: [recipient] };
-  if (seal === undefined) throw new BackupError("backups are encrypted, so a new schedule needs a key");
-  const s3 = bucketAccess(request, before?.s3);
-  if (recipient !== undefined) await Array.fromAsync(await encryptBackup(testContent(), { recipients: [recipient] }));
-  if (request.volumes) await checkRestic(context);
-  await context.destinations.use({ to, s3 }, async (destination) => {
-    if (request.createDirectory && s3 === undefined) await context.disk.makeDirectory(to);
+  const { client, disk } = context;
+  const { recipient, bindMounts, acceptMissing } = request;
+  const before = await findReplacedSchedule(client);
+  const seal = recipient === undefined ? undefined : { recipients: [recipient] };
+  const settings = await plannedSettings(client, before, { ...request, seal, volumeSettings: { bindMounts } });
+  const { to, s3 } = settings;
+  if (seal !== undefined) await Array.fromAsync(await encryptBackup(testContent(), seal));
+  if (settings.volumes) await checkRestic(context);
+  await context.destinations.use(settings, async (destination) => {
+    const isCreated = request.createDirectory && s3 === undefined && !(await disk.exists(to));
+    if (!acceptMissing)
+      await checkDestination(client, isCreated ? { ...destination, list: async () => [] } : destination);
+    if (isCreated) await disk.makeDirectory(to);
     await destination.list();
     const name = `wherry-write-test-${uuid(context.random)}`;
     await destination.write(name, testContent(), async (content) => void (await Array.fromAsync(content)));
     // A bucket may deny deletions, so that an intruder cannot destroy the backups.
     await destination.remove(name).catch(() => undefined);
   });
-  const volumes = request.volumes && (before?.volumes || {});
-  await setSchedule(context, before, { schedule, to, ...retentionFields(request.retention), volumes, seal, s3 });
+  await setSchedule(context, before, settings, { acceptMissing });
 }
 
 async function* testContent(): AsyncGenerator<Uint8Array> {
   yield new TextEncoder().encode("Wherry wrote this file to test the destination. You can delete it.\n");
-}
-
-/** Stored credentials are used only with the endpoint that they were given for. */
-function bucketAccess({ to, s3 }: ScheduleRequest, stored: BackupSchedule["s3"]): BackupSchedule["s3"] {
-  if (to.startsWith("s3://") !== (s3 !== undefined))
-    throw new BackupError(s3 ? `${to} is a directory, so it takes no S3 settings` : `${to} needs an endpoint and keys`);
-  if (s3 === undefined) return undefined;
-  const { secretAccessKey, ...given } = s3;
-  const known = stored?.endpoint === given.endpoint ? stored : undefined;
-  if (secretAccessKey !== undefined) return { ...known, ...given, secretAccessKey, sessionToken: undefined };
-  if (known?.accessKeyId === given.accessKeyId) return { ...known, ...given };
-  throw new BackupError("the secret access key is required for a new endpoint or access key ID");
 }
 
 /** Rejects if a node with volumes lacks restic, or if every node does. A backup reports unreachable nodes itself. */

@@ -46,7 +46,13 @@ async function withSchedule(
     const unused = () => {
       throw new Error("nothing here reads the archive");
     };
-    const effects = { incarnation: unused, disk: unused as never, httpClient: { fetch: unused }, archive: unused };
+    const effects = {
+      incarnation: unused,
+      disk: unused as never,
+      httpClient: { fetch: unused },
+      archive: unused,
+      caller: { call: unused, download: unused },
+    };
     const lead = () => void runBackupSchedule({ ...effects, clock, client, log, save, nodeName: "n1" }, sim.signal);
     await check(cluster, saved, place, lead);
   });
@@ -137,7 +143,13 @@ describe("a destination that does not respond", () => {
       const unused = () => {
         throw new Error("not used by the scheduler");
       };
-      const effects = { incarnation: unused, disk: unused as never, httpClient: { fetch: unused }, archive: unused };
+      const effects = {
+        incarnation: unused,
+        disk: unused as never,
+        httpClient: { fetch: unused },
+        archive: unused,
+        caller: { call: unused, download: unused },
+      };
       const term = new AbortController();
       const signal = AbortSignal.any([term.signal, sim.signal]);
       const running = runBackupSchedule({ ...effects, clock, client, log, save, nodeName: "n1" }, signal);

@@ -1,5 +1,6 @@
 /** The backup scheduler: decides when a backup is due, supervises the attempt and records the result. */
 import { BackupError } from "../../backup/backup_error.ts";
+import { vanishedPhrase } from "../../backup/backup_problem.ts";
 import { type BackupSchedule, BackupState, scheduleObject, stateOfSchedule } from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
@@ -21,6 +22,10 @@ export interface ScheduledBackupsOptions extends BackupSources {
 
 const pollMs = 15_000;
 const retryMs = 10 * 60_000;
+/** An attempt that finds the earlier backups missing writes nothing, so it can be repeated sooner. */
+const vanishedRetryMs = 60_000;
+/** Keeps the state far below the size limit of a ConfigMap. The oldest are listed. */
+const mostKept = 500;
 /** An attempt that moves no data for this long fails. Requests to a bucket have shorter timeouts of their own. */
 const stallMs = 20 * 60_000;
 /** A backup of volumes can take hours. It is recorded as active this often, so that it is not reported as missed. */
@@ -29,7 +34,8 @@ const activeMs = 10 * 60_000;
 /** When a backup is to be made; undefined: never. `state` is of this schedule, or of none. */
 export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, timeZone: string): number | undefined {
   if (state?.set !== schedule.set) return Date.parse(schedule.set);
-  if (state.tried !== undefined) return Date.parse(state.tried) + retryMs;
+  if (state.tried !== undefined)
+    return Date.parse(state.tried) + (state.problem?.includes(vanishedPhrase) ? vanishedRetryMs : retryMs);
   if (state.last === undefined) return Date.parse(schedule.set);
   const parsed = parseSchedule(schedule.schedule);
   if (typeof parsed === "string") return undefined;
@@ -137,7 +143,7 @@ class Scheduler {
   async #recordSuccess(
     schedule: BackupSchedule,
     startedAt: string,
-    { name, pruned, volumes }: BackupResult,
+    { name, pruned, kept = [], volumes }: BackupResult,
   ): Promise<void> {
     const { clock, log } = this.#options;
     const { to } = schedule;
@@ -148,6 +154,7 @@ class Scheduler {
       // A schedule with no next time is never late.
       due: next === undefined ? "9999-12-31T23:59:59Z" : rfc3339(next),
       pruneProblem: pruned?.problem,
+      kept: kept.length === 0 ? undefined : JSON.stringify(kept.slice(-mostKept)),
       unadopted: pruned?.unadopted ? String(pruned.unadopted) : undefined,
     });
     log.info("the cluster was backed up", { to, file: name });
@@ -175,8 +182,8 @@ class Scheduler {
     const { set, to } = schedule;
     const problem = `on ${nodeName}: ${describeError(error)}`;
     const due = before?.set === set ? before.due : set;
-    const { last, file, volumeProblem, checked, checkedPart, checkProblem } = before ?? {};
-    const earlier = { last, file, volumeProblem, checked, checkedPart, checkProblem };
+    const { last, file, kept, volumeProblem, checked, checkedPart, checkProblem } = before ?? {};
+    const earlier = { last, file, kept, volumeProblem, checked, checkedPart, checkProblem };
     const subject = await this.#writeState({ ...stateOfSchedule(schedule), ...earlier, due, problem, tried });
     log.error("the cluster could not be backed up", { to, error: problem });
     this.#events.report(subject, "Warning", "BackupFailed", problem);

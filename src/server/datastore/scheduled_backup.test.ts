@@ -14,6 +14,8 @@ import { silentLog } from "../../store/log.test_support.ts";
 import { runScheduledBackup } from "./scheduled_backup.ts";
 
 const seal = { recipients: [await identityToRecipient(await generateX25519Identity())] };
+const unused = () => Promise.reject(new Error("these backups have no volume data"));
+const caller = { call: unused, download: unused };
 const dayMs = (day: number) => Date.parse("2026-11-01T03:00:00Z") + day * 86_400_000;
 
 interface Run extends Partial<BackupSchedule> {
@@ -37,8 +39,8 @@ async function setUp(kind: string) {
     const clock: Clock = {
       now: () => dayMs(day),
       monotonicMs: () => 0,
-      schedule: (_, callback) => {
-        queueMicrotask(callback);
+      schedule: (delayMs, callback) => {
+        if (delayMs === 0) queueMicrotask(callback);
         return { cancel() {} };
       },
     };
@@ -56,7 +58,16 @@ async function setUp(kind: string) {
       ...settings,
     };
     return runScheduledBackup(
-      { client, clock, disk, archive, log: silentLog, httpClient: bucket.httpClient, incarnation: () => incarnation },
+      {
+        client,
+        caller,
+        clock,
+        disk,
+        archive,
+        log: silentLog,
+        httpClient: bucket.httpClient,
+        incarnation: () => incarnation,
+      },
       {
         schedule,
         signal: new AbortController().signal,

@@ -1,17 +1,24 @@
-/** One scheduled backup: write and verify the archive, save the volumes, then prune. */
+/** One scheduled backup: check the destination, write and verify the archive, save the volumes, then prune. */
 import { ownerOf } from "../../backup/names.ts";
-import { isManaged, type PruneResult, prune } from "../../backup/prune.ts";
+import type { PruneResult } from "../../backup/prune.ts";
 import { saveBackup } from "../../backup/save.ts";
-import { type BackupSchedule, destinationAt, scheduleIdOf, type VolumeState } from "../../backup/schedule.ts";
+import {
+  type BackupSchedule,
+  destinationAt,
+  type KeptBackup,
+  scheduleIdOf,
+  type VolumeState,
+} from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
-import { lastGoodBackups } from "../../volumes/backup/last_good.ts";
+import type { NodeCaller } from "../../volumes/operations/operation.ts";
 import type { prepareScheduledVolumes, ScheduledVolumesOptions } from "./scheduled_volumes.ts";
 
 export interface BackupSources extends Pick<Env, "clock" | "log" | "disk" | "httpClient"> {
   readonly client: Client;
+  readonly caller: NodeCaller;
   /** backup/archive.ts */
   readonly archive: (hasVolumeData: boolean) => AsyncIterable<Uint8Array>;
   /** The store's cluster ID: the same on every server, and new after a restore. */
@@ -36,6 +43,7 @@ export interface Attempt {
 export interface BackupResult {
   readonly name: string;
   readonly pruned?: PruneResult;
+  readonly kept?: readonly KeptBackup[];
   readonly volumes?: VolumeState;
 }
 
@@ -59,9 +67,11 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
     })();
     return work.finally(() => done.abort());
   };
+  const { checkDestination, recordBackup } = await import("../../volumes/backup/destination_history.ts");
+  await checkDestination(client, place);
   const volumes =
     schedule.volumes && sources.volumes
-      ? await sources.volumes({ schedule, destination: place, encryption, before: attempt.before ?? {}, signal })
+      ? await sources.volumes({ schedule, destination: place, encryption, signal })
       : undefined;
   const { name } = await saveBackup({
     archive: sources.archive(volumes?.hasVolumeData ?? false),
@@ -75,17 +85,20 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
       return sleep(clock, 0);
     },
   });
-  if (volumes !== undefined) await delegate(volumes.save(name));
+  await recordBackup(client, place, name);
+  const volumeProblem = volumes && (await delegate(volumes.save(name)));
+  if (volumes !== undefined) await recordBackup(client, place, name);
   // --keep may have been raised during the upload.
   const current = await attempt.reread();
   if (current === undefined) return { name };
-  const needed = volumes === undefined ? [] : await lastGoodBackups(client, to);
-  const retention = { schedule: current, owner, incarnation, latest: name, needed };
-  const pruned = await prune(place, retention, signal);
-  if (volumes === undefined) return { name, pruned };
-  const left = (await place.list().catch(() => [])).map((file) => file.name);
-  // A listing without the new archive is wrong, and must not expire anything.
-  const isExpired = (backup: string) => left.includes(name) && !left.includes(backup) && isManaged(backup, retention);
-  const { pruneProblem, ...state } = await delegate(volumes.maintain(isExpired));
-  return { name, pruned: pruneProblem === undefined ? pruned : { problem: pruneProblem, ...pruned }, volumes: state };
+  const { maintainDestination } = await import("../../volumes/backup/maintenance.ts");
+  const { checked, checkedPart, checkProblem } = attempt.before ?? {};
+  const maintenance = {
+    destination: place,
+    target: { to, s3, memoryLimitBytes: (schedule.volumes || schedule.pausedVolumes)?.memoryLimitBytes },
+    retention: { schedule: current, owner, incarnation, latest: name },
+    before: volumes && { checked, checkedPart, checkProblem },
+  };
+  const { check, pruned, kept } = await delegate(maintainDestination(sources, maintenance, signal));
+  return { name, pruned, kept, volumes: { volumeProblem, ...check } };
 }

@@ -2,8 +2,11 @@
 import type { Client } from "../../client/client.ts";
 import { isBackedUpByWherry, type VolumeProtection, volumeProtection } from "../../diagnosis/volume_protection.ts";
 import { abortAfter, type Clock } from "../../env/clock.ts";
+import { type ItemStatuses, itemStatusObject, parseItemStatuses } from "../../inventory/backup_status.ts";
+import { configMapKind } from "../../kinds/core/config_map.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
 import { copyAgeMs, replicaStates, replicationParameters } from "../../kinds/storage/replicated.ts";
 import { exposition, type Family, type Labels } from "../../lib/prometheus_text.ts";
 
@@ -18,10 +21,43 @@ export function volumeMetricsText(client: Client, clock: Clock): Promise<string>
 }
 
 async function readMetrics(client: Client, nowMs: number): Promise<string> {
-  const { items: volumes } = await client.list(persistentVolumeKind, { resourceVersion: "0" });
-  if (volumes.length === 0) return "";
-  const { items: claims } = await client.list(persistentVolumeClaimKind, { resourceVersion: "0" });
-  return exposition(volumeFamilies(volumeProtection({ volumes, claims }), nowMs));
+  const from = { resourceVersion: "0" };
+  const { items: volumes } = await client.list(persistentVolumeKind, from);
+  const claims = volumes.length === 0 ? [] : (await client.list(persistentVolumeClaimKind, from)).items;
+  const { namespace, name } = itemStatusObject;
+  const { items } = await client.list(configMapKind, { ...from, namespace, fieldSelector: `metadata.name=${name}` });
+  const statuses = parseItemStatuses(items[0]?.data);
+  return exposition([
+    ...(volumes.length === 0 ? [] : volumeFamilies(volumeProtection({ volumes, claims }), nowMs)),
+    ...itemFamilies(statuses),
+  ]);
+}
+
+/** Bind mounts, host paths, dumps and images, as the last backup found them. A scrape must not list every pod. */
+export function itemFamilies(statuses: ItemStatuses): Family[] {
+  const tried = Object.entries(statuses).filter(([, { lastAttempt }]) => lastAttempt.result !== "excluded");
+  const gauge = (name: string, help: string, valueFor: (status: ItemStatuses[string]) => number): Family => ({
+    name,
+    help,
+    type: "gauge",
+    samples: tried.map(([item, status]) => {
+      const [kind = "", namespace = ""] = item.split("/");
+      return { labels: { item, kind, namespace: kind === "image" ? "" : namespace }, value: valueFor(status) };
+    }),
+  });
+  if (tried.length === 0) return [];
+  return [
+    gauge(
+      "wherry_item_backup_last_success_timestamp_seconds",
+      "Time of the last good backup of a bind mount, host path, dump or image, or 0 if it has none.",
+      ({ lastGood }) => (timeMs(lastGood?.time) ?? 0) / 1000,
+    ),
+    gauge(
+      "wherry_item_backup_last_attempt_failed",
+      "1 if the last backup of the item failed or is inconsistent.",
+      ({ lastAttempt }) => Number(lastAttempt.result !== "good"),
+    ),
+  ];
 }
 
 export function volumeFamilies(rows: readonly VolumeProtection[], nowMs: number): Family[] {

@@ -4,9 +4,10 @@
  */
 import { z } from "zod";
 import { BackupError } from "../../backup/backup_error.ts";
+import { vanishedPhrase } from "../../backup/backup_problem.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { parseBackupName } from "../../backup/names.ts";
-import { BackupSchedule, isSameDestination, vanishedPhrase } from "../../backup/schedule.ts";
+import { BackupSchedule, isSameDestination, scheduleObject, VolumeSettings } from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { editable } from "../../kinds/kind.ts";
@@ -22,23 +23,26 @@ const mostRecords = 100;
 
 const DestinationRecord = z.object({
   to: z.string(),
-  /** The last scheduled archive. Manual archives are not recorded, because their owner may move them. */
-  archive: z.string().optional(),
+  /** The last scheduled archive. Null once its loss is accepted. Manual archives may be moved, so they do not count. */
+  archive: z.string().nullish(),
   /** The name of the restic repository, once it has existed. */
   repository: z.string().optional(),
   /** True from `backup schedule --accept-missing` until the next check, because only a server sees a directory. */
   acceptsMissing: z.boolean().optional(),
   /** The settings of the last schedule that wrote here. */
   retention: BackupSchedule.shape.retention,
-  volumes: BackupSchedule.shape.volumes,
+  volumes: VolumeSettings.optional(),
 });
 export type DestinationRecord = z.infer<typeof DestinationRecord>;
 
-async function readHistory(client: Client) {
-  const object = await client.get(configMapKind, historyObject).catch((error: unknown) => {
+const findConfigMap = (client: Client, name: typeof historyObject) =>
+  client.get(configMapKind, name).catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
     return undefined;
   });
+
+async function readHistory(client: Client) {
+  const object = await findConfigMap(client, historyObject);
   try {
     return { object, records: z.array(DestinationRecord).parse(JSON.parse(object?.data?.[historyKey] ?? "[]")) };
   } catch {
@@ -69,6 +73,14 @@ export async function updateRecord(client: Client, to: string, change: Omit<Dest
   }
 }
 
+/** Earlier releases note the last scheduled archive only in the schedule's state. */
+export async function lastArchive(client: Client, to: string): Promise<string | undefined> {
+  const archive = (await findRecord(client, to))?.archive;
+  if (archive !== undefined) return archive ?? undefined;
+  const state = (await findConfigMap(client, scheduleObject))?.data;
+  return isSameDestination(state?.to ?? "", to) ? state?.file : undefined;
+}
+
 export const hasRepository = (destination: Destination, name: string): Promise<boolean> =>
   destination.contains(`${name}/config`);
 
@@ -85,8 +97,6 @@ export async function recordBackup(client: Client, destination: Destination, bac
 export interface CheckOptions {
   /** The user has removed the backups on purpose, so the cluster forgets them. */
   readonly acceptMissing?: boolean | undefined;
-  /** The last scheduled archive according to the schedule's state. Earlier releases keep no other record. */
-  readonly lastArchive?: string | undefined;
 }
 
 /**
@@ -96,19 +106,19 @@ export interface CheckOptions {
 export async function checkDestination(
   client: Client,
   destination: Destination,
-  { acceptMissing, lastArchive }: CheckOptions = {},
+  { acceptMissing }: CheckOptions = {},
 ): Promise<void> {
   const to = destination.name;
   const names = (await destination.list()).map(({ name }) => name);
   const record = await findRecord(client, to);
-  const archive = record?.archive ?? lastArchive;
+  const archive = await lastArchive(client, to);
   const repository = record?.repository ?? (await repositoryOfLastGood(client, to));
   const lacksArchive = archive !== undefined && !names.some((name) => isSameOrSuccessor(name, archive));
   const lacksRepository = repository !== undefined && !(await hasRepository(destination, repository));
   if (acceptMissing === true || record?.acceptsMissing === true) {
     await dropLastGood(client, to, (backup) => lacksRepository || !names.includes(backup));
     return updateRecord(client, to, {
-      archive: lacksArchive ? undefined : archive,
+      archive: lacksArchive ? null : archive,
       repository: lacksRepository ? undefined : repository,
       acceptsMissing: undefined,
     });

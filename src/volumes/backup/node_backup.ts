@@ -129,10 +129,11 @@ export class NodeBackup {
     ]);
   }
 
-  maintain({ repository: access, check, forget, prune }: MaintenanceRequest, signal: AbortSignal) {
+  maintain({ repository: access, check, forget, released, prune }: MaintenanceRequest, signal: AbortSignal) {
     return this.#withRepository(access, signal, async (repository) => {
       if (check !== undefined) await repository.check(check);
-      const expired = forget.length === 0 ? [] : expiredSnapshots(await repository.snapshots([formatTag]), forget);
+      const expired =
+        forget.length === 0 ? [] : expiredSnapshots(await repository.snapshots([formatTag]), forget, released);
       await repository.forget(expired);
       if (prune) await repository.prune();
       return { forgotten: expired.length };

@@ -145,8 +145,10 @@ const MaintenanceRequest = z.object({
   repository: Repository,
   /** Checks the repository first, and reads back this part of its data. */
   check: z.object({ part: z.int().min(1), parts: z.int().min(1).max(256) }).optional(),
-  /** Forgets the snapshots of these archives, except for the last good one of each volume. */
+  /** Forgets the snapshots of these archives, except for the last good one of each volume, path and dump. */
   forget: z.array(z.string()),
+  /** Those of `forget` whose last good snapshots are forgotten too. */
+  released: z.array(z.string()).optional(),
   prune: z.boolean(),
 });
 export type MaintenanceRequest = z.infer<typeof MaintenanceRequest>;
@@ -158,7 +160,7 @@ export const maintenanceOperation: Operation<MaintenanceRequest, { forgotten: nu
   result: z.object({ forgotten: z.number() }),
 };
 
-/** Lists the archives that snapshots in the repository belong to. */
+/** Lists the archives that snapshots in the repository belong to. Only leaders of earlier releases call it. */
 export const backupNamesOperation: Operation<{ repository: Repository }, string[]> = {
   name: "backup-names",
   allowed: "admins",

@@ -20,7 +20,6 @@ import { SeededRandom } from "../../sim/random.ts";
 import { FakeNodes } from "../operations/nodes.test_support.ts";
 import { listSnapshots } from "../restore/operations.ts";
 import { earlierBackupOperation } from "./earlier_release.ts";
-import { type CheckState, maintainRepository } from "./maintenance.ts";
 import { readManifest } from "./manifest.ts";
 import { NodeBackup, type NodeBackupEffects } from "./node_backup.ts";
 import {
@@ -392,27 +391,6 @@ scenario("a schedule waits for a node that is still starting", async (site) => {
   for (; site.nodes.calls.length === 1; await Bun.sleep(1)) site.clock.advance(1000);
   await finished;
   expect(site.kept()).toEqual(["data unused"]);
-});
-
-scenario("retention spares the last good snapshot, foreign snapshots and a damaged repository", async (site) => {
-  await site.addVolume("data");
-  site.snapshots.push({ id: "foreign", time: "", tags: [], root: "" });
-  await site.backUp();
-  await site.backUp();
-  await site.addPod(["data"], { "freeze-limit": "0" });
-  const { repository = unused() } = await site.backUp();
-  const cluster = { client: site.client, clock: site.clock, caller: site.nodes.caller };
-  const maintain = (before: CheckState) =>
-    maintainRepository(cluster, { ...repository, before, isExpired: () => true }, signal);
-  site.steps.length = 0;
-  site.isDamaged = true;
-  const failed = await maintain({ checkedPart: "7" });
-  expect(failed.checkProblem).toContain("damaged");
-  expect(site.snapshots).toHaveLength(4);
-  site.isDamaged = false;
-  expect(await maintain(await maintain(failed))).toMatchObject({ checkedPart: "1" });
-  expect(site.steps).toEqual(["check 1", "check 1", "prune"]);
-  expect(site.snapshots.map(({ id }) => id)).toEqual(["foreign", "1"]);
 });
 
 scenario("a node that does not see the destination leaves nothing but the archive there", async (site) => {

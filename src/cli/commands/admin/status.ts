@@ -13,7 +13,8 @@ import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { ageOf } from "../../../lib/duration.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { versionInKubelet } from "../../../lib/version.ts";
-import { findBackupState } from "../../backup/schedule.ts";
+import { readBackupObjects } from "../../../volumes/backup/read_protection.ts";
+import { clientOf, findBackupState } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
 import { readClosedRoutes } from "../../doctor/closed_routes.ts";
 import { readLastKnownVolumes, readNodeStorage } from "../../doctor/volume_info.ts";
@@ -23,6 +24,7 @@ import { agentsText, agentWithoutKubeconfig, localAgentLines, readAgents } from 
 import { alertsLine } from "../../status/alerts.ts";
 import { appCounts, appStatus, findingLines, readApps, readDiskFindings } from "../../status/apps.ts";
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
+import { leftOutLines, otherDataLines, otherDataReport } from "../../status/other_data.ts";
 import { readVolumesReport, volumeLines, volumeProblemsOf } from "../../status/volumes.ts";
 
 export function define(cli: Cli) {
@@ -201,7 +203,7 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         readList(api, persistentVolumeKind, undefined).catch(() => []),
         readList(api, persistentVolumeClaimKind, undefined).catch(() => []),
       ]);
-      const protection = await readVolumesReport(cli, {
+      const protectionInput = {
         nowMs: now,
         servers,
         nodes,
@@ -209,10 +211,13 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         volumes,
         claims,
         backups: backups && { problem, state: backups },
+        backupObjects: await readBackupObjects(clientOf(api)),
         nodeStorage: await readNodeStorage(cli, nodes, volumes),
-      });
-      Object.assign(report, protection);
-      lines.push(...volumeLines(protection));
+      };
+      const protection = await readVolumesReport(cli, protectionInput);
+      const otherData = otherDataReport(protectionInput);
+      Object.assign(report, protection, otherData);
+      lines.push(...volumeLines(protection, otherDataLines(otherData)), ...leftOutLines(otherData));
       healthy = healthy && !protection.volumeProblems.some(({ severity }) => severity === "high");
       const alerts = await alertsLine(api).catch(() => undefined);
       if (alerts !== undefined) {

@@ -1,13 +1,11 @@
 import { Command } from "@commander-js/extra-typings";
 import { z } from "zod";
-import { parseBackupName } from "../../../backup/names.ts";
 import { describeRetention } from "../../../backup/retention.ts";
 import { rfc3339 } from "../../../env/clock.ts";
-import { resolveLocation } from "../../backup/destination.ts";
+import { backupNameIn } from "../../backup/backup_name.ts";
 import { findSchedule, writeSchedule } from "../../backup/schedule.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
-import { baseName } from "../../path.ts";
 
 const Incarnation = z.object({ clusterId: z.string() });
 
@@ -24,7 +22,7 @@ export function define(cli: Cli) {
       const schedule = await findSchedule(api);
       if (schedule === undefined)
         throw new UsageError("the cluster has no backup schedule: see wherry backup schedule --help");
-      const files = given.map((file) => nameIn(cli, schedule.to, file));
+      const files = given.map((file) => backupNameIn(cli, schedule.to, file));
       const { clusterId: incarnation } = Incarnation.parse(
         await api.json({ method: "GET", path: "/wherry/v1/members" }),
       );
@@ -37,16 +35,8 @@ export function define(cli: Cli) {
       await writeSchedule(api, { ...schedule, adopted });
       const which = files.length === 0 ? "this cluster's earlier scheduled backups" : files.join(", ");
       await cli.print(`Adopted in ${schedule.to}: ${which}`);
-      await cli.print(`After the next backup, all but ${describeRetention(schedule)} are deleted.`);
+      await cli.print(
+        `After the next backup, all but ${describeRetention(schedule)} are deleted. Failed backups do not count, and each item's last good backup is kept.`,
+      );
     });
-}
-
-/** The name of a backup in `destination`, given as a bare name or a path. */
-function nameIn(cli: Cli, destination: string, file: string): string {
-  const name = baseName(file);
-  if (parseBackupName(name) === undefined)
-    throw new UsageError(`"${file}" is not the name of a backup: wherry backup list shows the names`);
-  if (name !== file && resolveLocation(cli, file) !== `${destination.replace(/\/+$/, "")}/${name}`)
-    throw new UsageError(`"${file}" is not in the schedule's destination, ${destination}`);
-  return name;
 }

@@ -80,7 +80,6 @@ test("a new schedule saves volumes; one of an earlier release does so only after
   expect((await run(words)).err).toContain("does not save volume data");
   expect(schedule().volumes).toBeUndefined();
   expect((await run(["schedule", "--memory-limit", "1Gi"])).code).toBe(2);
-  expect((await run(["schedule", "--volumes", "--keep", "3"])).code).toBe(2);
   await run(["schedule", "--volumes", "--memory-limit", "1Gi"]);
   await run([...words, "--keep-monthly", "6"]);
   const retention = { last: 7, monthly: 6 };
@@ -89,5 +88,60 @@ test("a new schedule saves volumes; one of an earlier release does so only after
   expect(schedule().volumes).toBe(false);
   await run(["schedule", "--off"]);
   await run(words);
-  expect(schedule().volumes).toEqual({});
+  expect(schedule().volumes).toEqual({ bindMounts: true });
+});
+
+const complete: BackupSchedule = {
+  ...withoutId,
+  id: "nightly",
+  to: "s3://harbour/a",
+  keep: 1e6,
+  retention: { last: 30, daily: 3, weekly: 4, monthly: 12 },
+  volumes: { memoryLimitBytes: 2 ** 30, bindMounts: false, commandLimitMs: 60_000, dumpLimitBytes: 2 ** 20 },
+  seal: { recipients: ["age1one"] },
+  s3: { endpoint: "https://store.test", region: "eu-west-1", accessKeyId: "key", secretAccessKey: "s", caPem: "CA" },
+};
+const [retention, volumes] = [complete.retention, complete.volumes || {}];
+
+test.each<[string, object]>([
+  ["@hourly", { schedule: "@hourly" }],
+  ["@hourly --to s3://harbour/a", { schedule: "@hourly" }],
+  ["--to s3://harbour/b", { to: "s3://harbour/b" }],
+  ["--to /backups", { to: "/backups", s3: undefined }],
+  ["--keep 5", { retention: { ...retention, last: 5 } }],
+  ["--keep-daily 0", { retention: { ...retention, daily: 0 } }],
+  ["--keep-weekly 9", { retention: { ...retention, weekly: 9 } }],
+  ["--keep-monthly 1", { retention: { ...retention, monthly: 1 } }],
+  ["--volumes", {}],
+  ["--accept-missing", {}],
+  ["--bind-mounts", { volumes: { ...volumes, bindMounts: true } }],
+  ["--memory-limit 2Gi", { volumes: { ...volumes, memoryLimitBytes: 2 ** 31 } }],
+  ["--command-limit 2m", { volumes: { ...volumes, commandLimitMs: 120_000 } }],
+  ["--dump-limit 2Mi", { volumes: { ...volumes, dumpLimitBytes: 2 ** 21 } }],
+  ["--recipient age1two", { seal: { recipients: ["age1two"] } }],
+])("schedule %s changes only what it mentions", async (words, changed) => {
+  const { run, schedule } = cluster(complete);
+  expect(await run(["schedule", ...words.split(" ")])).toMatchObject({ code: 0, out: expect.stringContaining("kept") });
+  expect(schedule()).toEqual({ ...complete, ...changed, set: expect.any(String) });
+});
+
+test("the settings for volumes return after --no-volumes and --volumes", async () => {
+  const { run, schedule } = cluster(complete);
+  for (const flag of ["--no-volumes", "--keep=2", "--volumes"]) await run(["schedule", flag]);
+  expect(schedule().volumes).toEqual(volumes);
+});
+
+test("new keys for the same endpoint leave its region and CA as they are", async () => {
+  const { run, schedule } = cluster(complete);
+  const keys = { AWS_ENDPOINT_URL: "https://store.test", AWS_ACCESS_KEY_ID: "new", AWS_SECRET_ACCESS_KEY: "t" };
+  await run(["schedule", "--to", complete.to], keys);
+  expect<unknown>(schedule().s3).toEqual({ ...complete.s3, accessKeyId: "new", secretAccessKey: "t" });
+});
+
+test("the passphrase variable replaces a passphrase only if the whole schedule is stated", async () => {
+  const { run, schedule } = cluster(withoutId);
+  await run(["schedule", "--keep", "3"]);
+  expect(schedule().seal).toEqual(withoutId.seal);
+  expect((await run(["schedule", "@daily", "--to", "/backups"])).err).toContain("the key has changed");
+  expect(schedule().seal).toEqual({ passphrase: "a long phrase for a test" });
 });

@@ -1,142 +1,186 @@
 import { Command } from "@commander-js/extra-typings";
-import { backupProblem } from "../../../backup/backup_problem.ts";
-import { describeRetention, retentionFields } from "../../../backup/retention.ts";
-import type { BackupSchedule } from "../../../backup/schedule.ts";
-import type { ApiConnection } from "../../../client/rest/api_connection.ts";
+import { BackupError } from "../../../backup/backup_error.ts";
+import { type BackupSchedule, type BackupState, isSameDestination, keptBackupsOf } from "../../../backup/schedule.ts";
+import type { ScheduleChange } from "../../../backup/schedule_change.ts";
+import type { Client } from "../../../client/client.ts";
 import { scheduleProblem } from "../../../kinds/batch/cron_schedule.ts";
-import { findReplacedSchedule, removeSchedule, setSchedule } from "../../../volumes/backup/schedule_objects.ts";
+import {
+  findBackupState,
+  findReplacedSchedule,
+  findSchedule,
+  plannedSettings,
+  removeSchedule,
+  setSchedule,
+} from "../../../volumes/backup/schedule_objects.ts";
+import { backupNameIn } from "../../backup/backup_name.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
-import { readEncryptionKey } from "../../backup/keys.ts";
-import { clientOf, findBackupState, findSchedule } from "../../backup/schedule.ts";
-import { memoryLimitOption } from "../../backup/volume_data.ts";
+import { type EncryptionFlags, passphraseVariable, readEncryptionKey } from "../../backup/keys.ts";
+import { clientOf } from "../../backup/schedule.ts";
+import { keptBackupsText, printResult, printSettings } from "../../backup/schedule_report.ts";
+import { commandLimitOption, dumpLimitOption, memoryLimitOption } from "../../backup/volume_data.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect, parseInteger } from "../../flags.ts";
+
+const help = `
+A setting that you do not mention stays as it is. The defaults apply to a new schedule. Each change starts a backup.
+${bucketHelp}
+
+Examples:
+  wherry backup schedule "0 3 * * *" --to /mnt/backups --keep 14
+  wherry backup schedule --keep-monthly 12`;
 
 export function define(cli: Cli) {
   return new Command()
     .description("Schedule automatic backups. Without arguments, show the schedule and the result of the last backup")
     .argument("[schedule]", 'Schedule in cron format, such as "0 3 * * *" or @daily')
     .option("--to <destination>", "Directory on every server (such as a mounted share), or s3://BUCKET/PREFIX")
-    .option("--keep <number>", "Number of this schedule's backups to retain", parseInteger, 7)
-    .option("--keep-daily <number>", "Also retain the last backup of this many days", parseInteger, 0)
-    .option("--keep-weekly <number>", "Also retain the last backup of this many weeks", parseInteger, 0)
-    .option("--keep-monthly <number>", "Also retain the last backup of this many months", parseInteger, 0)
+    .option("--keep <number>", "Number of good backups to retain (default: 7)", parseInteger)
+    .option("--keep-daily <number>", "Also retain the last good backup of this many days (default: 0)", parseInteger)
+    .option("--keep-weekly <number>", "Also retain the last good backup of this many weeks (default: 0)", parseInteger)
     .option(
-      "--volumes",
-      "Save volumes and local images (default for a new schedule); alone, change the current schedule",
+      "--keep-monthly <number>",
+      "Also retain the last good backup of this many months (default: 0)",
+      parseInteger,
     )
+    .option("--volumes", "Save volumes, dumps and local images (default)")
     .option("--no-volumes", "Save only the cluster's objects")
+    .option("--bind-mounts", "Save the writable bind mounts of Compose projects (default)")
+    .option("--no-bind-mounts", "Leave bind mounts out")
     .addOption(memoryLimitOption)
+    .addOption(commandLimitOption)
+    .addOption(dumpLimitOption)
     .option(
       "--passphrase-file <file>",
       "Encrypt with the passphrase in this file (default: $WHERRY_BACKUP_PASSPHRASE, or a prompt)",
     )
     .option("-r, --recipient <key>", "Encrypt to this age public key (age1...); may be repeated", collect)
+    .option("--release <file>", "Delete a backup that is kept beyond the policy; may be repeated", collect)
+    .option("--accept-missing", "Continue although earlier backups have vanished from the destination")
     .option("--off", "Turn off scheduled backups; existing backups are not deleted")
-    .addHelpText("after", `${bucketHelp}\n\nExample:\n  wherry backup schedule "0 3 * * *" --to /mnt/backups --keep 14`)
-    .action(
-      async (
+    .addHelpText("after", help)
+    .action(async (schedule, flags) => {
+      const client = clientOf((await cli.session()).api);
+      if (flags.off === true) {
+        await removeSchedule(client);
+        return cli.print("Scheduled backups are turned off.");
+      }
+      const retention = {
+        last: flags.keep,
+        daily: flags.keepDaily,
+        weekly: flags.keepWeekly,
+        monthly: flags.keepMonthly,
+      };
+      const volumeSettings = {
+        bindMounts: flags.bindMounts,
+        memoryLimitBytes: flags.memoryLimit,
+        commandLimitMs: flags.commandLimit,
+        dumpLimitBytes: flags.dumpLimit,
+      };
+      const others = [
+        flags.to,
+        flags.volumes,
+        flags.passphraseFile,
+        flags.recipient,
+        flags.release,
+        flags.acceptMissing,
+      ];
+      const given = [schedule, ...others, ...Object.values(retention), ...Object.values(volumeSettings)];
+      if (given.every((value) => value === undefined)) return show(cli, client);
+      checkValues(schedule, retention);
+      const before = await findReplacedSchedule(client);
+      if (before === undefined && schedule === undefined)
+        throw new UsageError("the cluster has no backup schedule: see wherry backup schedule --help");
+      if (before === undefined && flags.to === undefined)
+        throw new UsageError("--to is required: specify a directory or s3://BUCKET/PREFIX for the backups");
+      const to = flags.to === undefined ? undefined : resolveLocation(cli, flags.to);
+      const s3 = to !== undefined && isBucket(to) ? await checkedBucketAccess(cli, to, before) : undefined;
+      const change: ScheduleChange = {
         schedule,
-        { to, keep, keepDaily, keepWeekly, keepMonthly, volumes, memoryLimit, off, ...flags },
-        command,
-      ) => {
-        const { api } = await cli.session();
-        if (off === true) {
-          await removeSchedule(clientOf(api));
-          return cli.print("Scheduled backups are turned off.");
-        }
-        if (schedule === undefined) {
-          const isChange = volumes !== undefined || memoryLimit !== undefined;
-          const given = (name: string) => command.getOptionValueSource(name) === "cli";
-          const needsSchedule = ["keepDaily", "keepWeekly", "keepMonthly", ...(isChange ? scheduleFlags : [])];
-          if (needsSchedule.some(given))
-            throw new UsageError(
-              'these flags need the schedule too: wherry backup schedule "0 3 * * *" --to DESTINATION ...',
-            );
-          return isChange ? changeVolumes(cli, api, volumes, memoryLimit) : show(cli, api);
-        }
-        const problem = scheduleProblem(schedule);
-        if (problem !== undefined) throw new UsageError(`invalid schedule "${schedule}": ${problem}`);
-        if (to === undefined)
-          throw new UsageError("--to is required: specify a directory or s3://BUCKET/PREFIX for the backups");
-        if (keep < 1) throw new UsageError(`invalid --keep ${keep}: it must be at least 1`);
-        const policy = { last: keep, daily: keepDaily, weekly: keepWeekly, monthly: keepMonthly };
-        for (const [unit, count] of Object.entries(policy))
-          if (count < 0) throw new UsageError(`invalid --keep-${unit} ${count}: it must not be negative`);
-        const s3 = isBucket(to) ? await s3AccessOf(cli) : undefined;
-        // Check a bucket now, before the first backup. A directory is on the servers, so the CLI cannot check it.
-        if (isBucket(to)) await (await openDestination(cli, to)).list();
-        const encryption = await readEncryptionKey(cli, flags);
-        const client = clientOf(api);
-        const before = await findReplacedSchedule(client);
-        const wanted = {
-          schedule,
-          to: resolveLocation(cli, to),
-          ...retentionFields(policy),
-          volumes: volumeSettings(before === undefined ? {} : before.volumes, volumes, memoryLimit),
-          seal:
-            "passphrase" in encryption
-              ? { passphrase: encryption.passphrase }
-              : { recipients: [...encryption.recipients] },
-          ...(s3 === undefined ? {} : { s3 }),
-        };
-        await setSchedule({ ...cli.env, client }, before, wanted);
-        if (wanted.volumes === undefined) await cli.warn(withoutVolumes);
-        if (s3?.sessionToken !== undefined)
-          await cli.warn(
-            "warning: AWS_SESSION_TOKEN is set. Scheduled backups fail when these temporary credentials expire: use a long-lived key",
-          );
-        await cli.print("The first backup starts within a minute. To check the result, run: wherry backup schedule");
-      },
-    );
+        to,
+        s3,
+        retention,
+        volumes: flags.volumes,
+        volumeSettings,
+        seal: await newKey(cli, flags, before, schedule !== undefined && to !== undefined),
+      };
+      const settings = await plannedSettings(client, before, change).catch((error: unknown) => {
+        throw error instanceof BackupError ? new UsageError(error.message) : error;
+      });
+      const state = flags.release === undefined ? undefined : await findBackupState(client);
+      const release = flags.release?.map((file) => keptBackupName(cli, settings.to, state, file));
+      const actions = { release, acceptMissing: flags.acceptMissing };
+      const stored = await setSchedule({ ...cli.env, client }, before, settings, actions);
+      await printSettings(cli, stored);
+      if (before !== undefined && JSON.stringify(before.seal) !== JSON.stringify(stored.seal))
+        await cli.warn("note: the key has changed. Keep the old one, because earlier backups need it");
+      if (before !== undefined && !isSameDestination(before.to, stored.to))
+        await cli.warn(`note: the backups in ${before.to} stay there, and are no longer pruned`);
+      if (s3?.sessionToken !== undefined)
+        await cli.warn(
+          "warning: AWS_SESSION_TOKEN is set. Scheduled backups fail when these temporary credentials expire: use a long-lived key",
+        );
+      if (release !== undefined) await cli.print(`Deleted after the next backup: ${release.join(", ")}`);
+      const which = before === undefined ? "first" : "next";
+      await cli.print(`The ${which} backup starts within a minute. To check the result, run: wherry backup schedule`);
+    });
 }
 
-const scheduleFlags = ["to", "keep", "passphraseFile", "recipient"];
-const withoutVolumes = "warning: this schedule does not save volume data. To add it: wherry backup schedule --volumes";
-
-/** A setting whose flag is not given stays as it is. */
-function volumeSettings(
-  before: BackupSchedule["volumes"],
-  wanted: boolean | undefined,
-  memoryLimitBytes: number | undefined,
-): BackupSchedule["volumes"] {
-  const settings = wanted === undefined ? before : wanted && (before || {});
-  if (memoryLimitBytes === undefined) return settings;
-  if (settings) return { memoryLimitBytes };
-  throw new UsageError("--memory-limit has no effect on a schedule without volumes: add --volumes");
+function checkValues(schedule: string | undefined, retention: Readonly<Record<string, number | undefined>>): void {
+  const problem = schedule === undefined ? undefined : scheduleProblem(schedule);
+  if (problem !== undefined) throw new UsageError(`invalid schedule "${schedule}": ${problem}`);
+  const { last = 1, ...periods } = retention;
+  if (last < 1) throw new UsageError(`invalid --keep ${last}: it must be at least 1`);
+  for (const [unit, count = 0] of Object.entries(periods))
+    if (count < 0) throw new UsageError(`invalid --keep-${unit} ${count}: it must not be negative`);
 }
 
-async function changeVolumes(cli: Cli, api: ApiConnection, wanted: boolean | undefined, memoryLimitBytes?: number) {
-  const before = await findSchedule(api);
-  if (before === undefined)
-    throw new UsageError("the cluster has no backup schedule: see wherry backup schedule --help");
-  const volumes = volumeSettings(before.volumes, wanted, memoryLimitBytes);
-  await setSchedule({ ...cli.env, client: clientOf(api) }, before, { ...before, volumes });
-  await cli.print(
-    `The schedule saves ${volumes ? "volume data" : "only objects"}. The next backup starts within a minute.`,
-  );
+/** Lists the bucket now, before the first backup. A directory is on the servers, so the CLI cannot check it. */
+async function checkedBucketAccess(cli: Cli, to: string, before: BackupSchedule | undefined) {
+  const given = await s3AccessOf(cli);
+  const { AWS_REGION, AWS_DEFAULT_REGION, AWS_S3_ADDRESSING_STYLE } = cli.env.environment;
+  const known = before?.s3?.endpoint === given?.endpoint ? before?.s3 : undefined;
+  // `given` has defaults for the variables that are not set.
+  const access = given && {
+    ...given,
+    region: AWS_REGION || AWS_DEFAULT_REGION ? given.region : (known?.region ?? given.region),
+    addressingStyle: AWS_S3_ADDRESSING_STYLE || known === undefined ? given.addressingStyle : known.addressingStyle,
+    caPem: given.caPem ?? known?.caPem,
+  };
+  await (await openDestination(cli, to, access ?? before?.s3)).list();
+  return access;
 }
 
-async function show(cli: Cli, api: ApiConnection): Promise<void> {
-  const schedule = await findSchedule(api);
+/**
+ * Undefined if the key stays. The passphrase variable may be set for other commands, so it replaces only a passphrase,
+ * and only if the command states both the time and the destination.
+ */
+async function newKey(cli: Cli, flags: EncryptionFlags, before: BackupSchedule | undefined, isRestated: boolean) {
+  const hasFlag = flags.passphraseFile !== undefined || flags.recipient !== undefined;
+  const hasVariable = isRestated && Boolean(cli.env.environment[passphraseVariable]);
+  if (before !== undefined && !hasFlag && !(hasVariable && "passphrase" in before.seal)) {
+    if (hasVariable)
+      await cli.warn(
+        `note: ${passphraseVariable} does not replace the schedule's key. To replace it, use --passphrase-file`,
+      );
+    return undefined;
+  }
+  const key = await readEncryptionKey(cli, flags);
+  return "passphrase" in key ? { passphrase: key.passphrase } : { recipients: [...key.recipients] };
+}
+
+function keptBackupName(cli: Cli, to: string, state: BackupState | undefined, file: string): string {
+  const name = backupNameIn(cli, to, file);
+  if (isSameDestination(state?.to ?? "", to) && keptBackupsOf(state).some(({ backup }) => backup === name)) return name;
+  throw new UsageError(`${name} is not kept beyond the policy: wherry backup schedule lists the backups that are`);
+}
+
+async function show(cli: Cli, client: Client): Promise<void> {
+  const schedule = await findSchedule(client);
   if (schedule === undefined) return cli.print("No backups are scheduled: see wherry backup schedule --help");
-  const state = await findBackupState(api);
-  await cli.print(`"${schedule.schedule}" to ${schedule.to}, ${describeRetention(schedule)} are kept`);
-  if (schedule.volumes === undefined) await cli.warn(withoutVolumes);
-  const problem = state && backupProblem(state, cli.env.clock.now());
-  if (problem !== undefined) return cli.print(problem);
-  await cli.print(
-    state?.last === undefined ? "no backup taken yet" : `last: ${state.last} (${state.file}), next: ${state.due}`,
-  );
-  if (state?.checked !== undefined) await cli.print(`volume data was last read back: ${state.checked}`);
-  if (state?.volumeProblem !== undefined)
-    await cli.warn(`WARNING: the last backup is INCOMPLETE: ${state.volumeProblem}`);
-  if (state?.checkProblem !== undefined)
-    await cli.warn(`WARNING: volume data cannot be read back: ${state.checkProblem}`);
-  if (state?.pruneProblem !== undefined) await cli.warn(`warning: cannot delete old backups: ${state.pruneProblem}`);
-  if (state?.unadopted !== undefined)
-    await cli.warn(
-      `note: backups from before a restore or from an earlier schedule are not pruned (${state.unadopted} found). To include them: wherry backup adopt`,
-    );
+  const state = await findBackupState(client);
+  await printSettings(cli, schedule);
+  await printResult(cli, state);
+  const kept = keptBackupsText(state);
+  if (kept !== undefined) await cli.print(`\n${kept}`);
 }

@@ -1,6 +1,10 @@
 import { type BackupView, backupProblem } from "../../../backup/backup_problem.ts";
 import type { ClusterSnapshot } from "../../../diagnosis/cluster_findings.ts";
+import type { ScheduleState } from "../../../diagnosis/volume_protection.ts";
+import { itemStatusObject, parseItemStatuses } from "../../../inventory/backup_status.ts";
+import type { ConfigMap } from "../../../kinds/core/config_map.ts";
 import type { Event } from "../../../kinds/core/event_versions.ts";
+import type { Namespace } from "../../../kinds/core/namespace.ts";
 import type { Node } from "../../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../../kinds/core/persistent_volume.ts";
 import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volume_claim.ts";
@@ -22,6 +26,7 @@ import { Findings, Verdict } from "./findings.tsx";
 import { ForecastStats, ForecastTables } from "./forecast.tsx";
 
 const { home: texts } = strings;
+const itemStatusPath = pathOf("v1", "configmaps", itemStatusObject.namespace, itemStatusObject.name);
 
 /** The overview: whether the cluster is healthy, what is wrong, and then the apps and disks. */
 export function Home({ cluster, members, nowMs }: ViewProps) {
@@ -29,7 +34,13 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
   const claims = useLive<Observed<PersistentVolumeClaim>>(pathOf("v1", "persistentvolumeclaims", undefined));
   const volumes = useLive<Observed<PersistentVolume>>(pathOf("v1", "persistentvolumes", undefined));
   const mountFailures = usePolled<{ readonly items: readonly Observed<Event>[] }>(mountFailuresPath, 30_000);
-  const backup = usePolled<{ readonly data?: BackupView }>(backupStatePath, 60_000);
+  const backup = usePolled<{ readonly data?: BackupView & ScheduleState }>(backupStatePath, 60_000);
+  const savesVolumes = backup.value?.data?.volumes === "on";
+  const items = usePolled<Observed<ConfigMap>>(savesVolumes ? itemStatusPath : undefined, 60_000);
+  const namespaces = usePolled<{ readonly items: readonly Observed<Namespace>[] }>(
+    savesVolumes ? pathOf("v1", "namespaces", undefined) : undefined,
+    60_000,
+  );
   const { value: forecast, failure: forecastFailure } = usePolled<Forecast>(legacyForecastPath, 30_000);
   const sources = usePolled<{ readonly items: readonly Source[] }>(sourcesPath, 30_000);
   const nodeStorage = useNodeStorage(nodes.items, volumes.items, nowMs);
@@ -54,6 +65,11 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
       : isUnscheduled
         ? "none"
         : undefined,
+    backupObjects: {
+      ...cluster.objects,
+      namespaces: namespaces.value?.items,
+      itemStatuses: parseItemStatuses(items.value?.data),
+    },
     nodeStorage: nodeStorage ?? [],
     certificates: forecast?.certificates ?? [],
   };
@@ -70,6 +86,7 @@ export function Home({ cluster, members, nowMs }: ViewProps) {
       (one) => one !== undefined,
     ) &&
     [claims, volumes].every(({ loaded, failure }) => loaded || failure !== undefined) &&
+    (!savesVolumes || [items, namespaces].every(({ value, failure }) => (value ?? failure) !== undefined)) &&
     cluster.isChecked &&
     members.failure?.status !== 0;
   const active = cluster.apps.filter(({ health }) => health !== "idle");

@@ -90,16 +90,18 @@ export function Backups({ nowMs }: ViewProps) {
 
 function BackupTable({ backups }: Pick<BackupsOverview, "backups">) {
   const [shown, more] = useFirst(backups, 15);
+  const kept = backups.filter(({ keptBecause }) => keptBecause !== undefined);
   const [, type, contents, archive] = text.columns;
   return (
     <Card title={text.title}>
       <table class="data">
         <TableHead names={text.columns} />
         <tbody>
-          {shown.map(({ name, created, bytes, isScheduled, hasVolumeData }) => (
+          {shown.map(({ name, created, bytes, isScheduled, hasVolumeData, keptBecause }) => (
             <tr key={name}>
               <td>
                 <time dateTime={created}>{localTime(created)}</time>
+                {keptBecause && <small>{text.kept(keptBecause)}</small>}
               </td>
               <td data-name={type}>{isScheduled ? text.scheduled : text.manual}</td>
               <td data-name={contents}>{hasVolumeData ? text.withVolumes : text.objectsOnly}</td>
@@ -112,6 +114,12 @@ function BackupTable({ backups }: Pick<BackupsOverview, "backups">) {
         </tbody>
       </table>
       {more}
+      {kept.length > 0 && (
+        <>
+          <p class="quiet">{text.keptNote}</p>
+          <Command line={`wherry backup schedule --release ${kept.length === 1 ? kept[0]?.name : "FILE"}`} />
+        </>
+      )}
       {backups.some(({ isScheduled }) => !isScheduled) && <p class="quiet">{text.manualNote}</p>}
     </Card>
   );

@@ -1,4 +1,5 @@
 import { useState } from "preact/hooks";
+import { vanishedPhrase } from "../../../../backup/backup_problem.ts";
 import type { ScheduleSummary } from "../../../../kinds/storage/data_api.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
@@ -19,7 +20,7 @@ export function SchedulePage() {
     <>
       <PageHeader title={text.title} back={{ title: strings.backups.title, href: backupsLink }} />
       <Failure failure={failure} />
-      {value !== undefined && <ScheduleForm current={value.schedule} />}
+      {value !== undefined && <ScheduleForm current={value.schedule} hasVanished={value.hasVanished === true} />}
     </>
   );
 }
@@ -38,10 +39,18 @@ function initialValues(current: ScheduleSummary | undefined) {
   };
 }
 
-function ScheduleForm({ current }: { readonly current: ScheduleSummary | undefined }) {
+interface ScheduleFormProps {
+  readonly current: ScheduleSummary | undefined;
+  readonly hasVanished: boolean;
+}
+
+function ScheduleForm({ current, hasVanished }: ScheduleFormProps) {
   const [values, setValues] = useState(initialValues(current));
   const [createDirectory, setCreateDirectory] = useState(false);
   const [volumes, setVolumes] = useState(current?.volumes ?? true);
+  // Undefined until it is clicked, so that saving the form does not decide for a schedule of an earlier release.
+  const [bindMounts, setBindMounts] = useState<boolean>();
+  const [acceptMissing, setAcceptMissing] = useState(false);
   const [key, setKey] = useState<NewKey>();
   const { run, isBusy, failure } = useAction();
   const bound = (name: keyof typeof values) => ({
@@ -65,7 +74,10 @@ function ScheduleForm({ current }: { readonly current: ScheduleSummary | undefin
       : { to: values.path, createDirectory };
     const schedule = values.interval === "custom" ? values.cron : values.interval;
     const retention = Object.fromEntries(units.map((unit) => [unit, Number(values[unit])]));
-    const request = { ...destination, schedule, retention, volumes, recipient: key?.recipient };
+    // A server of an earlier release rejects fields that it does not know.
+    const shown = current === undefined ? (bindMounts ?? true) : bindMounts;
+    const choices = { bindMounts: volumes ? shown : undefined, acceptMissing: acceptMissing || undefined };
+    const request = { ...destination, ...choices, schedule, retention, volumes, recipient: key?.recipient };
     await change(() => send("PUT", "backups/schedule", request));
   };
   const turnOff = async () => {
@@ -110,6 +122,11 @@ function ScheduleForm({ current }: { readonly current: ScheduleSummary | undefin
             </Choice>
           </div>
         )}
+        {(hasVanished || acceptMissing || failure?.message.includes(vanishedPhrase)) && (
+          <Choice checked={acceptMissing} set={setAcceptMissing}>
+            {text.acceptMissing}
+          </Choice>
+        )}
       </Card>
       <Card title={text.when}>
         <div class="fields">
@@ -137,6 +154,13 @@ function ScheduleForm({ current }: { readonly current: ScheduleSummary | undefin
         </div>
         <Choice checked={volumes} set={setVolumes}>
           {text.volumes}
+        </Choice>
+        <Choice
+          checked={volumes && (bindMounts ?? current?.bindMounts ?? true)}
+          disabled={!volumes}
+          set={setBindMounts}
+        >
+          {text.bindMounts}
         </Choice>
       </Card>
       <KeyCard current={current} generated={key} set={setKey} />

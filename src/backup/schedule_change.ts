@@ -1,0 +1,94 @@
+/** Applies a change to the backup schedule. The CLI and the console both use it. */
+import { BackupError } from "./backup_error.ts";
+import { policyOf, type RetentionPolicy, retentionFields } from "./retention.ts";
+import type { BackupSchedule, VolumeSettings } from "./schedule.ts";
+
+export type ScheduleSettings = Omit<BackupSchedule, "version" | "id" | "set" | "adopted" | "released">;
+
+type Optional<T> = { readonly [Key in keyof T]?: T[Key] | undefined };
+type BucketAccess = NonNullable<BackupSchedule["s3"]>;
+
+/** A setting that is absent stays as it is. */
+export interface ScheduleChange extends Optional<Pick<BackupSchedule, "schedule" | "to" | "seal">> {
+  readonly retention?: Optional<RetentionPolicy> | undefined;
+  readonly volumes?: boolean | undefined;
+  readonly volumeSettings?: Optional<VolumeSettings> | undefined;
+  readonly s3?: (Optional<BucketAccess> & Pick<BucketAccess, "endpoint" | "accessKeyId">) | undefined;
+}
+
+/** The settings of the last schedule that wrote to the destination. They are the defaults of a new schedule. */
+export interface RememberedSettings {
+  readonly retention?: RetentionPolicy | undefined;
+  readonly volumes?: VolumeSettings | undefined;
+}
+
+const defaultPolicy: RetentionPolicy = { last: 7, daily: 0, weekly: 0, monthly: 0 };
+
+/** `base` with the values that `change` defines. */
+function overlay<T extends object>(base: T, change: Optional<NoInfer<T>> | undefined): T {
+  return { ...base, ...Object.fromEntries(Object.entries(change ?? {}).filter(([, value]) => value !== undefined)) };
+}
+
+/** Throws BackupError if the change is incomplete, or has a setting that would have no effect. */
+export function applyChange(
+  before: BackupSchedule | undefined,
+  change: ScheduleChange,
+  remembered: RememberedSettings = {},
+): ScheduleSettings {
+  const { schedule = before?.schedule, to = before?.to, seal = before?.seal } = change;
+  if (schedule === undefined || to === undefined)
+    throw new BackupError("the cluster has no backup schedule, so a new one needs a time and a destination");
+  if (seal === undefined) throw new BackupError("backups are encrypted, so a new schedule needs a key");
+  const policy = before === undefined ? (remembered.retention ?? defaultPolicy) : policyOf(before);
+  return {
+    schedule,
+    to,
+    ...retentionFields(overlay(policy, change.retention)),
+    ...volumesAfter(before, change, remembered),
+    seal,
+    s3: bucketAccess(to, change.s3, before?.s3),
+  };
+}
+
+function volumesAfter(
+  before: BackupSchedule | undefined,
+  { volumes, volumeSettings }: ScheduleChange,
+  remembered: RememberedSettings,
+): Pick<BackupSchedule, "volumes" | "pausedVolumes"> {
+  // Bind mounts can be whole media libraries, so a schedule of an earlier release saves them only on request.
+  const settings =
+    before === undefined
+      ? overlay<VolumeSettings>({ bindMounts: true }, remembered.volumes)
+      : before.volumes || before.pausedVolumes;
+  if (volumes ?? (before === undefined || Boolean(before.volumes)))
+    return { volumes: overlay(settings ?? {}, volumeSettings) };
+  // A flag that only turns bind mounts off contradicts nothing.
+  const { bindMounts, ...limits } = volumeSettings ?? {};
+  if (bindMounts === true || Object.values(limits).some((value) => value !== undefined))
+    throw new BackupError("bind mounts and limits have no effect on a schedule that saves no volumes: add --volumes");
+  return {
+    volumes: volumes === undefined ? before?.volumes : false,
+    pausedVolumes: overlay(settings ?? {}, { bindMounts }),
+  };
+}
+
+/** Stored credentials are used only with the endpoint that they were given for. */
+function bucketAccess(to: string, given: ScheduleChange["s3"], stored: BackupSchedule["s3"]): BackupSchedule["s3"] {
+  if (!to.startsWith("s3://")) {
+    if (given !== undefined) throw new BackupError(`${to} is a directory, so it takes no S3 settings`);
+    return undefined;
+  }
+  if (given === undefined) {
+    if (stored === undefined) throw new BackupError(`${to} needs an endpoint and keys`);
+    return stored;
+  }
+  const { endpoint, accessKeyId, secretAccessKey } = given;
+  const known = stored?.endpoint === endpoint ? stored : undefined;
+  // A session token belongs to its key.
+  if (secretAccessKey !== undefined) {
+    const base = { region: "us-east-1", ...known, endpoint, accessKeyId, secretAccessKey, sessionToken: undefined };
+    return overlay<BucketAccess>(base, given);
+  }
+  if (known?.accessKeyId === accessKeyId) return overlay(known, given);
+  throw new BackupError("the secret access key is required for a new endpoint or access key ID");
+}

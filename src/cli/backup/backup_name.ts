@@ -1,0 +1,15 @@
+import { parseBackupName } from "../../backup/names.ts";
+import type { Cli } from "../cli.ts";
+import { UsageError } from "../errors.ts";
+import { baseName } from "../path.ts";
+import { resolveLocation } from "./destination.ts";
+
+/** The name of a backup in the schedule's `destination`, given as a bare name or a path. */
+export function backupNameIn(cli: Cli, destination: string, file: string): string {
+  const name = baseName(file);
+  if (parseBackupName(name) === undefined)
+    throw new UsageError(`"${file}" is not the name of a backup: wherry backup list shows the names`);
+  if (name !== file && resolveLocation(cli, file) !== `${destination.replace(/\/+$/, "")}/${name}`)
+    throw new UsageError(`"${file}" is not in the schedule's destination, ${destination}`);
+  return name;
+}

@@ -1,0 +1,61 @@
+/** Prints the backup schedule, its last result, and the backups that it keeps beyond its policy. */
+import { backupProblem } from "../../backup/backup_problem.ts";
+import { describeRetention } from "../../backup/retention.ts";
+import { type BackupSchedule, type BackupState, keptBackupsOf } from "../../backup/schedule.ts";
+import { formatCapacity } from "../../lib/byte_size.ts";
+import { humanDuration } from "../../lib/duration.ts";
+import type { Cli } from "../cli.ts";
+import { printable } from "../output/table.ts";
+
+export async function printSettings(cli: Cli, schedule: BackupSchedule): Promise<void> {
+  const { volumes, seal } = schedule;
+  await cli.print(`"${schedule.schedule}" to ${schedule.to}, ${describeRetention(schedule)} are kept`);
+  const contents = !volumes ? "only objects" : `volume data, ${volumes.bindMounts ? "with" : "without"} bind mounts`;
+  const key = "passphrase" in seal ? "with a passphrase" : `to ${seal.recipients.join(", ")}`;
+  await cli.print(`saves ${contents}; encrypted ${key}`);
+  const { memoryLimitBytes, commandLimitMs, dumpLimitBytes } = volumes || {};
+  const limits = [
+    ...(memoryLimitBytes === undefined ? [] : [`${formatCapacity(memoryLimitBytes)} of memory`]),
+    ...(commandLimitMs === undefined ? [] : [`${humanDuration(commandLimitMs)} for each namespace's commands`]),
+    ...(dumpLimitBytes === undefined ? [] : [`${formatCapacity(dumpLimitBytes)} for each dump`]),
+  ];
+  if (limits.length > 0) await cli.print(`limits: ${limits.join(", ")}`);
+  if (volumes === undefined)
+    await cli.warn("warning: this schedule does not save volume data. To add it: wherry backup schedule --volumes");
+  else if (volumes && volumes.bindMounts === undefined)
+    await cli.warn(
+      "note: this schedule is from an earlier release, and leaves Compose's bind mounts out. To add them: wherry backup schedule --bind-mounts",
+    );
+}
+
+export async function printResult(cli: Cli, state: BackupState | undefined): Promise<void> {
+  const problem = state && backupProblem(state, cli.env.clock.now());
+  if (problem !== undefined) return cli.print(printable(problem));
+  await cli.print(
+    state?.last === undefined ? "no backup taken yet" : `last: ${state.last} (${state.file}), next: ${state.due}`,
+  );
+  if (state?.checked !== undefined) await cli.print(`volume data was last read back: ${state.checked}`);
+  if (state?.volumeProblem !== undefined)
+    await cli.warn(`WARNING: the last backup is INCOMPLETE: ${printable(state.volumeProblem)}`);
+  if (state?.checkProblem !== undefined)
+    await cli.warn(`WARNING: volume data cannot be read back: ${state.checkProblem}`);
+  if (state?.pruneProblem !== undefined) await cli.warn(`warning: cannot delete old backups: ${state.pruneProblem}`);
+  if (state?.unadopted !== undefined)
+    await cli.warn(
+      `note: backups from before a restore or from an earlier schedule are not pruned (${state.unadopted} found). To include them: wherry backup adopt`,
+    );
+}
+
+/** Undefined if the policy's backups are all there is. */
+export function keptBackupsText(state: BackupState | undefined): string | undefined {
+  const kept = keptBackupsOf(state);
+  if (state === undefined || kept.length === 0) return undefined;
+  const namespaces = [...new Set(kept.flatMap(({ namespace }) => namespace ?? []))];
+  const namespace = namespaces.length === 1 ? namespaces[0] : "NAMESPACE";
+  return [
+    "Kept beyond the policy:",
+    ...kept.flatMap(({ backup, reason }) => [`  ${backup}`, `    ${printable(reason)}`]),
+    `To restore from one: wherry restore ${state.to.replace(/\/+$/, "")}/FILE -n ${namespace}`,
+    "To delete one:       wherry backup schedule --release FILE",
+  ].join("\n");
+}

@@ -1,0 +1,27 @@
+/** An item's backups, as `wherry status` reports them. */
+import type { BackupResult, ItemProtection } from "../../diagnosis/volume_protection.ts";
+import { formatTime } from "../../kinds/meta/timestamp.ts";
+import { humanDuration } from "../../lib/duration.ts";
+
+/** This is the format of `-o json`. */
+export interface BackupStatus {
+  readonly result: BackupResult;
+  /** RFC 3339. */
+  readonly lastGood?: string | undefined;
+  readonly ageSeconds?: number | undefined;
+}
+
+export function backupStatus(row: Pick<ItemProtection, "backup" | "lastGoodMs">, nowMs: number): BackupStatus {
+  const { backup: result, lastGoodMs } = row;
+  if (lastGoodMs === undefined) return { result };
+  return { result, lastGood: formatTime(lastGoodMs), ageSeconds: Math.max(0, Math.round((nowMs - lastGoodMs) / 1000)) };
+}
+
+export function backupText({ result, ageSeconds }: BackupStatus): string {
+  if (result === "excluded") return "excluded from backups";
+  if (result === "unsupported") return "not backed up (not a local volume)";
+  if (result === "not-requested") return "not backed up by the schedule";
+  const age = ageSeconds === undefined ? undefined : `${humanDuration(ageSeconds * 1000)} ago`;
+  if (result === "good" || result === "none") return age === undefined ? "never backed up" : `backed up ${age}`;
+  return `backup ${result.toUpperCase()} (last good: ${age ?? "never"})`;
+}

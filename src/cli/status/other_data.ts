@@ -1,0 +1,43 @@
+/** The lines of `wherry status` about data outside bound volumes: bind mounts, host paths, dumps and images. */
+import type { Finding } from "../../diagnosis/finding.ts";
+import { isLeftOut, volumeBackupFindings } from "../../diagnosis/volume_backup_findings.ts";
+import { itemProtection, type ProtectionInput } from "../../diagnosis/volume_protection.ts";
+import type { Item } from "../../inventory/item.ts";
+import { printable } from "../output/table.ts";
+import { type BackupStatus, backupStatus, backupText } from "./backup_status.ts";
+
+/** This is the format of `-o json`. */
+export interface OtherDataReport {
+  readonly otherData: readonly (Pick<Item, "id" | "kind" | "title" | "namespace" | "node"> & {
+    readonly backup: BackupStatus;
+  })[];
+  /** The informational findings about data that backups leave out. The others are among the volume problems. */
+  readonly backupNotes: readonly Finding[];
+}
+
+export function otherDataReport(input: ProtectionInput & { readonly nowMs: number }): OtherDataReport {
+  const otherData = itemProtection(input)
+    .filter(({ claim }) => claim === undefined)
+    .map((row) => {
+      const { id, kind, title, namespace, node } = row;
+      return { id, kind, title, namespace, node, backup: backupStatus(row, input.nowMs) };
+    });
+  const backupNotes = volumeBackupFindings(input).filter(({ id, severity }) => isLeftOut(id) && severity === "low");
+  return { otherData, backupNotes };
+}
+
+/** Saved images, and host paths that are left out, can be many. A note counts the latter. */
+export function otherDataLines({ otherData }: OtherDataReport): string[] {
+  const shown = otherData.filter(({ kind, backup: { result } }) =>
+    kind === "image"
+      ? result !== "good"
+      : kind !== "host-path" || (result !== "not-requested" && result !== "excluded"),
+  );
+  return shown.map(({ title, node, backup }, index) => {
+    const line = `${title}: ${node === undefined ? "" : `on ${node}, `}${backupText(backup)}`;
+    return `${index === 0 ? "Other data:" : ""}\t${printable(line)}`;
+  });
+}
+
+export const leftOutLines = ({ backupNotes }: OtherDataReport): string[] =>
+  backupNotes.flatMap(({ finding, command }) => [`Note:\t${printable(finding)}`, `\t  ${printable(command)}`]);

@@ -1,0 +1,126 @@
+/** Tests a schedule's retention and its check of the destination, through the command line on a simulated server. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { runWherry } from "../command_line.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
+import { SimulatedNode } from "../node.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+const manifest = `
+kind: PersistentVolumeClaim
+apiVersion: v1
+metadata: { name: data }
+spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } }
+---
+kind: Pod
+apiVersion: v1
+metadata: { name: db }
+spec:
+  containers: [{ name: db, image: "nginx:1", volumeMounts: [{ name: data, mountPath: /data }] }]
+  volumes: [{ name: data, persistentVolumeClaim: { claimName: data } }]
+`;
+
+async function startShop(sim: Simulation) {
+  const { clock } = sim;
+  const node = new SimulatedNode(sim);
+  await clock.complete(node.start(), 60_000);
+  const run = (line: string, input = "") => clock.complete(runWherry(sim, node, line.split(" "), { input }), 600_000);
+  const wherry = async (line: string, input = "") => {
+    const result = await run(line, input);
+    expect(result).toMatchObject({ code: 0 });
+    return result.stdout;
+  };
+  const directoryOf = (claim: string) =>
+    [...node.files.directories.keys()].findLast((path) => /^\/[^.]*$/.test(path) && path.endsWith(`_default_${claim}`));
+  const install = async (text: string) => {
+    await wherry("apply -f -", manifest);
+    await wherry("wait --for=condition=Ready pod/db");
+    await node.files.writeFile(`${directoryOf("data")}/file`, Buffer.from(text), 0o644);
+  };
+  const schedule = async (flags: string) => {
+    await wherry(`backup schedule ${flags}`);
+    await clock.advance(45_000);
+  };
+  const files = async () => [...(await node.hostDisk.list("/mnt/backups"))];
+  const archives = async () => (await files()).filter((name) => name.endsWith(".age"));
+  const restored = async (archive: string | undefined) => {
+    await wherry(`restore /mnt/backups/${archive} -n default --volume data --new-name look`);
+    return node.files.text(`${directoryOf("look")}/file`);
+  };
+  await install("orders");
+  return { node, run, wherry, install, schedule, files, archives, restored };
+}
+
+test("the last backup of a re-created claim outlives the policy and --no-volumes, until it is released", () =>
+  simulate(1, async (sim) => {
+    const { wherry, install, schedule, files, archives, restored } = await startShop(sim);
+    await schedule("@yearly --to /mnt/backups --keep 1");
+    const [first] = await archives();
+    await wherry("delete pod/db pvc/data");
+    await install("empty");
+    for (const flags of ["--volumes", "--volumes", "--no-volumes", "--no-volumes"]) await schedule(flags);
+    expect(await archives()).toHaveLength(3);
+    expect(await wherry("backup schedule")).toContain(
+      `${first}\n    it is the last good backup of volume default/data from before it was re-created`,
+    );
+    expect(await restored(first)).toBe("orders");
+    await schedule(`--release ${first}`);
+    expect((await files()).filter((name) => name.startsWith(first?.slice(0, 23) ?? ""))).toEqual([]);
+    expect(await archives()).toHaveLength(2);
+  }));
+
+test("nothing with volume data is pruned while the repository is damaged", () =>
+  simulate(1, async (sim) => {
+    const { node, run, schedule, archives } = await startShop(sim);
+    await schedule("@yearly --to /mnt/backups --keep 1");
+    node.restic.isDamaged = true;
+    await schedule("--volumes");
+    expect(await archives()).toHaveLength(2);
+    expect(await run("status")).toMatchObject({ code: 1, stdout: expect.stringContaining("cannot be read back") });
+    node.restic.isDamaged = false;
+    await schedule("--volumes");
+    expect(await archives()).toHaveLength(1);
+  }));
+
+test("a schedule that is turned off and on continues with its policy", () =>
+  simulate(1, async (sim) => {
+    const { wherry, schedule } = await startShop(sim);
+    await schedule("@yearly --to /mnt/backups --keep 30 --keep-monthly 12 --no-bind-mounts");
+    await schedule("--off");
+    const printed = await wherry("backup schedule @daily --to /mnt/backups");
+    expect(printed).toContain("the 30 newest and 12 monthly backups");
+    expect(printed).toContain("without bind mounts");
+  }));
+
+test("an unmounted destination fails, whatever happens to the schedule, and recovers when it is mounted", () =>
+  simulate(1, async (sim) => {
+    const { node, run, wherry, schedule, files, archives } = await startShop(sim);
+    await schedule("@yearly --to /mnt/backups");
+    node.backups.state = "unmounted";
+    for (const changes of [["--volumes"], ["--no-volumes"], ["--off", "@yearly --to /mnt/backups/"]]) {
+      for (const flags of changes) await schedule(flags);
+      await wherry("backup adopt");
+      expect(await run("status")).toMatchObject({ code: 1, stdout: expect.stringContaining("have vanished") });
+      expect(await files()).toEqual([]);
+    }
+    node.backups.state = "mounted";
+    await sim.clock.advance(120_000);
+    await wherry("status");
+    expect(await archives()).toHaveLength(2);
+  }));
+
+test.each([".age", "/config"])("the loss of the %s file is an error until the user accepts it", (suffix) =>
+  simulate(1, async (sim) => {
+    const { node, run, wherry, schedule, files, archives } = await startShop(sim);
+    await schedule("@yearly --to /mnt/backups");
+    const paths = (await files()).map((name) => `/mnt/backups/${name}${name.includes("volumes") ? "/config" : ""}`);
+    await node.hostDisk.remove(paths.find((path) => path.endsWith(suffix)) ?? "");
+    const before = await archives();
+    await schedule("--volumes");
+    expect(await run("status")).toMatchObject({ code: 1, stdout: expect.stringContaining("--accept-missing") });
+    expect(await archives()).toEqual(before);
+    await schedule("--accept-missing");
+    await wherry("status");
+  }),
+);

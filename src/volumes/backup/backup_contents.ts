@@ -1,0 +1,98 @@
+/** What one backup contains of each item, according to its snapshots and its manifest. */
+import { claimItemId } from "../../inventory/item.ts";
+import type { DataManifest, ManifestItem } from "./manifest.ts";
+import { isConsistent, type LabelledSnapshot, type SnapshotLabel } from "./tags.ts";
+
+/** An item that a backup saved, or tried to save. */
+export interface BackupEntry {
+  /** The inventory's ID. */
+  readonly item: string;
+  readonly title: string;
+  readonly namespace?: string | undefined;
+  readonly group?: string | undefined;
+  /** The PersistentVolume's name, and the UID of its claim. Either can change while `item` stays the same. */
+  readonly volume?: string | undefined;
+  readonly claimUid?: string | undefined;
+  /** "flawed": there is a snapshot, but it is inconsistent or incomplete. "failed": there is none. */
+  readonly state: "good" | "flawed" | "failed";
+}
+
+export type Identify = (label: SnapshotLabel) => string;
+
+/**
+ * Returns the function that gives each snapshot its inventory ID. A snapshot of an earlier release has no `item` tag.
+ * It takes the ID that a later backup gave to the same PersistentVolume or workload.
+ */
+export function identifier(snapshots: readonly LabelledSnapshot[], manifests: readonly DataManifest[] = []): Identify {
+  const labels = snapshots.map(({ label }) => label);
+  const items = manifests.flatMap((manifest) => manifest.items);
+  const ofVolume = new Map([
+    ...items.map(({ volume, id }) => [volume, id] as const),
+    ...labels.flatMap((label) => (label.kind === "volume" && label.item ? [[label.volume, label.item] as const] : [])),
+  ]);
+  const known = new Set([...items.map(({ id }) => id), ...labels.map(({ item }) => item)]);
+  return (label) => {
+    if (label.item !== undefined) return label.item;
+    if (label.kind === "image") return `image/${label.image}`;
+    if (label.kind === "dump") return dumpIds(label.pod).find((id) => known.has(id)) ?? dumpIds(label.pod)[0];
+    if (label.kind === "path") return label.item;
+    const [namespace = "", claim] = label.claim?.split("/") ?? [];
+    return ofVolume.get(label.volume) ?? (claim ? claimItemId(namespace, claim) : `volume/${label.volume}`);
+  };
+}
+
+/** The IDs that the dump of the pod "NAMESPACE/NAME" can have. Controllers append one or two suffixes to their name. */
+function dumpIds(pod: string): [string, ...string[]] {
+  const [namespace, name = ""] = pod.split("/");
+  const parent = /^(.+)-[a-z0-9]{5}$/.exec(name)?.[1];
+  const grandparent = /^(.+)-[a-z0-9]+$/.exec(parent ?? "")?.[1];
+  const owners = [
+    ...(parent === undefined ? [] : [`daemonset/${parent}`, `job/${parent}`, `replicaset/${parent}`]),
+    ...(grandparent === undefined ? [] : [`deployment/${grandparent}`, `cronjob/${grandparent}`]),
+  ];
+  return [`dump/${namespace}/pod/${name}`, ...owners.map((owner) => `dump/${namespace}/${owner}`)];
+}
+
+/**
+ * `snapshots` are those of one backup. Its manifest decides which of them are good. A snapshot that the manifest names,
+ * but the repository lacks, has failed.
+ */
+export function entriesOf(
+  snapshots: readonly LabelledSnapshot[],
+  manifest: DataManifest | undefined,
+  identify: Identify,
+): BackupEntry[] {
+  if (manifest === undefined)
+    return snapshots.map((snapshot) => ({
+      ...fromLabel(snapshot.label),
+      item: identify(snapshot.label),
+      state: isConsistent(snapshot) ? "good" : "flawed",
+    }));
+  return manifest.items
+    .filter(({ snapshot, gap }) => snapshot !== undefined || gap?.cause === "failed")
+    .map((item) => {
+      const { snapshot, gap } = item;
+      const found = snapshot && snapshots.find(({ id }) => id.startsWith(snapshot.id));
+      const state = found === undefined ? "failed" : gap === undefined && isConsistent(found) ? "good" : "flawed";
+      return { ...fromManifest(item), item: item.id, state };
+    });
+}
+
+type Description = Omit<BackupEntry, "item" | "state">;
+
+const fromManifest = ({ title, namespace, group, volume, claim }: ManifestItem): Description => ({
+  title,
+  namespace,
+  group,
+  volume,
+  claimUid: claim?.uid,
+});
+
+export function fromLabel(label: SnapshotLabel): Description {
+  if (label.kind === "image") return { title: `image ${label.image}` };
+  if (label.kind === "dump") return { title: `dump of pod ${label.pod}`, namespace: label.pod.split("/")[0] };
+  const { group } = label;
+  if (label.kind === "path") return { title: `${label.path} of ${label.namespace}`, namespace: label.namespace, group };
+  const { volume, claim } = label;
+  return { title: `volume ${claim ?? volume}`, namespace: claim?.split("/")[0], group, volume };
+}
