@@ -105,7 +105,15 @@ const ReplicaRecord = z.object({
   armed: z.boolean(),
   /** Why a volume with `failoverAfter` would not fail over now, if the cause is not its state or `armed`. */
   failoverBlocked: z.optional(z.string()),
-  /** The node that a person chose as the next holder. */
+  /** The replicated volumes that workloads use together, sorted and including this one. Absent if there is no other. */
+  group: z.optional(z.array(z.string())),
+  /** True once the holder has delivered a round of the whole group to a standby that keeps complete rounds. */
+  copiedTogether: z.optional(z.boolean()),
+  /** The copy that a volume with `failoverAfter` has long been equal to. A restarted standby cannot know that. */
+  idleCopy: z.optional(z.string()),
+  /** The standbys that had no space for the copy since the volume was last Protected. */
+  noSpaceOn: z.optional(z.array(z.string())),
+  /** The node that a person chose as the next holder of the group. */
   requested: z.optional(
     z.object({
       node: z.string(),
@@ -114,6 +122,8 @@ const ReplicaRecord = z.object({
       afterEpoch: z.optional(z.int()),
       /** A kept snapshot on that node to continue from. */
       snapshot: z.optional(z.string()),
+      /** True if the group may continue from different instants. */
+      allowMixed: z.optional(z.boolean()),
     }),
   ),
   /** How this epoch began. Absent in the first epoch. */
@@ -124,6 +134,8 @@ const ReplicaRecord = z.object({
       kind: z.enum(["switchover", "automatic", "manual", "chosen"]),
       /** The snapshot that the new holder continues from (default: its own data, or else its newest copy). */
       snapshot: z.optional(z.string()),
+      /** In the record that commits a group's promotion: the other volumes, and what each continues from. */
+      followers: z.optional(z.array(z.object({ volume: z.string(), snapshot: z.optional(z.string()) }))),
     }),
   ),
 });

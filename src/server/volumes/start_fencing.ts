@@ -24,6 +24,8 @@ export async function startFencing(
   const events = new EventRecorder({ client, clock, log, component: "volume-fencing", host: nodeName });
   const fencedPods = new FencedPods(runtime, guard);
   const fence = new Fence({ client, events, guard, pods: fencedPods, runtime, nodeName, clock, log });
+  // Replication starts later, and knows whether a copy is fresh.
+  fence.armOnlyIf(() => false);
   await fence.recover();
   const volumes = new Informer(persistentVolumeKind, { client, clock, random, log });
   volumes.on({

@@ -1,4 +1,5 @@
 /** Starts the two halves of replication: one on every node, and the controller on the leader. */
+import { EventRecorder } from "../../client/events.ts";
 import type { Informer } from "../../client/informer.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
@@ -6,8 +7,10 @@ import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
 import type { NodeCaller } from "../../volumes/operations/operation.ts";
 import type { MountCheck } from "../../volumes/pool/pool_storage.ts";
 import { runReplicaController } from "../../volumes/replication/controller.ts";
+import { snapshotTogether } from "../../volumes/replication/group_snapshot.ts";
 import type { NodeContext } from "../../volumes/replication/node_context.ts";
 import { NodeReplicas } from "../../volumes/replication/node_replicas.ts";
+import { roundTimes } from "../../volumes/replication/snapshot_names.ts";
 import type { Trash } from "../../volumes/trash/trash.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import { runWhileLeader } from "../leadership.ts";
@@ -18,11 +21,13 @@ import type { ServerEnv } from "../server_env.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
 export function startReplication(
-  { client, handlers, caller, clock, config, env, fence, lifecycle }: VolumeContext,
+  { client, handlers, caller, clock, config, env, fence, runtime, lifecycle }: VolumeContext,
   { volumes, beforeMount }: { volumes: Informer<PersistentVolume>; beforeMount: MountCheck[] },
   trash: Trash,
 ): void {
   const podsDir = new KubeletRoot(config.dataDir).pods;
+  const log = env.log.with({ area: "replication" });
+  const snapshotEffects = { pool: env.pool, runtime, freezer: env.freezer, files: env.podFiles, podsDir };
   const context: NodeContext = {
     nodeName: config.nodeName,
     client,
@@ -30,7 +35,10 @@ export function startReplication(
     clock,
     pool: env.pool,
     trash,
-    log: env.log.with({ area: "replication" }),
+    log,
+    events: new EventRecorder({ client, clock, log, component: "volume-replication", host: config.nodeName }),
+    snapshotTogether: (orders) => snapshotTogether(snapshotEffects, orders),
+    roundTime: roundTimes(clock),
     isInUse: (name) => isLocalVolumeInUse(env.podFiles, podsDir, name),
     isInTrash: async (name) =>
       (await trash.list()).some(({ reason, volume }) => reason === "deleted" && volume.metadata.name === name),
@@ -38,6 +46,7 @@ export function startReplication(
   const replicas = new NodeReplicas(context, volumes, handlers);
   beforeMount.push((volume) => replicas.beforeMount(volume));
   fence.renewOnlyIf((name) => replicas.mayRenew(name));
+  fence.armOnlyIf((name) => replicas.mayArm(name));
   lifecycle.run("replication", replicas.run(lifecycle.ending));
 }
 

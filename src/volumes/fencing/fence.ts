@@ -65,6 +65,7 @@ export class Fence {
   readonly #reported = new Map<string, string>();
   readonly #beingKilled = new Set<string>();
   #mayRenew: (volumeName: string) => boolean = () => true;
+  #mayArm: (volumeName: string) => boolean = () => true;
   #isStopping = false;
   #currentPass: Promise<void> = Promise.resolve();
   #nextPass: Promise<void> | undefined;
@@ -90,6 +91,11 @@ export class Fence {
   /** While `mayRenew` returns false for an armed volume, its lease is not renewed. */
   renewOnlyIf(mayRenew: (volumeName: string) => boolean): void {
     this.#mayRenew = mayRenew;
+  }
+
+  /** While `mayArm` returns false for a volume, it is not armed. A volume that is armed already stays so. */
+  armOnlyIf(mayArm: (volumeName: string) => boolean): void {
+    this.#mayArm = mayArm;
   }
 
   /** Call it with every added, changed or deleted PersistentVolume. The volume may come from a cache. */
@@ -231,7 +237,8 @@ export class Fence {
 
   #shouldArm({ volume, record }: Held): boolean {
     const { pods, clock } = this.#options;
-    if (this.#isStopping || !canFailOver(record) || !(pods.isSurveyed || record.armed)) return false;
+    if (this.#isStopping || !canFailOver(record)) return false;
+    if (!record.armed && !(pods.isSurveyed && this.#mayArm(volume.metadata.name))) return false;
     if (clock.monotonicMs() < (this.#guardFailure?.retryAtMs ?? 0)) return false;
     return pods.unfreezable(volume.metadata.name) === undefined;
   }

@@ -13,6 +13,8 @@ export interface Snapshot {
   readonly id: string;
   /** When it was taken, or for a copy, received. In milliseconds since 1970, with a resolution of one second. */
   readonly createdAtMs: number;
+  /** A scrub could not read this standby's copy. Only a complete stream replaces it. */
+  readonly isDamaged?: boolean;
 }
 
 export interface VolumeUsage {

@@ -1,32 +1,25 @@
-/** Runs on the leader: observes the cluster, calls `planReplica` and `planPod`, and executes the result. */
+/** Runs on the leader: calls `planGroup` and `planPod` for each group, and executes the result. */
 import type { Client } from "../../client/client.ts";
 import { runController } from "../../client/controller.ts";
 import { EventRecorder } from "../../client/events.ts";
 import { Informers } from "../../client/informers.ts";
-import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
-import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
-import { matchesNodeTerm } from "../../kinds/core/pod/node_fit.ts";
-import { type Pod, podKind } from "../../kinds/core/pod.ts";
+import { podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
-import {
-  isReplicated,
-  type ReplicaRecord,
-  replicaRecordOf,
-  replicationParameters,
-} from "../../kinds/storage/replicated.ts";
-import { holdOf } from "../../kinds/storage/volume_hold.ts";
+import { isReplicated, type ReplicaRecord } from "../../kinds/storage/replicated.ts";
 import type { NodeCaller } from "../operations/operation.ts";
 import { swapRecord } from "./change_record.ts";
 import { readCopyStatus } from "./copy_status.ts";
+import type { Member } from "./groups.ts";
+import { Observer } from "./observer.ts";
 import type { CopyStatus } from "./operations.ts";
-import { type NodeState, type Observation, planPod, planReplica } from "./plan.ts";
-import { claimKeyOf, claimKeysOf, isBeingDeleted } from "./volume_pods.ts";
+import { planGroup, planPod } from "./plan.ts";
+import type { Change } from "./promotion.ts";
 
 export interface ReplicaControllerOptions {
   /** Its writes count only in this leader's term. */
@@ -39,98 +32,29 @@ export interface ReplicaControllerOptions {
   hasThirdVote(): boolean;
 }
 
-type Volume = Observed<PersistentVolume>;
-const byClaim = "claim";
-/** No event reports a change of the cluster's members. */
+/** No event reports a change of the cluster's members, and other workloads' pods can fill a standby. */
 const resyncMs = 30_000;
-const readyOf = ({ status }: Observed<Node>) => status.conditions?.find(({ type }) => type === "Ready")?.status;
+const retryMs = 100;
 
 export async function runReplicaController(options: ReplicaControllerOptions, signal: AbortSignal): Promise<void> {
   const { client, clock, log } = options;
   const informers = new Informers(options);
   const volumes = informers.of(persistentVolumeKind);
-  volumes.addIndex(byClaim, (volume) => [claimKeyOf(volume) ?? ""]);
   const queue = new WorkQueue(clock, { retryMaxMs: 2000 });
   const events = new EventRecorder({ client, clock, log, component: "replica-controller" });
-  /** When this leader first saw each record. A new leader starts every count again. */
-  const seen = new Map<string, { readonly version: string; readonly atMs: number }>();
-  const lostAtMs = new Map<string, number>();
-  const unavailableAtMs = new Map<string, number>();
-
-  const enqueue = (volume: Volume) => {
+  const enqueue = (volume: Observed<PersistentVolume>) => {
     if (isReplicated(volume)) queue.add(volume.metadata.name);
   };
-  volumes.on({ add: enqueue, update: enqueue, delete: ({ metadata }) => seen.delete(metadata.name) });
+  volumes.on({ add: enqueue, update: enqueue });
+  /** Nodes and workloads are watched only once there is a replicated volume. */
+  let observer: Observer | undefined;
 
-  const nodeChanged = (node: Observed<Node>) => {
-    const note = (times: Map<string, number>, applies: boolean) => {
-      if (!applies) times.delete(node.metadata.name);
-      else if (!times.has(node.metadata.name)) times.set(node.metadata.name, clock.monotonicMs());
-    };
-    note(lostAtMs, readyOf(node) === "Unknown");
-    note(unavailableAtMs, readyOf(node) !== "True" || node.spec.unschedulable === true);
-    for (const volume of volumes.list()) enqueue(volume);
-  };
-  const podChanged = (pod: Observed<Pod>) => {
-    for (const key of claimKeysOf(pod)) for (const volume of volumes.byIndex(byClaim, key)) enqueue(volume);
-  };
-  const watchCluster = () => {
-    const [nodes, pods] = [informers.of(nodeKind), informers.of(podKind)];
-    pods.addIndex(byClaim, claimKeysOf);
-    nodes.on({ add: nodeChanged, update: nodeChanged, delete: nodeChanged });
-    pods.on({ add: podChanged, update: (_pod, old) => podChanged(old), delete: podChanged });
-    return { nodes, pods };
-  };
-  /** Nodes and pods are watched only once there is a replicated volume. */
-  let cluster: ReturnType<typeof watchCluster> | undefined;
-
-  const volumesOf = (pod: Observed<Pod>) => claimKeysOf(pod).flatMap((key) => volumes.byIndex(byClaim, key));
-
-  const whyUnfit = (pod: Observed<Pod>, node: Observed<Node>): string | undefined => {
-    const { nodeSelector = {}, affinity } = pod.spec;
-    const required = [
-      affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution,
-      ...volumesOf(pod).map(({ spec }) => spec.nodeAffinity?.required),
-    ];
-    const fits =
-      Object.entries(nodeSelector).every(([key, value]) => node.metadata.labels?.[key] === value) &&
-      required.every((selector) => selector?.nodeSelectorTerms.some((term) => matchesNodeTerm(term, node)) ?? true);
-    if (fits) return undefined;
-    return `a node selector, a node affinity or a local volume keeps the volume's pods off node ${node.metadata.name}`;
-  };
-
-  const nodeStates = (nodes: readonly Observed<Node>[], pods: readonly Observed<Pod>[], record: ReplicaRecord) => {
-    const elapsed = (atMs: number | undefined) => (atMs === undefined ? undefined : clock.monotonicMs() - atMs);
-    // The volumes of one pod can move only together. A former holder needs only an increment.
-    const shared = pods.flatMap(volumesOf).map((volume) => replicaRecordOf(volume)?.standby);
-    const rank = ({ metadata: { name }, spec }: Observed<Node>) => {
-      if (shared.includes(name)) return 0;
-      if (spec.taints?.some(({ effect }) => effect !== "PreferNoSchedule")) return 3;
-      return name === record.promotion?.from ? 1 : 2;
-    };
-    return nodes
-      .toSorted((a, b) => rank(a) - rank(b) || a.metadata.name.localeCompare(b.metadata.name))
-      .map((node): NodeState => {
-        const { name } = node.metadata;
-        return {
-          name,
-          isServer: options.isServer(name),
-          isReady: readyOf(node) === "True",
-          isCordoned: node.spec.unschedulable === true,
-          lostForMs: elapsed(lostAtMs.get(name)),
-          unavailableForMs: elapsed(unavailableAtMs.get(name)) ?? 0,
-          unfit: pods.map((pod) => whyUnfit(pod, node)).find((why) => why !== undefined),
-        };
-      });
-  };
-
-  const deletePods = async (record: ReplicaRecord, pods: readonly Observed<Pod>[]) => {
-    for (const { metadata, spec } of pods) {
+  const deletePods = async (cluster: Observer, member: Member) => {
+    for (const { metadata, spec } of cluster.podsOf(member)) {
       const nodeName = spec.nodeName || undefined;
       const isTerminating = metadata.deletionTimestamp !== undefined;
-      const isNodeLost = lostAtMs.has(nodeName ?? "") || cluster?.nodes.get(undefined, nodeName ?? "") === undefined;
       const createdAtMs = Date.parse(metadata.creationTimestamp);
-      const action = planPod(record, { nodeName, createdAtMs, isTerminating }, isNodeLost);
+      const action = planPod(member.record, { nodeName, createdAtMs, isTerminating }, cluster.isLost(nodeName ?? ""));
       if (action === undefined) continue;
       const grace = action === "force" ? { gracePeriodSeconds: 0 } : {};
       await client.delete(podKind, metadata, { ...grace, preconditions: { uid: metadata.uid } }).catch((error) => {
@@ -139,12 +63,12 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
     }
   };
 
-  const report = (volume: Volume, old: ReplicaRecord, { state, holder, standby, epoch, promotion }: ReplicaRecord) => {
+  const report = ({ volume, record: old }: Member, { state, holder, standby, epoch, promotion }: ReplicaRecord) => {
     if (state === "Fencing" && old.state !== "Fencing")
       events.report(volume, "Warning", "Fencing", `Waiting until node ${holder} has stopped writing`);
     else if (state === "Switching" && old.state !== "Switching")
       events.report(volume, "Normal", "Switching", `Moving the volume from node ${holder} to node ${standby}`);
-    else if (epoch !== old.epoch) {
+    else if (epoch !== old.epoch && promotion?.kind !== "switchover") {
       const copied = old.copiedAt === undefined ? "" : ` from the copy of ${old.copiedAt}`;
       const message = `Node ${holder} takes over${copied}. Later writes stay on node ${old.holder}`;
       events.report(volume, "Warning", "Promoted", message);
@@ -152,39 +76,51 @@ export async function runReplicaController(options: ReplicaControllerOptions, si
     }
   };
 
-  const reconcile = async (name: string) => {
-    cluster ??= watchCluster();
-    if (!cluster.nodes.hasSynced || !cluster.pods.hasSynced) return { requeueAfterMs: 100 };
-    const volume = volumes.get(undefined, name);
-    const record = volume && replicaRecordOf(volume);
-    if (volume === undefined || record === undefined || isBeingDeleted(volume)) return undefined;
-    const version = `${volume.metadata.uid}/${record.sequence}`;
-    if (seen.get(name)?.version !== version) seen.set(name, { version, atMs: clock.monotonicMs() });
-    const pods = cluster.pods.byIndex(byClaim, claimKeyOf(volume) ?? "");
-    await deletePods(record, pods);
+  const query = (node: string, members: readonly Member[]) =>
+    Promise.all(members.map(async ({ name }) => [name, await readCopyStatus(options, node, name)] as const)).then(
+      (entries) => new Map(entries),
+      () => "unreachable" as const,
+    );
 
-    const statuses = new Map<string, CopyStatus | "unreachable">();
-    const withTwo = pods.find((pod) => volumesOf(pod).filter(isReplicated).length > 1);
-    const observed: Observation = {
-      record,
-      parameters: replicationParameters(volume),
-      nowMs: clock.now(),
-      unchangedForMs: clock.monotonicMs() - (seen.get(name)?.atMs ?? clock.monotonicMs()),
-      nodes: nodeStates(cluster.nodes.list(), pods, record),
-      isInUse: pods.some(({ metadata, spec }) => spec.nodeName === record.holder && !metadata.deletionTimestamp),
-      isHeld: holdOf(volume) !== undefined,
-      hasThirdVote: options.hasThirdVote(),
-      podWithTwoVolumes: withTwo && keyOf(withTwo),
-      statuses,
-    };
-    let plan = planReplica(observed);
+  /** A compare-and-swap covers only the record that it writes, but the plan depends on all of them. */
+  const areCurrent = async (members: readonly Member[]) => {
+    const latest = await Promise.all(members.map(({ name }) => client.get(persistentVolumeKind, { name })));
+    return latest.every(
+      ({ metadata }, at) => metadata.resourceVersion === members[at]?.volume.metadata.resourceVersion,
+    );
+  };
+
+  const write = async (members: readonly Member[], changes: readonly Change[]) => {
+    for (const { name, record } of changes) {
+      const member = members.find((each) => each.name === name);
+      if (member === undefined) continue;
+      await swapRecord(client, member.volume, record, clock.now());
+      report(member, record);
+    }
+  };
+
+  const reconcile = async (name: string) => {
+    observer ??= new Observer({ ...options, informers }, enqueue);
+    if (!observer.hasSynced) return { requeueAfterMs: retryMs };
+    const group = observer.groupOf(name);
+    const { members } = group;
+    // A group is handled under the name of its first member.
+    if (members[0]?.name !== name) {
+      if (members[0] !== undefined) queue.add(members[0].name);
+      return members.length === 0 ? undefined : { requeueAfterMs: resyncMs };
+    }
+    for (const member of members) await deletePods(observer, member);
+
+    const statuses = new Map<string, ReadonlyMap<string, CopyStatus> | "unreachable">();
+    const observed = { ...observer.observe(group), statuses };
+    let plan = planGroup(observed);
     while (plan.action === "query") {
-      statuses.set(plan.node, await readCopyStatus(options, plan.node, name).catch(() => "unreachable" as const));
-      plan = planReplica({ ...observed, nowMs: clock.now() });
+      statuses.set(plan.node, await query(plan.node, members));
+      plan = planGroup({ ...observed, nowMs: clock.now() });
     }
     if (plan.action === "wait") return { requeueAfterMs: Math.min(Math.ceil(plan.forMs ?? resyncMs), resyncMs) };
-    await swapRecord(client, volume, plan.record, clock.now());
-    report(volume, record, plan.record);
+    if (members.length > 1 && !(await areCurrent(members))) return { requeueAfterMs: retryMs };
+    await write(members, plan.changes);
     return undefined;
   };
 

@@ -14,8 +14,10 @@ export interface CopyRow {
   readonly epoch?: number | undefined;
   readonly snapshot?: string | undefined;
   readonly ageMs?: number | undefined;
-  /** Where kept data can be read on its node. */
+  /** Where kept or stranded data can be read on its node. */
   readonly path?: string | undefined;
+  /** Why a former holder cannot set its data aside. */
+  readonly problem?: string | undefined;
 }
 
 const timeoutMs = 5000;
@@ -35,9 +37,9 @@ export async function listCopies(
     const rows: CopyRow[] = [];
     try {
       for (const volume of await volumesOn(node)) {
-        const { hasData, epoch, copies, ageMs, kept } = await readCopyStatus(cluster, node, volume);
+        const { hasData, epoch, copies, ageMs, kept, stranded } = await readCopyStatus(cluster, node, volume);
         const snapshot = copies.at(-1)?.name;
-        if (hasData) rows.push({ volume, node, kind: "data", epoch });
+        if (hasData) rows.push({ volume, node, kind: "data", epoch, path: stranded?.path, problem: stranded?.reason });
         else if (snapshot !== undefined) rows.push({ volume, node, kind: "copy", epoch, snapshot, ageMs });
         for (const { name, path, createdAtMs } of kept)
           rows.push({ volume, node, kind: "kept", snapshot: name, ageMs: clock.now() - createdAtMs, path });

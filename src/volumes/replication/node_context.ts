@@ -1,9 +1,11 @@
 import type { Client } from "../../client/client.ts";
+import type { EventRecorder } from "../../client/events.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
 import type { NodeCaller } from "../operations/operation.ts";
-import type { Pool } from "../pool/pool.ts";
+import type { Pool, Snapshot } from "../pool/pool.ts";
 import type { Trash } from "../trash/trash.ts";
+import type { SnapshotOrder } from "./group_snapshot.ts";
 
 /** What replication needs on a node. */
 export interface NodeContext {
@@ -14,6 +16,10 @@ export interface NodeContext {
   readonly trash: Pick<Trash, "put" | "list" | "recover">;
   readonly clock: Clock;
   readonly log: Log;
+  readonly events: Pick<EventRecorder, "report">;
+  snapshotTogether(orders: readonly SnapshotOrder[]): Promise<Snapshot[]>;
+  /** The time for a new round: now, but later than `afterMs` and than every earlier round of this process. */
+  roundTime(afterMs: number): number;
   /** Whether a container on this node uses the volume, or is about to. */
   isInUse(volume: string): Promise<boolean>;
   /** Whether this node's trash has the deleted volume. */

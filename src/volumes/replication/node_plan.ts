@@ -1,5 +1,8 @@
 /** Decides, without I/O, what a node does with its part of a replicated volume. */
+import { formatTime } from "../../kinds/meta/timestamp.ts";
 import type { ReplicaRecord } from "../../kinds/storage/replicated.ts";
+import type { Lineage } from "./lineage.ts";
+import { parseCopyName } from "./snapshot_names.ts";
 
 export interface PoolState {
   /** The marker: the latest epoch in which this node was the holder or the standby, or stopped being one. */
@@ -28,6 +31,24 @@ export function disagreement(record: ReplicaRecord, nodeName: string, pool: Pool
   if (epoch < record.epoch || (epoch === record.epoch && (!hasData || record.holder === nodeName))) return undefined;
   const has = hasData ? "held the volume" : "has a copy";
   return `the store names node ${record.holder} as the holder in epoch ${record.epoch}, but node ${nodeName} ${has} in epoch ${epoch}`;
+}
+
+/**
+ * Why another node's copy shows that the holder has gone back to older data, as after an earlier disk image was put
+ * back. A copy that is merely not known to be an ancestor is no conflict; it is kept when it is replaced.
+ */
+export function newerCopy(
+  holder: { readonly epoch: number; readonly lineage: Lineage; readonly local: readonly { readonly id: string }[] },
+  nodeName: string,
+  copies: readonly { readonly name: string; readonly id: string }[],
+): string | undefined {
+  const { epoch, lineage, local } = holder;
+  const newest = copies.at(-1);
+  const copy = newest && parseCopyName(newest.name);
+  if (copy?.epoch !== epoch || local.some(({ id }) => id === newest?.id)) return undefined;
+  const ends = lineage.spans.filter((span) => span.epoch === epoch).map(({ toMs }) => toMs);
+  if (copy.takenAtMs <= Math.max(lineage.restoredAtMs ?? 0, ...ends)) return undefined;
+  return `node ${nodeName} has a copy from ${formatTime(copy.takenAtMs)}, which is newer than the data on the holder`;
 }
 
 export function conflicted(record: ReplicaRecord, volume: string, why: string): ReplicaRecord {

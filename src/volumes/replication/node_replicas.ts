@@ -7,29 +7,39 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { badRequest, isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
-import {
-  isReplicated,
-  type ReplicaRecord,
-  replicaRecordOf,
-  replicationParameters,
-} from "../../kinds/storage/replicated.ts";
+import { isReplicated, type ReplicaRecord, replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import { abortedWith } from "../../lib/abort.ts";
 import type { OperationHandlers } from "../operations/operation.ts";
-import { snapshotPrefixes } from "../pool/pool.ts";
+import { PoolError, snapshotPrefixes } from "../pool/pool.ts";
 import { changeRecord } from "./change_record.ts";
 import { readCopyStatuses } from "./copy_status.ts";
 import { recoverParts, trashIfDeleted } from "./deleted_volumes.ts";
+import { copiedWith, type Member, memberOf } from "./groups.ts";
+import { readLineage } from "./lineage.ts";
 import type { NodeContext } from "./node_context.ts";
-import { conflicted, disagreement, type PoolState, planNode } from "./node_plan.ts";
-import { copyStatus, copyStream, deleteCopy, poolVolumes, type SyncRequest, syncCopy } from "./operations.ts";
+import { conflicted, disagreement, newerCopy, type PoolState, planNode } from "./node_plan.ts";
+import {
+  type CopyStatus,
+  copyStatus,
+  copyStream,
+  deleteCopy,
+  poolVolumes,
+  type SyncRequest,
+  startRound,
+  syncCopy,
+} from "./operations.ts";
 import { isAddressedTo, Receiver } from "./receiver.ts";
-import { removeCopies, stepDown, takeOver } from "./role_changes.ts";
+import { leaveStandby, markData, removeIfEmpty, stepDown, takeOver } from "./role_changes.ts";
 import { Sender } from "./sender.ts";
 import { copiesOf } from "./snapshot_names.ts";
 import { isBeingDeleted } from "./volume_pods.ts";
 
 type Volume = Observed<PersistentVolume>;
 const podStopPollMs = 500;
+const takeOverPollMs = 100;
+const retryMs = 5000;
+const strandedPollMs = 30_000;
 const deletedPollMs = 10 * 60_000;
 const compareTimeoutMs = 2000;
 
@@ -40,11 +50,14 @@ export class NodeReplicas {
   readonly #volumes: Informer<PersistentVolume>;
   readonly #queue: WorkQueue;
   readonly #receiver: Receiver;
+  /** By volume. The volumes of a group share one. */
   readonly #senders = new Map<string, Sender>();
   /** The end of each volume's line of tasks. */
   readonly #lastTask = new Map<string, Promise<unknown>>();
   /** Aborted when the roles change, so that a transfer from or to a dead node does not delay a promotion. */
   readonly #transfers = new Map<string, AbortController>();
+  /** The volumes whose stranded data has been reported. */
+  readonly #stranded = new Set<string>();
   /** The epoch in which each volume's record was last compared with the other pools. */
   readonly #compared = new Map<string, number>();
 
@@ -58,7 +71,7 @@ export class NodeReplicas {
       if (!isReplicated(volume)) return;
       const { name } = volume.metadata;
       if (old && rolesOf(replicaRecordOf(volume)) !== rolesOf(replicaRecordOf(old))) this.#transfers.get(name)?.abort();
-      this.#queue.add(name);
+      for (const other of [name, ...(replicaRecordOf(old ?? volume)?.group ?? [])]) this.#queue.add(other);
     };
     volumes.on({
       add: (volume) => changed(volume),
@@ -70,7 +83,12 @@ export class NodeReplicas {
       },
     });
     const { pool } = context;
-    handlers.handle(copyStatus, ({ volume }) => this.#receiver.status(volume));
+    handlers.handle(copyStatus, ({ volume }) => this.#status(volume));
+    handlers.handle(startRound, async ({ volume }) => {
+      this.#senders.get(volume)?.hurry();
+      if (this.#senders.has(volume)) this.#queue.add(volume);
+      return null;
+    });
     handlers.handle(poolVolumes, () => pool.volumes());
     handlers.handle(syncCopy, (request, { signal }) => this.#sync(request, signal));
     handlers.handle(deleteCopy, ({ volume, snapshot }) => this.#deleteCopy(volume, snapshot));
@@ -87,9 +105,13 @@ export class NodeReplicas {
     } catch (error) {
       log.warn("cannot list the volumes in the pool", { error: describeError(error) });
     }
-    const reconcile = async (name: string) => ({
-      requeueAfterMs: await this.#exclusively(name, signal, (own) => this.#reconcile(name, own)),
-    });
+    const reconcile = async (name: string) => {
+      const names = this.#roundOf(name)?.map((member) => member.name) ?? [name];
+      // A group's rounds run under the name of its first volume.
+      const [first = name] = names;
+      if (first !== name) return void this.#queue.add(first);
+      return { requeueAfterMs: await this.#exclusively(names, signal, (own) => this.#reconcile(name, names, own)) };
+    };
     // A first copy can take hours, and must not delay the rounds of other volumes.
     const workers = 64;
     await runController(
@@ -105,47 +127,79 @@ export class NodeReplicas {
     return record === undefined || this.#senders.get(name)?.isOverdue(record) !== true;
   }
 
+  /** False until this process has delivered a fresh copy. Pods may have written for hours while it was stopped. */
+  mayArm(name: string): boolean {
+    return this.#senders.get(name)?.isFresh === true;
+  }
+
   /** Rejects if a pool contradicts the record. The other nodes are queried once for each epoch and process. */
   async beforeMount(volume: Volume): Promise<void> {
-    const { client, nodeName } = this.#context;
+    const { client, nodeName, pool } = this.#context;
     const { name } = volume.metadata;
     const record = replicaRecordOf(volume);
     if (record === undefined || this.#compared.get(name) === record.epoch) return;
-    const others = (await client.list(nodeKind)).items.map(({ metadata }) => metadata.name);
-    const pools = new Map<string, PoolState>(
-      await readCopyStatuses(
-        this.#context,
-        others.filter((other) => other !== nodeName),
-        name,
-        compareTimeoutMs,
-      ),
-    );
-    pools.set(nodeName, await this.#poolState(name));
-    for (const [node, state] of pools) {
+    const nodes = (await client.list(nodeKind)).items.map(({ metadata }) => metadata.name);
+    const others = nodes.filter((other) => other !== nodeName);
+    const statuses = await readCopyStatuses(this.#context, others, name, compareTimeoutMs);
+    for (const [node, state] of [...statuses, [nodeName, await this.#poolState(name)] as const]) {
       const why = disagreement(record, node, state);
       if (why === undefined) continue;
-      await this.#recordConflict(name, node, state);
+      await this.#recordConflict(name, (now) => disagreement(now, node, state));
+      throw new Error(`the copies of volume ${name} disagree: ${why}`);
+    }
+    await markData(this.#context, name, record.epoch);
+    const local = await copiesOf(pool, name);
+    const own = { epoch: record.epoch, local, lineage: await readLineage(pool, name, local) };
+    const [why] = [...statuses].flatMap(([node, { copies }]) => newerCopy(own, node, copies) ?? []);
+    if (why !== undefined) {
+      await this.#recordConflict(name, ({ epoch }) => (epoch === record.epoch ? why : undefined));
       throw new Error(`the copies of volume ${name} disagree: ${why}`);
     }
     this.#compared.set(name, record.epoch);
   }
 
+  /** The volumes that this node copies in one round with this one. Undefined if it does not copy the volume now. */
+  #roundOf(name: string): Member[] | undefined {
+    const find = (each: string) => this.#volumes.get(undefined, each);
+    const own = memberOf(find(name));
+    return own?.record.holder === this.#context.nodeName ? copiedWith(own, find) : undefined;
+  }
+
   /** Runs one task at a time for each volume. */
-  #exclusively<T>(name: string, signal: AbortSignal, task: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  #exclusively<T>(
+    names: readonly string[],
+    signal: AbortSignal,
+    task: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
     const run = async () => {
       const own = abortedWith(signal);
-      this.#transfers.set(name, own);
+      for (const name of names) this.#transfers.set(name, own);
       try {
         return await task(own.signal);
       } finally {
-        this.#transfers.delete(name);
         own.abort();
-        if (this.#lastTask.get(name) === result) this.#lastTask.delete(name);
+        for (const name of names) {
+          this.#transfers.delete(name);
+          if (this.#lastTask.get(name) === result) this.#lastTask.delete(name);
+        }
       }
     };
-    const result: Promise<T> = (this.#lastTask.get(name) ?? Promise.resolve()).then(run, run);
-    this.#lastTask.set(name, result);
+    const result: Promise<T> = Promise.allSettled(names.map((name) => this.#lastTask.get(name))).then(run);
+    for (const name of names) this.#lastTask.set(name, result);
     return result;
+  }
+
+  async #status(name: string): Promise<CopyStatus> {
+    const { pool, nodeName } = this.#context;
+    const status = await this.#receiver.status(name);
+    const holder = memberOf(this.#volumes.get(undefined, name))?.record.holder ?? nodeName;
+    if (!status.hasData || holder === nodeName) return status;
+    // The data may have been set aside since it was found.
+    const nested = await pool.nestedSubvolumes(name).catch(() => []);
+    if (nested.length === 0) return status;
+    const path = pool.dataPath(name);
+    const reason = `its former data in ${path} contains btrfs subvolumes, whose files no other node has: ${nested.join(", ")}. Copy what you need, and remove them with "btrfs subvolume delete"`;
+    return { ...status, stranded: { path, reason } };
   }
 
   async #read(name: string): Promise<Volume | undefined> {
@@ -163,18 +217,18 @@ export class NodeReplicas {
     return { epoch: await pool.readEpoch(name), hasData: await pool.hasData(name), copies: await copiesOf(pool, name) };
   }
 
-  async #recordConflict(name: string, node: string, state: PoolState): Promise<void> {
+  async #recordConflict(name: string, whyOf: (record: ReplicaRecord) => string | undefined): Promise<void> {
     const { client, clock } = this.#context;
     await changeRecord(client, name, clock.now(), (record) => {
-      const why = record.state === "Conflict" ? undefined : disagreement(record, node, state);
+      const why = record.state === "Conflict" ? undefined : whyOf(record);
       return why === undefined ? undefined : conflicted(record, name, why);
     });
   }
 
   /** Resolves to the delay until the volume needs attention again, unless its record changes first. */
-  async #reconcile(name: string, signal: AbortSignal): Promise<number | undefined> {
+  async #reconcile(name: string, locked: readonly string[], signal: AbortSignal): Promise<number | undefined> {
     const context = this.#context;
-    const { nodeName, pool } = context;
+    const { nodeName } = context;
     const cached = this.#volumes.get(undefined, name);
     if (cached === undefined) {
       this.#senders.delete(name);
@@ -182,55 +236,78 @@ export class NodeReplicas {
       if ((await this.#read(name)) !== undefined) return undefined;
       return (await trashIfDeleted(context, name)) ? undefined : deletedPollMs;
     }
-    const known = replicaRecordOf(cached);
-    if (known === undefined || isBeingDeleted(cached)) return undefined;
+    const known = memberOf(cached)?.record;
+    if (known === undefined) return undefined;
     await recoverParts(context, cached);
-    const sender = this.#senders.get(name);
-    // The pool was checked when the sender began. An unreadable pool must still lead to Behind.
-    const isSending = sender?.epoch === known.epoch && sender.standby === known.standby;
-    if (isSending && known.state !== "Conflict") return sender.step(known, signal);
+    const members = this.#roundOf(name);
+    if (members !== undefined)
+      return members.map((member) => member.name).join() === locked.join() ? this.#send(members, signal) : 0;
     this.#senders.delete(name);
-
-    const state = await this.#poolState(name).catch((error): PoolState => {
-      if (known.holder !== nodeName || known.state === "Promoting") throw error;
-      return { hasData: false, copies: [] };
-    });
+    const state = await this.#poolState(name);
     const planned = planNode(known, nodeName, state);
-    if (planned === "nothing") return undefined;
-    if (planned === "send") {
-      if (state.hasData && state.epoch !== known.epoch) await pool.writeEpoch(name, known.epoch);
-      if (known.standby === undefined) return undefined;
-      const { maxLossMs } = replicationParameters(cached);
-      const created = new Sender(context, name, known.epoch, known.standby, maxLossMs);
-      this.#senders.set(name, created);
-      return created.step(known, signal);
-    }
+    return planned === "nothing" || planned === "send" ? undefined : this.#changeRole(name, state);
+  }
 
-    // The remaining actions change the pool, so they do not rely on the cache.
-    const volume = await this.#read(name);
-    const record = volume && replicaRecordOf(volume);
-    if (volume === undefined || record === undefined) return undefined;
-    switch (planNode(record, nodeName, state)) {
+  async #send(members: readonly Member[], signal: AbortSignal): Promise<number | undefined> {
+    const context = this.#context;
+    const { name: first = "", record: { standby } = {} } = members[0] ?? {};
+    const running = this.#senders.get(first);
+    if (running?.isFor(members) && members.every(({ name }) => this.#senders.get(name) === running))
+      return running.step(members, signal);
+    for (const { name } of members) this.#senders.delete(name);
+    for (const { name, record } of members) {
+      // An unreadable pool must still lead to Behind.
+      const state = await this.#poolState(name).catch((): PoolState => ({ hasData: false, copies: [] }));
+      if (planNode(record, context.nodeName, state) === "conflict") return this.#changeRole(name, state);
+      if (state.hasData) await markData(context, name, record.epoch);
+    }
+    if (standby === undefined) return undefined;
+    const isHeld = () => members.some(({ name, volume }) => holdOf(this.#volumes.get(undefined, name) ?? volume));
+    const sender = new Sender(context, members, standby, isHeld);
+    for (const { name } of members) this.#senders.set(name, sender);
+    return sender.step(members, signal);
+  }
+
+  /** These actions change the pool, so they do not rely on the cache. */
+  async #changeRole(name: string, state: PoolState): Promise<number | undefined> {
+    const context = this.#context;
+    const member = memberOf(await this.#read(name));
+    if (member === undefined) return undefined;
+    switch (planNode(member.record, context.nodeName, state)) {
       case "conflict":
-        await this.#recordConflict(name, nodeName, state);
+        await this.#recordConflict(name, (record) => disagreement(record, context.nodeName, state));
         return undefined;
       case "take over":
         // The promotion has compared the pools, and the former holder may be dead.
-        this.#compared.set(name, record.epoch);
-        return (await takeOver(context, volume, record)) ? undefined : podStopPollMs;
+        this.#compared.set(name, member.record.epoch);
+        return (await takeOver(context, member)) ? undefined : takeOverPollMs;
       case "step down":
-        return (await stepDown(context, volume, record)) ? 0 : podStopPollMs;
+        return this.#stepDown(member);
       case "remove copies":
-        await removeCopies(context, name);
-        return undefined;
+        return (await leaveStandby(context, member)) ? undefined : retryMs;
       default:
         return undefined;
     }
   }
 
+  async #stepDown(member: Member): Promise<number> {
+    const { name, volume } = member;
+    try {
+      const isDone = await stepDown(this.#context, member);
+      this.#stranded.delete(name);
+      return isDone ? 0 : podStopPollMs;
+    } catch (error) {
+      if (!(error instanceof PoolError) || error.code !== "Nested") throw error;
+      const message = `Node ${this.#context.nodeName} cannot set its former data aside: ${error.message}`;
+      if (!this.#stranded.has(name)) this.#context.events.report(volume, "Warning", "DataStranded", message);
+      this.#stranded.add(name);
+      return strandedPollMs;
+    }
+  }
+
   #sync(request: SyncRequest, signal: AbortSignal): Promise<null> {
     const { nodeName } = this.#context;
-    return this.#exclusively(request.volume, signal, async (own) => {
+    return this.#exclusively([request.volume], signal, async (own) => {
       // The cache is enough to accept a copy, so copying continues while there is no quorum.
       const accepts = (volume: Volume | undefined) =>
         volume !== undefined && !isBeingDeleted(volume) && isAddressedTo(nodeName, request, replicaRecordOf(volume));
@@ -238,11 +315,9 @@ export class NodeReplicas {
         const message = `node ${nodeName} is not the standby of node ${request.holder} in epoch ${request.epoch}`;
         throw new StatusError(409, "Conflict", message);
       }
-      await recoverParts(
-        this.#context,
-        this.#volumes.get(undefined, request.volume) ?? (await this.#read(request.volume)),
-      );
-      await this.#receiver.sync(request, own);
+      const volume = this.#volumes.get(undefined, request.volume) ?? (await this.#read(request.volume));
+      await recoverParts(this.#context, volume);
+      await this.#receiver.sync(request, memberOf(volume)?.record.state === "Fencing", own);
       return null;
     });
   }
@@ -257,7 +332,7 @@ export class NodeReplicas {
     if (!isOrphan && !snapshot.startsWith(snapshotPrefixes.kept))
       throw badRequest(`cannot delete ${snapshot}: only kept data and the copies of deleted volumes can be deleted`);
     await pool.deleteSnapshot(name, snapshot);
-    if (volume === undefined && snapshots.length === 1) await removeCopies(this.#context, name);
+    if (volume === undefined) await removeIfEmpty(this.#context, name);
     return null;
   }
 }

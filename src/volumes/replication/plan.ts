@@ -1,206 +1,172 @@
 /** The leader's half of the state machine in DESIGN.md, as a pure function. The holder's half is in sender.ts. */
-import { formatTime } from "../../kinds/meta/timestamp.ts";
-import { fencingMs, type ReplicaRecord, type ReplicationParameters } from "../../kinds/storage/replicated.ts";
-import type { CopyStatus } from "./operations.ts";
+import type { ReplicaRecord } from "../../kinds/storage/replicated.ts";
+import { groupField, isSameGroup } from "./groups.ts";
+import {
+  type Holding,
+  isAvailable,
+  type MemberState,
+  type NodeState,
+  nodeOf,
+  type Observation,
+  type Plan,
+  statusesOn,
+  update,
+} from "./observation.ts";
+import { noteFailoverObstacle, planLostHolder, planRequestedPromotion } from "./plan_failover.ts";
+import { unfinished } from "./promotion.ts";
 
 /** A standby that is down or cordoned is replaced after this long, so that a reboot does not cause a full copy. */
 export const replaceStandbyAfterMs = 10 * 60_000;
+/** The same for a standby that is full or cannot run the pods, which is often brief. */
+export const replaceUnfitAfterMs = 30_000;
+/** Standbys that had no space are tried again after this long. */
+const forgetFullAfterMs = 3_600_000;
 
-export interface NodeState {
-  readonly name: string;
-  readonly isServer: boolean;
-  readonly isReady: boolean;
-  readonly isCordoned: boolean;
-  /** How long it has been Unknown, by the leader's monotonic clock. Undefined if it reports its status. */
-  readonly lostForMs: number | undefined;
-  /** How long it has been cordoned or not ready. */
-  readonly unavailableForMs: number;
-  /** Why the volume's pods could not run on it. */
-  readonly unfit: string | undefined;
+const wait: Plan = { action: "wait" };
+const isFit = (node: NodeState | undefined) => isAvailable(node) && node?.unfit === undefined;
+const notSwitching = (state: ReplicaRecord["state"]) => (state === "Switching" ? "Protected" : state);
+
+export function planGroup(observed: Observation): Plan {
+  const { members } = observed;
+  const changes = members.flatMap(({ record }) => unfinished(record, members));
+  if (changes.length > 0) return { action: "write", changes };
+  const plans = [...Map.groupBy(members, ({ record }) => record.holder)].map(([holder, held]) =>
+    planHolding({ ...observed, holder, held }),
+  );
+  const delays = plans.flatMap((plan) => (plan.action === "wait" ? (plan.forMs ?? []) : []));
+  return (
+    plans.find(({ action }) => action !== "wait") ??
+    (delays.length === 0 ? wait : { action: "wait", forMs: Math.min(...delays) })
+  );
 }
 
-export interface Observation {
-  readonly record: ReplicaRecord;
-  readonly parameters: ReplicationParameters;
-  readonly nowMs: number;
-  /** How long this leader has seen this very record, by its monotonic clock. */
-  readonly unchangedForMs: number;
-  /** In the order in which they are preferred as a standby. */
-  readonly nodes: readonly NodeState[];
-  /** Whether a pod that is not terminating uses the volume on the holder. */
-  readonly isInUse: boolean;
-  /** Whether a restore or a rollback has a hold on the volume. */
-  readonly isHeld: boolean;
-  readonly hasThirdVote: boolean;
-  /** A pod that uses this volume and another replicated one. */
-  readonly podWithTwoVolumes: string | undefined;
-  /** The responses of the nodes that an earlier plan wanted to query; "unreachable" if there was none. */
-  readonly statuses: ReadonlyMap<string, CopyStatus | "unreachable">;
-}
-
-export type Plan =
-  /** Plan again when something changes, and after `forMs` at the latest. */
-  | { readonly action: "wait"; readonly forMs?: number }
-  /** Plan again with this node's status. */
-  | { readonly action: "query"; readonly node: string }
-  | { readonly action: "write"; readonly record: ReplicaRecord };
-
-const retryMs = 2000;
-const write = (record: ReplicaRecord): Plan => ({ action: "write", record });
-const nodeOf = ({ nodes }: Observation, name: string | undefined) => nodes.find((node) => node.name === name);
-const isAvailable = (node: NodeState | undefined) => node?.isReady === true && !node.isCordoned;
-
-export function planReplica(observed: Observation): Plan {
-  const { record } = observed;
-  if (record.requested?.action === "promote") return planRequestedPromotion(observed, record.requested);
-  if (record.state === "Conflict" || record.state === "Promoting") return { action: "wait" };
-  const holder = nodeOf(observed, record.holder);
-  // A deleted Node may still be running, so it is fenced like any other.
-  const lostForMs = holder === undefined ? Number.POSITIVE_INFINITY : holder.lostForMs;
-  if (holder === undefined || lostForMs !== undefined) return planLostHolder(observed, lostForMs ?? 0);
-  if (record.state === "Fencing") return write({ ...record, state: "Protected", reason: undefined });
-  return planLiveHolder(observed, holder);
-}
-
-/** The record that begins the next epoch. */
-export function promoted(
-  record: ReplicaRecord,
-  holder: string,
-  how: { kind: NonNullable<ReplicaRecord["promotion"]>["kind"]; nowMs: number; snapshot?: string | undefined },
-): ReplicaRecord {
-  const { kind, nowMs, snapshot } = how;
-  const isLossless = kind === "switchover";
-  return {
-    version: 1,
-    sequence: record.sequence,
-    epoch: Math.max(record.epoch, record.requested?.afterEpoch ?? 0) + 1,
-    holder,
-    standby: isLossless ? record.holder : undefined,
-    state: "Promoting",
-    since: record.since,
-    copiedAt: isLossless ? formatTime(nowMs) : undefined,
-    armed: false,
-    promotion: { from: record.holder, at: formatTime(nowMs), kind, snapshot },
-  };
-}
-
-function planRequestedPromotion(observed: Observation, requested: NonNullable<ReplicaRecord["requested"]>): Plan {
-  const { record, nowMs, unchangedForMs } = observed;
-  if (record.armed) {
-    if (record.state !== "Fencing") return write({ ...record, state: "Fencing" });
-    if (unchangedForMs < fencingMs) return { action: "wait", forMs: fencingMs - unchangedForMs };
+function planHolding(holding: Holding): Plan {
+  const { held } = holding;
+  const records = held.map(({ record }) => record);
+  const promote = records.find(({ requested }) => requested?.action === "promote")?.requested;
+  if (promote !== undefined) return planRequestedPromotion(holding, promote);
+  if (records.some(({ state }) => state === "Promoting")) return wait;
+  const conflict = records.find(({ state }) => state === "Conflict");
+  if (conflict !== undefined) {
+    // A record that a restore has just written names no group, and is left alone.
+    const isAffected = ({ state, group }: ReplicaRecord) =>
+      state !== "Conflict" && group !== undefined && isSameGroup(group, conflict.group);
+    const fields = { state: "Conflict", reason: conflict.reason, requested: undefined, copiedAt: undefined } as const;
+    return update(held, (record) => isAffected(record) && fields) ?? wait;
   }
-  const { node, snapshot, afterEpoch = 0 } = requested;
-  const isUsual = node === record.standby && snapshot === undefined && afterEpoch <= record.epoch;
-  return write(promoted(record, node, { kind: isUsual ? "manual" : "chosen", nowMs, snapshot }));
+  const holder = nodeOf(holding, holding.holder);
+  if (holder === undefined || holder.lostForMs !== undefined) return planLostHolder(holding);
+  const unfenced = update(held, ({ state }) => state === "Fencing" && { state: "Protected", reason: undefined });
+  return unfenced ?? planLiveHolder(holding, holder);
 }
 
-/** Why the volume would not fail over now, apart from its state and its guard. */
-function failoverObstacle(observed: Observation): string | undefined {
-  const { record, parameters, hasThirdVote, podWithTwoVolumes } = observed;
-  if (parameters.failoverAfterMs === undefined) return undefined;
-  if (!hasThirdVote) return "the cluster has fewer than three votes; add a server or a witness";
-  if (podWithTwoVolumes !== undefined)
-    return `pod ${podWithTwoVolumes} uses two replicated volumes, whose copies are from different instants; use one volume`;
-  const standby = nodeOf(observed, record.standby);
-  if (standby?.isCordoned) return `the standby is cordoned; run "wherry uncordon ${standby.name}"`;
-  return standby?.unfit;
+/** A group shrinks only while it is at rest, because a change of the holder deletes the pods that define it. */
+function noteGroup({ members, held }: Holding, isAtRest: boolean): Plan | undefined {
+  const all = groupField(members.map(({ name }) => name));
+  const groupOf = ({ wantedGroup }: MemberState) => (isAtRest ? wantedGroup : all);
+  if (held.every((member) => isSameGroup(member.record.group, groupOf(member)))) return undefined;
+  return update(held, (record, member) => ({
+    state: notSwitching(record.state),
+    ...(!isSameGroup(record.group, groupOf(member)) && { group: groupOf(member), copiedTogether: undefined }),
+  }));
 }
 
-function planLostHolder(observed: Observation, lostForMs: number): Plan {
-  const { record, parameters, nowMs, unchangedForMs, statuses } = observed;
-  const { state, standby } = record;
-  if (state === "Switching" || record.requested !== undefined) {
-    const reason = `node ${record.holder} was lost during the move`;
-    return write({ ...record, state: state === "Switching" ? "Protected" : state, requested: undefined, reason });
-  }
-  if (standby === undefined || (state !== "Protected" && state !== "Fencing")) return { action: "wait" };
-  const status = statuses.get(standby);
-
-  if (state === "Fencing") {
-    if (unchangedForMs < fencingMs) return { action: "wait", forMs: fencingMs - unchangedForMs };
-    if (status === undefined) return { action: "query", node: standby };
-    if (status === "unreachable" || !nodeOf(observed, standby)?.isReady) return { action: "wait", forMs: retryMs };
-    // The standby reports a conflict itself.
-    if (status.hasData || (status.epoch ?? 0) > record.epoch) return { action: "wait", forMs: retryMs };
-    if (status.epoch !== record.epoch || status.copies.length === 0)
-      return write({ ...record, state: "Behind", copiedAt: undefined, reason: `node ${standby} has lost its copy` });
-    return write(promoted(record, standby, { kind: "automatic", nowMs }));
-  }
-
-  // Rounds do not write to the store, so the age of the copy is recorded only now.
-  if (record.copiedAt === undefined) {
-    if (status === undefined) return { action: "query", node: standby };
-    const ageMs = status === "unreachable" ? undefined : status.ageMs;
-    return write({ ...record, copiedAt: formatTime(nowMs - (ageMs ?? parameters.maxLossMs)) });
-  }
-  const failoverBlocked = failoverObstacle(observed);
-  if (failoverBlocked !== record.failoverBlocked) return write({ ...record, failoverBlocked });
-  if (parameters.failoverAfterMs === undefined || !record.armed || failoverBlocked !== undefined)
-    return { action: "wait" };
-  const leftMs = parameters.failoverAfterMs - fencingMs - lostForMs;
-  if (leftMs > 0) return { action: "wait", forMs: leftMs };
-  if (!nodeOf(observed, standby)?.isReady) return { action: "wait" };
-  return write({ ...record, state: "Fencing", reason: `node ${record.holder} is unreachable` });
+/** The node on which a split group is reunited. After a promotion with loss, only a person may combine the parts. */
+function homeOf(observed: Observation): string | undefined {
+  const { members } = observed;
+  if (members.some(({ record }) => (record.promotion?.kind ?? "switchover") !== "switchover")) return undefined;
+  const movedAt = ({ record }: MemberState) => record.promotion?.at ?? "";
+  return members
+    .filter(({ record }) => isFit(nodeOf(observed, record.holder)) && nodeOf(observed, record.holder)?.isServer)
+    .toSorted((a, b) => Number(b.isInUse) - Number(a.isInUse) || movedAt(b).localeCompare(movedAt(a)))[0]?.record
+    .holder;
 }
 
-function planLiveHolder(observed: Observation, holder: NodeState): Plan {
-  const { record, isInUse, isHeld } = observed;
-  const { state, requested } = record;
-  const standby = nodeOf(observed, record.standby);
+function planLiveHolder(holding: Holding, holder: NodeState): Plan {
+  const { members, held } = holding;
+  const records = held.map(({ record }) => record);
+  const requested = records.find((record) => record.requested !== undefined)?.requested;
+  const isSwitching = records.some(({ state }) => state === "Switching");
+  const isInUse = held.some((member) => member.isInUse);
   const isDrained = holder.isCordoned && !isInUse;
-  const canTakeOver = isAvailable(standby) && standby?.unfit === undefined && !isHeld;
+  const regrouped = noteGroup(holding, isAvailable(holder) && requested === undefined && !isSwitching);
+  if (regrouped !== undefined) return regrouped;
 
   if (requested !== undefined) {
-    const target = nodeOf(observed, requested.node);
-    const obstacle =
-      isAvailable(target) && target?.isServer
-        ? target.unfit
-        : `node ${requested.node} is not a ready, uncordoned server`;
-    if (obstacle !== undefined)
-      return write({
-        ...record,
-        state: state === "Switching" ? "Protected" : state,
-        requested: undefined,
-        reason: obstacle,
-      });
+    const target = nodeOf(holding, requested.node);
+    const isUsable = isAvailable(target) && target?.isServer && target !== holder;
+    const reason = isUsable ? target.unfit : `node ${requested.node} is not a ready, uncordoned server`;
+    if (reason !== undefined)
+      return update(held, ({ state }) => ({ state: notSwitching(state), requested: undefined, reason })) ?? wait;
   }
-  const shouldSwitch = canTakeOver && (requested === undefined ? isDrained : requested.node === record.standby);
-  if (state === "Switching") return shouldSwitch ? { action: "wait" } : write({ ...record, state: "Protected" });
-  if (requested !== undefined && requested.node !== record.standby) return write(withStandby(record, requested.node));
-  if (state === "Protected" && shouldSwitch) return write({ ...record, state: "Switching" });
+  const home = held.length < members.length && !isInUse ? homeOf(holding) : undefined;
+  const target = requested?.node ?? (home === holder.name ? undefined : home);
+  const standbys = records.flatMap(({ standby }) => standby ?? []);
+  const standbyName = target ?? standbys.find((name) => isFit(nodeOf(holding, name))) ?? standbys[0];
+  const standby = nodeOf(holding, standbyName);
 
-  const failoverBlocked = failoverObstacle(observed);
-  if (failoverBlocked !== record.failoverBlocked) return write({ ...record, failoverBlocked });
-  if (requested !== undefined || !holder.isReady) return { action: "wait" };
-  return planStandby(observed, standby, isDrained);
+  const shouldSwitch =
+    (target !== undefined || isDrained) &&
+    isFit(standby) &&
+    !held.some(({ isHeld }) => isHeld) &&
+    records.every((record) => record.standby === standbyName && notSwitching(record.state) === "Protected");
+  // The first record changes first in both directions, because it is the one in which the holder commits.
+  if (shouldSwitch) return update(held, () => ({ state: "Switching", requested })) ?? wait;
+  if (isSwitching) return update(held, ({ state }) => ({ state: notSwitching(state) })) ?? wait;
+
+  const aligned = standbyName !== undefined && update(held, (record) => withStandby(record, standbyName));
+  const next = aligned || noteFailoverObstacle(holding);
+  if (next !== undefined) return next;
+  return target !== undefined || !holder.isReady ? wait : planStandby(holding, standby, isDrained);
 }
 
-function withStandby(record: ReplicaRecord, standby: string): ReplicaRecord {
-  return { ...record, standby, state: "Copying", copiedAt: undefined, reason: undefined };
+export function withStandby(record: ReplicaRecord, standby: string): ReplicaRecord {
+  if (record.standby === standby) return record;
+  const noCopy = { copiedAt: undefined, copiedTogether: undefined, idleCopy: undefined };
+  return { ...record, ...noCopy, standby, state: "Copying", reason: undefined };
 }
 
-function planStandby(observed: Observation, standby: NodeState | undefined, isDrained: boolean): Plan {
-  const { record, nodes, statuses } = observed;
+/** How long the standby stays, or undefined if there is no reason to replace it. */
+function untilReplacedMs({ held, nowMs }: Holding, standby: NodeState, isDrained: boolean): number | undefined {
+  const full = held.find(({ record }) => record.state === "Behind" && record.noSpaceOn?.includes(standby.name));
+  if (isFit(standby) && full === undefined) return undefined;
+  if (isDrained) return 0;
+  if (!isAvailable(standby)) return replaceStandbyAfterMs - standby.unavailableForMs;
+  return replaceUnfitAfterMs - (full === undefined ? standby.unfitForMs : nowMs - Date.parse(full.record.since));
+}
+
+function planStandby(holding: Holding, standby: NodeState | undefined, isDrained: boolean): Plan {
+  const { held, holder, nodes, nowMs } = holding;
   const hasStandby = standby?.isServer === true;
-  if (hasStandby && isAvailable(standby) && standby.unfit === undefined) return { action: "wait" };
-  if (hasStandby && !isAvailable(standby) && !isDrained && standby.unavailableForMs < replaceStandbyAfterMs)
-    return { action: "wait", forMs: replaceStandbyAfterMs - standby.unavailableForMs };
+  const forMs = hasStandby ? untilReplacedMs(holding, standby, isDrained) : 0;
+  if (forMs === undefined) return wait;
+  if (forMs > 0) return { action: "wait", forMs };
 
-  const others = nodes.filter((node) => node.isServer && node.name !== record.holder && node !== standby);
-  const fit = others.filter((node) => isAvailable(node) && node.unfit === undefined);
+  const full = held.flatMap(({ record }) =>
+    nowMs - Date.parse(record.since) < forgetFullAfterMs ? (record.noSpaceOn ?? []) : [],
+  );
+  const others = nodes.filter((node) => node.isServer && node.name !== holder && node !== standby);
+  const withSpace = others.filter(({ name }) => !hasStandby || !full.includes(name));
   // A copy on a node that cannot run the pods is better than no copy.
-  const candidates = hasStandby ? fit : [...fit, ...others.filter((node) => node.isReady && !fit.includes(node))];
+  const needsCopy = !hasStandby || full.includes(standby.name);
+  const candidates = [
+    ...withSpace.filter(isFit),
+    ...withSpace.filter((node) => needsCopy && node.isReady && !isFit(node)),
+  ];
   let reason = "no other server is ready";
   for (const { name } of candidates) {
-    const status = statuses.get(name);
-    if (status === undefined) return { action: "query", node: name };
-    if (status !== "unreachable" && status.unsupported === undefined) return write(withStandby(record, name));
-    reason = `node ${name} cannot be the standby: ${status === "unreachable" ? "it does not respond" : status.unsupported}`;
+    const statuses = statusesOn(holding, name);
+    if (statuses === undefined) return { action: "query", node: name };
+    const [problem] =
+      statuses === "unreachable"
+        ? ["it does not respond"]
+        : statuses.flatMap(({ unsupported, stranded }) => unsupported ?? stranded?.reason ?? []);
+    if (problem === undefined) return update(held, (record) => withStandby(record, name)) ?? wait;
+    reason = `node ${name} cannot be the standby: ${problem}`;
   }
-  if (!hasStandby && (record.state !== "Alone" || record.reason !== reason))
-    return write({ ...record, state: "Alone", standby: undefined, copiedAt: undefined, reason });
-  return candidates.length === 0 ? { action: "wait" } : { action: "wait", forMs: 30_000 };
+  const alone =
+    !hasStandby && update(held, () => ({ state: "Alone", standby: undefined, copiedAt: undefined, reason }));
+  return alone || (candidates.length === 0 ? wait : { action: "wait", forMs: 30_000 });
 }
 
 export interface VolumePod {

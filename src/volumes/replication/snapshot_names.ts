@@ -1,4 +1,5 @@
 /** Replication names its snapshots "copy-EPOCH-TIME", so that every node can order them without other metadata. */
+import type { Clock } from "../../env/clock.ts";
 import { formatTime } from "../../kinds/meta/timestamp.ts";
 import { type Pool, type Snapshot, snapshotPrefixes } from "../pool/pool.ts";
 
@@ -23,10 +24,22 @@ export function parseCopyName(name: string): Pick<Copy, "epoch" | "takenAtMs"> |
   return match === null ? undefined : { epoch: Number(match[1]), takenAtMs: Number(match[2]) };
 }
 
+const timeName = (ms: number) => formatTime(ms).replace(/[-:Z]/g, "").replace("T", "-");
+
 /** Such as "kept-epoch3-20260102-030405". */
-export function keptName(epoch: number, nowMs: number): string {
-  const time = formatTime(nowMs).replace(/[-:Z]/g, "").replace("T", "-");
-  return `${snapshotPrefixes.kept}epoch${epoch}-${time}`;
+export const keptName = (epoch: number, atMs: number) => `${snapshotPrefixes.kept}epoch${epoch}-${timeName(atMs)}`;
+
+/** Such as "kept-copy-20260102-030405.678". It is the same for all volumes of a round. */
+export const keptCopyName = ({ takenAtMs }: Copy) =>
+  `${snapshotPrefixes.kept}copy-${timeName(takenAtMs)}.${String(takenAtMs % 1000).padStart(3, "0")}`;
+
+/** Returns `NodeContext.roundTime`. */
+export function roundTimes(clock: Pick<Clock, "now">): (afterMs: number) => number {
+  let lastMs = 0;
+  return (afterMs) => {
+    lastMs = Math.max(Math.floor(clock.now()), afterMs + 1, lastMs + 1);
+    return lastMs;
+  };
 }
 
 /** A volume's replication snapshots, oldest first. */
@@ -37,10 +50,4 @@ export async function copiesOf(pool: Pool, volume: string): Promise<Copy[]> {
       return parsed === undefined ? [] : [{ ...snapshot, ...parsed }];
     })
     .sort((a, b) => a.epoch - b.epoch || a.takenAtMs - b.takenAtMs);
-}
-
-/** Deletes a volume's replication snapshots, except those that are named. */
-export async function pruneCopies(pool: Pool, volume: string, keep: readonly (string | undefined)[]): Promise<void> {
-  for (const { name } of await copiesOf(pool, volume))
-    if (!keep.includes(name)) await pool.deleteSnapshot(volume, name);
 }

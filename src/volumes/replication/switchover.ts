@@ -1,4 +1,4 @@
-/** Moves a replicated volume to another server without loss. The leader and the two nodes do the work. */
+/** Moves a group of replicated volumes to another server without loss. The leader and the two nodes do the work. */
 import type { Client } from "../../client/client.ts";
 import { keyOf } from "../../client/object.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
@@ -9,6 +9,9 @@ import { type ReplicaRecord, replicaRecordOf } from "../../kinds/storage/replica
 import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 import { needsRecreating, podsOfVolume, stopObstacle } from "../hold/volume_pods.ts";
 import { changeRecord } from "./change_record.ts";
+import { type Member, memberOf, titleOf } from "./groups.ts";
+import { withStandby } from "./plan.ts";
+import { readReplicaGroup, whyNotOn } from "./read_group.ts";
 
 export interface RecordReader {
   readonly client: Client;
@@ -24,6 +27,7 @@ export interface WaitOptions {
 }
 
 const pollMs = 200;
+const firstCopyTimeoutMs = 86_400_000;
 
 function describe({ state, holder, standby, reason }: ReplicaRecord): string | undefined {
   if (state === "Copying" || state === "Behind")
@@ -58,7 +62,7 @@ export async function waitForNextEpoch(
       if (message !== undefined) onProgress?.(message);
       [last, sinceMs] = [message, clock.monotonicMs()];
     }
-    const limitMs = timeoutMs ?? (record.state === "Copying" ? 86_400_000 : 300_000);
+    const limitMs = timeoutMs ?? (record.state === "Copying" ? firstCopyTimeoutMs : 300_000);
     if (clock.monotonicMs() - sinceMs > limitMs)
       throw new Error(
         `volume ${name} is still ${record.state} after ${Math.round(limitMs / 1000)} s; follow it with "wherry volume list"`,
@@ -89,9 +93,9 @@ async function moveObstacle(
 }
 
 /**
- * Makes `toNode` the holder. If it is not the standby, it first becomes the standby and receives a full copy while the
- * pods keep running. Then the pods are deleted, and their controllers re-create them on `toNode`. Resolves to
- * false if it already was the holder.
+ * Makes `toNode` the holder of the volume and of the other replicated volumes of its group. If it is not the standby, it
+ * first becomes the standby and receives a full copy while the pods keep running. Then the pods are deleted, and their
+ * controllers re-create them on `toNode`. Resolves to false if it already held all of them.
  */
 export async function switchOver(
   reader: RecordReader,
@@ -99,31 +103,85 @@ export async function switchOver(
   toNode: string,
   options: MoveOptions = {},
 ): Promise<boolean> {
-  const { client, clock } = reader;
+  const { client } = reader;
   await client.get(nodeKind, { name: toNode });
-  const volume = await client.get(persistentVolumeKind, { name: volumeName });
-  const obstacle = replicaRecordOf(volume)?.holder === toNode ? undefined : await moveObstacle(client, volume, options);
-  if (obstacle !== undefined) throw new Error(`cannot move volume ${volumeName}: ${obstacle}`);
-  const requested = await changeRecord(client, volumeName, clock.now(), (record) => {
-    const { state, holder, reason } = record;
-    if (holder === toNode && state !== "Conflict") return record;
-    if (state === "Fencing" || state === "Promoting" || state === "Conflict" || record.requested?.action === "promote")
-      throw new Error(`cannot move volume ${volumeName} while it is ${state}${reason ? `: ${reason}` : ""}`);
+  const group = await readReplicaGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
+  if (group.members.length === 0) throw new Error(`volume ${volumeName} is not a replicated volume`);
+  const moving = group.members.filter(({ record }) => record.holder !== toNode || record.state === "Conflict");
+  if (moving.length === 0) return false;
+  for (const { name, volume, record } of moving) {
+    checkMovable(name, record);
+    const obstacle = await moveObstacle(client, volume, options);
+    if (obstacle !== undefined) throw new Error(`cannot move volume ${name}: ${obstacle}`);
+  }
+  const unfit = await whyNotOn(reader, group, toNode);
+  if (unfit !== undefined) throw new Error(`cannot move volume ${volumeName}: ${unfit}`);
+  const others = moving.filter(({ name }) => name !== volumeName).map(titleOf);
+  if (others.length > 0) options.onProgress?.(`Also moving ${others.join(", ")}, which the same workload uses`);
+  // One request moves all volumes of a holder. The later ones only wait, unless the group was split.
+  for (const member of moving) await moveMember(reader, member, toNode, options);
+  return true;
+}
+
+function checkMovable(name: string, { state, reason, requested }: ReplicaRecord): void {
+  if (state === "Fencing" || state === "Promoting" || state === "Conflict" || requested?.action === "promote")
+    throw new Error(`cannot move volume ${name} while it is ${state}${reason ? `: ${reason}` : ""}`);
+}
+
+async function moveMember(reader: RecordReader, member: Member, toNode: string, options: WaitOptions): Promise<void> {
+  const { name } = member;
+  const requested = await changeRecord(reader.client, name, reader.clock.now(), (record) => {
+    if (record.holder === toNode && record.state !== "Conflict") return record;
+    checkMovable(name, record);
     return { ...record, requested: { node: toNode, action: "switchover" } };
   });
-  if (requested === undefined) throw new Error(`volume ${volumeName} is not a replicated volume`);
-  if (requested.holder === toNode) return false;
+  if (requested === undefined) throw new Error(`volume ${name} no longer has a readable record`);
   const failure = (record: ReplicaRecord) =>
     record.requested?.node === toNode ? undefined : (record.reason ?? "the move was cancelled");
-  const { holder } = await waitForNextEpoch(reader, volumeName, requested.epoch, failure, options);
-  if (holder !== toNode) throw new Error(`volume ${volumeName} was taken over by node ${holder} during the move`);
-  return true;
+  const epoch = requested.holder === toNode ? requested.epoch - 1 : requested.epoch;
+  const { holder } = await waitForNextEpoch(reader, name, epoch, failure, options);
+  if (holder !== toNode) throw new Error(`volume ${name} was taken over by node ${holder} during the move`);
+}
+
+/** Makes `toNode` the group's standby and waits for its copy, so that a `switchOver` that follows is brief. */
+export async function prepareStandby(
+  { client, clock }: RecordReader,
+  volumeName: string,
+  toNode: string,
+  { signal, onProgress, timeoutMs = firstCopyTimeoutMs }: WaitOptions = {},
+): Promise<void> {
+  const group = await readReplicaGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
+  const names = group.members.filter(({ record }) => record.holder !== toNode).map(({ name }) => name);
+  for (const name of names)
+    await changeRecord(client, name, clock.now(), (record) => {
+      checkMovable(name, record);
+      return withStandby(record, toNode);
+    });
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
+  for (const name of names) {
+    onProgress?.(`Copying volume ${name} to ${toNode}`);
+    for (;;) {
+      signal?.throwIfAborted();
+      const { state, standby, reason } = replicaRecordOf(await client.get(persistentVolumeKind, { name })) ?? {};
+      if (standby === toNode && state === "Protected") break;
+      if (standby !== toNode || state !== "Copying" || clock.monotonicMs() > deadlineMs)
+        throw new Error(
+          `cannot copy volume ${name} to node ${toNode}: ${reason ?? `it is ${state}, with the standby ${standby}`}`,
+        );
+      await sleep(clock, pollMs, signal);
+    }
+  }
 }
 
 /** Withdraws a requested move. Resolves to false if there is none. Pods that were stopped start again on the holder. */
 export async function cancelSwitchover({ client, clock }: RecordReader, volumeName: string): Promise<boolean> {
-  const withdrawn = await changeRecord(client, volumeName, clock.now(), (record) =>
-    record.requested?.action === "switchover" ? { ...record, requested: undefined } : undefined,
-  );
-  return withdrawn !== undefined;
+  const group = memberOf(await client.get(persistentVolumeKind, { name: volumeName }))?.record.group;
+  let wasRequested = false;
+  for (const name of group ?? [volumeName]) {
+    const withdrawn = await changeRecord(client, name, clock.now(), (record) =>
+      record.requested?.action === "switchover" ? { ...record, requested: undefined } : undefined,
+    );
+    wasRequested ||= withdrawn !== undefined;
+  }
+  return wasRequested;
 }

@@ -24,6 +24,9 @@ export function define(cli: Cli) {
       const { copies: all, unreachable } = await listCopies(cluster, volume);
       const copies = all.filter((row) => node === undefined || row.node === node);
       for (const [name, why] of unreachable) await cli.warn(`warning: cannot read the pool of node ${name}: ${why}`);
+      for (const { volume, node, problem } of copies)
+        if (problem !== undefined)
+          await cli.warn(`warning: node ${node} no longer holds volume ${volume}, but ${problem}`);
       if (output === "json")
         return cli.print(JSON.stringify({ copies, unreachableNodes: [...unreachable.keys()] }, null, 4));
       if (snapshot === undefined) return cli.print(copies.length === 0 ? "No copies found." : table(copies));

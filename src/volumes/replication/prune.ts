@@ -1,0 +1,40 @@
+/** Deletes the copies that newer data has replaced. */
+import { describeKeepReason, whyKeep } from "../../inventory/gate.ts";
+import type { NodeContext } from "./node_context.ts";
+import { type Copy, copiesOf, keptCopyName } from "./snapshot_names.ts";
+
+export interface Pruning {
+  /** The copies that are still needed. */
+  readonly except: readonly (string | undefined)[];
+  /** The instant of the complete data that takes the place of the others. */
+  readonly replacedAtMs: number;
+  /** Whether that data is known to have grown from a copy. */
+  descendsFrom(copy: Copy): boolean;
+}
+
+/** Deletes a volume's copies. A copy that the gate protects becomes a kept snapshot instead. */
+export async function pruneCopies(
+  { pool, log }: Pick<NodeContext, "pool" | "log">,
+  volume: string,
+  { except, replacedAtMs, descendsFrom }: Pruning,
+): Promise<void> {
+  for (const copy of await copiesOf(pool, volume)) {
+    if (except.includes(copy.name)) continue;
+    const reason = whyKeep({
+      target: { timeMs: copy.takenAtMs, isGood: true },
+      remaining: [],
+      // Epoch 0 names a duplicate of the copy that a former holder has handed over.
+      replacement: { timeMs: replacedAtMs, isGood: true, descends: copy.epoch === 0 || descendsFrom(copy) },
+    });
+    if (reason === undefined) {
+      await pool.deleteSnapshot(volume, copy.name);
+      continue;
+    }
+    const taken = (await pool.snapshots(volume)).map(({ name }) => name);
+    let keptAs = keptCopyName(copy);
+    for (let count = 2; taken.includes(keptAs); count++) keptAs = `${keptCopyName(copy)}-${count}`;
+    await pool.renameSnapshot(volume, copy.name, keptAs);
+    const path = pool.snapshotPath(volume, keptAs);
+    log.warn(`a copy of a volume is kept, because ${describeKeepReason(reason)}`, { volume, path });
+  }
+}
