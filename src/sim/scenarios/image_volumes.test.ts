@@ -176,3 +176,22 @@ test("other pods, and paths where the service mounts something, get no image vol
     expect([(await mounted()).length, volumes.size]).toEqual([2, 0]);
   });
 });
+
+test("a service keeps its volume at a restart, although an older one is unused", async () => {
+  await simulate(1, async (sim) => {
+    const { client, now, mounted, change } = await boot(sim);
+    await now(client.create(deploymentKind, deployment()));
+    await mounted();
+    const [older] = (await now(client.list(podKind, { namespace }))).items;
+    await now(client.patch(deploymentKind, db, mergePatch, { spec: { replicas: 2 } }));
+    await mounted();
+    const annotations = { "controller.kubernetes.io/pod-deletion-cost": "-1" };
+    await now(client.patch(podKind, older?.metadata ?? db, mergePatch, { metadata: { annotations } }));
+    await now(client.patch(deploymentKind, db, mergePatch, { spec: { replicas: 1 } }));
+    const running = await mounted();
+    await change();
+    expect(await mounted()).toEqual(running);
+    await now(client.deleteCollection(podKind, { namespace }));
+    expect(await mounted()).toEqual(running);
+  });
+});

@@ -127,3 +127,28 @@ test("a retention of 0 deletes data at once", () =>
     expect(await put(start(), "a")).toBeUndefined();
     expect(await files.list(base)).toEqual([]);
   }));
+
+test("displaced data neither expires nor yields to disk pressure, and data with another copy yields first", () =>
+  simulate(1, async (sim) => {
+    const { clock, now, files, directories, diskStats, start, names } = await setUp(sim, hourMs);
+    const trash = start();
+    const put = async (name: string, about: Omit<TrashItem, "path">, isEmpty = false) => {
+      await directories.make(`${base}/${name}`);
+      if (!isEmpty) await files.writeFile(`${base}/${name}/file`, new TextEncoder().encode(name), 0o644);
+      await clock.advance(1000);
+      const volume = { metadata: { name }, spec: {} } as TrashItem["volume"];
+      await now(trash.put({ path: `${base}/${name}`, volume, ...about }));
+    };
+    await put("restored", { reason: "restored", replacement: { timeMs: 0 } });
+    await put("legacy", { reason: "restored" });
+    await put("deleted", { reason: "deleted" });
+    await put("moved", { reason: "moved" });
+    await now(trash.purgeOldest(base));
+    expect(await names(trash)).toEqual(["restored", "legacy", "deleted"]);
+    await put("empty", { reason: "replaced", replacement: { timeMs: 0 } }, true);
+    await clock.advance(2 * hourMs);
+    diskStats.stats = { ...diskStats.stats, availableBytes: 0 };
+    await clock.advance(3 * 60_000);
+    expect(await now(trash.purgeOldest(base))).toBe(false);
+    expect(await names(trash)).toEqual(["restored", "legacy"]);
+  }));

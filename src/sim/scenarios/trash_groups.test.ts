@@ -1,0 +1,354 @@
+/** Tests undeletes and moves of workloads with several volumes, through the command line on simulated servers. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import { holdOf } from "../../kinds/storage/volume_hold.ts";
+import type { DockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
+import { runWherry } from "../command_line.ts";
+import { fleet } from "../fleet.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
+import { SimulatedNode } from "../node.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+const claimSpec = (storageClassName: string) => ({
+  storageClassName,
+  accessModes: ["ReadWriteOnce"],
+  resources: { requests: { storage: "1Gi" } },
+});
+const claim = (name: string, storageClass = "local-path") => ({
+  ...{ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name } },
+  spec: claimSpec(storageClass),
+});
+const compose = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" };
+
+/** Mounts each volume at /NAME. A name that starts with "srv" is a bind mount. */
+function workload(names: readonly string[], { kind = "Deployment", labels = {}, spec = {} } = {}) {
+  const metadata = { name: "db", labels: { app: "db", ...labels } };
+  const containers = [
+    { name: "db", image: "nginx:1", volumeMounts: names.map((name) => ({ name, mountPath: `/${name}` })) },
+  ];
+  const volumes = names.map((name) =>
+    name.startsWith("srv")
+      ? { name, hostPath: { path: `/opt/shop/${name}`, type: "DirectoryOrCreate" } }
+      : { name, persistentVolumeClaim: { claimName: name } },
+  );
+  const isSet = kind === "StatefulSet";
+  const template = { metadata, spec: { containers, ...(!isSet && { volumes }), ...spec } };
+  const volumeClaimTemplates = names.map((name) => ({ metadata: { name }, spec: claimSpec("local-path") }));
+  const selector = { matchLabels: metadata.labels };
+  return {
+    apiVersion: "apps/v1",
+    kind,
+    metadata,
+    spec: { selector, template, ...(isSet && { volumeClaimTemplates }) },
+  };
+}
+
+const dockerPath = (name: string) => `/var/lib/docker/volumes/${name}/_data`;
+
+/** Every image declares the volume /image. */
+function dockerOf({ engine, files }: SimulatedNode): DockerVolumes {
+  const containers = () =>
+    [...engine.containers].map(([id, { config, state }]) => ({
+      id,
+      config,
+      state,
+      volumes: config.namedVolumes ?? [],
+    }));
+  const known = new Set<string>();
+  return {
+    declaredBy: async () => ["/image"],
+    newestContainer: async (podUid) => containers().findLast(({ config }) => config.pod.uid === podUid),
+    usersOf: async (volume) => containers().filter((one) => one.volumes.some(({ name }) => name === volume)),
+    exists: async (volume) => known.has(volume),
+    async ensure(volume) {
+      if (!known.has(volume) && !files.directories.has(dockerPath(volume)))
+        await files.makeDirectory(dockerPath(volume), 0o755);
+      known.add(volume);
+      return dockerPath(volume);
+    },
+    async remove(volume) {
+      known.delete(volume);
+      await files.removeTree(`/var/lib/docker/volumes/${volume}`);
+    },
+    removeContainerOnly: async () => {},
+  };
+}
+
+async function boot(sim: Simulation, count: 1 | 3, { flags = [] as string[], hasDocker = false } = {}) {
+  const { clock } = sim;
+  const now = <T>(work: Promise<T>) => clock.complete(work, 900_000);
+  const nodes = count === 1 ? [new SimulatedNode(sim, { flags })] : await fleet(sim, { flags });
+  const start = async (node: SimulatedNode) => {
+    await now(node.start());
+    await now(node.server.ready);
+  };
+  for (const node of count === 1 || hasDocker ? nodes : []) {
+    if (count > 1) node.cutPower();
+    if (hasDocker) node.dockerVolumes = dockerOf(node);
+    await start(node);
+  }
+  // The workloads start on n1, and the last node is never stopped.
+  const admin = nodes.at(-1) as SimulatedNode;
+  const attempt = async (line: string, options: { input?: string; killAfterMs?: number } = {}) => {
+    const { code, stdout, stderr } = await now(runWherry(sim, admin, line.split(" "), options));
+    return { code, stdout, text: stdout + stderr };
+  };
+  const wherry = async (line: string, input = "") => {
+    const result = await attempt(line, { input });
+    expect(result).toMatchObject({ code: 0 });
+    return result.text;
+  };
+  const apply = (...items: object[]) => wherry("apply -f -", JSON.stringify({ apiVersion: "v1", kind: "List", items }));
+  const until = async (what: string, condition: () => unknown) => {
+    for (let tries = 0; !(await now(Promise.resolve(condition()))); tries++) {
+      if (tries > 600) throw new Error(`timed out waiting for ${what}`);
+      await clock.advance(250);
+    }
+  };
+  const mounts = () =>
+    nodes.flatMap((node) =>
+      [...node.engine.containers.values()]
+        .filter(({ state, config }) => state === "running" && config.name === "db")
+        .flatMap(({ config }) => [
+          ...config.mounts.filter(({ containerPath }) => /^\/(data|wal|srv)$/.test(containerPath)),
+          ...(config.namedVolumes ?? []).map(({ name }) => ({ hostPath: dockerPath(name) })),
+        ])
+        .map(({ hostPath }) => ({ node, file: `${hostPath}/file` })),
+    );
+  const seen = () => mounts().map(({ node, file }) => node.files.text(file) ?? "");
+  const volumes = async () => (await admin.client.list(persistentVolumeKind)).items;
+  const write = async (text: string) => {
+    await until("the pod", () => mounts().length > 0);
+    for (const { node, file } of mounts()) await node.files.writeFile(file, Buffer.from(text), 0o644);
+  };
+  return {
+    ...{ nodes, clock, now, start, attempt, wherry, apply, until, seen, volumes, write },
+    /** Waits until the pod runs with this text in every volume. */
+    sees: (text: string, nodeName?: string) =>
+      until(
+        `"${text}"`,
+        () =>
+          seen().length > 0 &&
+          seen().every((each) => each === text) &&
+          (nodeName ?? mounts()[0]?.node.name) === mounts()[0]?.node.name,
+      ),
+    async install(text: string, ...items: object[]) {
+      for (const { name } of nodes.slice(1)) await wherry(`cordon ${name}`);
+      await apply(...items);
+      await write(text);
+      for (const { name } of nodes.slice(1)) await wherry(`uncordon ${name}`);
+    },
+    async remove() {
+      await wherry("delete deployments,statefulsets,pvc --all");
+      await until("the deletion", async () => (await volumes()).length === 0);
+      await clock.advance(2000);
+    },
+    trash: async (): Promise<{ id: string; name: string; keptBecause?: string }[]> =>
+      JSON.parse((await attempt("undelete --list -o json")).stdout).items,
+    protectedOn: async (standby: string) => {
+      const isProtected = async () =>
+        (await volumes())
+          .flatMap((each) => replicaRecordOf(each) ?? [])
+          .every((record) => record.state === "Protected" && record.standby === standby);
+      await until("the copy", isProtected);
+      await clock.advance(15_000);
+    },
+  };
+}
+
+test("two volumes are swapped together, also after an interruption, and what they replace does not expire", () =>
+  simulate(1, async (sim) => {
+    const shop = await boot(sim, 1, { flags: ["--trash-retention=5m"] });
+    const { wherry, attempt, install, remove, sees, seen, trash, clock } = shop;
+    const set = workload(["data", "wal"], { kind: "StatefulSet" });
+    await install("old", set);
+    await remove();
+    await install("new", set);
+    const mixes: string[][] = [];
+    const watch = () => {
+      if (new Set(seen()).size > 1) mixes.push(seen());
+      timer = clock.schedule(20, watch);
+    };
+    let timer = clock.schedule(20, watch);
+    const command = "undelete pvc data-db-0 --replace";
+    expect(await wherry(command)).toContain("wal-db-0 comes back too");
+    await sees("old");
+    expect((await attempt("undelete pvc wal-db-0 --replace")).text).toContain(
+      "already undeleted together with data-db-0",
+    );
+    for (const [index, killAfterMs] of [15, 30, 60, 400].entries()) {
+      if ((await attempt(command, { killAfterMs })).code !== 0) {
+        await clock.advance(5000);
+        await wherry(command);
+      }
+      await sees(index % 2 === 0 ? "new" : "old");
+    }
+    timer.cancel();
+    expect(mixes).toEqual([]);
+    await clock.advance(15 * 60_000);
+    expect((await trash()).map(({ keptBecause }) => keptBecause)).toEqual(Array(2).fill("newer-than-replacement"));
+    await wherry(command);
+    await sees("new");
+    await wherry("volume purge --all --yes");
+    expect(await trash()).toEqual([]);
+  }));
+
+test("one member does not come back beside a newer one without --allow-mixed", () =>
+  simulate(1, async (sim) => {
+    const { wherry, attempt, install, write, until, seen, clock } = await boot(sim, 1);
+    await install("old", workload(["data", "wal"], { kind: "StatefulSet" }));
+    await wherry("delete pvc/data-db-0 pod/db-0 --wait=false");
+    await clock.advance(45_000);
+    await write("new");
+    const refused = await attempt("undelete pvc data-db-0 --replace");
+    expect(refused).toMatchObject({ code: 1, text: expect.stringMatching(/wal-db-0.*--allow-mixed/) });
+    await wherry("undelete pvc data-db-0 --replace --allow-mixed");
+    await until("the mix", () => seen().join() === "old,new");
+  }));
+
+test("deleted data comes back although a restore has used its volume's name again", () =>
+  simulate(1, async (sim) => {
+    const { nodes, wherry, install, remove, apply, sees, volumes, now } = await boot(sim, 1);
+    await install("deleted", claim("data"), workload(["data"]));
+    const [{ apiVersion, kind, metadata, spec }] = (await now(volumes())) as [Awaited<ReturnType<typeof volumes>>[0]];
+    await remove();
+    await nodes[0]?.folders.make(spec.local?.path ?? "");
+    const { name, annotations, finalizers } = metadata;
+    const claimRef = { namespace: "default", name: "data" };
+    await apply({ apiVersion, kind, metadata: { name, annotations, finalizers }, spec: { ...spec, claimRef } });
+    await install("restored", claim("data"), workload(["data"]));
+    for (const text of ["deleted", "restored"]) {
+      await wherry("undelete pvc data --replace");
+      await sees(text);
+    }
+  }));
+
+test("an image volume replaces that of the running service, and a restore of a project is undone as a whole", () =>
+  simulate(1, async (sim) => {
+    const { wherry, attempt, install, remove, write, sees, volumes, trash, now } = await boot(sim, 1, {
+      hasDocker: true,
+    });
+    await install("old", workload([], { labels: compose }));
+    await remove();
+    await install("new", workload([], { labels: compose }));
+    const [deleted] = await trash();
+    expect((await attempt(`undelete pvc ${deleted?.name}`)).text).toContain("add --replace");
+    await wherry(`undelete pvc ${deleted?.name} --replace`);
+    await sees("old");
+    expect(await now(volumes())).toHaveLength(1);
+    await wherry(`undelete pvc ${(await trash())[0]?.name} --replace`);
+    await sees("new");
+    await wherry("volume purge --all --yes");
+
+    await wherry("delete deployment db");
+    await sim.clock.advance(5000);
+    await install("saved", claim("data"), workload(["data", "srv"], { labels: compose }));
+    await wherry("backup now --to /mnt/backups --volumes");
+    await write("later");
+    await wherry("restore /mnt/backups -n default --in-place");
+    await sees("saved");
+    for (const text of ["later", "saved"]) {
+      await wherry("undelete path /opt/shop/srv --replace");
+      await sees(text);
+      expect((await trash()).filter(({ keptBecause }) => keptBecause)).toHaveLength(3);
+    }
+  }));
+
+test("a replicated claim is one entry, and its snapshots come back on a node that was down", () =>
+  simulate(1, async (sim) => {
+    const { nodes, wherry, install, remove, apply, sees, trash, protectedOn, start, until, volumes, now } = await boot(
+      sim,
+      3,
+    );
+    const [n1] = nodes as [SimulatedNode];
+    await install("one", claim("data", "replicated"), workload(["data"]));
+    await wherry("volume snapshot create data early");
+    await wherry("volume move data --to n2");
+    await protectedOn("n1");
+    for (const isDown of [false, true]) {
+      await remove();
+      expect(await trash()).toHaveLength(1);
+      if (isDown) n1.cutPower();
+      await wherry("undelete pvc data");
+      if (isDown) await start(n1);
+      await apply(workload(["data"]));
+      await sees("one");
+      const name = (await now(volumes()))[0]?.metadata.name ?? "";
+      await until("the snapshot", async () =>
+        (await n1.pool.snapshots(name)).some((each) => each.name === "user-early"),
+      );
+      await protectedOn("n1");
+      expect(await trash()).toEqual([]);
+    }
+  }));
+
+test("if the holder is lost, the standby's copy is kept and can be undeleted", () =>
+  simulate(1, async (sim) => {
+    const shop = await boot(sim, 3, { flags: ["--trash-retention=3m"] });
+    const { nodes, wherry, attempt, install, remove, apply, sees, trash, protectedOn, clock } = shop;
+    await install("one", claim("data", "replicated"), workload(["data"]));
+    await protectedOn("n2");
+    await remove();
+    nodes[0]?.cutPower();
+    await clock.advance(5 * 60_000);
+    expect(await trash()).toMatchObject([{ name: "data", keptBecause: "last-good-copy" }]);
+    expect((await attempt("undelete pvc data")).text).toMatch(/n1, which is unreachable.*--partial/);
+    expect(await wherry("undelete pvc data --partial")).toContain("continues from the copy of");
+    await apply(workload(["data"]));
+    await sees("one", "n2");
+  }));
+
+test("a move takes local, image and replicated volumes along, or changes nothing", () =>
+  simulate(1, async (sim) => {
+    const shop = await boot(sim, 3, { hasDocker: true });
+    const { wherry, attempt, install, apply, sees, volumes, protectedOn, now, clock } = shop;
+    await install("one", claim("data"), claim("wal", "replicated"), workload(["data", "wal"], { labels: compose }));
+    await protectedOn("n2");
+    await wherry("taint node n3 dedicated=other:NoSchedule");
+    expect(await attempt("volume move data --to n3")).toMatchObject({
+      code: 1,
+      text: expect.stringContaining("taint"),
+    });
+    expect(await wherry("volume move wal --to n2")).toMatch(/also moving db\.image\.\w+, data/);
+    await sees("one", "n2");
+    await protectedOn("n1");
+
+    let [here, there] = ["n2", "n1"];
+    for (const [index, killAfterMs] of [300, 900, 1500, 2500].entries()) {
+      await attempt(`volume move data --to ${there}`, { killAfterMs });
+      await clock.advance(index * 100);
+      const isCancelled = index % 2 === 0 && (await attempt("volume move wal --cancel")).text.includes("cancelled");
+      if (!isCancelled) {
+        await wherry(`volume move data --to ${there}`);
+        [here, there] = [there, here];
+      }
+      await sees("one", here);
+      expect((await now(volumes())).flatMap((volume) => holdOf(volume) ?? [])).toEqual([]);
+      await protectedOn(there);
+    }
+
+    await apply(workload(["data", "wal", "srv"], { labels: compose }));
+    await clock.advance(10_000);
+    expect((await attempt(`volume move data --to ${there}`)).text).toContain("bind mount /opt/shop/srv");
+  }));
+
+test("a move unites a group whose volumes are on different nodes, although its workload has no pod", () =>
+  simulate(1, async (sim) => {
+    const { wherry, install, apply, write, sees, clock } = await boot(sim, 3);
+    const on = (nodeName: string) => ({ spec: { nodeSelector: { "kubernetes.io/hostname": nodeName } } });
+    await install("one", claim("data"), workload(["data"]));
+    await wherry("delete deployment db");
+    await clock.advance(5000);
+    await apply(claim("wal"), workload(["wal"], on("n2")));
+    await write("one");
+    await wherry("delete deployment db");
+    const both = workload(["data", "wal"]);
+    await apply({ ...both, spec: { ...both.spec, replicas: 0 } });
+    await clock.advance(5000);
+    expect(await wherry("volume move data --to n1")).toContain("also moving wal");
+    await wherry("scale deployment db --replicas 1");
+    await sees("one", "n1");
+  }));
