@@ -13,6 +13,7 @@ export interface BackupEntry {
   /** The PersistentVolume's name, and the UID of its claim. Either can change while `item` stays the same. */
   readonly volume?: string | undefined;
   readonly claimUid?: string | undefined;
+  readonly isEphemeral?: boolean | undefined;
   /** "flawed": there is a snapshot, but it is inconsistent or incomplete. "failed": there is none. */
   readonly state: "good" | "flawed" | "failed";
 }
@@ -80,12 +81,13 @@ export function entriesOf(
 
 type Description = Omit<BackupEntry, "item" | "state">;
 
-const fromManifest = ({ title, namespace, group, volume, claim }: ManifestItem): Description => ({
+const fromManifest = ({ title, namespace, group, volume, claim, isEphemeral }: ManifestItem): Description => ({
   title,
   namespace,
   group,
   volume,
   claimUid: claim?.uid,
+  isEphemeral,
 });
 
 export function fromLabel(label: SnapshotLabel): Description {

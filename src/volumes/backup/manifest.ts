@@ -22,6 +22,8 @@ const ManifestItem = z.object({
   /** The PersistentVolume's name, and the claim that it was bound to. */
   volume: z.string().optional(),
   claim: z.object({ name: z.string(), uid: z.string() }).optional(),
+  /** True for a generic ephemeral volume, whose data is meant to be deleted with its pod. */
+  isEphemeral: z.boolean().optional(),
   /** On the node. */
   path: z.string().optional(),
   excludes: z.array(z.string()),

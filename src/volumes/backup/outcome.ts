@@ -34,12 +34,18 @@ export function judgeGroup(members: readonly Outcome[]): Outcome[] {
   return members.map((member) => (member.gap === undefined ? { ...member, gap: { cause: "failed", reason } } : member));
 }
 
+const isEphemeral = ({ claim, workloads }: Outcome["item"]): boolean =>
+  workloads.some(({ pod, spec: { volumes = [] } }) =>
+    volumes.some(({ name, ephemeral }) => ephemeral && `${pod?.metadata.name}-${name}` === claim?.metadata.name),
+  );
+
 export function manifestItemOf({ item, saved, gap, excludes }: Outcome): ManifestItem {
   const { id, kind, title, namespace, group, node, path, volume, claim } = item;
   return {
     ...{ id, kind, title, namespace, group, node, path, gap },
     volume: volume?.metadata.name,
     claim: claim && { name: claim.metadata.name, uid: claim.metadata.uid },
+    isEphemeral: isEphemeral(item) || undefined,
     excludes: [...excludes],
     snapshot: saved && { id: saved.snapshotId, bytes: saved.bytes, consistency: saved.consistency },
   };

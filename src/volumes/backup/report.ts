@@ -5,7 +5,6 @@ import { humanDuration } from "../../lib/duration.ts";
 import type { ManifestItem } from "./manifest.ts";
 import type { Transfer } from "./operations.ts";
 import { hasFailed, manifestItemOf, type Outcome } from "./outcome.ts";
-import type { Repository } from "./repository.ts";
 
 export interface VolumeBackupReport {
   /** One for each item of the inventory. */
@@ -14,8 +13,6 @@ export interface VolumeBackupReport {
   readonly problems: readonly string[];
   /** What may be wrong, but does not fail the backup. */
   readonly warnings: readonly string[];
-  /** Absent if no node has written to it. `node` is one that has. */
-  readonly repository?: { readonly access: Repository; readonly node: string } | undefined;
 }
 
 /** "unavailable": nothing failed, except on nodes that lack restic or do not see the destination. */

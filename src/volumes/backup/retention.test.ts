@@ -177,6 +177,14 @@ test("an image that no workload names holds no backup back", () => {
   expect(history.kept).toEqual([]);
 });
 
+test("the ephemeral volumes of replaced pods hold no backup back", () => {
+  const history = new History(only(1));
+  for (const item of history.manifests.get(history.backUp())?.items ?? []) item.isEphemeral = item.claim !== undefined;
+  history.generation++;
+  history.backUp();
+  expect(history.kept).toEqual([]);
+});
+
 test("the backups of an earlier release expire once their items have newer ones", () => {
   const history = new History(only(1));
   history.backUp({ format: "earlier" });

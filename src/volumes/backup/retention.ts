@@ -16,7 +16,7 @@ export interface DestinationContents {
   readonly snapshots: readonly Snapshot[] | undefined;
   /** By archive. A manifest that is among `files` but not here could not be read. */
   readonly manifests: ReadonlyMap<string, DataManifest>;
-  /** The images that workloads name. Backups of other images get no protection, because each release brings one. */
+  /** The images that workloads name. */
   readonly imagesInUse: readonly string[];
 }
 
@@ -81,7 +81,11 @@ function readBackups(names: readonly string[], contents: DestinationContents): B
   const identify = identifier(snapshots, [...contents.manifests.values()]);
   const byBackup = Map.groupBy(snapshots, ({ label }) => label.backup);
   const images = new Set(contents.imagesInUse.map((image) => wholeName(image) ?? image));
-  const isProtected = ({ item }: BackupEntry) => {
+  const newest = names.map((name) => contents.manifests.get(name)).find((manifest) => manifest !== undefined);
+  const claims = new Set(newest?.items.map(({ claim }) => claim?.uid));
+  // Each rollout replaces images and ephemeral volumes, so protecting the old ones would keep every backup.
+  const isProtected = ({ item, isEphemeral, claimUid }: BackupEntry) => {
+    if (isEphemeral === true) return claims.has(claimUid);
     const image = /^image\/([^#]+)/.exec(item)?.[1];
     return image === undefined || images.has(wholeName(image) ?? image);
   };

@@ -97,8 +97,7 @@ export class VolumeBackup {
       await this.#forgetSuperseded(access);
     }
     await dropItemStatuses(client, goneItems).catch(this.#noteFailure("record the results"));
-    const repository = access && this.#writer !== undefined ? { access, node: this.#writer } : undefined;
-    return { items, problems: this.#problems, warnings: this.#warnings, repository };
+    return { items, problems: this.#problems, warnings: this.#warnings };
   }
 
   /** Returns false if a node is to save the item. */

@@ -3,7 +3,8 @@ import { listBackups } from "../../../backup/save.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { ageOf } from "../../../lib/duration.ts";
 import { openDestination } from "../../backup/destination.ts";
-import { findSchedule } from "../../backup/schedule.ts";
+import { findBackupState, findSchedule } from "../../backup/schedule.ts";
+import { keptBackupsText } from "../../backup/schedule_report.ts";
 import { volumeAges } from "../../backup/volume_ages.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
@@ -35,6 +36,8 @@ export function define(cli: Cli) {
         ({ name, created, bytes }) => `${name}\t${formatFileSize(bytes)}\t${ageOf(created, now)}`,
       );
       await cli.print(alignTabs(["NAME\tSIZE\tAGE", ...lines].join("\n"), describeStops));
+      const kept = schedule && keptBackupsText(await findBackupState((await cli.session()).api));
+      if (kept !== undefined) await cli.warn(`\n${kept}`);
       // A given destination is listed without a cluster, which may be lost. Scripts read the table above.
       const table = given === undefined ? await ages() : undefined;
       if (table !== undefined) await cli.warn(`\n${table}`);
