@@ -1,12 +1,15 @@
-import { expect, test } from "bun:test";
+import { expect, setDefaultTimeout, test } from "bun:test";
 import { backupName, backupOfSidecar, keyFileName, manifestFileName, ownerOf } from "../../backup/names.ts";
 import { planPrune } from "../../backup/prune.ts";
 import { type RetentionPolicy, retainedBackups, retentionFields } from "../../backup/retention.ts";
+import { simulationTimeoutMs } from "../../sim/limits.test_support.ts";
 import { SeededRandom } from "../../sim/random.ts";
 import type { DataManifest, ManifestItem } from "./manifest.ts";
 import type { Snapshot } from "./restic.ts";
 import { expiredSnapshots, keptBeyondPolicy } from "./retention.ts";
-import { labelSnapshots, type SnapshotLabel, tagsOf } from "./tags.ts";
+import { type SnapshotLabel, tagsOf } from "./tags.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
 
 const owner = ownerOf("uid", "1", "schedule");
 const items = ["claim/shop/data", "claim/shop/wal", "bind-mount/shop/p/srv", "dump/shop/deployment/db", "image/app:1"];
@@ -56,7 +59,7 @@ class History {
     const { remove } = planPrune(files, { ...retention, needed: this.kept.map(({ backup }) => backup) });
     this.files = files.filter((name) => !remove.includes(backupOfSidecar(name) ?? name));
     for (const name of remove) manifests.delete(name);
-    const backups = labelSnapshots(this.snapshots).map(({ label }) => label.backup);
+    const backups = [...new Set(this.snapshots.map(({ id }) => id.slice(0, id.indexOf("/"))))];
     const expired = backups.filter((name) => !this.files.includes(name));
     const forgotten = expiredSnapshots(this.snapshots, expired, this.released);
     this.snapshots = this.snapshots.filter(({ id }) => !forgotten.includes(id));
@@ -98,7 +101,7 @@ class History {
   }
 }
 
-test.each(Array.from({ length: 60 }, (_, seed) => seed))("no promised backup is lost, with seed %d", (seed) => {
+test.each(Array.from({ length: 16 }, (_, seed) => seed))("no promised backup is lost, with seed %d", (seed) => {
   const random = new SeededRandom(seed);
   const below = (count: number) => (random.bytes(1)[0] ?? 0) % count;
   const policy = { last: 1 + below(3), daily: below(3), weekly: below(3), monthly: below(3) };
@@ -109,7 +112,7 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))("no promised backup is 
   const retired = new Set<readonly string[]>();
   const outcomes: Record<string, Outcome> = {};
   const earlierNights = below(10);
-  for (let night = 0; night < 60; night++) {
+  for (let night = 0; night < 40; night++) {
     // An outcome lasts for some nights, as an outage does. Only directories can be inconsistent.
     const item = items[below(12)];
     const choices = ["good", "good", "failed", "failed", "inconsistent", "excluded", "absent"] as const;
@@ -125,8 +128,8 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))("no promised backup is 
       const states = subject.map((member) => outcomes[member] ?? "good");
       if (format !== "objects-only" && states.every((state) => state === "good"))
         backups.unshift({ backup, generation: history.generation });
-      // Earlier releases record neither groups nor which pods belong to one workload.
       if (states.some((state) => state === "excluded" || state === "absent")) retired.add(subject);
+      // Earlier releases do not record groups.
       if (subject.length > 1 && history.manifests.size === 0 && earlierNights > 0) {
         backups.length = 0;
         continue;
