@@ -17,16 +17,17 @@ export interface ResticRepository {
   /** The snapshots that have all of `tags`, oldest first. */
   snapshots(tags?: readonly string[]): Promise<Snapshot[]>;
   /**
-   * Writes a snapshot below the directory `target`, with owners, modes and times, and verifies the files. The volume's
-   * root directory becomes `target/snapshot.root`. `path` restores only that file or directory, relative to the
-   * volume's root; it is not a pattern, and the code is "NotFound" if the snapshot does not contain it. Does not sync.
+   * Writes a snapshot below the directory `target`, with owners, modes, times and holes, and verifies the files. The
+   * volume's root directory becomes `target/snapshot.root`. `path` restores only that file or directory, relative to
+   * the volume's root; it is not a pattern, and the code is "NotFound" if the snapshot does not contain it. Does not
+   * sync.
    */
   restore(snapshot: Snapshot, target: string, options?: RestoreOptions): Promise<void>;
   /** The entry at `path`, relative to the volume's root ("" is the root), followed by its direct children. */
   ls(snapshot: Snapshot, path: string): Promise<SnapshotEntry[]>;
   /** The content of an image or dump snapshot, or of the file `path` in a volume. Throws if it is incomplete. */
   dump(snapshot: Snapshot, path?: string): AsyncIterable<Uint8Array>;
-  /** The total size of a snapshot's files. */
+  /** The space that `restore` needs for a snapshot's files. The holes of sparse files do not count. */
   sizeBytes(snapshot: Snapshot): Promise<number>;
 
   /** Creates the repository. Never changes an existing one. */

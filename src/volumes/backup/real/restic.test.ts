@@ -1,7 +1,7 @@
 /** Runs the real restic. Set WHERRY_TEST_RESTIC to the path of another release to test that one. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
-import { chmod, cp, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from "node:fs/promises";
+import { chmod, cp, link, mkdir, mkdtemp, open as openFile, readdir, readFile, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { repositoryLocation } from "../repository.ts";
 import type { Snapshot } from "../restic.ts";
@@ -51,6 +51,39 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
     expect(await readdir(`${to}/part/${snapshot.root}`)).toEqual(["a*"]);
     expect(await codeOf(open().restore(snapshot, `${to}/part`, { path: "absent" }))).toBe("NotFound");
   }, 60_000);
+
+  test("restores sparse files with their holes, and does not count the holes as space", async () => {
+    const source = `${to}/sparse`;
+    await mkdir(`${source}/in [1]`, { recursive: true, mode: 0o751 });
+    const sizes = { "in [1]/large": 40e6, small: 5e6 };
+    for (const [name, size] of Object.entries(sizes)) {
+      const file = await openFile(`${source}/${name}`, "w");
+      await file.write("middle", size / 2);
+      await file.truncate(size);
+      await file.chmod(0o2640);
+      await file.close();
+    }
+    await link(`${source}/in [1]/large`, `${source}/twin`);
+    const repository = open();
+    await repository.backUpDirectory(source, { tags: ["kind=sparse"] });
+    const [sparse] = (await repository.snapshots(["kind=sparse"])) as [Snapshot];
+    expect(await repository.sizeBytes(sparse)).toBeLessThan(7e6);
+    await repository.restore(sparse, `${to}/all`);
+    await repository.restore(sparse, `${to}/one`, { path: "in [1]/large" });
+    const metadataOf = async (path: string) => {
+      const { mode, mtimeNs } = await stat(path, { bigint: true });
+      return { mode, mtimeNs };
+    };
+    for (const [target, name] of [["all", "small"], ["all", "twin"], ["one", "in [1]/large"]]) {
+      const [original, restored] = [`${source}/${name}`, `${to}/${target}/sparse/${name}`];
+      expect((await readFile(restored)).equals(await readFile(original))).toBe(true);
+      expect((await stat(restored)).blocks).toBeLessThanOrEqual((await stat(original)).blocks + 16);
+      expect(await metadataOf(restored)).toEqual(await metadataOf(original));
+      expect(await metadataOf(`${to}/${target}/sparse/in [1]`)).toEqual(await metadataOf(`${source}/in [1]`));
+    }
+    expect((await stat(`${to}/all/sparse/twin`)).nlink).toBe(2);
+    expect(await readdir(`${to}/one/sparse`)).toEqual(["in [1]"]);
+  }, 120_000);
 
   test("saves a stream only if it is complete", async () => {
     const content = randomBytes(300_000);

@@ -1,4 +1,4 @@
-/** The `Restic` interface on the restic program. It uses only options that restic 0.14 has. */
+/** The `Restic` interface on the restic program. It works with restic 0.14 and later. */
 import { execFile } from "node:child_process";
 import { realpath } from "node:fs/promises";
 import { basename, dirname } from "node:path";
@@ -19,6 +19,7 @@ import {
 } from "../restic.ts";
 import { errorLines } from "../restic_errors.ts";
 import { type ResticCommand, runRestic } from "./restic_process.ts";
+import { chooseStreamedFiles, digHoles, readSparseFiles, type SparseFile, type StreamedFile, writeStreamedFile, zeroBlobId } from "./sparse_files.ts";
 
 export interface ResticOptions {
   /** Without a cache, restic downloads the repository's metadata for each command. */
@@ -90,7 +91,23 @@ function parseLine(line: string): unknown {
 type Connection = Pick<ResticCommand, "program" | "cacheDirectory" | "repository" | "signal">;
 type Invocation = Partial<Pick<ResticCommand, "cwd" | "input" | "signal" | "onIncomplete">>;
 
+interface Holes {
+  readonly files: readonly SparseFile[];
+  /** Undefined if this release of restic can write holes itself. */
+  readonly streamed: readonly StreamedFile[] | undefined;
+}
+
+/** The flags that select `wanted`, or everything if it is undefined, without the files at `skipped`. */
+function restoreFilter(wanted: string | undefined, skipped: readonly string[]): string[] {
+  if (wanted === undefined) return skipped.map((path) => `--exclude=${literal(path)}`);
+  if (!skipped.includes(wanted)) return [`--include=${literal(wanted)}`, ...skipped.map((path) => `--include=!${literal(path)}`)];
+  // Only the directories above the file remain, for their owners and modes.
+  return [`--include=${literal(dirname(wanted))}`, `--include=!${literal(dirname(wanted))}/*`];
+}
+
 class OpenRepository implements ResticRepository {
+  /** By snapshot ID. */
+  readonly #holes = new Map<string, Holes>();
   readonly #connection: Connection;
   #version: Promise<string> | undefined;
   /** True once a backup has succeeded, which shows that no stale lock is in the way. */
@@ -116,9 +133,21 @@ class OpenRepository implements ResticRepository {
   async restore(snapshot: Snapshot, target: string, { path, onProgress }: RestoreOptions = {}): Promise<void> {
     // restic succeeds if its filter matches nothing.
     if (path !== undefined) await this.ls(snapshot, path);
-    const filter = path === undefined ? [] : [`--include=${literal(pathIn(snapshot, path))}`];
-    const args = ["restore", "--no-lock", "--json", "--verify", `--target=${target}`, ...filter, "--", snapshot.id];
+    const wanted = path === undefined ? undefined : pathIn(snapshot, path);
+    const isWanted = (each: string) => wanted === undefined || `${each}/`.startsWith(`${wanted}/`);
+    const holes = await this.#holesOf(snapshot);
+    const skipped: string[] = [];
+    // These come first, so that restic sets the times of their directories afterwards.
+    for (const file of holes.streamed ?? []) {
+      const paths = file.paths.filter(isWanted);
+      if (paths[0] === undefined) continue;
+      await writeStreamedFile(target, { ...file, paths }, this.#output(["dump", "--no-lock", "--", snapshot.id, paths[0]], {}));
+      skipped.push(...paths);
+    }
+    const flags = [...(holes.streamed === undefined ? ["--sparse"] : []), ...restoreFilter(wanted, skipped)];
+    const args = ["restore", "--no-lock", "--json", "--verify", `--target=${target}`, ...flags, "--", snapshot.id];
     await this.#run(args, {}, (message) => reportProgress(message, onProgress));
+    for (const file of holes.files) if (isWanted(file.path)) await digHoles(target + file.path);
   }
 
   async ls(snapshot: Snapshot, path: string): Promise<SnapshotEntry[]> {
@@ -137,9 +166,14 @@ class OpenRepository implements ResticRepository {
     return this.#output(["dump", "--no-lock", "--", snapshot.id, pathIn(snapshot, path)], {});
   }
 
-  async sizeBytes({ id }: Snapshot): Promise<number> {
-    const stats = await this.#document(["stats", "--no-lock", "--json", "--", id]);
-    return z.object({ total_size: z.number() }).parse(stats).total_size;
+  async sizeBytes(snapshot: Snapshot): Promise<number> {
+    const [stats, { files, streamed }] = await Promise.all([
+      this.#document(["stats", "--no-lock", "--json", "--", snapshot.id]),
+      this.#holesOf(snapshot),
+    ]);
+    const holeBytes = (streamed ?? files).reduce((sum, file) => sum + file.holeBytes, 0);
+    // The holes of a file with several hard links may be counted more than once.
+    return Math.max(Math.min(holeBytes, 1), z.object({ total_size: z.number() }).parse(stats).total_size - holeBytes);
   }
 
   init(): Promise<void> {
@@ -182,6 +216,17 @@ class OpenRepository implements ResticRepository {
 
   check({ part, parts }: { readonly part: number; readonly parts: number }): Promise<void> {
     return this.#run(["check", "--no-lock", parts === 1 ? "--read-data" : `--read-data-subset=${part}/${parts}`]);
+  }
+
+  async #holesOf({ id }: Snapshot): Promise<Holes> {
+    const known = this.#holes.get(id);
+    if (known !== undefined) return known;
+    const search = ["find", "--no-lock", "--json", `--snapshot=${id}`, "--blob", zeroBlobId()];
+    const files = await readSparseFiles(this.#output(search, {}));
+    const readTree = (tree: string) => this.#document(["cat", "--no-lock", "blob", tree]);
+    const streamed = (await this.#version)?.startsWith("0.14.") ? await chooseStreamedFiles(files, readTree) : undefined;
+    this.#holes.set(id, { files, streamed });
+    return { files, streamed };
   }
 
   async #backUp(source: readonly string[], invocation: Invocation, options: BackupOptions): Promise<BackupSummary> {
