@@ -154,6 +154,8 @@ async function commandLine(): Promise<number> {
     },
     restoreFiles: {
       list: async (path) => (await import("./volumes/restore/real/files.ts")).realRestoreFiles.list(path),
+      kindOf: async (path) => (await import("./volumes/restore/real/files.ts")).realRestoreFiles.kindOf(path),
+      resolve: async (path) => (await import("./volumes/restore/real/files.ts")).realRestoreFiles.resolve(path),
       freeBytes: async (path) => (await import("./volumes/restore/real/files.ts")).realRestoreFiles.freeBytes(path),
     },
     uninstall: {

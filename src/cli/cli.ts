@@ -42,7 +42,7 @@ export interface CliEnv {
   /** The data directory of the node on this host, if a trusted one is running. */
   runningNode(): Promise<string | undefined>;
   /** Used to check the free space before a cluster is restored on this host. */
-  readonly restoreFiles?: Pick<RestoreFiles, "list" | "freeBytes">;
+  readonly restoreFiles?: Pick<RestoreFiles, "freeBytes" | "list" | "kindOf" | "resolve">;
   /** The ports on which this host's processes listen. */
   listeningPorts?(): Promise<readonly { readonly port: number; readonly protocol: string }[]>;
   /** Calls `callback` on these signals instead of exiting, until the returned function is called. */

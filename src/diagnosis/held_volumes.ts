@@ -1,10 +1,12 @@
-/** Explains why pods do not start while a move, restore or rollback holds their volume. */
+/** Explains why pods do not start while a move, restore or rollback holds their volume or host path. */
 import { timeMs } from "../kinds/meta/timestamp.ts";
+import { readPathHoldMessage } from "../kinds/storage/path_hold.ts";
 import { holdOf, type VolumeHold } from "../kinds/storage/volume_hold.ts";
 import { isRecord } from "../lib/record.ts";
 import type { Cause, Diagnosis } from "./diagnosis.ts";
 import type { Finding } from "./finding.ts";
 import { podsUsing } from "./local_volumes.ts";
+import { eventsOf } from "./pod_view.ts";
 import type { StorageState } from "./storage_state.ts";
 
 /** A younger hold most likely belongs to a command that is still running. */
@@ -21,10 +23,29 @@ function heldVolumes({ pods, volumes = [] }: Pick<StorageState, "pods" | "volume
   });
 }
 
+/** Only an administrator can read a path's hold, so it is taken from the events of the pods that wait for it. */
+function heldPaths({ pods, events = [] }: StorageState) {
+  const found = pods.flatMap(({ metadata, spec, status }) => {
+    const containers = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
+    const isWaiting = containers.every(({ state }) => state?.waiting !== undefined);
+    if (!isWaiting || !spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return [];
+    const event = eventsOf({ events }, "Pod", metadata.name, "FailedMount").find(
+      ({ involvedObject }) => involvedObject.uid === metadata.uid,
+    );
+    const hold = readPathHoldMessage(event?.message ?? "");
+    return hold === undefined ? [] : [{ ...hold, sinceMs: timeMs(metadata.creationTimestamp) ?? 0 }];
+  });
+  return [...new Map(found.map((hold) => [hold.summary, hold])).values()];
+}
+
 export function heldVolumeCauses(state: StorageState): Cause[] {
-  return heldVolumes(state)
-    .filter(({ isNeeded }) => isNeeded)
-    .map(causeOf);
+  const paths = heldPaths(state).map(({ summary, finish, cancel }): Cause => {
+    const evidence = cancel && `to use the path as it is, run: ${cancel}`;
+    const text = "The pods start when the restore finishes. If it is no longer running, finish it with";
+    return { id: "VolumeHeld", summary, evidence, remedy: { text, command: finish } };
+  });
+  const volumes = heldVolumes(state).filter(({ isNeeded }) => isNeeded);
+  return [...volumes.map(causeOf), ...paths];
 }
 
 /** For a pod without a controller that exists only in a hold, until the hold is released. */
@@ -56,15 +77,31 @@ function causeOf({ hold, summary }: { readonly hold: VolumeHold; readonly summar
 
 /** Includes volumes that no pod waits for, because a pod without a controller exists only in the hold. */
 export function heldVolumeFindings(state: StorageState): Finding[] {
-  return heldVolumes(state)
+  const paths = heldPaths(state)
+    .filter(({ sinceMs }) => state.nowMs - sinceMs >= overdueMs)
+    .map(
+      ({ path, summary, finish }): Finding => ({
+        id: "VolumeHeld",
+        about: path,
+        severity: "high",
+        finding: summary,
+        risk: "no pod that mounts the path can start until it is released",
+        command: `${finish}   # if it is no longer running`,
+        autoFixable: false,
+      }),
+    );
+  const volumes = heldVolumes(state)
     .filter(({ hold }) => state.nowMs - (timeMs(hold.since) ?? 0) >= overdueMs)
-    .map(({ hold, about, summary, isNeeded }) => ({
-      id: "VolumeHeld",
-      about,
-      severity: isNeeded || hold.pods !== undefined ? "high" : "medium",
-      finding: summary,
-      risk: "no pod can start on the volume until it is released",
-      command: hold.operation === "unknown" ? hold.finish : `${hold.finish}   # if it is no longer running`,
-      autoFixable: false,
-    }));
+    .map(
+      ({ hold, about, summary, isNeeded }): Finding => ({
+        id: "VolumeHeld",
+        about,
+        severity: isNeeded || hold.pods !== undefined ? "high" : "medium",
+        finding: summary,
+        risk: "no pod can start on the volume until it is released",
+        command: hold.operation === "unknown" ? hold.finish : `${hold.finish}   # if it is no longer running`,
+        autoFixable: false,
+      }),
+    );
+  return [...volumes, ...paths];
 }

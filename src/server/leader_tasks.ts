@@ -55,6 +55,8 @@ export function startScheduledBackups(
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
+  /** The schedule starts when this resolves. */
+  restored: Promise<void>,
 ): void {
   if (cluster === undefined) return;
   const { admin: client } = api;
@@ -69,7 +71,7 @@ export function startScheduledBackups(
   const options = { ...env, client, caller, archive, incarnation, volumes, nodeName: config.nodeName, log };
   lifecycle.run(
     "scheduled backups",
-    runWhileLeader(store, lifecycle.ending, (_term, signal) => runBackupSchedule(options, signal)),
+    restored.then(() => runWhileLeader(store, lifecycle.ending, (_term, signal) => runBackupSchedule(options, signal))),
   );
 }
 

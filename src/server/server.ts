@@ -113,9 +113,9 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
     lifecycle.run("etcd's certificates", port.renewing);
   }
 
-  await resumeClusterRestore(api.admin, operations.caller, config, env, lifecycle);
+  const { restored } = await resumeClusterRestore(api.admin, operations.caller, config, env, lifecycle);
   startReencryption(api, datastore, env, lifecycle);
-  startScheduledBackups(api, datastore, operations.caller, config, env, lifecycle);
+  startScheduledBackups(api, datastore, operations.caller, config, env, lifecycle, restored);
   if (history !== undefined) {
     const options = { ...env, registry: agents.registry, client: api.admin, kubelets, store: datastore.store };
     const record = (_term: number, signal: AbortSignal) => recordAgentCrashLogs(options, signal);

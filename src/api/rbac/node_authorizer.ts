@@ -1,6 +1,7 @@
 import type { PodReferences } from "../../kinds/core/pod/references.ts";
 import { parseFieldSelector } from "../../kinds/meta/field_selector.ts";
 import { SelectorError } from "../../kinds/meta/label_selector.ts";
+import { pathHoldsObject } from "../../kinds/storage/path_hold.ts";
 import type { Attributes, Authorizer, Decision, EffectiveRules, ResourceAttributes } from "../authorization.ts";
 import type { Identity } from "../core.ts";
 import type { NodeIndex } from "./node_index.ts";
@@ -51,6 +52,7 @@ export class NodeAuthorizer implements Authorizer {
       case "/secrets":
         return this.#named(node, attributes, (namespace) => this.#index.needsSecret(node, namespace, name));
       case "/configmaps":
+        if (reads && attributes.namespace === "kube-system" && name === pathHoldsObject(node).name) return allowed;
         return this.#needed(node, attributes, ({ configMaps }) => configMaps.has(name));
       case "/persistentvolumeclaims":
         return this.#needed(node, attributes, ({ claims }) => claims.has(name));

@@ -8,14 +8,28 @@ import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { ResticError, type ResticRepository } from "../../volumes/backup/restic.ts";
-import { BackupContents, imageFilter } from "../../volumes/restore/choose.ts";
-import { type ClusterPlan, clusterPlanFile, encodeClusterPlan } from "../../volumes/restore/cluster_plan.ts";
+import {
+  chooseClusterData,
+  collidingPaths,
+  describeOrigins,
+  titleOf,
+  type UnsavedPath,
+} from "../../volumes/restore/cluster_choice.ts";
+import {
+  type ClusterPlan,
+  clusterPlanFile,
+  encodeClusterPlan,
+  type PendingPath,
+  type PendingVolume,
+} from "../../volumes/restore/cluster_plan.ts";
+import { BackupContents, imageFilter } from "../../volumes/restore/contents.ts";
 import type { RestoreSource } from "../../volumes/restore/context.ts";
-import { parseNodeMap } from "../../volumes/restore/node_map.ts";
-import { displayName, nodeOfVolume, type Volume } from "../../volumes/restore/placement.ts";
+import { mappedNode, parseNodeMap } from "../../volumes/restore/node_map.ts";
+import { placeholders } from "../../volumes/restore/paths/node_paths.ts";
+import { displayName } from "../../volumes/restore/placement.ts";
+import { savedInventoryInput } from "../../volumes/restore/saved_inventory.ts";
 import { spaceNeeded } from "../../volumes/restore/space.ts";
 import type { Cli } from "../cli.ts";
-import { baseName } from "../path.ts";
 
 export interface ClusterRestoreFlags {
   readonly dataDir: string;
@@ -34,7 +48,7 @@ const usual: Readonly<Record<string, string>> = {
   "cluster-domain": "cluster.local",
 };
 
-/** Everything that can be checked is checked before the first write. */
+/** Everything that can be checked is checked, and the plan is shown, before the first write. */
 export async function restoreCluster(cli: Cli, source: RestoreSource, flags: ClusterRestoreFlags): Promise<void> {
   const { env } = cli;
   const { path, backup, repository } = source;
@@ -42,20 +56,23 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   const { manifest } = backup;
   const nodeMap = parseNodeMap(flags.mapNode ?? [], namesIn(backup, "nodes", revision));
   const opened = repository && localEffects(cli).restic.open(repository, new AbortController().signal);
-  const contents = new BackupContents(baseName(path), (await opened?.snapshots().catch(offerObjectsOnly)) ?? []);
-  const volumes = objectsOf(backup, "kube-system", revision, env.random).volumes.flatMap(({ object }) => {
-    // Sound: stored objects were validated against their kinds' schemas.
-    const volume = object as unknown as Volume;
-    const oldNode = nodeOfVolume(volume);
-    const { snapshot, warnings = [] } = contents.volume(volume.metadata.name) ?? {};
-    const { metadata, spec, status } = volume;
-    const isDeleted =
-      metadata.deletionTimestamp || (status.phase === "Released" && spec.persistentVolumeReclaimPolicy === "Delete");
-    return oldNode === undefined || isDeleted ? [] : [{ volume, oldNode, snapshot, warnings }];
-  });
+  const input = savedInventoryInput(backup, namesIn(backup, "namespaces", revision), revision, env.random);
+  const contents = new BackupContents(
+    source,
+    (await opened?.snapshots().catch(offerObjectsOnly)) ?? [],
+    input.namespaces,
+  );
+  const { unsaved, ...chosen } = chooseClusterData(input, contents);
+  const [volumes, paths] = [await withSizes(opened, chosen.volumes), await withSizes(opened, chosen.paths)];
   const images = contents.images(imageFilter(() => allObjects(cli, backup, revision)));
-  const plan: ClusterPlan = { version: 1, source: path, repository, nodeMap, volumes, images };
-  const bytes = opened && (await checkSpace(cli, opened, plan, dataDir));
+  const version = paths.length === 0 ? 1 : 2;
+  const plan: ClusterPlan = { version, source: path, repository, nodeMap, volumes, paths, images, begun: [] };
+  if (opened !== undefined) await checkSpace(cli, plan, dataDir);
+  await cli.print(`Restoring cluster ${manifest.clusterUid} with its objects of ${manifest.created}`);
+  for (const line of describeOrigins(plan)) await cli.print(line);
+  for (const { image, time, backup } of images) await cli.print(`  image ${image}: from ${time} (${backup})`);
+  await warnOfGaps(cli, plan);
+  await warnOfPaths(cli, plan, unsaved, dataDir);
   const settings = Object.entries(manifest.settings).filter(([name, value]) => usual[name] !== value);
   const files = {
     [clusterPlanFile]: encodeClusterPlan(plan),
@@ -66,7 +83,7 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   await cli.print(
     `Restored the backup of ${manifest.created} into ${dataDir} (revision ${restored.revision}, ${restored.keys} keys)`,
   );
-  await reportVolumes(cli, plan, bytes ?? 0);
+  if (repository !== undefined) await cli.print(describeRemainingWork(plan));
   if (flags.starting) return;
   const flagsOfUp = settings.map(([name, value]) => ` --${name} ${value}`).join("");
   await cli.print(`To start the server, run: wherry up --data-dir ${dataDir}${flagsOfUp}`);
@@ -96,37 +113,101 @@ function allObjects({ env }: Cli, backup: Backup, revision: number | undefined):
   return namesIn(backup, "namespaces", revision).map((name) => objectsOf(backup, name, revision, env.random).objects);
 }
 
-/** Returns the size of all volume data. Each node checks again before it writes a volume. */
-async function checkSpace(cli: Cli, repository: ResticRepository, plan: ClusterPlan, dataDir: string): Promise<number> {
-  const { files } = localEffects(cli);
-  const storage = cli.env.environment.WHERRY_DEFAULT_LOCAL_STORAGE_PATH || `${dataDir}/storage`;
-  let [total, local] = [0, 0];
-  for (const { volume, oldNode, snapshot } of plan.volumes) {
-    const bytes = snapshot === undefined ? 0 : await repository.sizeBytes(snapshot).catch(offerObjectsOnly);
-    total += bytes;
-    const isInStorage = !isReplicated(volume) && imageVolumeOf(volume) === undefined;
-    if (isInStorage && !Object.hasOwn(plan.nodeMap, oldNode)) local += bytes;
-  }
-  // Volumes that survived on this host are kept, and need no space.
-  if (local === 0 || (await files.list(storage)).some((name) => name.startsWith("pvc-"))) return total;
-  const free = await files.freeBytes(storage);
-  if (free >= spaceNeeded(local)) return total;
-  throw new BackupError(
-    `the volumes need ${formatBytes(spaceNeeded(local))}, and ${storage} has ${formatBytes(free)} free, so nothing was restored. Mount a larger disk there, or map some nodes to other hosts`,
-  );
+async function withSizes<Pending extends PendingVolume | PendingPath>(
+  repository: ResticRepository | undefined,
+  items: readonly Pending[],
+): Promise<Pending[]> {
+  const sized: Pending[] = [];
+  for (const item of items)
+    sized.push({
+      ...item,
+      bytes: item.snapshot && (await repository?.sizeBytes(item.snapshot).catch(offerObjectsOnly)),
+    });
+  return sized;
 }
 
-async function reportVolumes(cli: Cli, { repository, volumes, images }: ClusterPlan, bytes: number): Promise<void> {
-  const missing = volumes.filter(({ snapshot }) => snapshot === undefined);
-  if (repository !== undefined)
-    await cli.print(
-      `When the server starts, it restores ${volumes.length - missing.length} volume(s) (${formatBytes(bytes)}) and ${images.length} image(s). Each pod waits for its data`,
+const totalBytes = (items: readonly (PendingVolume | PendingPath)[]) =>
+  items.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
+
+/** Unless the user maps a node elsewhere, its data is assumed to come to this host. */
+const comesHere = ({ nodeMap }: ClusterPlan, node: string | undefined) => mappedNode(nodeMap, node ?? "") === undefined;
+
+async function hasData({ env }: Cli, path: string): Promise<boolean> {
+  const files = env.restoreFiles;
+  const target = (await files?.resolve(path)) ?? path;
+  const kind = await files?.kindOf(target);
+  if (kind !== "directory") return kind !== undefined;
+  return (await files?.list(target))?.some((name) => !placeholders.includes(name)) === true;
+}
+
+/** Each node checks again before it writes. */
+async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string): Promise<void> {
+  const { files } = localEffects(cli);
+  const check = async (what: string, directory: string, bytes: number) => {
+    const free = bytes === 0 ? Number.POSITIVE_INFINITY : await files.freeBytes(directory);
+    if (free >= spaceNeeded(bytes)) return;
+    throw new BackupError(
+      `${what} ${formatBytes(spaceNeeded(bytes))}, and ${directory} has ${formatBytes(free)} free, so nothing was restored. Mount a larger disk there, or map some nodes to other hosts`,
     );
-  for (const { volume, warnings } of volumes)
-    for (const warning of warnings) await cli.warn(`WARNING: volume ${displayName(volume)}: ${warning}`);
-  if (missing.length === 0) return;
-  const names = missing.map(({ volume, oldNode }) => `${displayName(volume)} (on ${oldNode})`).join(", ");
-  await cli.warn(
-    `WARNING: NO DATA is restored for these volumes: ${names}. Unless their nodes still have the data, their pods will wait rather than start empty. To start one empty, delete its claim and create it again`,
+  };
+  const storage = cli.env.environment.WHERRY_DEFAULT_LOCAL_STORAGE_PATH || `${dataDir}/storage`;
+  const local = plan.volumes.filter(
+    ({ volume, oldNode }) => !isReplicated(volume) && imageVolumeOf(volume) === undefined && comesHere(plan, oldNode),
   );
+  // Data that survived on this host is kept, and needs no space.
+  if ((await files.list(storage)).some((name) => name.startsWith("pvc-"))) return;
+  await check("the volumes need", storage, totalBytes(local));
+  for (const { title, path, oldNode, bytes = 0 } of plan.paths)
+    if (comesHere(plan, oldNode) && !(await hasData(cli, path))) await check(`the ${title} needs`, path, bytes);
+}
+
+function describeRemainingWork({ volumes, paths, images }: ClusterPlan): string {
+  const amount = (noun: string, items: readonly (PendingVolume | PendingPath)[]) =>
+    `${items.filter(({ snapshot }) => snapshot).length} ${noun}(s) (${formatBytes(totalBytes(items))})`;
+  const ofPaths = paths.length === 0 ? "" : `, ${amount("host path", paths)}`;
+  return `When the server starts, it restores ${amount("volume", volumes)}${ofPaths} and ${images.length} image(s). Each pod waits for its data`;
+}
+
+async function warnOfGaps(cli: Cli, { repository, volumes, paths }: ClusterPlan): Promise<void> {
+  for (const item of [...volumes, ...paths])
+    for (const warning of item.warnings) await cli.warn(`WARNING: ${titleOf(item)}: ${warning}`);
+  const warnOfMissing = async (what: string, items: readonly (PendingVolume | PendingPath)[], advice: string) => {
+    const missing = items.filter(({ snapshot }) => snapshot === undefined);
+    if (missing.length === 0) return;
+    const names = missing.map(
+      (each) => `${"volume" in each ? displayName(each.volume) : each.path} (on ${each.oldNode})`,
+    );
+    await cli.warn(
+      `WARNING: NO DATA is restored for these ${what}: ${names.join(", ")}. If their nodes still have the data, it is used as it is. Otherwise their pods will wait rather than start empty. ${advice}`,
+    );
+    if (repository !== undefined) for (const each of missing) await cli.warn(`  ${titleOf(each)}: ${each.missing}`);
+  };
+  await warnOfMissing("volumes", volumes, "To start one empty, delete its claim and create it again");
+  await warnOfMissing("host paths", paths, "Copy the data there before the server starts, or see: wherry why POD");
+}
+
+/** Compares the host paths with this host's files. */
+async function warnOfPaths(cli: Cli, plan: ClusterPlan, unsaved: readonly UnsavedPath[], dataDir: string) {
+  const files = cli.env.restoreFiles;
+  // A path that cannot be read counts as missing.
+  const exists = async (path: string) => (await files?.kindOf(path).catch(() => undefined)) !== undefined;
+  for (const { title, path, oldNode, snapshot } of plan.paths)
+    if (snapshot !== undefined && comesHere(plan, oldNode) && (await hasData(cli, path)))
+      await cli.warn(
+        `WARNING: ${title}: this host already has files there, so they are KEPT and the backup's are not restored. If other data of its workload is missing, the workload waits for your decision. To use the backup, move ${path} away`,
+      );
+  const absent = new Set<string>();
+  for (const { path, node, description } of unsaved)
+    if (!comesHere(plan, node) || !(await exists(path)))
+      absent.add(comesHere(plan, node) ? description : `${description} on ${mappedNode(plan.nodeMap, node ?? "")}`);
+  if (absent.size > 0)
+    await cli.warn(
+      `WARNING: workloads mount these host paths, which are NOT IN BACKUPS and may be missing: ${[...absent].join(", ")}. Put them in place. Until then, a pod waits for a missing file, and gets an empty directory for a missing directory`,
+    );
+  // A host that was a node does not take the place of the other nodes.
+  if (await exists(`${dataDir}/kubelet`)) return;
+  for (const { path, oldNode } of collidingPaths(plan.paths, (node) => mappedNode(plan.nodeMap, node) ?? ""))
+    await cli.warn(
+      `WARNING: ${path} is on ${oldNode} and on another node, and one host can take only one of them. The other is NOT RESTORED unless you map its node to another host with --map-node`,
+    );
 }

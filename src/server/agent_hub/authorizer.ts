@@ -7,7 +7,6 @@ import { agentNameOf } from "../../api/rbac/node_authorizer.ts";
 import type { NodeIndex } from "../../api/rbac/node_index.ts";
 import { eventsRule, on, read } from "../../api/rbac/rule_builders.ts";
 import { ruleAllows } from "../../api/rbac/rules.ts";
-import { pathHoldsObject } from "../../kinds/storage/path_hold.ts";
 import { dnsConfigMapNames } from "../../proxy/observed_dns.ts";
 import type { AgentRegistry } from "./registry.ts";
 
@@ -56,7 +55,6 @@ export class AgentAuthorizer implements Authorizer {
       case "/secrets":
         return reads && isForRoutes("secrets");
       case "/configmaps":
-        if (namespace === "kube-system" && name === pathHoldsObject(agent).name) return reads;
         return (
           reads && ((namespace === "kube-system" && dnsConfigMapNames.includes(name)) || isForRoutes("configmaps"))
         );

@@ -1,12 +1,14 @@
 /** Connects `volumes/restore/` to a node, and completes the restore of a cluster on its first server. */
 import type { Client } from "../../client/client.ts";
 import { unknownConditions } from "../../control/nodes/node_lifecycle.ts";
+import { sleep } from "../../env/clock.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { podKind } from "../../kinds/core/pod.ts";
 import { editable } from "../../kinds/kind.ts";
+import { abortedWith } from "../../lib/abort.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
 import { readPathHolds } from "../../node/volumes/path_holds.ts";
+import { readInventoryInput } from "../../volumes/groups/read_inventory.ts";
 import type { NodeCaller } from "../../volumes/operations/operation.ts";
 import {
   type ClusterPlan,
@@ -52,9 +54,13 @@ export function startRestore(context: VolumeContext, trash: Trash): void {
   });
 }
 
+/** A restore that waits for a node or for the user must not keep the rest of the cluster from being backed up. */
+const backupDelayMs = 3_600_000;
+
 /**
  * Does nothing unless `wherry restore` left a plan in the data directory. It must be awaited before the controllers and
- * the kubelet start: by then every volume without its data is held. The data is restored in the background.
+ * the kubelet start: by then every volume and path without its data is held. The data is restored in the background.
+ * Scheduled backups wait for `restored`, because one is always overdue, and would find every volume held.
  */
 export async function resumeClusterRestore(
   client: Client,
@@ -62,18 +68,18 @@ export async function resumeClusterRestore(
   { dataDir, nodeName }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
-): Promise<void> {
+): Promise<{ readonly restored: Promise<void> }> {
   const { disk, clock } = env;
   const path = `${dataDir}/${clusterPlanFile}`;
-  if (!(await disk.exists(path))) return;
+  if (!(await disk.exists(path))) return { restored: Promise.resolve() };
   const log = env.log.with({ area: "restore" });
   const save = (plan: ClusterPlan) => disk.writeFileAtomic(path, encodeClusterPlan(plan), { mode: 0o600 });
   const plan = await readClusterPlan(disk, path);
   let { takeover } = plan;
   if (takeover === undefined) {
     const host = { nodeName, wasNode: (await env.podFiles.kindOf(new KubeletRoot(dataDir).path)) !== undefined };
-    const [nodes, pods] = await Promise.all([client.list(nodeKind), client.listAll(podKind)]);
-    takeover = planTakeover(plan.nodeMap, host, nodes.items, pods.items);
+    const [nodes, objects] = await Promise.all([client.list(nodeKind), readInventoryInput(client)]);
+    takeover = planTakeover(plan, host, nodes.items, objects);
     await save({ ...plan, takeover });
   }
   if (!takeover.isApplied) {
@@ -83,7 +89,7 @@ export async function resumeClusterRestore(
       return client.updateStatus(nodeKind, copy);
     };
     await applyTakeover({ client, clock, log, markUnreachable }, plan, takeover);
-    takeover = { ...takeover, pods: [], isApplied: true };
+    takeover = { ...takeover, pods: [], repins: [], isApplied: true };
     await save({ ...plan, takeover });
   }
   const options = { client, caller, clock, log, save };
@@ -97,4 +103,10 @@ export async function resumeClusterRestore(
       log.info("the restore has finished", { backup: plan.source });
     }),
   );
+  const ended = abortedWith(lifecycle.ending);
+  void completing.then(
+    () => ended.abort(),
+    () => ended.abort(),
+  );
+  return { restored: sleep(clock, backupDelayMs, ended.signal) };
 }

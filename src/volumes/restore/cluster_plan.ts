@@ -7,28 +7,55 @@ import { BackupError } from "../../backup/backup_error.ts";
 import type { Disk } from "../../env/disk.ts";
 import { Repository } from "../backup/repository.ts";
 import { TrashEntry } from "../trash/trash.ts";
+import { mappedNode } from "./node_map.ts";
 import { Snapshot } from "./operations.ts";
+import { Repin } from "./repin.ts";
 
 const Texts = z.record(z.string(), z.string());
 
-const PendingVolume = z.object({
-  /** As it was in the backup. */
-  volume: TrashEntry.shape.volume,
+/** The plan of an earlier release has none of the optional fields but `snapshot`. */
+const Pending = z.object({
   oldNode: z.string(),
-  /** Absent if the backup has no data for the volume. */
+  /** The inventory's ID of its group. */
+  group: z.string().optional(),
+  /** Absent if no backup has data for it. `missing` then says why. */
   snapshot: Snapshot.optional(),
+  missing: z.string().optional(),
+  /** The archive that the snapshot belongs to, its time, and the size of the data. */
+  backup: z.string().optional(),
+  time: z.string().optional(),
+  bytes: z.number().optional(),
   warnings: z.array(z.string()).readonly(),
 });
+
+/** `volume` is as it was in the backup. */
+const PendingVolume = Pending.extend({ volume: TrashEntry.shape.volume });
 export type PendingVolume = z.infer<typeof PendingVolume>;
 
+/** A bind mount or a host path. `id` and `title` are the inventory's. */
+const PendingPath = Pending.extend({
+  id: z.string(),
+  title: z.string(),
+  namespace: z.string(),
+  path: z.string(),
+  excludes: z.array(z.string()).readonly(),
+  /** Other host paths inside this one. */
+  keep: z.array(z.string()).readonly(),
+});
+export type PendingPath = z.infer<typeof PendingPath>;
+
 export const ClusterPlan = z.object({
-  version: z.literal(1),
+  /** 2 if it has paths, which an earlier release would ignore. */
+  version: z.literal([1, 2]),
   /** The path or URL of the archive. */
   source: z.string(),
   repository: Repository.optional(),
   /** The user's `--map-node`. */
   nodeMap: Texts,
   volumes: z.array(PendingVolume),
+  paths: z.array(PendingPath).default([]),
+  /** The volumes (by name) and paths (by ID) whose data has begun to be put in place. */
+  begun: z.array(z.string()).default([]),
   images: z.array(z.object({ snapshot: Snapshot, image: z.string(), node: z.string() })),
   /** Decided at the first start, before anything is changed. */
   takeover: z
@@ -42,12 +69,19 @@ export const ClusterPlan = z.object({
       labels: z.record(z.string(), Texts),
       /** Manifests of the pods of replaced nodes that no controller re-creates. */
       pods: z.array(z.record(z.string(), z.unknown())),
+      /** The workloads that name a replaced node. */
+      repins: z.array(Repin).default([]),
+      /** The IDs of the paths that are not restored, because the successor gets the same path of another node. */
+      collisions: z.array(z.string()).default([]),
       isApplied: z.boolean(),
     })
     .optional(),
 });
 export type ClusterPlan = z.infer<typeof ClusterPlan>;
 export type Takeover = NonNullable<ClusterPlan["takeover"]>;
+
+export const successorOf = ({ nodeMap, nodeName }: Pick<Takeover, "nodeMap" | "nodeName">, oldNode: string): string =>
+  mappedNode(nodeMap, oldNode) ?? nodeName;
 
 export const clusterPlanFile = "restore-plan.json";
 

@@ -2,7 +2,8 @@
 import type { AnyRecord, RestorableObject } from "../../backup/restored_objects.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { isRecord } from "../../lib/record.ts";
-import { mappedNode, type NodeMap } from "./node_map.ts";
+import type { NodeMap } from "./node_map.ts";
+import { repinnedFields } from "./repin.ts";
 
 export const hostNameLabel = "kubernetes.io/hostname";
 
@@ -29,9 +30,5 @@ export function podSpecsOf(object: AnyRecord): PodSpec[] {
 
 /** A workload that selects a node by its name follows its data to another node. */
 export function followingData({ plural, object }: RestorableObject, moves: NodeMap): RestorableObject {
-  const repinned = withPodSpecs(object, (spec) => {
-    const node = mappedNode(moves, spec.nodeSelector?.[hostNameLabel] ?? "");
-    return node === undefined ? spec : { ...spec, nodeSelector: { ...spec.nodeSelector, [hostNameLabel]: node } };
-  });
-  return { plural, object: repinned };
+  return { plural, object: withPodSpecs(object, (spec) => ({ ...spec, ...repinnedFields(spec, moves) }) as PodSpec) };
 }

@@ -1,22 +1,28 @@
 /**
- * The first start of a restored cluster, before any controller or kubelet runs: holds the volumes that have data to
- * restore, and deals with the nodes that the backup shows as ready although they are absent.
+ * The first start of a restored cluster, before any controller or kubelet runs: holds the volumes and host paths that
+ * have data to restore, and deals with the nodes that the backup shows as ready although they are absent.
  */
 import type { Client } from "../../client/client.ts";
 import { type Clock, rfc3339 } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
+import { pinnedNodeOf, type WorkloadObjects } from "../../inventory/workloads.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { replicaRecordOf, replicaRecordPatch } from "../../kinds/storage/replicated.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import { updateHold } from "../hold/hold.ts";
 import { manifestOf, needsRecreating } from "../hold/volume_pods.ts";
-import type { ClusterPlan, PendingVolume, Takeover } from "./cluster_plan.ts";
-import { mappedNode, type NodeMap } from "./node_map.ts";
+import { collidingPaths } from "./cluster_choice.ts";
+import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
+import { mappedNode } from "./node_map.ts";
+import { pathHoldOf, releaseCommand, updatePathHold } from "./paths/path_hold.ts";
+import { applyRepin, planRepins, repinnedFields } from "./repin.ts";
 import { changeVolume, find, restoreOperation } from "./restore_volume.ts";
 
 export interface TakeoverOptions {
@@ -41,10 +47,10 @@ const hostLabel = /^(beta\.kubernetes\.io|kubernetes\.io|node\.kubernetes\.io|no
  * On a new host, every node that the user did not map is replaced by this one. Pure.
  */
 export function planTakeover(
-  given: NodeMap,
+  { nodeMap: given, paths }: Pick<ClusterPlan, "nodeMap" | "paths">,
   { nodeName, wasNode }: RestoredHost,
   nodes: readonly Observed<Node>[],
-  pods: readonly Observed<Pod>[],
+  objects: WorkloadObjects,
 ): Takeover {
   const names = nodes.map(({ metadata }) => metadata.name);
   const isSameHost = wasNode && names.includes(nodeName);
@@ -59,15 +65,26 @@ export function planTakeover(
     const successor = nodeMap[metadata.name] ?? nodeName;
     if (own.length > 0) labels[successor] = { ...Object.fromEntries(own), ...labels[successor] };
   }
-  const bare = pods.filter(
+  const bare = (objects.pods ?? []).filter(
     (pod) =>
       replaced.includes(pod.spec.nodeName ?? "") &&
       needsRecreating(pod) &&
       pod.spec.restartPolicy !== "Never" &&
       !hasFinished(pod),
   );
-  return { nodeName, isSameHost, nodeMap, labels, pods: bare.map(manifestOf), isApplied: false };
+  const colliding = collidingPaths(paths, (node) => successorOf({ nodeName, nodeMap }, node));
+  // Such a workload would run on another workload's data, so it stays tied to its old node.
+  const mapFor = (spec: DeepReadonly<PodSpec>) =>
+    colliding.some((each) => each.oldNode === pinnedNodeOf(spec) && mountsPath(spec, each)) ? {} : nodeMap;
+  const pods = bare.map((pod) =>
+    manifestOf({ ...pod, spec: { ...pod.spec, ...repinnedFields(pod.spec, mapFor(pod.spec)) } }),
+  );
+  const [repins, collisions] = [planRepins(objects, mapFor), colliding.map(({ id }) => id)];
+  return { nodeName, isSameHost, nodeMap, labels, pods, repins, collisions, isApplied: false };
 }
+
+export const mountsPath = ({ volumes = [] }: DeepReadonly<PodSpec>, { path }: PendingPath): boolean =>
+  volumes.some(({ hostPath }) => hostPath?.path.replace(/\/+$/, "") === path);
 
 const hasFinished = ({ status }: Observed<Pod>) => status.phase === "Succeeded" || status.phase === "Failed";
 
@@ -83,10 +100,55 @@ export const clusterHoldData = { scope: "cluster" };
 export const needsHold = ({ snapshot, volume }: PendingVolume, { isSameHost }: Takeover): boolean =>
   snapshot !== undefined || (!isSameHost && imageVolumeOf(volume) !== undefined);
 
+/** A kubelet creates a missing host path empty, so a path without data is held too, unless its node has survived. */
+export const needsPathHold = ({ snapshot, oldNode }: PendingPath, takeover: Takeover): boolean =>
+  snapshot !== undefined || !takeover.isSameHost || successorOf(takeover, oldNode) !== oldNode;
+
+/** The command that restores the path and the rest of its group in a running cluster. */
+export const pathCommand = (source: string, { namespace, path }: PendingPath): string =>
+  `wherry restore ${source} --namespace ${namespace} --volume ${path} --in-place`;
+
+export function holdPath(
+  { client, clock }: Pick<TakeoverOptions, "client" | "clock">,
+  source: string,
+  pending: PendingPath,
+  nodeName: string,
+): Promise<void> {
+  const target = { nodeName, path: pending.path };
+  return updatePathHold(client, target, (held) => ({
+    version: 1,
+    operation: restoreOperation,
+    path: pending.path,
+    reason: "the cluster was restored, and its data is not back yet",
+    finish: pathCommand(source, pending),
+    cancel: releaseCommand(target),
+    since: rfc3339(clock.now()),
+    data: { ...clusterHoldData, from: pending.oldNode },
+    pods: held?.pods,
+  }));
+}
+
 /** It can be repeated after a crash. */
 export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan, takeover: Takeover): Promise<void> {
   const { client, log } = options;
   for (const pending of plan.volumes) await holdUntilRestored(options, plan, takeover, pending);
+  for (const pending of plan.paths) {
+    const nodeName = successorOf(takeover, pending.oldNode);
+    if (!needsPathHold(pending, takeover) || takeover.collisions.includes(pending.id)) continue;
+    // On a host that kept its data, a restore that was interrupted before the backup still has to be finished.
+    const isInterrupted =
+      takeover.isSameHost && (await pathHoldOf(client, { nodeName, path: pending.path })) !== undefined;
+    if (!isInterrupted) await holdPath(options, plan.source, pending, nodeName);
+  }
+  for (const repin of takeover.repins) {
+    const workload = `${repin.namespace}/${repin.name}`;
+    // An admission webhook, which cannot be running yet, must not keep the server from starting.
+    await applyRepin(client, repin).then(
+      () => log.info("tied a workload to the node that replaces its node", { workload }),
+      (error: unknown) =>
+        log.error("a workload names a node that is gone: edit it", { workload, error: describeError(error) }),
+    );
+  }
   const replaced = replacedNodes(takeover);
   const { items: pods } = await client.listAll(podKind);
   for (const node of (await client.list(nodeKind)).items) {
@@ -117,7 +179,7 @@ export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan,
 /** Its replacement may run while the pod itself still does. */
 const isStateless = ({ metadata, spec }: Observed<Pod>) =>
   metadata.ownerReferences?.some(({ controller, kind }) => controller && kind === "ReplicaSet") === true &&
-  !spec.volumes?.some(({ persistentVolumeClaim }) => persistentVolumeClaim !== undefined);
+  !spec.volumes?.some(({ persistentVolumeClaim, hostPath }) => (persistentVolumeClaim ?? hostPath) !== undefined);
 
 async function deletePod(client: Client, { metadata }: Observed<Pod>, gracePeriodSeconds?: number): Promise<void> {
   await client.delete(podKind, metadata, { gracePeriodSeconds }).catch((error: unknown) => {

@@ -1,7 +1,20 @@
 /** Runs the real restic. Set WHERRY_TEST_RESTIC to the path of another release to test that one. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
-import { chmod, cp, link, mkdir, mkdtemp, open as openFile, readdir, readFile, rm, stat, symlink, writeFile } from "node:fs/promises";
+import {
+  chmod,
+  cp,
+  link,
+  mkdir,
+  mkdtemp,
+  open as openFile,
+  readdir,
+  readFile,
+  rm,
+  stat,
+  symlink,
+  writeFile,
+} from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { repositoryLocation } from "../repository.ts";
 import type { Snapshot } from "../restic.ts";
@@ -74,7 +87,11 @@ describe.skipIf(Bun.which(program) === null)("a repository (needs restic)", () =
       const { mode, mtimeNs } = await stat(path, { bigint: true });
       return { mode, mtimeNs };
     };
-    for (const [target, name] of [["all", "small"], ["all", "twin"], ["one", "in [1]/large"]]) {
+    for (const [target, name] of [
+      ["all", "small"],
+      ["all", "twin"],
+      ["one", "in [1]/large"],
+    ]) {
       const [original, restored] = [`${source}/${name}`, `${to}/${target}/sparse/${name}`];
       expect((await readFile(restored)).equals(await readFile(original))).toBe(true);
       expect((await stat(restored)).blocks).toBeLessThanOrEqual((await stat(original)).blocks + 16);

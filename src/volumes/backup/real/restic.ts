@@ -19,7 +19,15 @@ import {
 } from "../restic.ts";
 import { errorLines } from "../restic_errors.ts";
 import { type ResticCommand, runRestic } from "./restic_process.ts";
-import { chooseStreamedFiles, digHoles, readSparseFiles, type SparseFile, type StreamedFile, writeStreamedFile, zeroBlobId } from "./sparse_files.ts";
+import {
+  chooseStreamedFiles,
+  digHoles,
+  readSparseFiles,
+  type SparseFile,
+  type StreamedFile,
+  writeStreamedFile,
+  zeroBlobId,
+} from "./sparse_files.ts";
 
 export interface ResticOptions {
   /** Without a cache, restic downloads the repository's metadata for each command. */
@@ -100,7 +108,8 @@ interface Holes {
 /** The flags that select `wanted`, or everything if it is undefined, without the files at `skipped`. */
 function restoreFilter(wanted: string | undefined, skipped: readonly string[]): string[] {
   if (wanted === undefined) return skipped.map((path) => `--exclude=${literal(path)}`);
-  if (!skipped.includes(wanted)) return [`--include=${literal(wanted)}`, ...skipped.map((path) => `--include=!${literal(path)}`)];
+  if (!skipped.includes(wanted))
+    return [`--include=${literal(wanted)}`, ...skipped.map((path) => `--include=!${literal(path)}`)];
   // Only the directories above the file remain, for their owners and modes.
   return [`--include=${literal(dirname(wanted))}`, `--include=!${literal(dirname(wanted))}/*`];
 }
@@ -141,7 +150,11 @@ class OpenRepository implements ResticRepository {
     for (const file of holes.streamed ?? []) {
       const paths = file.paths.filter(isWanted);
       if (paths[0] === undefined) continue;
-      await writeStreamedFile(target, { ...file, paths }, this.#output(["dump", "--no-lock", "--", snapshot.id, paths[0]], {}));
+      await writeStreamedFile(
+        target,
+        { ...file, paths },
+        this.#output(["dump", "--no-lock", "--", snapshot.id, paths[0]], {}),
+      );
       skipped.push(...paths);
     }
     const flags = [...(holes.streamed === undefined ? ["--sparse"] : []), ...restoreFilter(wanted, skipped)];
@@ -224,7 +237,9 @@ class OpenRepository implements ResticRepository {
     const search = ["find", "--no-lock", "--json", `--snapshot=${id}`, "--blob", zeroBlobId()];
     const files = await readSparseFiles(this.#output(search, {}));
     const readTree = (tree: string) => this.#document(["cat", "--no-lock", "blob", tree]);
-    const streamed = (await this.#version)?.startsWith("0.14.") ? await chooseStreamedFiles(files, readTree) : undefined;
+    const streamed = (await this.#version)?.startsWith("0.14.")
+      ? await chooseStreamedFiles(files, readTree)
+      : undefined;
     this.#holes.set(id, { files, streamed });
     return { files, streamed };
   }

@@ -57,7 +57,7 @@ interface Stage {
 /** Contains the stage and the trash. Backups exclude this name. */
 const workName = ".wherry-restore";
 /** A new file system or a new clone of a project has these. They are not a workload's data. */
-const placeholders = ["lost+found", ".gitkeep", ".keep", ".gitignore"];
+export const placeholders = ["lost+found", ".gitkeep", ".keep", ".gitignore"];
 
 const nameOf = (path: string) => path.slice(path.lastIndexOf("/") + 1);
 const stageIn = (work: string, target: string) => `${work}/stage-${pathDigest(target)}`;

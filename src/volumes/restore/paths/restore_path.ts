@@ -25,8 +25,6 @@ export type PathRestore = PathTarget &
     /** These two are as in `TrashItem`. */
     readonly group?: string | undefined;
     readonly replacement?: Replacement | undefined;
-    /** The `data` of the hold. */
-    readonly holdData?: Readonly<Record<string, string>> | undefined;
     /** As in `StopOptions`. */
     readonly force?: boolean | undefined;
   };
@@ -55,7 +53,7 @@ export async function stagePath(
   { signal, onProgress, report }: RestoreListener,
 ): Promise<StagedPath> {
   const { client, caller, clock } = cluster;
-  const { nodeName, path, excludes, keep, finish, itemId, namespace, group, replacement, holdData, force } = request;
+  const { nodeName, path, excludes, keep, finish, itemId, namespace, group, replacement, force } = request;
   const isUndelete = "trashId" in request;
   const source = isUndelete
     ? { trashId: request.trashId }
@@ -67,7 +65,7 @@ export async function stagePath(
     async hold() {
       let isNew = false;
       const reason = `its data is being restored from ${isUndelete ? "the trash" : "a backup"}`;
-      const own = { version: 1, operation: restoreOperation, path, reason, finish, data: holdData } as const;
+      const own = { version: 1, operation: restoreOperation, path, reason, finish } as const;
       // Every restore replaces the entire path, so it finishes any earlier one.
       await updatePathHold(client, request, (held) => {
         isNew = held === undefined;

@@ -1,0 +1,236 @@
+/** Tests the restore of bind mounts and of whole groups through the command line, on a new host and in place. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { sleep } from "../../env/clock.ts";
+import { runWherry } from "../command_line.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
+import { SimulatedNode } from "../node.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+const bind = "/srv/shop/pgdata";
+const planFile = "/var/lib/wherry/restore-plan.json";
+
+/** A Compose service with a bind mount, a local volume and a replicated one. */
+const shop = `
+kind: StorageClass
+apiVersion: storage.k8s.io/v1
+metadata: { name: pool }
+provisioner: replicated.wherry.io
+volumeBindingMode: WaitForFirstConsumer
+---
+kind: PersistentVolumeClaim
+apiVersion: v1
+metadata: { name: wal }
+spec: { accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } }
+---
+kind: PersistentVolumeClaim
+apiVersion: v1
+metadata: { name: index }
+spec: { storageClassName: pool, accessModes: [ReadWriteOnce], resources: { requests: { storage: 1Gi } } }
+---
+kind: Deployment
+apiVersion: apps/v1
+metadata: { name: db }
+spec:
+  strategy: { type: Recreate }
+  selector: { matchLabels: { app.kubernetes.io/name: db } }
+  template:
+    metadata: { labels: { app.kubernetes.io/name: db, compose.wherry.io/project: shop } }
+    spec:
+      nodeSelector: { kubernetes.io/hostname: n1 }
+      terminationGracePeriodSeconds: 1
+      containers:
+        - name: db
+          image: "nginx:1"
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: wal, mountPath: /wal }
+            - { name: index, mountPath: /index }
+            - { name: config, mountPath: /config, readOnly: true }
+      volumes:
+        - { name: data, hostPath: { path: ${bind}, type: DirectoryOrCreate } }
+        - { name: wal, persistentVolumeClaim: { claimName: wal } }
+        - { name: index, persistentVolumeClaim: { claimName: index } }
+        - { name: config, hostPath: { path: /srv/shop/config, type: DirectoryOrCreate } }
+`;
+
+function hostNamed(sim: Simulation, name: string, old?: SimulatedNode) {
+  const { clock } = sim;
+  const node = new SimulatedNode(sim, { name, ...(old && { backups: old.backups, address: "198.51.100.9" }) });
+  const run = async (argv: string | string[], options = {}) => {
+    // Without a running server no timer is pending, and the clock would skip to its limit while a module is loaded.
+    const done = new AbortController();
+    void (async () => {
+      while (!done.signal.aborted) await sleep(clock, 100, done.signal);
+    })();
+    const command = runWherry(sim, node, typeof argv === "string" ? argv.split(" ") : argv, options);
+    return clock.complete(command, 600_000).finally(() => done.abort());
+  };
+  const wherry = async (argv: string | string[], input = "") => {
+    const result = await run(argv, { input });
+    expect(result).toMatchObject({ code: 0 });
+    return result.stdout + result.stderr;
+  };
+  const containers = (name = "db") =>
+    [...node.engine.containers.values()].filter(({ state, config }) => state === "running" && config.name === name);
+  const files = () =>
+    containers().flatMap(({ config }) =>
+      ["/data", "/wal", "/index"].map(
+        (path) => `${config.mounts.find(({ containerPath }) => containerPath === path)?.hostPath}/file`,
+      ),
+    );
+  /** What the database sees in its three directories. Empty while it does not run. */
+  const seen = () => files().map((path) => node.files.text(path));
+  /** Advances until the database runs, or for `ms`. */
+  const firstSeen = async (ms: number) => {
+    for (let waited = 0; waited < ms && seen().length === 0; waited += 10) await clock.advance(10);
+    return seen();
+  };
+  const write = async (text: string, paths = files()) => {
+    for (const path of paths) await node.files.writeFile(path, Buffer.from(text), 0o644);
+  };
+  const start = () => clock.complete(node.start(), 60_000);
+  const cutPower = () => {
+    node.cutPower();
+    node.engine.restart();
+  };
+  return { node, run, wherry, containers, seen, firstSeen, write, start, cutPower };
+}
+
+async function runningShop(sim: Simulation) {
+  const host = hostNamed(sim, "n1");
+  await host.start();
+  await host.wherry("apply -f -", shop);
+  await host.firstSeen(60_000);
+  await host.write("saved");
+  return host;
+}
+
+async function lostShop(sim: Simulation, backup = "backup now --to /mnt/backups --volumes") {
+  const old = await runningShop(sim);
+  await old.wherry(backup);
+  await sim.clock.advance(60_000);
+  old.cutPower();
+  return hostNamed(sim, "spare", old.node);
+}
+
+const allSaved = ["saved", "saved", "saved"];
+
+test("a group comes from the last backup that has it, and its pinned service follows it through power cuts", () =>
+  simulate(1, async (sim) => {
+    const old = await runningShop(sim);
+    const [first] = (await old.wherry("backup now --to /mnt/backups --volumes")).split(" ");
+    await sim.clock.advance(2000);
+    await old.wherry("backup now --to /mnt/backups --no-volumes");
+    old.cutPower();
+    const { node, wherry, firstSeen, start, cutPower } = hostNamed(sim, "spare", old.node);
+    const output = await wherry("restore /mnt/backups");
+    const origins = output.split("\n").filter((line) => line.endsWith(`(${first?.replace(/.*\//, "")})`));
+    expect(origins.map((line) => line.split(":")[0]?.trim()).sort()).toEqual([
+      `bind mount ${bind} of default`,
+      "image nginx",
+      "volume default/index",
+      "volume default/wal",
+    ]);
+    expect(output).toMatch(/NOT IN BACKUPS.*\/srv\/shop\/config of default \(it is mounted read-only\)/);
+    for (let lifeMs = 20; ; lifeMs += 90) {
+      node.start().catch(() => undefined);
+      const seen = await firstSeen(lifeMs);
+      if (seen.length > 0) expect(seen).toEqual(allSaved);
+      cutPower();
+      if (seen.length > 0 || lifeMs > 2500) break;
+    }
+    await start();
+    expect(await firstSeen(120_000)).toEqual(allSaved);
+    await sim.clock.advance(5000);
+    expect(await sim.clock.complete(node.disk.exists(planFile), 1000)).toBe(false);
+  }));
+
+test("a restored cluster's first scheduled backup waits for the data, and keeps the earlier backups", () =>
+  simulate(1, async (sim) => {
+    const { node, wherry, firstSeen, start } = await lostShop(sim, "backup schedule @daily --to /mnt/backups --keep 1");
+    await wherry("restore /mnt/backups");
+    node.restic.commandMs = 10_000;
+    await start();
+    await sim.clock.advance(50_000);
+    node.restic.commandMs = 50;
+    expect(await firstSeen(120_000)).toEqual(allSaved);
+    await sim.clock.advance(60_000);
+    const { data } = JSON.parse(await wherry("get configmap wherry-backup -n kube-system -o json"));
+    expect([data.problem, data.volumeProblem, data.unadopted]).toEqual([undefined, undefined, "1"]);
+    const { items } = JSON.parse(await wherry("volume list -o json"));
+    expect(items).toMatchObject([{ lastBackupResult: "good" }, { lastBackupResult: "good" }]);
+  }));
+
+test.each(["moved away", "released"])("existing files are not mixed with restored volumes until they are %s", (how) =>
+  simulate(1, async (sim) => {
+    const { node, run, wherry, firstSeen, write, start } = await lostShop(sim);
+    await write("found", [`${bind}/file`]);
+    expect(await wherry("restore /mnt/backups")).toContain("this host already has files there");
+    await start();
+    expect(await firstSeen(20_000)).toEqual([]);
+    const { stdout } = await run("why deployment/db");
+    expect(stdout.replace(/\s+/g, " ")).toContain(`already has data for bind mount ${bind} of default, but none for`);
+    const [, command = "", patch = ""] = /run: wherry (patch .*?) '(.*?)'/.exec(stdout.replace(/\s+/g, " ")) ?? [];
+    await (how === "released" ? wherry([...command.split(" "), patch]) : node.files.removeTree(bind));
+    expect(await firstSeen(180_000)).toEqual([how === "released" ? "found" : "saved", "saved", "saved"]);
+  }),
+);
+
+test("a bind mount that no backup has is not created empty", () =>
+  simulate(1, async (sim) => {
+    const schedule = "backup schedule @daily --to /mnt/backups --no-bind-mounts";
+    const { node, run, wherry, firstSeen, start } = await lostShop(sim, schedule);
+    expect(await wherry("restore /mnt/backups")).toContain(`NO DATA is restored for these host paths: ${bind}`);
+    await start();
+    expect(await firstSeen(30_000)).toEqual([]);
+    expect(node.files.directories.has(bind)).toBe(false);
+    expect((await run("why deployment/db")).stdout.replace(/\s+/g, " ")).toContain(`the host path ${bind} is held`);
+  }));
+
+test("a plan without groups and paths, as earlier releases write it, is completed", () =>
+  simulate(1, async (sim) => {
+    const { node, wherry, firstSeen, start } = await lostShop(sim);
+    await wherry("restore /mnt/backups --map-node n1=spare");
+    const plan = JSON.parse(Buffer.from(await sim.clock.complete(node.disk.readFile(planFile), 1000)).toString());
+    const { source, repository, nodeMap, images } = plan;
+    const volumes = plan.volumes.map(({ volume, oldNode, snapshot, warnings }: Record<string, unknown>) => ({
+      ...{ volume, oldNode, snapshot, warnings },
+    }));
+    const earlier = JSON.stringify({ version: 1, source, repository, nodeMap, volumes, images });
+    await sim.clock.complete(node.disk.writeFileAtomic(planFile, Buffer.from(earlier)), 1000);
+    await start();
+    expect(await firstSeen(60_000)).toEqual([undefined, "saved", "saved"]);
+  }));
+
+test("a restore in place stops the pods of all namespaces, and its hold survives a power cut", () =>
+  simulate(1, async (sim) => {
+    const { node, run, wherry, containers, firstSeen, write, start, cutPower } = await runningShop(sim);
+    const mount = { name: "part", mountPath: "/part", readOnly: true };
+    const spec = {
+      terminationGracePeriodSeconds: 1,
+      containers: [{ name: "reader", image: "nginx:1", volumeMounts: [mount] }],
+      volumes: [{ name: "part", hostPath: { path: `${bind}/part` } }],
+    };
+    await wherry("create namespace other");
+    await wherry(
+      "apply -n other -f -",
+      JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name: "reader" }, spec }),
+    );
+    await wherry("wait -n other --for=condition=Ready pod/reader");
+    await wherry("backup now --to /mnt/backups --volumes");
+    await write("live");
+    const command = "restore /mnt/backups -n default --in-place";
+    void runWherry(sim, node, command.split(" "), { killAfterMs: 60_000 });
+    for (let waited = 0; node.files.text(`${bind}/file`) === "live" && waited < 60_000; waited += 5)
+      await sim.clock.advance(5);
+    expect([containers(), containers("reader")]).toEqual([[], []]);
+    cutPower();
+    await sim.clock.advance(70_000);
+    await start();
+    expect(await firstSeen(20_000)).toEqual([]);
+    expect((await run(command)).code).toBe(0);
+    expect(await firstSeen(180_000)).toEqual(allSaved);
+    await wherry("wait -n other --for=condition=Ready pod/reader");
+  }));
