@@ -9,7 +9,7 @@ import { runFleetWorkload } from "../src/sim/workloads/fleet/fleet_workload.ts";
 import { runWorkload } from "../src/sim/workloads/node/workload.ts";
 import { runStoreWorkload } from "../src/sim/workloads/store/store_workload.ts";
 
-const usage = `Usage: bun run simulate (--seed N | --seeds A..B) [--fleet | --store | --volumes] [OPTIONS]
+const usage = `Usage: bun run simulate (--seed N | --seeds A..B[,C...]) [--fleet | --store | --volumes] [OPTIONS]
 
 Runs a node with a simulated clock, disk and container runtime. The seed determines the load and the faults.
 
@@ -89,24 +89,25 @@ const workloads = number("workloads", parsed.workloads, 1);
 const small = number("small", parsed.small, 0);
 if (small >= workloads) wrong(`--small ${small} must be less than --workloads ${workloads}`);
 const members = number("members", parsed.members, 1);
-let first: number;
-let last: number;
-if (parsed.seeds !== undefined) {
-  const [from, to] = /^(\d+)\.\.(\d+)$/.exec(parsed.seeds)?.slice(1).map(Number) ?? [];
-  if (from === undefined || to === undefined || to < from)
-    wrong(`--seeds "${parsed.seeds}" must be a range such as 1..100`);
-  first = from;
-  last = to;
-} else {
-  if (parsed.seed === undefined) wrong("--seed or --seeds is required");
-  first = last = number("seed", parsed.seed, 0);
+
+/** "1..100", or "3,8,20..25". */
+function parseSeeds(text: string): number[] {
+  return text.split(",").flatMap((part) => {
+    const [, from, to = from] = /^(\d+)(?:\.\.(\d+))?$/.exec(part) ?? [];
+    if (from === undefined || Number(to) < Number(from))
+      wrong(`--seeds "${text}" must be a range such as 1..100, or a list such as 3,8,20..25`);
+    return Array.from({ length: Number(to) - Number(from) + 1 }, (_, index) => Number(from) + index);
+  });
 }
+
+if (parsed.seeds === undefined && parsed.seed === undefined) wrong("--seed or --seeds is required");
+const seeds = parsed.seeds === undefined ? [number("seed", parsed.seed ?? "", 0)] : parseSeeds(parsed.seeds);
 
 if (parsed.volumes) {
   if (parsed.fleet || parsed.store || parsed.minutes !== undefined)
     wrong("--volumes cannot be combined with --fleet, --store or --minutes");
   const { simulateVolumes } = await import("./simulate_volumes.ts");
-  process.exit(await simulateVolumes(first, last, parsed));
+  process.exit(await simulateVolumes(seeds, parsed));
 }
 if (parsed.shrink || parsed.brief) wrong("--shrink and --brief need --volumes");
 
@@ -134,10 +135,10 @@ function failed(seed: number, error: unknown): number {
 type Report = { readonly convergedMs: number; readonly faults: Readonly<Record<string, number>> };
 
 let code = 0;
-let running = first;
+let running = 0;
 const failures: number[] = [];
 process.on("unhandledRejection", (error) => process.exit(failed(running, error)));
-for (running = first; running <= last; running++) {
+for (running of seeds) {
   try {
     const { value, hash, lines } = await simulate<Report>(running, (sim) =>
       parsed.store
@@ -159,7 +160,7 @@ for (running = first; running <= last; running++) {
       ([key, count]) => `${key}=${count}`,
     );
     console.log(`seed ${running}: ok trace=${hash.slice(0, 16)} ${words.join(" ")}`);
-    if (first === last)
+    if (seeds.length === 1)
       console.log(
         `faults: ${Object.entries(faults)
           .map(([name, count]) => `${name} ${count}`)
@@ -170,8 +171,8 @@ for (running = first; running <= last; running++) {
     code = Math.max(code, failed(running, error));
   }
 }
-if (first !== last)
+if (seeds.length > 1)
   console.log(
-    `${last - first + 1 - failures.length} seeds passed, ${failures.length} failed${failures.length ? `: ${failures.join(", ")}` : ""}`,
+    `${seeds.length - failures.length} seeds passed, ${failures.length} failed${failures.length ? `: ${failures.join(", ")}` : ""}`,
   );
 process.exit(code);

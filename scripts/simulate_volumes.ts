@@ -13,11 +13,11 @@ export interface VolumeOptions {
 }
 
 /** Returns the exit code. */
-export async function simulateVolumes(first: number, last: number, options: VolumeOptions): Promise<number> {
+export async function simulateVolumes(seeds: readonly number[], options: VolumeOptions): Promise<number> {
   await loadLazyModules();
   const seedsByFailure = new Map<string, number[]>();
   const fail = (name: string, seed: number) => seedsByFailure.set(name, [...(seedsByFailure.get(name) ?? []), seed]);
-  for (let seed = first; seed <= last; seed++) {
+  for (const seed of seeds) {
     const replay = `replay: bun run simulate --volumes --seed ${seed}`;
     let plan = drawPlan(seed);
     const startedMs = performance.now();
@@ -31,7 +31,7 @@ export async function simulateVolumes(first: number, last: number, options: Volu
         ({ value, hash, lines } = await simulatePlan(seed, plan));
       }
       if (options.trace) console.log(lines.join("\n"));
-      if (!options.brief && (first === last || names.length > 0)) console.log(describeResult(value));
+      if (!options.brief && (seeds.length === 1 || names.length > 0)) console.log(describeResult(value));
       const took = `${Math.round(performance.now() - startedMs)} ms`;
       const counts = `servers=${plan.setup.servers} operations=${plan.operations.length}`;
       if (names.length > 0) console.log(`seed ${seed}: ${names.join(", ")}${options.brief ? "" : `\n${replay}`}`);
@@ -45,9 +45,9 @@ export async function simulateVolumes(first: number, last: number, options: Volu
     }
   }
   const failed = new Set([...seedsByFailure.values()].flat());
-  for (const [name, seeds] of [...seedsByFailure].sort())
-    console.log(`${name}: ${seeds.length} (${seeds.slice(0, 12).join(", ")}${seeds.length > 12 ? ", ..." : ""})`);
-  if (first !== last) console.log(`${last - first + 1 - failed.size} seeds passed, ${failed.size} failed`);
+  for (const [name, each] of [...seedsByFailure].sort())
+    console.log(`${name}: ${each.length} (${each.slice(0, 12).join(",")}${each.length > 12 ? ",..." : ""})`);
+  if (seeds.length > 1) console.log(`${seeds.length - failed.size} seeds passed, ${failed.size} failed`);
   if (failed.size === 0) return 0;
   return seedsByFailure.has("crash") ? 127 : 129;
 }

@@ -21,6 +21,8 @@ export class App {
   readonly history = new History();
   /** The node of the process that was seen last. */
   node: string | undefined;
+  /** How often the application has left its data for other data. */
+  replacements = 0;
   /** Called with the version that the application has left for other data. */
   onReplaced: (version: Version) => void = () => undefined;
   readonly #cluster: SequenceCluster;
@@ -126,7 +128,9 @@ export class App {
     const { current } = this.history;
     if (version === current) return;
     this.history.continueFrom(version, this.#cluster.nowMs());
-    if (current !== noData) this.onReplaced(current);
+    if (current === noData) return;
+    this.replacements++;
+    this.onReplaced(current);
   }
 
   async #write(process: AppProcess): Promise<void> {

@@ -24,6 +24,8 @@ export class Model {
   readonly backups: Backups;
   readonly faults: Faults;
   isInstalled = false;
+  /** How often the application was deleted. */
+  removals = 0;
   /** The volumes, as they were listed after the last step. */
   rows: readonly VolumeRow[] = [];
   /** Puts a node's older pool back. */

@@ -21,6 +21,7 @@ export async function removeApp(model: Model, scope: Of<"delete">["scope"]): Pro
   };
   if (!(await model.until(isGone, 120_000, 500))) model.violations.report("command-hangs", "a deleted volume remains");
   app.clear();
+  model.removals++;
   model.isInstalled = false;
   model.rows = [];
 }
@@ -48,8 +49,6 @@ interface Undeletable {
   readonly version: Version;
   /** One for a namespace, or one for each claim. */
   readonly deletions: readonly Deletion[];
-  /** Whether the same names were deleted at another time too. */
-  readonly needsId: boolean;
 }
 
 /** What the trash lists for all of the application's volumes, newest first. */
@@ -64,9 +63,7 @@ async function undeletable({ user, copies, setup }: Model): Promise<Undeletable[
   const byVersion = Map.groupBy(found, ({ version }) => version);
   const results = [...byVersion].flatMap(([version, entries]) => {
     const parts = setup.volumes.flatMap((volume) => entries.find((each) => each.volume === volume)?.deletion ?? []);
-    if (parts.length < setup.volumes.length) return [];
-    const namespaces = listed.filter(({ kind }) => kind === "namespace");
-    return [{ version, deletions: [...new Set(parts)], needsId: found.length > parts.length || namespaces.length > 1 }];
+    return parts.length < setup.volumes.length ? [] : [{ version, deletions: [...new Set(parts)] }];
   });
   return results.sort((one, other) => other.version - one.version);
 }
@@ -76,7 +73,8 @@ export async function undelete(model: Model, { pick, interrupt }: Of<"undelete">
   const choices = model.isHealthy ? await undeletable(model) : [];
   const chosen = choices[pick % choices.length];
   if (chosen === undefined) return;
-  const { version, deletions, needsId } = chosen;
+  const { version, deletions } = chosen;
+  const needsId = app.replacements > 1 || model.removals > 1;
   const change = app.expect([version]);
   model.backups.unpin([version]);
   // Claims are undeleted one by one, so the user stops the application first.
