@@ -19,7 +19,7 @@ import { formatBytes } from "../../lib/byte_size.ts";
 import { releaseGroup, takeGroupHold } from "../hold/group_hold.ts";
 import { checkStoppable, heldError, stopGroupPods, updateHold } from "../hold/hold.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
-import { cancelSwitchover, switchOver } from "../replication/switchover.ts";
+import { cancelSwitchover, prepareStandby, switchOver } from "../replication/switchover.ts";
 import { checkDirectories, checkGroupFits, readGroup, refusal, volumeArguments } from "./move_checks.ts";
 import { locationOf, type MoveRecord, moveRecordOf } from "./move_record.ts";
 import { copyLive, copyRest, discardCopy } from "./operations.ts";
@@ -86,6 +86,9 @@ export async function moveVolume(
     .filter((member) => member !== volume)
     .map(({ spec, metadata }) => spec.claimRef?.name ?? metadata.name);
   if (along.length > 0) report(`also moving ${along.join(", ")}, which the same pods use`);
+  // The full copy is sent now, while the pods still run.
+  const [standbyFor] = interrupted === undefined ? replicated : [];
+  if (standbyFor !== undefined) await prepareStandby(cluster, standbyFor.metadata.name, to, { onProgress: report });
   const attempt = `${volume.metadata.resourceVersion}-${clock.now()}`;
   for (const { volumeName, from, usedBytes } of transfers) {
     report(`copying ${formatBytes(usedBytes)} from ${from} to ${to} while the pods run`);

@@ -10,6 +10,7 @@ import { type ReplicaRecord, replicaAnnotation, replicaRecordOf } from "../../ki
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { holdAnnotation, holdOf } from "../../kinds/storage/volume_hold.ts";
 import { parentOf } from "../paths.ts";
+import { parseCopyName, roundOf } from "../replication/snapshot_names.ts";
 import type { Deletion, NodeEntry, TrashContents } from "./deletions.ts";
 import { dataKeyOf, isPart } from "./keep.ts";
 import {
@@ -41,7 +42,9 @@ export interface Wanted {
 export interface Spare {
   readonly nodeName: string;
   readonly timeMs: number;
-  /** Absent for a standby's copy. */
+  /** The standby's copy to use (default: the newest). */
+  readonly copy?: string | undefined;
+  /** Set if the node has only snapshots. */
   readonly snapshot?: string | undefined;
   /** Absent if the node missed the deletion, and still has the copy in its pool. */
   readonly entry?: NodeEntry | undefined;
@@ -227,30 +230,49 @@ function planSpare(state: ClaimState, parts: readonly NodeEntry[], context: Plan
   const spares = parts.flatMap((entry): Spare[] => {
     const { nodeName, trashedAtMs, pool } = entry;
     // Earlier releases did not describe a part, and trashed only the standby's.
-    const copiedAtMs = pool === undefined ? trashedAtMs : pool.copiedAtMs;
-    if (copiedAtMs !== undefined) return [{ nodeName, entry, timeMs: copiedAtMs }];
-    return pool?.snapshot ? [{ nodeName, entry, timeMs: pool.snapshot.createdAtMs, snapshot: pool.snapshot.name }] : [];
+    if (pool === undefined) return [{ nodeName, entry, timeMs: trashedAtMs }];
+    const copy = newestOfGroup(entry, trash);
+    if (copy !== undefined) return [{ nodeName, entry, copy, timeMs: parseCopyName(copy)?.takenAtMs ?? 0 }];
+    return pool.snapshot ? [{ nodeName, entry, timeMs: pool.snapshot.createdAtMs, snapshot: pool.snapshot.name }] : [];
   });
   const [spare] = [...spares, ...state.poolCopies].sort((a, b) => b.timeMs - a.timeMs);
   if (old === undefined || record === undefined || spare === undefined) return undefined;
   const { holder } = record;
-  const isCurrent = spare.snapshot === undefined && spare.nodeName === record.standby && record.state === "Protected";
+  const isProtected = record.state === "Protected" && record.copiedAt === undefined;
+  const isCurrent = spare.snapshot === undefined && spare.nodeName === record.standby && isProtected;
   if (!partial && (trash.unreachable.has(holder) || !isCurrent)) {
     const problem = trash.unreachable.has(holder)
       ? `its data is on node ${holder}, which is unreachable. Start that node, or`
       : `node ${holder} no longer has its data;`;
     return because(`${problem} add --partial to continue from ${describeSpare(spare)}, which may lack later writes`);
   }
-  const { snapshot, nodeName, entry } = spare;
+  const { snapshot, copy, nodeName, entry } = spare;
   // If the holder returns, the new epoch makes it keep its data as a snapshot.
   const promoted: ReplicaRecord = {
     ...record,
     ...{ epoch: record.epoch + 1, holder: nodeName, standby: undefined, state: "Promoting", reason: undefined },
-    promotion: { from: holder, at: formatTime(nowMs), kind: snapshot === undefined ? "manual" : "chosen", snapshot },
+    promotion: {
+      from: holder,
+      at: formatTime(nowMs),
+      kind: snapshot === undefined ? "manual" : "chosen",
+      snapshot: snapshot ?? copy,
+    },
   };
   const name = entry === undefined ? old.metadata.name : nameFor(entry, context.volumes);
   const others = parts.filter((part) => part !== entry);
   return { ...withRecovery(volumeFor(state, old, name, promoted, nowMs), entry, others), spare };
+}
+
+/** The part's newest copy of a round that the other deleted members of its group also have, or else its newest. */
+function newestOfGroup({ nodeName, volume, pool }: NodeEntry, { deletions }: TrashContents): string | undefined {
+  const group = replicaRecordOf(volume)?.group ?? [];
+  const members = deletions
+    .flatMap(({ entries }) => entries)
+    .filter((each) => isPart(each) && each.nodeName === nodeName && group.includes(each.volume.metadata.name));
+  const isComplete = (name: string) =>
+    roundOf(name) !== undefined &&
+    members.every((each) => each.pool?.copies.some((copy) => roundOf(copy) === roundOf(name)));
+  return pool?.copies.findLast(isComplete) ?? pool?.copies.at(-1);
 }
 
 export const describeSpare = ({ nodeName, timeMs, snapshot }: Spare): string =>
@@ -295,7 +317,10 @@ function volumeFor(
   );
   annotations[originAnnotation] = JSON.stringify(originFor({ ...wanted, oldVolume: old }));
   if (record !== undefined && spec.csi !== undefined) {
-    const { requested: _requested, copiedAt: _copiedAt, ...lasting } = record;
+    // The rest described a group and a standby that may no longer exist. The leader and the holder write it again.
+    const { version, sequence, epoch, holder, standby, state, reason } = record;
+    const promotion = record.promotion && { ...record.promotion, followers: undefined };
+    const lasting = { version, sequence, epoch, holder, standby, state, reason, promotion };
     annotations[replicaAnnotation] = JSON.stringify({ ...lasting, armed: false, since: formatTime(nowMs) });
     spec.csi.volumeHandle = volumeName;
   }

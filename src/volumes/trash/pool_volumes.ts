@@ -25,7 +25,7 @@ export async function trashPoolVolume(
     storage: poolStorage,
     baseDirectory: pool.root,
     pool: {
-      copiedAtMs: (await copiesOf(pool, name)).at(-1)?.takenAtMs,
+      copies: (await copiesOf(pool, name)).filter(({ isDamaged }) => !isDamaged).map((copy) => copy.name),
       snapshot: newest && { name: newest.name, createdAtMs: newest.createdAtMs },
       // A former holder may not have set its data aside yet.
       hasKeptData: snapshots.some((each) => each.name.startsWith(kept)) || (!isHolder && (await pool.hasData(name))),

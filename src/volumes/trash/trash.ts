@@ -36,8 +36,8 @@ const HostPath = z.object({
 
 /** What the directory of a replicated volume contains. */
 const PoolContents = z.object({
-  /** When the newest standby copy was taken. */
-  copiedAtMs: z.number().optional(),
+  /** The names of the intact standby copies, oldest first. */
+  copies: z.array(z.string()),
   /** The newest snapshot that a user took, or that Wherry kept. */
   snapshot: z.object({ name: z.string(), createdAtMs: z.number() }).optional(),
   /** Whether it has data that a promotion, a rollback or a restore displaced. */

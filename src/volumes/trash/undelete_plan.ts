@@ -6,6 +6,7 @@ import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { readCopyStatuses } from "../replication/copy_status.ts";
+import { parseCopyName } from "../replication/snapshot_names.ts";
 import {
   type ClaimState,
   claimFor,
@@ -207,7 +208,8 @@ async function findPoolCopies(
     volumes.some(({ metadata }) => metadata.name === name) || entries.some((each) => dataKeyOf(each) !== key);
   if (record === undefined || isTaken || entries.some(({ reason }) => reason === "deleted")) return [];
   const statuses = await readCopyStatuses(context, [...retentionMs.keys()], name);
-  return [...statuses].flatMap(([nodeName, { ageMs, epoch }]) =>
-    ageMs === undefined || epoch !== record.epoch ? [] : [{ nodeName, timeMs: context.clock.now() - ageMs }],
-  );
+  return [...statuses].flatMap(([nodeName, { copies, epoch }]) => {
+    const timeMs = parseCopyName(copies.at(-1)?.name ?? "")?.takenAtMs;
+    return timeMs === undefined || epoch !== record.epoch ? [] : [{ nodeName, timeMs }];
+  });
 }
