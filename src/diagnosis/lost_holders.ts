@@ -6,7 +6,7 @@ import { podsUsing, restoreCommand } from "./local_volumes.ts";
 import { isUnreachable } from "./node_causes.ts";
 import type { StorageState, VolumeProblem } from "./storage_state.ts";
 
-export function lostHolders({ nodes, pods, volumes = [], nowMs }: StorageState): VolumeProblem[] {
+export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs }: StorageState): VolumeProblem[] {
   // The user may not list nodes, so a missing node proves nothing.
   if (nodes.length === 0) return [];
   const nodeNamed = (name: string | undefined) => nodes.find(({ metadata }) => metadata.name === name);
@@ -15,8 +15,9 @@ export function lostHolders({ nodes, pods, volumes = [], nowMs }: StorageState):
     const { namespace, name } = volume.spec.claimRef ?? {};
     if (record === undefined || volume.status.phase !== "Bound" || !namespace || !name) return [];
     const { holder, standby, state } = record;
-    const [holderNode, standbyNode] = [nodeNamed(holder), nodeNamed(standby)];
-    if (holderNode !== undefined && !isUnreachable(holderNode)) return [];
+    const holderNode = nodeNamed(holder);
+    // replica_problems.ts reports a conflict, in which another node has the data.
+    if (state === "Conflict" || (holderNode !== undefined && !isUnreachable(holderNode))) return [];
     const about = `${namespace}/${name}`;
     const where = holderNode === undefined ? "no longer in the cluster" : "unreachable";
     const problem = (evidence: string, text: string, line: string, hint: string): VolumeProblem[] => [
@@ -42,22 +43,41 @@ export function lostHolders({ nodes, pods, volumes = [], nowMs }: StorageState):
         "it fails over automatically",
       );
     }
-    const ageMs = copyAgeMs(record, nowMs);
-    if (ageMs === undefined || standbyNode === undefined || isUnreachable(standbyNode)) {
+    const others = nodes.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
+    const reportOf = (node: string) => nodeStorage.find((report) => report.node === node)?.copies;
+    // The record names only the standby. A former standby may have the newest complete copy, or the only one.
+    const ageOn = (node: string) => {
+      const report = reportOf(node);
+      if (report !== undefined) return report.find((copy) => copy.volume === volume.metadata.name)?.ageMs;
+      return node === standby ? copyAgeMs(record, nowMs) : undefined;
+    };
+    const [best] = others
+      .map((node) => ({ node, ageMs: ageOn(node) }))
+      .flatMap(({ node, ageMs }) => (ageMs === undefined ? [] : [{ node, ageMs }]))
+      .sort((a, b) => a.ageMs - b.ageMs);
+    if (best === undefined) {
       const remove = holderNode === undefined ? "" : `run "${command(["delete", "node", holder])}", and then `;
+      const areAllAsked = others.every((node) => reportOf(node) !== undefined);
+      const check = areAllAsked
+        ? ""
+        : `"${command(["volume", "copies", name], namespace)}" shows which nodes have a copy. `;
+      const hasLostStandby =
+        standby !== undefined && !others.includes(standby) && copyAgeMs(record, nowMs) !== undefined;
+      const none = areAllAsked ? "no reachable node has a complete copy" : "it has no standby with a complete copy";
       return problem(
-        ageMs === undefined ? "no other node has a complete copy" : `its standby ${standby} is unavailable too`,
-        `Bring back a node that has the data if you can. Otherwise ${remove}restore the last backup`,
+        hasLostStandby ? `its standby ${standby} is unavailable too` : none,
+        `${check}Bring back a node that has the data if you can. Otherwise ${remove}restore the last backup`,
         restoreCommand(volume, { namespace, name }),
         `only if ${holder} is permanently lost and deleted`,
       );
     }
+    const { node, ageMs } = best;
     return problem(
-      `${standby} has a copy${ageMs === 0 ? "" : ` that is ${humanDuration(ageMs)} old`}`,
+      `${node} has a copy${ageMs === 0 ? "" : ` that is ${humanDuration(ageMs)} old`}`,
       `Start ${holder} again if you can, because the copy lacks the last writes. Otherwise make sure that it is ` +
         "powered off, and continue from the copy. The command shows its age and asks first",
-      command(["volume", "promote", name], namespace),
-      `only if ${holder} is powered off; the copy on ${standby} lacks the last writes`,
+      command(["volume", "promote", name, ...(node === standby ? [] : ["--to", node])], namespace),
+      `only if ${holder} is powered off; the copy on ${node} lacks the last writes`,
     );
   });
 }

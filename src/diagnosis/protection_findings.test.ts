@@ -5,7 +5,7 @@ import { composeServiceLabel } from "../kinds/storage/image_volumes.ts";
 import { protectionFindings } from "./protection_findings.ts";
 import { replicaCauses } from "./replica_problems.ts";
 
-type Input = Parameters<typeof replicaCauses>[0];
+type Input = Parameters<typeof protectionFindings>[0] & Parameters<typeof replicaCauses>[0];
 
 const nowMs = Date.parse("2026-12-19T12:00:00Z");
 const ago = (minutes: number) => new Date(nowMs - minutes * 60_000).toISOString();

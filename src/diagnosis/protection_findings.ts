@@ -1,9 +1,15 @@
 import type { Finding } from "./finding.ts";
 import { type NodeStorage, nodeStorageFindings } from "./node_storage_findings.ts";
 import { type ReplicaInput, replicaFindings } from "./replica_problems.ts";
+import { splitGroupFindings } from "./split_groups.ts";
 import { volumeBackupFindings } from "./volume_backup_findings.ts";
 
 /** All findings about the backups, standby copies and pools of volumes. */
 export function protectionFindings(input: ReplicaInput & { readonly nodeStorage?: readonly NodeStorage[] }): Finding[] {
-  return [...replicaFindings(input), ...nodeStorageFindings(input), ...volumeBackupFindings(input)];
+  return [
+    ...replicaFindings(input),
+    ...splitGroupFindings(input),
+    ...nodeStorageFindings(input),
+    ...volumeBackupFindings(input),
+  ];
 }

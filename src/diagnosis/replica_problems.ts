@@ -16,6 +16,7 @@ import type { Cause } from "./diagnosis.ts";
 import type { Finding, Severity } from "./finding.ts";
 import { podsUsing } from "./local_volumes.ts";
 import { isUnreachable } from "./node_causes.ts";
+import type { NodeCopies } from "./storage_state.ts";
 import { type ProtectionInput, type VolumeProtection, volumeProtection } from "./volume_protection.ts";
 
 export interface ReplicaInput extends ProtectionInput {
@@ -23,6 +24,7 @@ export interface ReplicaInput extends ProtectionInput {
   /** Empty if the user may not list nodes. */
   readonly nodes: readonly Observed<Node>[];
   readonly servers?: { readonly hasQuorum: boolean } | undefined;
+  readonly nodeStorage?: readonly NodeCopies[];
 }
 
 /** Choosing a standby, a promotion and arming each take seconds. */
@@ -33,7 +35,8 @@ const firstCopyMs = 30 * 60_000;
 export function replicaFindings(input: ReplicaInput): Finding[] {
   return replicatedVolumes(input).flatMap((row): Finding[] => {
     const outage = outageOf(row, input);
-    if (outage === undefined) return row.record === undefined ? [] : riskFindings(row, row.record, input);
+    if (outage === undefined)
+      return row.record === undefined ? [] : [...riskFindings(row, row.record, input), ...strandedFindings(row, input)];
     const { id, summary, risk, next, hint } = outage;
     const line = `${next}   # ${hint}`;
     return [{ id, about: row.about, severity: "high", finding: summary, risk, command: line, autoFixable: false }];
@@ -137,13 +140,16 @@ function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: Repli
         ? `${command(["token", "create"])}   # then join a second server, with btrfs-progs installed`
         : `${command(["get", "nodes"])}   # another server must be ready, and have btrfs-progs installed`,
     );
-  if (state === "Behind" || (state === "Copying" && stateAgeMs(record, input) >= firstCopyMs)) {
-    const ageMs = copyAgeMs(record, input.nowMs);
+  const ageMs = copyAgeMs(record, input.nowMs);
+  // With a long maxLoss, the state stays Protected long after copying has stopped.
+  const isStalled = state === "Protected" && (ageMs ?? 0) >= settleMs;
+  if (state === "Behind" || isStalled || (state === "Copying" && stateAgeMs(record, input) >= firstCopyMs)) {
+    const noFailover = isStalled ? "" : ", and there is no automatic failover";
     return found(
       "VolumeBehind",
       "medium",
       `the standby copy of the PVC ${about} on ${standby} is ${ageMs === undefined ? "incomplete" : `${humanDuration(ageMs)} old`}${detail(reason)}`,
-      ageMs === undefined ? onlyCopy : `if ${holder} fails, later writes are lost, and there is no automatic failover`,
+      ageMs === undefined ? onlyCopy : `if ${holder} fails, later writes are lost${noFailover}`,
       standby !== undefined && isLost(standby, input)
         ? `systemctl restart wherry   # on ${standby}, after you check its power and network`
         : `${command(["volume", "copies", claim], namespace)}   # copying resumes after you fix the cause`,
@@ -158,6 +164,24 @@ function riskFindings(row: VolumeProtection, record: ReplicaRecord, input: Repli
     `if ${holder} fails, its pods stay down until you promote the standby`,
     `${command(["describe", "pv", volume.metadata.name])}${failoverBlocked === undefined ? `   # its events give the cause, such as no watchdog on ${holder}` : ""}`,
   );
+}
+
+function strandedFindings({ about, volume, claim, namespace }: VolumeProtection, input: ReplicaInput): Finding[] {
+  return (input.nodeStorage ?? []).flatMap(({ node, copies }): Finding[] => {
+    const stranded = copies?.find((copy) => copy.volume === volume.metadata.name)?.stranded;
+    if (stranded === undefined) return [];
+    return [
+      {
+        id: "VolumeDataStranded",
+        about,
+        severity: "medium",
+        finding: `the former holder ${node} cannot set aside its data of the PVC ${about}: ${stranded.reason}`,
+        risk: `${stranded.path} on ${node} may have files that no other node has, and ${node} cannot be the standby`,
+        command: `${command(["volume", "copies", claim], namespace)}   # copy the files that you need, then fix the cause`,
+        autoFixable: false,
+      },
+    ];
+  });
 }
 
 const detail = (reason: string | undefined) => (reason === undefined ? "" : `: ${reason}`);

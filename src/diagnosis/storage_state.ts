@@ -12,6 +12,20 @@ export interface StorageState {
   readonly pods: readonly Observed<Pod>[];
   readonly volumes?: readonly Observed<PersistentVolume>[];
   readonly events?: readonly Observed<Event>[];
+  readonly nodeStorage?: readonly NodeCopies[];
+}
+
+/** A node's copies of volumes that another node holds. `readOtherCopies` in volumes/listing/ describes the fields. */
+export interface NodeCopies {
+  readonly node: string;
+  /** Absent if the node was not asked, or did not respond. */
+  readonly copies?:
+    | readonly {
+        readonly volume: string;
+        readonly ageMs?: number | undefined;
+        readonly stranded?: { readonly path: string; readonly reason: string } | undefined;
+      }[]
+    | undefined;
 }
 
 export interface VolumeProblem {

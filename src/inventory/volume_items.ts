@@ -58,8 +58,10 @@ export function volumeItems(
     const namespace = spec.claimRef?.namespace;
     const image = claim && imageVolumeOf(volume);
     const users = (byNamespace.get(claim?.metadata.namespace ?? "") ?? []).filter(
-      ({ claims: names, service }) =>
-        names.includes(claim?.metadata.name ?? "") || (image && isSameService(service, image)),
+      ({ claims: names, service, pod }) =>
+        names.includes(claim?.metadata.name ?? "") ||
+        // A replica on another node has its own image volumes.
+        (image && isSameService(service, image) && (pod?.spec.nodeName || image.node) === image.node),
     );
     const node = nodeOfVolume(volume) ?? users.find(({ pod }) => pod?.spec.nodeName)?.node;
     const annotations = { ...metadata.annotations, ...claim?.metadata.annotations };

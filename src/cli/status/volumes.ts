@@ -6,7 +6,7 @@ import { volumeFindings } from "../../diagnosis/volume_problems.ts";
 import { type VolumeProtection, volumeProtection } from "../../diagnosis/volume_protection.ts";
 import { type ReplicaState, replicationParameters } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
-import { exactCopyAgeMs } from "../../volumes/replication/copy_status.ts";
+import { standbyAgeMs } from "../../volumes/listing/copy_ages.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
 import { volumeCluster } from "../volumes/volume_cluster.ts";
@@ -46,16 +46,13 @@ export const volumeProblemsOf = (input: Input) =>
 export async function readVolumesReport(cli: Cli, input: Input): Promise<VolumesReport> {
   const cluster = await volumeCluster(cli);
   const volumes = await Promise.all(
-    volumeProtection(input).map(async (row) =>
-      volumeStatus(row, await exactCopyAgeMs(cluster, row.volume), input.nowMs),
-    ),
+    volumeProtection(input).map(async (row) => volumeStatus(row, await standbyAgeMs(cluster, row.volume), input.nowMs)),
   );
   return { volumes, volumeProblems: volumeProblemsOf(input) };
 }
 
 function volumeStatus(row: VolumeProtection, copyAgeMs: number | undefined, nowMs: number): VolumeStatus {
   const { namespace, claim, volume, node, record } = row;
-  const seconds = (ms: number) => Math.max(0, Math.round(ms / 1000));
   return {
     namespace,
     claim,
@@ -65,7 +62,7 @@ function volumeStatus(row: VolumeProtection, copyAgeMs: number | undefined, nowM
     replication: record && {
       state: record.state,
       standby: record.standby,
-      copyAgeSeconds: copyAgeMs === undefined ? undefined : seconds(copyAgeMs),
+      copyAgeSeconds: copyAgeMs === undefined ? undefined : Math.ceil(copyAgeMs / 1000),
       failoverArmed:
         replicationParameters(volume).failoverAfterMs === undefined
           ? undefined

@@ -1,30 +1,40 @@
 import { expect, test } from "bun:test";
-import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
-import type { Observed } from "../../kinds/kind.ts";
+import { takeInventory } from "../../inventory/inventory.ts";
+import { claim, pod, podSpec, volume } from "../../inventory/objects.test_support.ts";
 import {
   firstReplicaRecord,
   type ReplicaRecord,
   replicaAnnotation,
   replicatedDriver,
 } from "../../kinds/storage/replicated.ts";
-import { removalWarnings } from "./removal_warnings.ts";
+import { type RemainingCopy, removalWarnings } from "./removal_warnings.ts";
 
-function warning(change: Partial<ReplicaRecord>, node: string): string | undefined {
+function warning(change: Partial<ReplicaRecord>, node: string, copies: RemainingCopy[] = []): string | undefined {
   const annotations = { [replicaAnnotation]: JSON.stringify({ ...firstReplicaRecord("a", 0), ...change }) };
-  const volume: Observed<PersistentVolume> = {
-    apiVersion: "v1",
-    kind: "PersistentVolume",
-    metadata: { name: "pvc-1", uid: "1", resourceVersion: "1", creationTimestamp: "", annotations },
-    spec: { csi: { driver: replicatedDriver, volumeHandle: "pvc-1" }, claimRef: { namespace: "shop", name: "db" } },
-    status: {},
-  };
-  return removalWarnings([volume], node, 300_000)[1];
+  const spec = { csi: { driver: replicatedDriver }, local: undefined };
+  return removalWarnings(
+    takeInventory({ volumes: [volume("db", { annotations, spec })], claims: [claim("db")] }),
+    node,
+    copies,
+  )[1];
 }
 
 test("removing a member distinguishes a lost volume, a copy to promote and a lost standby", () => {
-  expect(warning({}, "a")).toContain("shop/db has no complete copy, so the cluster loses it");
-  const behind = { standby: "b", state: "Behind", copiedAt: "1970-01-01T00:00:00Z" } as const;
-  expect(warning(behind, "a")).toMatch(/copy on b is 5m old.*wherry volume promote pvc-1$/);
+  expect(warning({}, "a")).toContain("shop/db has no complete copy on a reachable node, so the cluster loses it");
+  const behind = { standby: "b", state: "Behind" } as const;
+  const copy = { node: "b", volume: "pv-db", ageMs: 300_000 };
+  expect(warning(behind, "a", [copy])).toMatch(/copy on b is 5m old.*wherry volume promote pv-db$/);
   expect(warning(behind, "b")).toContain("loses its standby");
   expect(warning(behind, "c")).toBeUndefined();
+});
+
+test("the pools decide which copy is offered, not the record", () => {
+  expect(warning({ standby: "b", state: "Protected" }, "a")).toContain("has no complete copy");
+  const former = { node: "c", volume: "pv-db", ageMs: 5000 };
+  expect(warning({ standby: "b", state: "Copying" }, "a", [former])).toEndWith("wherry volume promote pv-db --to c");
+});
+
+test("host paths are lost with their node too", () => {
+  const items = takeInventory({ pods: [pod("db", podSpec(["/srv/pg", "/var/run/docker.sock"]))] });
+  expect(removalWarnings(items, "n1", []).slice(1, -1)).toEqual(["  shop (host path)  unknown size  /srv/pg"]);
 });

@@ -1,27 +1,59 @@
-/** What `wherry member remove` reports about replicated volumes. */
-import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
-import type { Observed } from "../../kinds/kind.ts";
-import { copyAgeMs, replicaRecordOf } from "../../kinds/storage/replicated.ts";
+/** What `wherry member remove` reports about the data on the node. */
+import type { Item } from "../../inventory/item.ts";
+import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { printable } from "../output/table.ts";
 
-/** One line for each volume that the node holds or has the standby copy of. */
-export function removalWarnings(volumes: readonly Observed<PersistentVolume>[], node: string, nowMs: number): string[] {
-  const lines = volumes.flatMap((volume) => {
-    const record = replicaRecordOf(volume);
-    const { namespace, name } = volume.spec.claimRef ?? {};
-    const subject = name === undefined ? volume.metadata.name : `${namespace}/${name}`;
-    if (record?.standby === node)
-      return `${subject} loses its standby. It stays on ${record.holder}, and is unprotected until another server has a copy.`;
-    if (record?.holder !== node) return [];
-    const ageMs = copyAgeMs(record, nowMs);
-    if (ageMs === undefined || record.standby === undefined)
-      return `${subject} has no complete copy, so the cluster loses it. Copy the data before you run wherry uninstall there.`;
-    const age = ageMs === 0 ? "may lack the last seconds of writes" : `is ${humanDuration(ageMs)} old`;
-    const command = `wherry volume promote ${volume.metadata.name}`;
-    const next = record.armed && record.state === "Protected" ? "If it does not fail over" : "To use it";
-    return `${subject} was on ${node}. Its copy on ${record.standby} ${age}. ${next}, stop its pods on ${node} and run: ${command}`;
-  });
-  if (lines.length === 0) return [];
-  return ["Warning: these replicated volumes are affected:", ...lines.map((line) => printable(`  ${line}`))];
+/** A complete copy of a volume on a node that stays. */
+export interface RemainingCopy {
+  readonly node: string;
+  readonly volume: string;
+  readonly ageMs: number;
+}
+
+const section = (heading: string, lines: readonly string[], ...advice: string[]): string[] =>
+  lines.length === 0 ? [] : [heading, ...lines.map((line) => printable(`  ${line}`)), ...advice];
+
+export function removalWarnings(items: readonly Item[], node: string, copies: readonly RemainingCopy[]): string[] {
+  const local = items.filter(
+    (item) => item.node === node && item.path !== undefined && item.coverage.action !== "system",
+  );
+  return [
+    ...section(
+      `Warning: the cluster loses these local volumes, because their data is only on ${node} (claim, size, path):`,
+      local.map(localLine),
+      "Pods that use them cannot run on other nodes. Copy the data that you need before you run wherry uninstall there.",
+    ),
+    ...section(
+      "Warning: these replicated volumes are affected:",
+      items.flatMap((item) => replicatedLine(item, node, copies) ?? []),
+    ),
+  ];
+}
+
+function localLine({ kind, namespace, claim, volume, path }: Item): string {
+  if (volume === undefined) return `${namespace} (${kind.replace("-", " ")})  unknown size  ${path}`;
+  const owner = claim === undefined ? `${volume.metadata.name} (no claim)` : `${namespace}/${claim.metadata.name}`;
+  return `${owner}  ${volume.spec.capacity?.storage ?? "unknown size"}  ${path}`;
+}
+
+function replicatedLine(
+  { volume, claim, namespace }: Item,
+  node: string,
+  copies: readonly RemainingCopy[],
+): string | undefined {
+  const record = volume && replicaRecordOf(volume);
+  if (volume === undefined || record === undefined) return undefined;
+  const { name } = volume.metadata;
+  const subject = claim === undefined ? name : `${namespace}/${claim.metadata.name}`;
+  if (record.standby === node)
+    return `${subject} loses its standby. It stays on ${record.holder}, and is unprotected until another server has a copy.`;
+  if (record.holder !== node) return undefined;
+  const [best] = copies.filter((copy) => copy.volume === name).sort((a, b) => a.ageMs - b.ageMs);
+  if (best === undefined)
+    return `${subject} has no complete copy on a reachable node, so the cluster loses it. Copy the data before you run wherry uninstall there.`;
+  const command = `wherry volume promote ${name}${best.node === record.standby ? "" : ` --to ${best.node}`}`;
+  const failsOver = record.armed && record.state === "Protected" && record.failoverBlocked === undefined;
+  const next = failsOver ? "If it does not fail over" : "To use it";
+  return `${subject} was on ${node}. Its copy on ${best.node} is ${humanDuration(best.ageMs)} old. ${next}, stop its pods on ${node} and run: ${command}`;
 }

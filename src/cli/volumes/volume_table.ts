@@ -27,7 +27,7 @@ function standbyText({ replication }: VolumeRow): string {
   if (replication?.standby === undefined) return replication === undefined ? none : "none";
   const { standby, copyAgeSeconds } = replication;
   if (copyAgeSeconds === undefined) return `${standby} (no copy yet)`;
-  return `${standby} (${copyAgeSeconds === 0 ? "current" : `${humanDuration(copyAgeSeconds * 1000)} old`})`;
+  return `${standby} (${humanDuration(copyAgeSeconds * 1000)} old)`;
 }
 
 function statusText({ phase, hold, replication }: VolumeRow): string {

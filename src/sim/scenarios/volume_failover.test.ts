@@ -9,10 +9,10 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { nodeOperationPath } from "../../kinds/storage/node_operations.ts";
 import { copyAgeMs, type ReplicaRecord } from "../../kinds/storage/replicated.ts";
+import { standbyAgeMs } from "../../volumes/listing/copy_ages.ts";
 import { nodeCaller } from "../../volumes/operations/caller.ts";
 import { changeRecord } from "../../volumes/replication/change_record.ts";
 import { listCopies } from "../../volumes/replication/copy_list.ts";
-import { exactCopyAgeMs } from "../../volumes/replication/copy_status.ts";
 import { deleteCopy } from "../../volumes/replication/operations.ts";
 import { preparePromotion, promote } from "../../volumes/replication/promote.ts";
 import { switchOver } from "../../volumes/replication/switchover.ts";
@@ -137,7 +137,7 @@ test("an idle volume writes nothing, and the age of its copy is known after the 
     powerOff(holder);
     await until("dated", () => record().copiedAt);
     await wait(40_000);
-    for (const ageMs of [copyAgeMs(record(), sim.clock.now()), await exactCopyAgeMs(cluster, await volume())])
+    for (const ageMs of [copyAgeMs(record(), sim.clock.now()), await standbyAgeMs(cluster, await volume())])
       expect(ageMs).toBeWithin(40_000, 62_000);
     expect(record()).toMatchObject({ epoch: 1, state: "Protected" });
   }));

@@ -7,6 +7,7 @@ import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import type { Restic } from "../backup/restic.ts";
+import { type OtherCopy, readOtherCopies } from "../listing/copy_ages.ts";
 import type { NodeCaller, Operation, OperationHandlers } from "../operations/operation.ts";
 import { type Pool, PoolError, snapshotPrefixes } from "../pool/pool.ts";
 
@@ -71,13 +72,16 @@ export async function readNodeHealth(
   { caller, clock }: { readonly caller: NodeCaller; readonly clock: Clock },
   readyNodes: readonly string[],
   volumes: readonly Observed<PersistentVolume>[],
-): Promise<(NodeHealth & { readonly node: string })[]> {
+): Promise<(NodeHealth & { readonly node: string; readonly copies?: OtherCopy[] | undefined })[]> {
   const holders = new Set(volumes.map(nodeOfVolume));
   // Any node may be the former holder of a replicated volume.
   const nodes = volumes.some(isReplicated) ? readyNodes : readyNodes.filter((node) => holders.has(node));
   const { signal, cancel } = abortAfter(clock, timeoutMs);
   const results = await Promise.allSettled(
-    nodes.map(async (node) => ({ node, ...(await caller.call(node, healthOperation, {}, { signal })) })),
+    nodes.map(async (node) => {
+      const copies = readOtherCopies({ caller, clock }, node, readyNodes, volumes);
+      return { node, ...(await caller.call(node, healthOperation, {}, { signal })), copies: await copies };
+    }),
   );
   cancel();
   return results.flatMap((result) => (result.status === "fulfilled" ? [result.value] : []));

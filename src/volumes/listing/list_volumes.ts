@@ -6,6 +6,7 @@ import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/pe
 import type { Observed } from "../../kinds/kind.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
+import { standbyAgeMs } from "./copy_ages.ts";
 import { type VolumeRow, volumeRow } from "./volume_rows.ts";
 import { volumeSizes } from "./volume_sizes.ts";
 
@@ -49,10 +50,13 @@ export async function listVolumes(
       limit.cancel();
     }
   };
-  await Promise.all([...Map.groupBy(volumes.filter(isMeasurable), nodeOfVolume)].map(measure));
+  const [ages] = await Promise.all([
+    Promise.all(volumes.map((volume) => standbyAgeMs(cluster, volume))),
+    ...[...Map.groupBy(volumes.filter(isMeasurable), nodeOfVolume)].map(measure),
+  ]);
   const sortKey = (row: VolumeRow) => `${row.namespace ?? ""} ${row.claim ?? ""} ${row.name}`;
   const rows = volumes
-    .map((volume) => ({ ...volumeRow(volume, clock.now()), usedBytes: sizes.get(volume.metadata.name) }))
+    .map((volume, index) => ({ ...volumeRow(volume, ages[index]), usedBytes: sizes.get(volume.metadata.name) }))
     .sort((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1));
   return { volumes: rows, warnings: warnings.sort() };
 }

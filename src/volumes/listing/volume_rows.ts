@@ -3,17 +3,16 @@ import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { VolumeSummary } from "../../kinds/storage/data_api.ts";
-import { copyAgeMs, replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { backupStatusOf } from "../../kinds/storage/volume_backup.ts";
 import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 
 /** This is the format of `-o json`. A field that does not apply, or is unknown, is absent. */
 export type VolumeRow = VolumeSummary;
 
-export function volumeRow(volume: Observed<PersistentVolume>, nowMs: number): VolumeRow {
+export function volumeRow(volume: Observed<PersistentVolume>, copyAgeMs: number | undefined): VolumeRow {
   const { metadata, spec, status } = volume;
   const [backup, record, hold] = [backupStatusOf(volume), replicaRecordOf(volume), holdOf(volume)];
-  const ageMs = record && copyAgeMs(record, nowMs);
   return {
     name: metadata.name,
     namespace: spec.claimRef?.namespace,
@@ -28,7 +27,7 @@ export function volumeRow(volume: Observed<PersistentVolume>, nowMs: number): Vo
       state: record.state,
       standby: record.standby,
       reason: record.reason ?? record.failoverBlocked,
-      copyAgeSeconds: ageMs === undefined ? undefined : Math.round(ageMs / 1000),
+      copyAgeSeconds: copyAgeMs === undefined ? undefined : Math.ceil(copyAgeMs / 1000),
     },
     hold: hold && { operation: hold.operation, message: describeHold(hold) },
   };

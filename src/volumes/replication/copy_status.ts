@@ -1,8 +1,5 @@
 /** Queries nodes for what they have of a replicated volume. */
 import { abortAfter, type Clock } from "../../env/clock.ts";
-import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
-import type { Observed } from "../../kinds/kind.ts";
-import { copyAgeMs, replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import type { NodeCaller } from "../operations/operation.ts";
 import { type CopyStatus, copyStatus } from "./operations.ts";
 
@@ -54,22 +51,4 @@ export async function readCopyStatuses(
       return result?.status === "fulfilled" ? [[name, result.value] as const] : [];
     }),
   );
-}
-
-/**
- * The standby's copy has every write that is older than this. It comes from the standby, so it is also known if the
- * holder is dead, and from the record if the standby does not respond. Undefined if there is no copy.
- */
-export async function exactCopyAgeMs(
-  reader: StatusReader,
-  volume: Observed<PersistentVolume>,
-): Promise<number | undefined> {
-  const record = replicaRecordOf(volume);
-  if (record?.standby === undefined) return undefined;
-  const recordedMs = copyAgeMs(record, reader.clock.now());
-  const status = (await readCopyStatuses(reader, [record.standby], volume.metadata.name)).get(record.standby);
-  if (status === undefined) return recordedMs;
-  // A standby that has restarted knows only when its snapshot was taken, which on an idle volume is long ago.
-  const isRecorded = record.copiedAt !== undefined && recordedMs !== undefined;
-  return isRecorded && status.ageMs !== undefined ? Math.min(status.ageMs, recordedMs) : status.ageMs;
 }

@@ -5,7 +5,7 @@ const volume = (name: string, node: string, phase: string) => ({
   metadata: { name },
   spec: {
     capacity: { storage: "2Gi" },
-    claimRef: { namespace: "shop", name },
+    claimRef: { namespace: "shop", name, uid: name },
     local: { path: `/srv/${name}` },
     nodeAffinity: {
       required: {
@@ -21,7 +21,9 @@ function remove(volumes: object) {
   const answer: Answer = ({ method, path }) => {
     if (method === "DELETE") return {};
     if (path === "/wherry/v1/members") return { members: [member], tolerates: 0, hasQuorum: true };
-    return path.startsWith("/api/v1/persistentvolumes") ? volumes : undefined;
+    if (path.startsWith("/api/v1/persistentvolumes")) return volumes;
+    const claims = [{ metadata: { namespace: "shop", name: "db", uid: "db" } }];
+    return { metadata: {}, items: path.startsWith("/api/v1/persistentvolumeclaims") ? claims : [] };
   };
   return wherry(["member", "remove", "b1"], { answer });
 }

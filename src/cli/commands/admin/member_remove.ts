@@ -1,13 +1,15 @@
 import { Command } from "@commander-js/extra-typings";
-import { readList } from "../../../client/rest/object.ts";
-import { localVolumes } from "../../../diagnosis/local_volumes.ts";
 import { describeError } from "../../../env/log.ts";
-import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
+import { takeInventory } from "../../../inventory/inventory.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
+import { replicaRecordOf } from "../../../kinds/storage/replicated.ts";
+import { readInventoryInput } from "../../../volumes/groups/read_inventory.ts";
+import { readOtherCopies } from "../../../volumes/listing/copy_ages.ts";
 import type { Cli } from "../../cli.ts";
-import { printable } from "../../output/table.ts";
 import { readAgents } from "../../status/agents.ts";
 import { readMembers } from "../../status/members.ts";
 import { removalWarnings } from "../../volumes/removal_warnings.ts";
+import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -38,26 +40,20 @@ export function define(cli: Cli) {
     });
 }
 
-/** Lists the local volumes that the cluster loses with this node. Undefined if there are none. */
+/** Lists the data that the cluster loses with this node. Undefined if there is none. */
 async function volumeWarning(cli: Cli, node: string): Promise<string | undefined> {
-  const { api } = await cli.session();
   try {
-    const volumes = await readList(api, persistentVolumeKind, undefined);
-    const all = localVolumes(volumes);
-    const lines = all
-      .filter(({ nodeNames }) => nodeNames.includes(node))
-      .map(({ name, claim, size = "unknown size", path }) => {
-        const owner = claim === undefined ? `${name} (no claim)` : `${claim.namespace}/${claim.name}`;
-        return printable(`  ${owner}  ${size}  ${path}`);
-      });
-    const replicated = removalWarnings(volumes, node, cli.env.clock.now());
-    if (lines.length === 0) return replicated.length === 0 ? undefined : replicated.join("\n");
-    return [
-      `Warning: the cluster loses these local volumes, because their data is only on ${node} (claim, size, path):`,
-      ...lines,
-      "Pods that use them cannot run on other nodes. Copy the data that you need before you run wherry uninstall there.",
-      ...replicated,
-    ].join("\n");
+    const cluster = await volumeCluster(cli);
+    const input = await readInventoryInput(cluster.client);
+    const held = (input.volumes ?? []).filter((volume) => replicaRecordOf(volume)?.holder === node);
+    const nodes = held.length === 0 ? [] : (await cluster.client.list(nodeKind)).items;
+    const others = nodes.map(({ metadata }) => metadata.name).filter((name) => name !== node);
+    const copiesOn = async (other: string) =>
+      ((await readOtherCopies(cluster, other, others, held)) ?? []).flatMap(({ volume, ageMs }) =>
+        ageMs === undefined ? [] : [{ node: other, volume, ageMs }],
+      );
+    const copies = (await Promise.all(others.map(copiesOn))).flat();
+    return removalWarnings(takeInventory(input), node, copies).join("\n") || undefined;
   } catch (error) {
     return `Warning: cannot list the local volumes on ${node}: ${describeError(error)}. Check "wherry get pv" before you run wherry uninstall there.`;
   }

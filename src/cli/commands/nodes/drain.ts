@@ -14,6 +14,7 @@ import { dryRunOption, durationMs, parseInteger, selectorOption } from "../../fl
 import { nodeTargets, setCordoned } from "../../nodes/cordon.ts";
 import { type DrainPlan, drainPlan } from "../../nodes/drain_plan.ts";
 import { selectObjects } from "../../objects/selection.ts";
+import { prepareVolumesToLeave } from "../../volumes/drain_preparation.ts";
 import { waitForVolumesToLeave } from "../../volumes/drained_volumes.ts";
 
 /** The delay before retrying an eviction that a PodDisruptionBudget has blocked. */
@@ -26,6 +27,10 @@ export function define(cli: Cli) {
     .option("--force", "Also delete pods that have no controller to re-create them")
     .option("--ignore-daemonsets", "Leave DaemonSet pods running")
     .option("--delete-emptydir-data", "Also evict pods with emptyDir volumes; the data in those volumes is lost")
+    .option(
+      "--allow-downtime",
+      "Also evict pods whose replicated volumes cannot move; they stay down until you uncordon",
+    )
     .option("--disable-eviction", "Delete pods instead of evicting them, bypassing PodDisruptionBudgets")
     .addOption(
       new Option("--grace-period <seconds>", "Time that containers get to shut down")
@@ -64,8 +69,14 @@ export function define(cli: Cli) {
           ignoreDaemonSets: flags.ignoreDaemonsets === true,
           deleteEmptyDirData: flags.deleteEmptydirData === true,
         });
-        let reasons = await drainNode(cli, name, plan, leaving, suffix);
-        if (reasons.length === 0 && suffix === "") reasons = await waitForVolumesToLeave(cli, name, leaving.leftMs);
+        const isChecked = suffix === "" && plan.errors.length === 0 && flags.allowDowntime !== true;
+        const errors = isChecked ? await prepareVolumesToLeave(cli, name, plan.leaving, leaving.leftMs) : plan.errors;
+        let reasons = await drainNode(cli, name, { ...plan, errors }, leaving, suffix);
+        if (reasons.length === 0 && suffix === "") {
+          const stuck = await waitForVolumesToLeave(cli, name, leaving.leftMs);
+          if (flags.allowDowntime !== true) reasons = stuck;
+          else for (const reason of stuck) await cli.warn(`Warning: ${reason}`);
+        }
         if (reasons.length === 0) await cli.print(`node/${name} drained${suffix}`);
         else pending.push(name);
         failures.push(...reasons);

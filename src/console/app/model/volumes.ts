@@ -29,7 +29,7 @@ export function replicaRating({ replication }: VolumeSummary): Rating {
   if (state === "Conflict" || state === "Fencing") return { tone: "bad", text: state };
   if (standby === undefined) return { tone: "warning", text: "No standby" };
   if (copyAgeSeconds === undefined) return { tone: "warning", text: `${standby}: no copy yet` };
-  const age = copyAgeSeconds === 0 ? "current" : `${humanDuration(copyAgeSeconds * 1000)} old`;
+  const age = `${humanDuration(copyAgeSeconds * 1000)} old`;
   return { tone: state === "Behind" ? "warning" : "good", text: `${standby}: ${age}` };
 }
 

@@ -1,0 +1,66 @@
+/** Asks the pools how old their copies are. The reports use the same rounds as a promotion. */
+import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { copyAgeMs, type ReplicaRecord, replicaRecordOf, stallMs } from "../../kinds/storage/replicated.ts";
+import { readGroupStatus, type StatusReader } from "../replication/copy_status.ts";
+import { newestRound } from "../replication/rounds.ts";
+
+type Volume = Observed<PersistentVolume>;
+
+const timeoutMs = 3000;
+
+/** What a node other than the holder has of a volume. */
+export interface OtherCopy {
+  readonly volume: string;
+  /** Of its newest round that is complete for the volume's group. Absent if it has none. */
+  readonly ageMs?: number | undefined;
+  /** Data from the node's time as the holder, which it cannot set aside. */
+  readonly stranded?: { readonly path: string; readonly reason: string } | undefined;
+}
+
+/** Rejects if the node does not respond. */
+async function readCopy(reader: StatusReader, node: string, volume: string, record: ReplicaRecord): Promise<OtherCopy> {
+  const others = (record.group ?? []).filter((name) => name !== volume);
+  const statuses = await readGroupStatus(reader, node, [volume, ...others], timeoutMs);
+  const poolMs = newestRound(statuses)?.ageMs;
+  // A standby that has restarted knows only when its snapshot was taken, which on an idle volume is long ago.
+  const isRecorded = node === record.standby && record.copiedAt !== undefined;
+  const recordedMs = isRecorded ? copyAgeMs(record, reader.clock.now()) : undefined;
+  const ageMs = poolMs === undefined ? undefined : Math.min(poolMs, recordedMs ?? poolMs);
+  return { volume, ageMs, stranded: statuses[0]?.stranded };
+}
+
+/** The standby's copy has every write that is older than this. Undefined if there is no copy. */
+export async function standbyAgeMs(reader: StatusReader, volume: Volume): Promise<number | undefined> {
+  const record = replicaRecordOf(volume);
+  if (record?.standby === undefined) return undefined;
+  return readCopy(reader, record.standby, volume.metadata.name, record).then(
+    ({ ageMs }) => ageMs,
+    () => {
+      const recordedMs = copyAgeMs(record, reader.clock.now());
+      // The holder records the copy's time once rounds have stalled, so until then only that limit is known.
+      return recordedMs !== undefined && record.copiedAt === undefined ? stallMs + timeoutMs : recordedMs;
+    },
+  );
+}
+
+/**
+ * What the node has of the volumes whose holder is not among `readyNodes`, and of those that it lost in a failover. The
+ * record does not say where those copies are. Undefined if the node does not respond.
+ */
+export async function readOtherCopies(
+  reader: StatusReader,
+  node: string,
+  readyNodes: readonly string[],
+  volumes: readonly Volume[],
+): Promise<OtherCopy[] | undefined> {
+  const reads = volumes.flatMap((volume) => {
+    const record = replicaRecordOf(volume);
+    if (record === undefined || record.holder === node) return [];
+    const wasHolder = record.promotion?.from === node && record.promotion.kind !== "switchover";
+    return wasHolder || !readyNodes.includes(record.holder)
+      ? [readCopy(reader, node, volume.metadata.name, record)]
+      : [];
+  });
+  return Promise.all(reads).catch(() => undefined);
+}
