@@ -1,6 +1,7 @@
 /** The backup scheduler: decides when a backup is due, supervises the attempt and records the result. */
 import { BackupError } from "../../backup/backup_error.ts";
 import { vanishedPhrase } from "../../backup/backup_problem.ts";
+import { parseBackupName } from "../../backup/names.ts";
 import { type BackupSchedule, BackupState, scheduleObject, stateOfSchedule } from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
 import { EventRecorder } from "../../client/events.ts";
@@ -11,6 +12,7 @@ import { parseSchedule } from "../../kinds/batch/cron_schedule.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { editable } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { lastArchive } from "../../volumes/backup/destination_history.ts";
 import { findSchedule } from "../../volumes/backup/schedule_objects.ts";
 import { type Attempt, type BackupResult, type BackupSources, runScheduledBackup } from "./scheduled_backup.ts";
 
@@ -178,11 +180,13 @@ class Scheduler {
     before: BackupState | undefined,
     error: unknown,
   ): Promise<void> {
-    const { log, nodeName } = this.#options;
+    const { client, log, nodeName } = this.#options;
     const { set, to } = schedule;
     const problem = `on ${nodeName}: ${describeError(error)}`;
     const due = before?.set === set ? before.due : set;
-    const { last, file, kept, volumeProblem, checked, checkedPart, checkProblem } = before ?? {};
+    // A change to the schedule resets the state.
+    const last = before?.last ?? parseBackupName((await lastArchive(client, to)) ?? "")?.created;
+    const { file, kept, volumeProblem, checked, checkedPart, checkProblem } = before ?? {};
     const earlier = { last, file, kept, volumeProblem, checked, checkedPart, checkProblem };
     const subject = await this.#writeState({ ...stateOfSchedule(schedule), ...earlier, due, problem, tried });
     log.error("the cluster could not be backed up", { to, error: problem });

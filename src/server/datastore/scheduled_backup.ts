@@ -13,6 +13,7 @@ import type { Client } from "../../client/client.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { checkDestination, recordBackup } from "../../volumes/backup/destination_history.ts";
 import type { NodeCaller } from "../../volumes/operations/operation.ts";
 import type { prepareScheduledVolumes, ScheduledVolumesOptions } from "./scheduled_volumes.ts";
 
@@ -67,7 +68,6 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
     })();
     return work.finally(() => done.abort());
   };
-  const { checkDestination, recordBackup } = await import("../../volumes/backup/destination_history.ts");
   await checkDestination(client, place);
   const volumes =
     schedule.volumes && sources.volumes
