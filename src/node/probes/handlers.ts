@@ -12,7 +12,7 @@ import { healthMethod, healthRequest, healthStatus } from "./grpc_health.ts";
 export type AnyProbe = DeepReadonly<Probe>;
 export type AnyHandler = DeepReadonly<LifecycleHandler>;
 
-/** Containers that a backup pauses for a few seconds. */
+/** Containers that a backup or a snapshot pauses briefly. */
 export interface PausedContainers {
   /** Undefined if the container is not paused. */
   untilThawed(containerId: string): Promise<void> | undefined;
@@ -60,13 +60,16 @@ export function withVariables(probe: AnyProbe, { env = [] }: AnyContainer): AnyP
   return { ...probe, exec: { command: probe.exec.command.map((word) => expand(word, variables)) } };
 }
 
-/** A probe that fails while a backup has the container paused does not count, and is repeated after the pause. */
+/** Replication can pause a container every 10 s, so a slow probe may never fit between two pauses. */
+const maxPausedAttempts = 3;
+
+/** A probe that fails while Wherry has the container paused does not count, and is repeated after the pause. */
 export async function runProbe(...args: Parameters<typeof runHandler>): Promise<ProbeResult> {
   const [{ paused, clock }, , { containerId }] = args;
-  for (;;) {
+  for (let attempt = 1; ; attempt++) {
     const startedMs = clock.monotonicMs();
     const result = await runHandler(...args);
-    if (result.ok || !paused?.wasPausedSince(containerId, startedMs)) return result;
+    if (result.ok || attempt === maxPausedAttempts || !paused?.wasPausedSince(containerId, startedMs)) return result;
   }
 }
 

@@ -37,5 +37,6 @@ export async function startFencing(
   lifecycle.run("volume leases", fence.run(lifecycle.ending));
   lifecycle.first("automatic failover", () => fence.disarm());
   // On an agent, the kubelet's client still finds a pod's local volumes while no server is reachable.
-  return { fence, runtime: fencedRuntime(runtime, { fence, fencedPods, client: access.kubeletClient, pods }) };
+  const options = { fence, fencedPods, client: access.kubeletClient, pods, paused: env.freezer };
+  return { fence, runtime: fencedRuntime(runtime, options) };
 }

@@ -27,7 +27,8 @@ export function startReplication(
 ): void {
   const podsDir = new KubeletRoot(config.dataDir).pods;
   const log = env.log.with({ area: "replication" });
-  const snapshotEffects = { pool: env.pool, runtime, freezer: env.freezer, files: env.podFiles, podsDir };
+  const isFenced = (podUid: string) => fence.isFrozen(podUid);
+  const snapshotEffects = { pool: env.pool, runtime, freezer: env.freezer, files: env.podFiles, podsDir, isFenced };
   const context: NodeContext = {
     nodeName: config.nodeName,
     client,

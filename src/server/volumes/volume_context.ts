@@ -21,7 +21,7 @@ export interface VolumeContext {
   readonly config: Config;
   readonly env: ServerEnv;
   readonly runtime: ContainerRuntime;
-  readonly fence: Pick<Fence, "renewOnlyIf" | "armOnlyIf">;
+  readonly fence: Pick<Fence, "renewOnlyIf" | "armOnlyIf" | "isFrozen">;
   /** This node's pods. The informer may not have synced yet. */
   readonly pods: Informer<Pod>;
   readonly lifecycle: Lifecycle;

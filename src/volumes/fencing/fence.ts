@@ -162,6 +162,10 @@ export class Fence {
     return this.#frozenAtMs.get(podUid);
   }
 
+  isFrozen(podUid: string): boolean {
+    return this.#noteFrozen(podUid);
+  }
+
   #noteFrozen(podUid: string): boolean {
     const { guard, clock } = this.#options;
     const until = this.#orders?.get(podUid)?.until;

@@ -6,6 +6,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import type { Pod } from "../../kinds/core/pod.ts";
 import { isReplicated, replicationParameters } from "../../kinds/storage/replicated.ts";
 import { type ContainerRuntime, RuntimeError, type SandboxConfig } from "../../node/container/runtime.ts";
+import type { PausedContainers } from "../../node/probes/handlers.ts";
 import type { Fence } from "./fence.ts";
 import { epochsLabel, type FencedPods } from "./fenced_pods.ts";
 import { formatEpochs } from "./lease.ts";
@@ -16,6 +17,8 @@ export interface FencedRuntimeOptions {
   readonly client: Client;
   /** This node's pods. */
   readonly pods: Informer<Pod>;
+  /** The containers that are paused briefly for a snapshot or a backup. Docker rejects an exec in those. */
+  readonly paused?: PausedContainers | undefined;
 }
 
 export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeOptions): ContainerRuntime {
@@ -52,6 +55,15 @@ export function fencedRuntime(runtime: ContainerRuntime, options: FencedRuntimeO
       const podUid = podUids.get(id);
       if (podUid !== undefined) await fence.admit(podUid);
       await runtime.startContainer(id);
+    },
+    async exec(id, how) {
+      await options.paused?.untilThawed(id);
+      return runtime.exec(id, how).catch(async (error: unknown) => {
+        const pause = options.paused?.untilThawed(id);
+        if (pause === undefined) throw error;
+        await pause;
+        return runtime.exec(id, how);
+      });
     },
     async removeContainer(id) {
       await runtime.removeContainer(id);

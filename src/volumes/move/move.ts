@@ -65,7 +65,9 @@ export async function moveVolume(
   const replicated = elsewhere.filter(isReplicated);
   const unheld = elsewhere.filter((member) => locationOf(member) !== undefined && holdOf(member) === undefined);
   const switchHolders = async () => {
-    for (const { metadata } of replicated) await switchOver(cluster, metadata.name, to, { force, onProgress: report });
+    // One call moves all of them, and reports those that the user did not name.
+    const named = isReplicated(volume) ? volume : replicated[0];
+    if (named !== undefined) await switchOver(cluster, named.metadata.name, to, { force, onProgress: report });
   };
   if (held.length === 0 && unheld.length + replicated.length === 0)
     return isReplicated(volume) && switchOver(cluster, volumeName, to, { force, onProgress: report });

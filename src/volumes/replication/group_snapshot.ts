@@ -12,6 +12,8 @@ export interface GroupSnapshotEffects {
   readonly files: Pick<PodFiles, "list">;
   /** The kubelet's directory of pods. */
   readonly podsDir: string;
+  /** Whether the fencing guard has frozen the pod. With cgroups v1, Docker could not resume its containers then. */
+  readonly isFenced?: (podUid: string) => boolean;
 }
 
 export interface SnapshotOrder {
@@ -43,7 +45,7 @@ export async function snapshotTogether(
   try {
     await pool.sync();
     const before = await containersOf(effects, orders);
-    if (before.running.length === 0 || freezer === undefined) {
+    if (before.isAtRest || freezer === undefined) {
       const snapshots = await takeAll();
       for (const { volume, name } of orders)
         if (await pool.hasChangedSince(volume, name)) throw new Error(`volume ${volume} changed during the snapshots`);
@@ -60,7 +62,10 @@ export async function snapshotTogether(
 }
 
 /** The kubelet's markers also cover a pod that was force-deleted from the API. */
-async function containersOf({ runtime, files, podsDir }: GroupSnapshotEffects, orders: readonly SnapshotOrder[]) {
+async function containersOf(
+  { runtime, files, podsDir, isFenced }: GroupSnapshotEffects,
+  orders: readonly SnapshotOrder[],
+) {
   const { containers: all } = await runtime.list();
   const users = new Set<string>();
   for (const uid of new Set(all.map(({ pod }) => pod.uid))) {
@@ -68,8 +73,10 @@ async function containersOf({ runtime, files, podsDir }: GroupSnapshotEffects, o
     if (orders.some(({ volume }) => used.includes(volume))) users.add(uid);
   }
   const started = all.filter(({ pod, state }) => users.has(pod.uid) && state !== "created");
+  const running = started.filter(({ state }) => state === "running");
   return {
     started: started.map(({ id }) => id),
-    running: started.filter(({ state }) => state === "running").map(({ id }) => id),
+    running: running.map(({ id }) => id),
+    isAtRest: running.every(({ pod }) => isFenced?.(pod.uid)),
   };
 }

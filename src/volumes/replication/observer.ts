@@ -16,7 +16,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
-import { replicationParameters } from "../../kinds/storage/replicated.ts";
+import { isReplicated, replicationParameters } from "../../kinds/storage/replicated.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import { Placement } from "../groups/placement.ts";
 import { groupField, type Member, memberOf, type ReplicaGroup, replicaGroupOf, titleOf, whyPinned } from "./groups.ts";
@@ -72,7 +72,9 @@ export class Observer {
       for (const volume of volumes.byIndex(byNamespace, namespace)) enqueue(volume);
     };
     volumes.on({
-      update: ({ spec }) => enqueueIn(spec.claimRef?.namespace),
+      update: (volume) => {
+        if (!isReplicated(volume)) enqueueIn(volume.spec.claimRef?.namespace);
+      },
       delete: ({ metadata, spec }) => {
         this.#histories.delete(metadata.name);
         enqueueIn(spec.claimRef?.namespace);

@@ -78,7 +78,10 @@ export async function preparePromotion(
     );
   // If the workload is tied to the lost node by its other data, that is the risk that was just accepted.
   const unfit = whyPinned(group, node) === undefined && node !== record.holder && (await whyNotOn(reader, group, node));
-  if (unfit) throw new Error(`cannot promote ${titleOf(own)}: ${unfit}. Change the node or the workload first`);
+  if (unfit)
+    throw new Error(
+      `cannot promote ${titleOf(own)}: ${unfit}. Change the node, or change the workload and force-delete its old pods`,
+    );
   const epochs = pools.flatMap((byNode) => [...byNode.values()].map(({ epoch = 0 }) => epoch));
   return {
     volume: name,
@@ -117,7 +120,7 @@ export async function promote(reader: RecordReader, promotion: Promotion, option
     const request = { node, action: "promote", afterEpoch, snapshot, allowMixed: mixing ? true : undefined } as const;
     const stored = await changeRecord(reader.client, name, reader.clock.now(), (record) => {
       if (record.epoch === before.epoch && record.holder === before.holder) return { ...record, requested: request };
-      return at > 0 && record.holder === node ? record : undefined;
+      return at > 0 && record.epoch > before.epoch ? record : undefined;
     });
     if (stored === undefined)
       throw new Error(`the holder of volume ${name} has changed meanwhile; check "wherry volume list"`);
