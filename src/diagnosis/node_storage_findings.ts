@@ -1,5 +1,5 @@
-/** Findings that only a node can report: a missing restic, a full or missing pool, and data that it has set aside. */
-import { formatBytes } from "../lib/byte_size.ts";
+/** Findings that only a node can report: a missing restic, a full, missing or damaged pool, and kept data. */
+import { formatBytes, wholeMebibytes } from "../lib/byte_size.ts";
 import { command } from "./command_text.ts";
 import type { Finding } from "./finding.ts";
 import {
@@ -16,6 +16,12 @@ export interface NodeStorage {
   readonly resticProblem?: string | undefined;
   readonly poolSpace?: { readonly totalBytes: number; readonly freeBytes: number } | undefined;
   readonly poolProblem?: { readonly isFull: boolean; readonly message: string } | undefined;
+  readonly poolDamage?:
+    | { readonly volumes: readonly { readonly volume: string; readonly part: string; readonly file: string }[] }
+    | undefined;
+  readonly nearlyFull?:
+    | readonly { readonly name: string; readonly sizeBytes: number; readonly usedBytes: number }[]
+    | undefined;
   readonly kept: readonly { readonly volume: string; readonly snapshot: string }[];
 }
 
@@ -29,6 +35,8 @@ export function nodeStorageFindings(
   return (input.nodeStorage ?? []).flatMap((report) => [
     ...resticFindings(report, rows, isScheduled),
     ...poolFindings(report),
+    ...damageFindings(report, rows),
+    ...fullVolumeFindings(report, rows),
     ...keptFindings(report, rows),
   ]);
 }
@@ -75,6 +83,55 @@ function poolFindings({ node, poolSpace, poolProblem }: NodeStorage): Finding[] 
       command: `${command(["volume", "copies", "--node", node])}   # delete kept data or snapshots, or free space on the disk`,
     },
   ];
+}
+
+function damageFindings({ node, poolDamage }: NodeStorage, rows: readonly VolumeProtection[]): Finding[] {
+  if (poolDamage === undefined) return [];
+  const common = { id: "PoolDamaged", severity: "high", autoFixable: false } as const;
+  const checkDisk = `journalctl -k --grep BTRFS   # on ${node}; check its disk`;
+  if (poolDamage.volumes.length === 0)
+    return [
+      {
+        ...common,
+        about: node,
+        finding: `a scrub found unreadable blocks in the volume pool of the node ${node}, outside its volumes and copies`,
+        risk: "a snapshot or the trash may be damaged, and the disk may be failing",
+        command: checkDisk,
+      },
+    ];
+  return poolDamage.volumes.map(({ volume, part, file }): Finding => {
+    const row = rows.find((each) => each.volume.metadata.name === volume);
+    const name = row === undefined ? `the volume ${volume}` : `the PVC ${row.about}`;
+    const isCopy = part === "copy";
+    return {
+      ...common,
+      about: `${row?.about ?? volume} on ${node}`,
+      finding: `${isCopy ? `the copy of ${name}` : name} on the node ${node} is damaged: ${JSON.stringify(file)} cannot be read`,
+      risk: isCopy
+        ? "the volume is not protected until it has been copied again, and the disk may be failing"
+        : "reading that file fails, and so do backups; the standby or an earlier backup may have it intact",
+      command: checkDisk,
+    };
+  });
+}
+
+function fullVolumeFindings({ nearlyFull = [] }: NodeStorage, rows: readonly VolumeProtection[]): Finding[] {
+  return rows.flatMap(({ volume, about, claim, namespace }): Finding[] => {
+    const usage = nearlyFull.find(({ name }) => name === volume.metadata.name);
+    if (usage === undefined) return [];
+    const patch = { spec: { resources: { requests: { storage: `${wholeMebibytes(2 * usage.sizeBytes)}Mi` } } } };
+    return [
+      {
+        id: "VolumeNearlyFull",
+        about,
+        severity: "medium",
+        finding: `the PVC ${about} uses ${formatBytes(usage.usedBytes)} of ${formatBytes(usage.sizeBytes)}`,
+        risk: 'in a full volume, even overwriting a file fails with "Disk quota exceeded"',
+        command: command(["patch", "pvc", claim, "-p", JSON.stringify(patch)], namespace),
+        autoFixable: false,
+      },
+    ];
+  });
 }
 
 function keptFindings({ node, kept }: NodeStorage, rows: readonly VolumeProtection[]): Finding[] {

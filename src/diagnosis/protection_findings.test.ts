@@ -223,6 +223,8 @@ describe("replicated volumes", () => {
     [{ poolSpace: { totalBytes: 100, freeBytes: 50 } }, []],
     [{ resticProblem: "not installed" }, []],
     [{ poolSpace: { totalBytes: 100, freeBytes: 5 } }, ["PoolNearlyFull high"]],
+    [{ poolDamage: { volumes: [] } }, ["PoolDamaged high"]],
+    [{ poolDamage: { volumes: [{ volume: "gone", part: "copy", file: "a" }] } }, ["PoolDamaged high"]],
     [{ poolProblem: { isFull: true, message: "cannot grow" } }, ["PoolNearlyFull high"]],
     [{ poolProblem: { isFull: false, message: "missing" } }, ["PoolUnavailable high"]],
     [{ kept: [{ volume: "pv1", snapshot: "kept-1" }] }, ["VolumeDataKept low"]],

@@ -46,6 +46,8 @@ export function watchNodePods(
 
 interface KubeletNeeds {
   readonly trash: NodeTrash;
+  /** Gives the free space of the pool image back to its disk. Never rejects. */
+  readonly shrinkPool: () => Promise<void>;
   readonly storagePlugins: readonly StoragePlugin[];
   readonly access: NodeAccess;
   readonly pods: Informer<Pod>;
@@ -58,7 +60,7 @@ interface KubeletNeeds {
 }
 
 export async function startKubelet(
-  { access, pods, proxy, runtime, fence, httpMetrics, http, trash, storagePlugins }: KubeletNeeds,
+  { access, pods, proxy, runtime, fence, httpMetrics, http, trash, shrinkPool, storagePlugins }: KubeletNeeds,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -96,7 +98,10 @@ export async function startKubelet(
     resolvConf: async () => (await env.readHostInfo()).resolvConf,
     kernelFiles: env.kernelFiles,
     disks: env.diskStats,
-    emptyTrash: (threshold) => trash.relieve(threshold),
+    emptyTrash: async (threshold) => {
+      await shrinkPool();
+      await trash.relieve(threshold);
+    },
     nodeName: config.nodeName,
     nodeIp: config.nodeIp,
     dataDir: config.dataDir,

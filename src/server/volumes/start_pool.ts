@@ -1,12 +1,13 @@
 import { EventRecorder } from "../../client/events.ts";
 import { Informers } from "../../client/informers.ts";
 import { useFormat } from "../../client/stored_formats.ts";
+import { type Clock, sleep } from "../../env/clock.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
-import { maintainHeadroom } from "../../volumes/pool/headroom.ts";
+import { PoolMaintenance } from "../../volumes/pool/maintenance.ts";
 import { type MountCheck, poolStoragePlugin } from "../../volumes/pool/pool_storage.ts";
 import { runProvisioner } from "../../volumes/pool/provisioner.ts";
 import { serveSnapshots } from "../../volumes/pool/snapshot_operations.ts";
@@ -14,7 +15,7 @@ import { poolStorage, type Trash } from "../../volumes/trash/trash.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
 /** Starts the node's side of the `replicated` class. Other parts may add checks to `beforeMount`. */
-export function startPool({ client, handlers, config, env, runtime, lifecycle }: VolumeContext, trash: Trash) {
+export function startPool({ client, caller, handlers, config, env, runtime, lifecycle }: VolumeContext, trash: Trash) {
   const { clock, random, pool, podFiles: files } = env;
   const { nodeName } = config;
   const log = env.log.with({ area: "pool" });
@@ -22,6 +23,7 @@ export function startPool({ client, handlers, config, env, runtime, lifecycle }:
   const informers = new Informers({ client, clock, random, log });
   const options = {
     client,
+    caller,
     clock,
     random,
     log,
@@ -35,6 +37,10 @@ export function startPool({ client, handlers, config, env, runtime, lifecycle }:
     checkCluster: config.agent ? undefined : () => useFormat(client, "replicated-volumes"),
     isInUse: (volumeName: string) => isLocalVolumeInUse(files, podsDir, volumeName),
   };
+  pool.setEvictionLimits({
+    thresholds: config.node.eviction.thresholds,
+    dockerRootDir: dockerRootDirOf(runtime, clock),
+  });
   trash.registerStorage(poolStorage, {
     remove: (path) => pool.removeTrashed(path),
     contentsOf: (path) => `${path}/data`,
@@ -42,10 +48,28 @@ export function startPool({ client, handlers, config, env, runtime, lifecycle }:
   serveSnapshots(handlers, { ...options, runtime, freezer: env.freezer, files, podsDir });
   if (!config.disable.includes("local-storage"))
     lifecycle.run("replicated volume provisioner", runProvisioner(options, lifecycle.ending));
-  lifecycle.run("pool headroom", maintainHeadroom(options, lifecycle.ending));
+  const maintenance = new PoolMaintenance(options);
+  lifecycle.run("pool maintenance", maintenance.run(lifecycle.ending));
   informers.start(lifecycle.ending);
   lifecycle.run("pool informers", informers.ended());
   const beforeMount: MountCheck[] = [];
   const plugin = poolStoragePlugin({ client, pool, files, nodeName, podsDir, beforeMount });
-  return { plugin, beforeMount, volumes: options.volumes };
+  return { plugin, beforeMount, volumes: options.volumes, maintenance };
+}
+
+/** Waits only briefly, because the pool must keep growing while Docker hangs. */
+function dockerRootDirOf(runtime: VolumeContext["runtime"], clock: Clock): () => Promise<string | undefined> {
+  let known: string | undefined;
+  let isPending = false;
+  return async () => {
+    if (known !== undefined || isPending) return known;
+    isPending = true;
+    const request = runtime.version().catch(() => undefined);
+    const stored = request.then((version) => {
+      known = version?.dataDir;
+      isPending = false;
+    });
+    await Promise.race([stored, sleep(clock, 1000)]);
+    return known;
+  };
 }

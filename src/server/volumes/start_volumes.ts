@@ -67,5 +67,5 @@ export async function startVolumes(context: VolumeContext) {
   startReplication(context, pool, trash);
   startRestore(context, trash);
 
-  return { storagePlugins: [pool.plugin], trash };
+  return { storagePlugins: [pool.plugin], shrinkPool: () => pool.maintenance.relieveDisk(), trash };
 }

@@ -18,7 +18,14 @@ function simulated(nodeName: string) {
 
 describe("the simulated pool", () => {
   const nodes = [simulated("a"), simulated("b")] as const;
-  poolContract(() => nodes);
+  poolContract(
+    () => nodes,
+    async () => {
+      const small = simulated("small");
+      small.pool.capacityBytes = 2 ** 20;
+      return small;
+    },
+  );
 
   test("a power cut undoes the writes that were not synced", async () => {
     const { pool } = simulated("a");

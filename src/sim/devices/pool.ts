@@ -3,11 +3,22 @@
  * it does on a real host.
  */
 import {
+  type BudgetInput,
+  checkNotNearlyFull,
+  checkStageFits,
+  defaultHeadroomBytes,
+  noSpaceForCopy,
+  planBudget,
+} from "../../volumes/pool/budget.ts";
+import {
+  type Budget,
   checkPoolName,
   type Pool,
+  type PoolDamage,
   PoolError,
   type PoolSpace,
   type Snapshot,
+  snapshotPrefixes,
   type VolumeUsage,
 } from "../../volumes/pool/pool.ts";
 import type { SimPodFiles } from "./host.ts";
@@ -32,6 +43,8 @@ export class SimPool implements Pool {
   isMissing = false;
   /** Set to make every operation that needs space fail. */
   isFull = false;
+  /** The size of the partition. Equal files of a volume and its snapshots share their space. */
+  capacityBytes = 50 * 2 ** 30;
   /** Subvolumes that a pod has created, by volume. */
   readonly nested = new Map<string, string[]>();
   readonly #files: SimPodFiles;
@@ -53,7 +66,8 @@ export class SimPool implements Pool {
   /** Writes as a pod does. Without `sync`, a power cut undoes the write. Throws if it exceeds the volume's limit. */
   write(volume: string, path: string, text: string, { sync = false } = {}): void {
     const before = this.#contents(this.#data(volume));
-    if (this.isFull) throw new Error("ENOSPC: no space left on device");
+    if (this.isFull || text.length > this.#measure().space.freeBytes)
+      throw new Error("ENOSPC: no space left on device");
     if (sizeOf({ ...before, [path]: text }) > this.#limit(volume)) throw new Error("EDQUOT: disk quota exceeded");
     if (sync) this.#synced.delete(volume);
     else if (!this.#synced.has(volume)) this.#synced.set(volume, before);
@@ -64,6 +78,13 @@ export class SimPool implements Pool {
   read(volume: string, snapshot?: string): Contents | undefined {
     const path = snapshot === undefined ? this.dataPath(volume) : this.snapshotPath(volume, snapshot);
     return this.#files.directories.has(path) ? this.#contents(path) : undefined;
+  }
+
+  /** Marks a standby's copies as a scrub does that cannot read them. */
+  damageCopies(volume: string): void {
+    for (const { name } of this.#list(volume))
+      if (name.startsWith(snapshotPrefixes.replication))
+        this.#put(`${this.#snapshotDirectory(volume, name)}/damaged`, "");
   }
 
   cutPower(): void {
@@ -80,10 +101,32 @@ export class SimPool implements Pool {
     return this.unsupported;
   }
 
+  setEvictionLimits(): void {}
+
   async ensureHeadroom(): Promise<PoolSpace> {
     this.#open();
     this.#checkSpace();
-    return { totalBytes: 50 * 2 ** 30, freeBytes: 40 * 2 ** 30 };
+    const input = this.#measure();
+    checkNotNearlyFull(input);
+    return input.space;
+  }
+
+  async budget(): Promise<Budget> {
+    this.#open();
+    return planBudget(this.#measure());
+  }
+
+  async shrink(): Promise<void> {}
+
+  async freeDeleted(): Promise<void> {}
+
+  async scrubIfDue(): Promise<void> {}
+
+  async damage(): Promise<PoolDamage | undefined> {
+    const damaged = (await this.volumes()).filter((volume) => this.#list(volume).some(({ isDamaged }) => isDamaged));
+    return damaged.length === 0
+      ? undefined
+      : { volumes: damaged.map((volume) => ({ volume, part: "copy", file: "." })) };
   }
 
   async volumes(): Promise<string[]> {
@@ -118,6 +161,8 @@ export class SimPool implements Pool {
     this.#put(`${this.directoryOf(volume)}/limit`, String(limitBytes));
   }
 
+  async fitQuota(): Promise<void> {}
+
   async usage(volume: string): Promise<VolumeUsage> {
     const [usedBytes, limitBytes] = [sizeOf(this.#contents(this.#data(volume))), this.#limit(volume)];
     return { usedBytes, limitBytes, availableBytes: this.isFull ? 0 : Math.max(0, limitBytes - usedBytes) };
@@ -146,6 +191,15 @@ export class SimPool implements Pool {
 
   async snapshots(volume: string): Promise<Snapshot[]> {
     return this.#openIfInitialized() ? this.#list(volume) : [];
+  }
+
+  async snapshotBytes(volume: string, name: string): Promise<{ totalBytes: number; exclusiveBytes: number }> {
+    this.#find(volume, name);
+    const contents = this.read(volume, name) ?? {};
+    const names = [undefined, ...this.#list(volume).map((snapshot) => snapshot.name)].filter((each) => each !== name);
+    const others = names.map((each) => this.read(volume, each));
+    const own = Object.entries(contents).filter(([path, text]) => !others.some((other) => other?.[path] === text));
+    return { totalBytes: sizeOf(contents), exclusiveBytes: sizeOf(Object.fromEntries(own)) };
   }
 
   async deleteSnapshot(volume: string, name: string): Promise<void> {
@@ -200,7 +254,8 @@ export class SimPool implements Pool {
     signal: AbortSignal,
   ): Promise<Snapshot> {
     this.#initialize();
-    this.#checkUnused(volume, name);
+    const isReplacement = this.#list(volume).some((each) => each.name === name && each.isDamaged);
+    if (!isReplacement) this.#checkUnused(volume, name);
     const decoder = new TextDecoder();
     let text = "";
     for await (const chunk of input) text += decoder.decode(chunk, { stream: true });
@@ -211,8 +266,17 @@ export class SimPool implements Pool {
     } catch (cause) {
       throw new PoolError("BadStream", `the stream for volume ${volume} is incomplete or damaged`, { cause });
     }
-    if (stream.parentId !== undefined && !this.#list(volume).some(({ id }) => id === stream.parentId))
-      throw new PoolError("BadStream", `the parent of the stream for volume ${volume} is missing`);
+    if (
+      stream.parentId !== undefined &&
+      !this.#list(volume).some(({ id, isDamaged }) => id === stream.parentId && !isDamaged)
+    )
+      throw new PoolError("BadStream", `the parent of the stream for volume ${volume} is missing or damaged`);
+    const parentName = this.#list(volume).find(({ id }) => id === stream.parentId)?.name;
+    const parent = parentName === undefined ? undefined : this.read(volume, parentName);
+    const changed = Object.entries(stream.contents).filter(([path, text]) => parent?.[path] !== text);
+    const measured = this.#measure();
+    if (sizeOf(Object.fromEntries(changed)) >= planBudget(measured).copyBytes) throw noSpaceForCopy(volume, measured);
+    if (isReplacement) void this.#files.removeTree(this.#snapshotDirectory(volume, name));
     return this.#store(volume, name, stream.id, stream.contents);
   }
 
@@ -230,9 +294,10 @@ export class SimPool implements Pool {
     await this.#files.removeTree(this.dataPath(volume));
   }
 
-  async stage(volume: string, _bytes: number): Promise<string> {
+  async stage(volume: string, bytes: number): Promise<string> {
     const stage = `${this.directoryOf(volume)}/stage`;
     this.#initialize();
+    checkStageFits(volume, bytes, this.#measure());
     this.#replace(stage, {});
     return stage;
   }
@@ -285,6 +350,34 @@ export class SimPool implements Pool {
     return this.#isInitialized;
   }
 
+  #measure(): BudgetInput {
+    const prefix = `${this.root}/`;
+    const stored = new Map<string, number>();
+    const dataBytes = new Map<string, number>();
+    for (const [path, { content }] of this.#files.files) {
+      const match =
+        path.startsWith(prefix) && /^(.+?)\/(snapshots\/[^/]+\/)?data\/(.+)$/.exec(path.slice(prefix.length));
+      if (!match) continue;
+      const [, directory = "", snapshot, file] = match;
+      // The length and both ends identify a file's contents well enough, and are cheap to compare.
+      stored.set(
+        `${directory} ${file} ${content.length} ${content.subarray(0, 8)} ${content.subarray(-8)}`,
+        content.length,
+      );
+      if (snapshot === undefined) dataBytes.set(directory, (dataBytes.get(directory) ?? 0) + content.length);
+    }
+    const volumes = [...this.#files.directories.keys()].flatMap((path) => {
+      const name = path.startsWith(prefix)
+        ? /^volumes\/([^/]+)\/data$/.exec(path.slice(prefix.length))?.[1]
+        : undefined;
+      if (name === undefined) return [];
+      return [{ name, sizeBytes: this.#limit(name) || 0, usedBytes: dataBytes.get(`volumes/${name}`) ?? 0 }];
+    });
+    const usedBytes = [...stored.values()].reduce((sum, bytes) => sum + bytes, 0);
+    const space = { totalBytes: this.capacityBytes, freeBytes: Math.max(0, this.capacityBytes - usedBytes) };
+    return { space, volumes, headroomBytes: defaultHeadroomBytes };
+  }
+
   #checkSpace(): void {
     if (this.isFull) throw new PoolError("NoSpace", `the pool at ${this.root} is full`);
   }
@@ -308,7 +401,12 @@ export class SimPool implements Pool {
       .filter(([path]) => /^[^/]+\/info$/.test(path))
       .map(([, text]): Snapshot & { sequence: number } => JSON.parse(text))
       .sort((one, other) => one.sequence - other.sequence)
-      .map(({ name, id, createdAtMs }) => ({ name, id, createdAtMs }));
+      .map(({ name, id, createdAtMs }) => ({
+        name,
+        id,
+        createdAtMs,
+        ...(this.#files.files.has(`${this.#snapshotDirectory(volume, name)}/damaged`) && { isDamaged: true }),
+      }));
   }
 
   #find(volume: string, name: string): Snapshot {

@@ -10,12 +10,18 @@ import type { Restic } from "../backup/restic.ts";
 import { type OtherCopy, readOtherCopies } from "../listing/copy_ages.ts";
 import type { NodeCaller, Operation, OperationHandlers } from "../operations/operation.ts";
 import { type Pool, PoolError, snapshotPrefixes } from "../pool/pool.ts";
+import { isVolumeNearlyFull } from "../pool/quota.ts";
 
 const NodeHealth = z.object({
   resticProblem: z.string().optional(),
   /** Both are absent on a node that never had a pool. */
   poolSpace: z.object({ totalBytes: z.number(), freeBytes: z.number() }).optional(),
   poolProblem: z.object({ isFull: z.boolean(), message: z.string() }).optional(),
+  /** What the last scrub could not read. */
+  poolDamage: z
+    .object({ volumes: z.array(z.object({ volume: z.string(), part: z.string(), file: z.string() })).readonly() })
+    .optional(),
+  nearlyFull: z.array(z.object({ name: z.string(), sizeBytes: z.number(), usedBytes: z.number() })).optional(),
   /** Data that a promotion, a rollback or a restore has set aside. */
   kept: z.array(z.object({ volume: z.string(), snapshot: z.string() })),
 });
@@ -34,7 +40,7 @@ const resticRecheckMs = 10 * 60_000;
 
 interface HealthSources {
   readonly clock: Clock;
-  readonly pool: Pick<Pool, "isInitialized" | "ensureHeadroom" | "volumes" | "snapshots">;
+  readonly pool: Pick<Pool, "isInitialized" | "ensureHeadroom" | "budget" | "damage" | "volumes" | "snapshots">;
   readonly restic: Pick<Restic, "version"> | undefined;
 }
 
@@ -52,15 +58,18 @@ export function serveNodeHealth(handlers: OperationHandlers, { clock, pool, rest
 async function poolHealth(pool: HealthSources["pool"]): Promise<NodeHealth> {
   const kept: NodeHealth["kept"] = [];
   if (!(await pool.isInitialized())) return { kept };
+  const report: NodeHealth = { kept };
   try {
     for (const volume of await pool.volumes())
       for (const { name } of await pool.snapshots(volume))
         if (name.startsWith(snapshotPrefixes.kept)) kept.push({ volume, snapshot: name });
+    report.poolDamage = await pool.damage();
+    report.nearlyFull = (await pool.budget()).volumes.filter(isVolumeNearlyFull);
     // An image grows on demand, so its free space matters only once it cannot grow.
-    return { kept, poolSpace: await pool.ensureHeadroom() };
+    return { ...report, poolSpace: await pool.ensureHeadroom() };
   } catch (error) {
     const isFull = error instanceof PoolError && error.code === "NoSpace";
-    return { kept, poolProblem: { isFull, message: describeError(error) } };
+    return { ...report, poolProblem: { isFull, message: describeError(error) } };
   }
 }
 

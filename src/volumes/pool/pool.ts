@@ -6,6 +6,7 @@
  * Methods mount an existing pool on first use, and reject with PoolError "NoPool" if it is missing. Only `create`,
  * `receive` and `stage` create a pool, and only on a node that never had one.
  */
+import type { Threshold } from "../../node/eviction/thresholds.ts";
 
 export interface Snapshot {
   readonly name: string;
@@ -29,6 +30,41 @@ export interface PoolSpace {
   readonly freeBytes: number;
 }
 
+/** A volume whose data is in this pool. */
+export interface LiveVolume {
+  readonly name: string;
+  readonly sizeBytes: number;
+  readonly usedBytes: number;
+}
+
+/** The result of budget.ts. */
+export interface Budget {
+  readonly volumes: readonly LiveVolume[];
+  /** The free space, and what an image can still grow by. */
+  readonly availableBytes: number;
+  /** The part of it that is kept for `volumes`. */
+  readonly reserveBytes: number;
+  /** What copies may still write. */
+  readonly copyBytes: number;
+  /** Whether `volumes` or the kubelet need space that copies have. */
+  readonly isShort: boolean;
+  /** Releasing a smaller copy would cost its protection without ending the shortage. */
+  readonly leastReleaseBytes: number;
+  readonly isNearlyFull: boolean;
+}
+
+export interface EvictionLimits {
+  readonly thresholds: readonly Threshold[];
+  /** Undefined while Docker does not respond. */
+  dockerRootDir(): Promise<string | undefined>;
+}
+
+/** What the last scrub could not read, and that has not been replaced since. */
+export interface PoolDamage {
+  /** Empty if the damage is elsewhere: in other snapshots, in the trash or in the file system's own structures. */
+  readonly volumes: readonly { readonly volume: string; readonly part: "data" | "copy"; readonly file: string }[];
+}
+
 export interface Pool {
   /** The directory that contains the pool. */
   readonly root: string;
@@ -36,8 +72,19 @@ export interface Pool {
   isInitialized(): Promise<boolean>;
   /** Why this node cannot have a pool, such as a missing btrfs-progs, and what to do. Undefined if it can. */
   unsupportedReason(): Promise<string | undefined>;
-  /** Grows an image that is running out of space, and returns the result. Rejects with "NoSpace" if the disk is full. */
+
+  /** Sets the limits that an image keeps its distance from. */
+  setEvictionLimits(limits: EvictionLimits): void;
+  /** Grows an image that is running out of space, and returns the result. Rejects with "NoSpace" if it is nearly full. */
   ensureHeadroom(): Promise<PoolSpace>;
+  budget(): Promise<Budget>;
+  /** Gives an image's free space back if the pool has emptied or its disk is short. It takes about a minute at most. */
+  shrink(): Promise<void>;
+  /** Waits until the space of deleted snapshots is free, which otherwise happens in the background. */
+  freeDeleted(): Promise<void>;
+  /** Reads the whole pool slowly, if that is due: every week, and after the kernel has met a read error. */
+  scrubIfDue(signal: AbortSignal): Promise<void>;
+  damage(): Promise<PoolDamage | undefined>;
 
   /** The names of the volumes that have any part here. Empty on a node that never had a pool. */
   volumes(): Promise<string[]>;
@@ -52,6 +99,8 @@ export interface Pool {
   hasData(volume: string): Promise<boolean>;
   /** Writes beyond the limit fail with EDQUOT. Snapshots do not count towards it. */
   setLimit(volume: string, limitBytes: number): Promise<void>;
+  /** Adjusts the quota so that partly overwritten extents do not count towards the size. Cheap if little has changed. */
+  fitQuota(volume: string, sizeBytes: number): Promise<void>;
   /** May lag behind the latest writes by 30 s. */
   usage(volume: string): Promise<VolumeUsage>;
   /** Subvolumes that were created inside the data, as relative paths. Their files are missing from every snapshot. */
@@ -65,6 +114,8 @@ export interface Pool {
   snapshot(volume: string, name: string): Promise<Snapshot>;
   /** Complete snapshots only, oldest first. Empty for an unknown volume, and on a node that never had a pool. */
   snapshots(volume: string): Promise<Snapshot[]>;
+  /** The size of a snapshot's contents, and the part that it shares with nothing else. */
+  snapshotBytes(volume: string, name: string): Promise<{ totalBytes: number; exclusiveBytes: number }>;
   /** It is not an error if there is no such snapshot. */
   deleteSnapshot(volume: string, name: string): Promise<void>;
   /** Needs no free space. Rejects with "Exists" if the new name is taken. */
@@ -84,7 +135,8 @@ export interface Pool {
   send(volume: string, snapshot: string, parent: string | undefined, signal: AbortSignal): AsyncIterable<Uint8Array>;
   /**
    * Stores a stream from `send` under the snapshot's original name. If the stream is cut or damaged, or its parent is
-   * missing, it rejects ("BadStream", "NoSpace" or the stream's own error) and leaves nothing behind.
+   * missing or damaged, it rejects ("BadStream" or the stream's own error) and leaves nothing behind. It rejects with
+   * "NoSpace" as soon as the budget for copies is used up. A damaged snapshot of the same name is replaced.
    */
   receive(volume: string, snapshot: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<Snapshot>;
 
@@ -101,7 +153,7 @@ export interface Pool {
 
   /**
    * Creates an empty subvolume beside the data, for a restore of about `bytes`, and returns its path. It replaces an
-   * earlier stage. Rejects with "NoSpace" if the pool cannot grow by that much.
+   * earlier stage. Rejects with "NoSpace" if that much would leave too little for the other volumes.
    */
   stage(volume: string, bytes: number): Promise<string>;
   /** Syncs the stage and makes it the data. Existing data is kept as in `clone`. */

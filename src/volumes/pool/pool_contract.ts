@@ -12,7 +12,8 @@ export interface PoolUnderTest {
   createNested(volume: string, name: string): Promise<void>;
 }
 
-const limitBytes = 8 * 2 ** 20;
+const mebibyte = 2 ** 20;
+const limitBytes = 8 * mebibyte;
 const { signal } = new AbortController();
 
 export async function expectCode(promise: Promise<unknown>, code: PoolErrorCode): Promise<void> {
@@ -24,8 +25,14 @@ async function* streamOf(bytes: Uint8Array, failure?: Error) {
   if (failure !== undefined) throw failure;
 }
 
-/** The tests share two pools, which neither node has initialized yet, and each test uses its own volume. */
-export function poolContract(nodes: () => readonly [PoolUnderTest, PoolUnderTest]): void {
+/**
+ * The tests share two pools, which neither node has initialized yet, and each test uses its own volume.
+ * `smallNode` has a partition of at most 256 MiB.
+ */
+export function poolContract(
+  nodes: () => readonly [PoolUnderTest, PoolUnderTest],
+  smallNode: () => Promise<PoolUnderTest>,
+): void {
   const names = async (pool: Pool, volume: string) => (await pool.snapshots(volume)).map(({ name }) => name);
   async function volumeWithSnapshot(volume: string) {
     const [a, b] = nodes();
@@ -145,6 +152,42 @@ export function poolContract(nodes: () => readonly [PoolUnderTest, PoolUnderTest
     await a.pool.snapshot("staged", "second");
     await b.pool.receive("staged", "second", a.pool.send("staged", "second", "first", signal), signal);
     expect(await b.read("staged", "second")).toEqual({ restored: "two" });
+  });
+
+  test("a snapshot's size tells what deleting it would free", async () => {
+    const { a } = await volumeWithSnapshot("pinned");
+    await a.write("pinned", "large", "x".repeat(2 * mebibyte));
+    await a.pool.snapshot("pinned", "second");
+    expect((await a.pool.snapshotBytes("pinned", "second")).exclusiveBytes).toBeLessThan(mebibyte);
+    await a.write("pinned", "large", "");
+    await a.pool.hasChangedSince("pinned", "second");
+    expect((await a.pool.snapshotBytes("pinned", "second")).exclusiveBytes).toBeGreaterThanOrEqual(2 * mebibyte);
+  });
+
+  test("copies and stages stop short of the space of a small pool's own volumes, also if they arrive at once", async () => {
+    const [[a], small] = [nodes(), await smallNode()];
+    await small.pool.create("own", limitBytes);
+    const percent = Math.floor((await small.pool.budget()).availableBytes / 100);
+    await small.pool.setLimit("own", 35 * percent);
+    await a.pool.create("large", 256 * mebibyte);
+    await a.write("large", "file", "x".repeat(45 * percent));
+    await a.pool.snapshot("large", "first");
+    const copy = (volume: string) =>
+      small.pool.receive(volume, "first", a.pool.send("large", "first", undefined, signal), signal);
+    const results = await Promise.allSettled(["one", "two", "three"].map(copy));
+    const failures = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
+    expect(failures.length).toBeGreaterThanOrEqual(2);
+    for (const failure of failures)
+      expect(failure).toMatchObject({
+        code: "NoSpace",
+        message: expect.stringContaining("reserved for the node's own"),
+      });
+    const { availableBytes, isShort } = await small.pool.budget();
+    expect(isShort).toBe(false);
+    await expectCode(small.pool.stage("restored", availableBytes - percent), "NoSpace");
+    await small.write("own", "file", "x".repeat(32 * percent));
+    await small.pool.snapshot("own", "synced");
+    await a.pool.remove("large");
   });
 
   test("the epoch marker is not part of the data", async () => {

@@ -14,8 +14,19 @@ const packages: Readonly<Record<string, string>> = {
   losetup: "mount",
 };
 
-/** `exited` resolves to standard error, and rejects with PoolError unless the exit code is 0. */
-function start(program: string, args: readonly string[], signal: AbortSignal, failure: PoolErrorCode = "Failed") {
+interface StartOptions {
+  readonly signal: AbortSignal;
+  readonly failure?: PoolErrorCode;
+  /** The exit codes that are not a failure (default: 0). */
+  readonly exitCodes?: readonly number[];
+}
+
+/** `exited` resolves to standard error, or rejects with PoolError. */
+function start(
+  program: string,
+  args: readonly string[],
+  { signal, failure = "Failed", exitCodes = [0] }: StartOptions,
+) {
   const child = spawn(program, args, { stdio: "pipe", env: { ...toolEnvironment(), TZ: "UTC" } });
   const kill = () => void child.kill("SIGKILL");
   signal.addEventListener("abort", kill);
@@ -30,7 +41,7 @@ function start(program: string, args: readonly string[], signal: AbortSignal, fa
       reject(new PoolError("Unsupported", `cannot run ${program}: ${advice}`, { cause }));
     });
     child.on("close", (code) => {
-      if (code === 0) return resolve(stderr);
+      if (code !== null && exitCodes.includes(code)) return resolve(stderr);
       const reason = signal.aborted ? String(signal.reason) : stderr.trim().replaceAll("\n", "; ");
       const isFull = /No space left on device|Disk quota exceeded/.test(stderr);
       reject(new PoolError(isFull ? "NoSpace" : failure, `"${program} ${args.join(" ")}" failed: ${reason}`));
@@ -40,9 +51,13 @@ function start(program: string, args: readonly string[], signal: AbortSignal, fa
   return { child, exited, kill };
 }
 
-export async function execute(program: string, ...args: string[]): Promise<{ stdout: string; stderr: string }> {
-  const { child, exited } = start(program, args, AbortSignal.timeout(commandTimeoutMs));
-  child.stdin?.on("error", () => undefined).end();
+export async function run(
+  program: string,
+  args: readonly string[],
+  options: Partial<StartOptions> & { readonly input?: Uint8Array } = {},
+): Promise<{ stdout: string; stderr: string }> {
+  const { child, exited } = start(program, args, { signal: AbortSignal.timeout(commandTimeoutMs), ...options });
+  child.stdin?.on("error", () => undefined).end(options.input);
   let stdout = "";
   child.stdout?.on("data", (chunk: Buffer) => {
     stdout += chunk.toString();
@@ -50,6 +65,8 @@ export async function execute(program: string, ...args: string[]): Promise<{ std
   const stderr = await exited;
   return { stdout, stderr };
 }
+
+export const execute = (program: string, ...args: string[]) => run(program, args);
 
 export const btrfs = async (...args: string[]): Promise<string> => (await execute("btrfs", ...args)).stdout;
 
@@ -60,7 +77,7 @@ export async function syncFileSystem(path: string): Promise<void> {
 
 export async function* sendStream(path: string, parent: string | undefined, signal: AbortSignal) {
   const args = ["-q", "send", ...(parent === undefined ? [] : ["-p", parent]), path];
-  const { child, exited, kill } = start("btrfs", args, signal);
+  const { child, exited, kill } = start("btrfs", args, { signal });
   try {
     if (child.pid !== undefined) for await (const chunk of child.stdout) yield chunk as Uint8Array;
     await exited;
@@ -74,13 +91,20 @@ export async function* sendStream(path: string, parent: string | undefined, sign
 
 /** Settles only after btrfs has exited, so that the caller can clean up. The stream's own error takes precedence. */
 export async function receiveStream(directory: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal) {
-  const { child, exited, kill } = start("btrfs", ["-q", "receive", directory], signal, "BadStream");
+  const { child, exited, kill } = start("btrfs", ["-q", "receive", directory], { signal, failure: "BadStream" });
   child.stdout?.resume();
   let failure: { error: unknown } | undefined;
   async function* input() {
+    let isWriting = false;
     try {
-      yield* stream;
+      for await (const chunk of stream) {
+        isWriting = true;
+        yield chunk;
+        isWriting = false;
+      }
     } catch (error) {
+      // The pipeline throws a broken pipe into this generator. That is not the stream's error.
+      if (isWriting) return;
       failure = { error };
       kill();
     }
@@ -133,11 +157,17 @@ export async function childSubvolumes(path: string): Promise<string[]> {
   return [...lines].map(([, child = ""]) => child);
 }
 
-export async function showQuota(path: string): Promise<{ usedBytes: number; limitBytes: number }> {
+export async function showQuota(
+  path: string,
+): Promise<{ usedBytes: number; exclusiveBytes: number; limitBytes: number }> {
   const { stdout, stderr } = await execute("btrfs", "qgroup", "show", "-rf", "--raw", path);
   // The kernel stops counting, and so enforcing, until a rescan. The command fails if a rescan is already running.
   if (stderr.includes("inconsistent")) await btrfs("quota", "rescan", path).catch(() => undefined);
-  const [, used, limit] = /^0\/\d+\s+(\d+)\s+\d+\s+(\d+|none)/m.exec(stdout) ?? [];
+  const [, used, exclusive, limit] = /^0\/\d+\s+(\d+)\s+(\d+)\s+(\d+|none)/m.exec(stdout) ?? [];
   if (used === undefined) throw new PoolError("Failed", `${path} has no quota group: ${stdout.trim()}`);
-  return { usedBytes: Number(used), limitBytes: limit === "none" ? Number.POSITIVE_INFINITY : Number(limit) };
+  return {
+    usedBytes: Number(used),
+    exclusiveBytes: Number(exclusive),
+    limitBytes: limit === "none" ? Number.POSITIVE_INFINITY : Number(limit),
+  };
 }

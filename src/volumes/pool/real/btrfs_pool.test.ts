@@ -1,9 +1,21 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
-import { writeFile } from "node:fs/promises";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statfsSync,
+  statSync,
+} from "node:fs";
+import { open, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { unmountAll } from "../../../env/real/fs/mounts.ts";
+import { defaultThresholdFlags } from "../../../node/eviction/settings.ts";
+import { parseThresholds } from "../../../node/eviction/thresholds.ts";
 import { expectCode, poolContract } from "../pool_contract.ts";
 import { btrfs, execute } from "./btrfs.ts";
 import { BtrfsPool } from "./btrfs_pool.ts";
@@ -51,7 +63,132 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     rmSync(directory, { recursive: true });
   });
 
-  poolContract(() => nodes);
+  /** Mounts a new file system of this size at DIRECTORY/NAME. */
+  async function mountDisk(name: string, bytes: number, ...mkfs: [string, ...string[]]): Promise<string> {
+    const path = join(directory, name);
+    mkdirSync(path);
+    await execute("truncate", "--size", String(bytes), `${path}.img`);
+    await execute(...mkfs, `${path}.img`);
+    await execute("mount", "-o", "loop,noatime", `${path}.img`, path);
+    return path;
+  }
+  const shell = (path: string, script: string) => execute("sh", "-ec", `cd "$0"; ${script}`, path);
+  const { signal } = new AbortController();
+  const copy = (from: BtrfsPool, to: BtrfsPool, volume: string, name: string, parent?: string) =>
+    to.receive(volume, name, from.send(volume, name, parent, signal), signal);
+
+  poolContract(
+    () => nodes,
+    async () => node("on-partition", await mountDisk("partition", 200 * mebibyte, "mkfs.btrfs", "-q")),
+  );
+
+  test("holes stay holes in a copy, which remains the parent of increments in both directions", async () => {
+    const [{ pool: a }, { pool: b }] = nodes;
+    const describeFiles = async (path: string) => (await shell(path, "stat -c '%n %s %y' *; cksum *")).stdout;
+    await a.create("sparse", 64 * mebibyte);
+    await shell(a.dataPath("sparse"), "for f in log punched tail odd; do head -c 8M /dev/urandom >$f; done");
+    await a.snapshot("sparse", "first");
+    await copy(a, b, "sparse", "first");
+    await shell(
+      a.dataPath("sparse"),
+      `: >log; echo line | dd of=log bs=1M seek=9; fallocate -p -o 0 -l 8M punched; : >tail; truncate -s 12M tail
+      : >odd; truncate -s 9000001 odd; head -c 1M /dev/zero >zeros; head -c 70001 /dev/zero >>punched`,
+    );
+    await a.snapshot("sparse", "second");
+    await copy(a, b, "sparse", "second", "first");
+    expect(await describeFiles(b.snapshotPath("sparse", "second"))).toBe(await describeFiles(a.dataPath("sparse")));
+    await b.clone("sparse", "second", { keepAs: "kept", limitBytes: 64 * mebibyte });
+    expect((await b.usage("sparse")).usedBytes).toBeLessThan(2 * mebibyte);
+    await shell(b.dataPath("sparse"), "echo more >>tail; : >zeros; truncate -s 1M zeros");
+    await b.snapshot("sparse", "third");
+    await copy(b, a, "sparse", "third", "second");
+    expect(await describeFiles(a.snapshotPath("sparse", "third"))).toBe(await describeFiles(b.dataPath("sparse")));
+  });
+
+  test("a copy whose holes were received as zeros is writable after a takeover", async () => {
+    const [{ pool, write }] = nodes;
+    await pool.create("zeros", 64 * mebibyte);
+    await shell(pool.dataPath("zeros"), "head -c 20M /dev/zero >log; touch -d @1000 log");
+    await pool.snapshot("zeros", "first");
+    await pool.clone("zeros", "first", { keepAs: "first", limitBytes: 16 * mebibyte });
+    await write("zeros", "new", "x".repeat(8 * mebibyte));
+    expect(statSync(join(pool.dataPath("zeros"), "log"))).toMatchObject({ size: 20 * mebibyte, mtimeMs: 1_000_000 });
+  });
+
+  test("overwriting a file in place does not use up the size, but new files still do", async () => {
+    const [{ pool }] = nodes;
+    const [sizeBytes, data] = [50 * mebibyte, pool.dataPath("table")];
+    await pool.create("table", sizeBytes);
+    await shell(data, "head -c 32M /dev/urandom >file; sync file");
+    for (const blocks of [255, 254]) {
+      await pool.fitQuota("table", sizeBytes);
+      const overwrite = `dd if=/dev/urandom of=file bs=4k count=${blocks} seek=$((i * 256)) conv=notrunc`;
+      await shell(data, `for i in $(seq 0 23); do ${overwrite}; done; sync -f .`);
+    }
+    await pool.fitQuota("table", sizeBytes);
+    expect((await pool.usage("table")).limitBytes).toBe(sizeBytes);
+    await expect(shell(data, "head -c 50M /dev/urandom >other")).rejects.toThrow("quota exceeded");
+    await pool.remove("table");
+  });
+
+  test("a receiver that exits early is reported by its own message", async () => {
+    const [{ pool: a, write }, { pool: b }] = nodes;
+    await a.create("orphan", 64 * mebibyte);
+    await a.snapshot("orphan", "first");
+    await write("orphan", "file", "x".repeat(16 * mebibyte));
+    await a.snapshot("orphan", "second");
+    await expect(copy(a, b, "orphan", "second", "first")).rejects.toThrow("parent subvol");
+  });
+
+  test("the image stays above the eviction thresholds, and gives space back when its disk is short", async () => {
+    const disk = await mountDisk("shared", 1024 * mebibyte, "mkfs.ext4", "-q", "-m", "0");
+    const { pool, image, write, read } = node("shared");
+    const thresholds = parseThresholds({
+      ...defaultThresholdFlags,
+      hard: "nodefs.available<10%,imagefs.available<200Mi",
+    });
+    pool.setEvictionLimits({ thresholds, dockerRootDir: async () => disk });
+    const available = () => statfsSync(disk).bavail * statfsSync(disk).bsize;
+    await pool.create("v", 2048 * mebibyte);
+    for (let index = 0; await pool.ensureHeadroom().then(Boolean, () => false); index++)
+      await shell(pool.dataPath("v"), `fallocate -l 50M export${index}`);
+    expect(available()).toBeGreaterThan(240 * mebibyte);
+    await write("v", "file", "written last");
+    await shell(pool.dataPath("v"), "sync file; rm export*; sync -f .");
+    await execute("fallocate", "-l", "100M", join(disk, "logs"));
+    await pool.shrink();
+    expect(available()).toBeGreaterThan(240 * mebibyte);
+    // As after a crash between the resize and the cut.
+    await btrfs("filesystem", "resize", "-4M", pool.root);
+    await unmountAll(pool.root);
+    const { totalBytes } = await node("shared").pool.ensureHeadroom();
+    expect([totalBytes, await read("v")]).toEqual([statSync(image).size, { file: "written last" }]);
+    await unmountAll(disk);
+  });
+
+  test("a scrub finds a damaged copy, which takes no increments until a full stream has replaced it", async () => {
+    const [{ pool: a, write }] = nodes;
+    const { pool, image } = node("rotten");
+    const text = "this block will rot ".repeat(1000);
+    for (const volume of ["rotten", "sound"]) {
+      await a.create(volume, 8 * mebibyte);
+      await write(volume, "file", volume === "rotten" ? text : "x".repeat(20_000));
+      await a.snapshot(volume, "copy-1-1");
+      await copy(a, pool, volume, "copy-1-1");
+    }
+    const file = await open(image, "r+");
+    await file.write("damage", (await file.readFile()).indexOf(text));
+    await file.sync().finally(() => file.close());
+    await pool.scrubIfDue(signal);
+    expect(await pool.damage()).toEqual({ volumes: [{ volume: "rotten", part: "copy", file: "file" }] });
+    const flags = async (volume: string) => (await pool.snapshots(volume)).map(({ isDamaged }) => isDamaged);
+    expect([await flags("rotten"), await flags("sound")]).toEqual([[true], [undefined]]);
+    await a.snapshot("rotten", "copy-1-2");
+    await expectCode(copy(a, pool, "rotten", "copy-1-2", "copy-1-1"), "BadStream");
+    await copy(a, pool, "rotten", "copy-1-1");
+    expect([await flags("rotten"), await pool.damage()]).toEqual([[undefined], undefined]);
+    expect(readFileSync(join(pool.snapshotPath("rotten", "copy-1-1"), "file"), "utf8")).toBe(text);
+  });
 
   test("checking an idle volume writes nothing, and a write through mmap is a change", async () => {
     const { pool, image, write } = node("idle");
@@ -100,7 +237,6 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     await expect(execute("dd", "if=/dev/zero", `of=${pool.dataPath("v")}/large`, "bs=1M")).rejects.toThrow("No space");
     await pool.snapshot("v", "large");
     await expectCode(pool.ensureHeadroom(), "NoSpace");
-    const { signal } = new AbortController();
     await expectCode(pool.receive("copy", "large", pool.send("v", "large", undefined, signal), signal), "NoSpace");
     expect([await pool.snapshots("copy"), await read("v", "good")]).toEqual([[], { file: "one" }]);
 

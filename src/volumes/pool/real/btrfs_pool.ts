@@ -1,7 +1,20 @@
 /** The pool on btrfs. DESIGN.md has the directory layout and the order of steps that makes each change atomic. */
 import { chmod, mkdir, rename, rmdir } from "node:fs/promises";
 import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
-import { checkPoolName, type Pool, PoolError, type PoolSpace, type Snapshot, type VolumeUsage } from "../pool.ts";
+import { type BudgetInput, checkNotNearlyFull, checkStageFits, planBudget, planGrowth, planShrink } from "../budget.ts";
+import {
+  type Budget,
+  checkPoolName,
+  type EvictionLimits,
+  type LiveVolume,
+  type Pool,
+  type PoolDamage,
+  PoolError,
+  type PoolSpace,
+  type Snapshot,
+  snapshotPrefixes,
+  type VolumeUsage,
+} from "../pool.ts";
 import {
   btrfs,
   childSubvolumes,
@@ -14,9 +27,14 @@ import {
 } from "./btrfs.ts";
 import { PoolFileSystem, type PoolOptions } from "./file_system.ts";
 import { exists, listNames, readText, statIfExists, writeAtomically } from "./files.ts";
+import { canReceiveHoles, withHoles } from "./holes.ts";
+import { Incoming, type IncomingStream } from "./incoming.ts";
+import { isScrubDue, readScrubRecord, type ScrubTarget, scrub } from "./scrub.ts";
 import { removeWithSubvolumes } from "./subvolume_removal.ts";
+import { VolumeQuotas } from "./volume_quotas.ts";
 
-const headroomCheckBytes = 32 * 2 ** 20;
+/** An image keeps a surplus this long, because a volume that was emptied often fills again. */
+const surplusDelayMs = 30_000;
 /** Before Linux 6.11, every deleted snapshot leaves its quota group behind. */
 const deletionsPerQuotaCleanup = 100;
 
@@ -26,6 +44,13 @@ const describe = (name: string, { uuid, receivedUuid, createdAtMs }: Subvolume):
   createdAtMs,
 });
 
+const isReplicationCopy = (name: string) => name.startsWith(snapshotPrefixes.replication);
+
+function asNoSpace(error: unknown, root: string): unknown {
+  const isFull = error instanceof Error && "code" in error && error.code === "ENOSPC";
+  return isFull ? new PoolError("NoSpace", `the pool at ${root} is full`, { cause: error }) : error;
+}
+
 export class BtrfsPool implements Pool {
   readonly root: string;
   readonly #fileSystem: PoolFileSystem;
@@ -33,7 +58,13 @@ export class BtrfsPool implements Pool {
   readonly #locks = new KeyedMutex();
   /** Snapshots never change, so each is read once. By volume and snapshot; `stamp` detects a reused name. */
   readonly #known = new Map<string, Map<string, { stamp: string; subvolume: Subvolume }>>();
+  readonly #quotas = new VolumeQuotas(() => this.#fileSystem.counters);
+  readonly #incoming = new Incoming({ measure: () => this.#grow(), freeDeleted: () => this.freeDeleted() });
+  /** The expected size of each stage. */
+  readonly #stages = new Map<string, number>();
   #deletions = 0;
+  #canReceiveHoles = false;
+  #surplusSinceMs: number | undefined;
 
   constructor(options: PoolOptions) {
     this.#fileSystem = new PoolFileSystem(options);
@@ -48,9 +79,70 @@ export class BtrfsPool implements Pool {
     return this.#fileSystem.unsupportedReason();
   }
 
+  setEvictionLimits(limits: EvictionLimits): void {
+    this.#fileSystem.evictionLimits = limits;
+  }
+
   async ensureHeadroom(): Promise<PoolSpace> {
+    const input = await this.#grow();
+    this.#incoming.stopIfShort(input);
+    checkNotNearlyFull(input);
+    return input.space;
+  }
+
+  async budget(): Promise<Budget> {
+    return planBudget(await this.#measure());
+  }
+
+  async shrink(): Promise<void> {
+    if (!(await this.#openIfInitialized())) return;
+    await this.#locks.take("", async () => {
+      const plan = planShrink(await this.#measureOpen());
+      const nowMs = performance.now();
+      // The image has just grown for a stage, which is still being filled.
+      this.#surplusSinceMs = plan === undefined || this.#stages.size > 0 ? undefined : (this.#surplusSinceMs ?? nowMs);
+      if (plan === undefined || (!plan.isUrgent && nowMs - (this.#surplusSinceMs ?? nowMs) < surplusDelayMs)) return;
+      await this.#fileSystem.shrink(plan.bytes);
+    });
+  }
+
+  async freeDeleted(): Promise<void> {
     await this.#open();
-    return this.#locks.take("", () => this.#fileSystem.ensureHeadroom());
+    // The first command wakes the kernel's cleaner.
+    await btrfs("filesystem", "sync", this.root);
+    await btrfs("subvolume", "sync", this.root);
+    await syncFileSystem(this.root);
+  }
+
+  async scrubIfDue(signal: AbortSignal): Promise<void> {
+    if (!(await this.#openIfInitialized())) return;
+    const { counters } = this.#fileSystem;
+    if (!(await isScrubDue(this.root, counters))) return;
+    const targets: ScrubTarget[] = [];
+    for (const volume of await this.volumes()) {
+      const part = (await this.hasData(volume)) ? "data" : "copy";
+      const withPath: ScrubTarget["withPath"] = (use) =>
+        this.#locked(volume, async () => {
+          const path = await this.#pathOf(volume, part);
+          if (path !== undefined) await use(path);
+          return path !== undefined;
+        });
+      targets.push({ volume, part, withPath });
+    }
+    await scrub(this.root, counters, targets, signal);
+  }
+
+  async damage(): Promise<PoolDamage | undefined> {
+    const record = (await this.#openIfInitialized()) ? await readScrubRecord(this.root) : undefined;
+    if (record === undefined || record.errors === 0) return undefined;
+    const volumes: PoolDamage["volumes"][number][] = [];
+    for (const { volume, part, file, lastSubvolume } of record.damaged)
+      await this.#locked(volume, async () => {
+        const path = await this.#pathOf(volume, part);
+        if (path !== undefined && (await showSubvolume(path)).number <= lastSubvolume)
+          volumes.push({ volume, part, file });
+      });
+    return volumes.length === 0 && record.damaged.length > 0 ? undefined : { volumes };
   }
 
   async volumes(): Promise<string[]> {
@@ -73,11 +165,11 @@ export class BtrfsPool implements Pool {
     const data = this.dataPath(volume);
     await this.#open({ mayCreate: true });
     await this.#change(volume, async () => {
-      if (await exists(data)) return this.#limit(data, limitBytes);
+      if (await exists(data)) return this.#quotas.limit(volume, data, limitBytes);
       await mkdir(this.directoryOf(volume), { recursive: true, mode: 0o700 });
       await btrfs("subvolume", "create", `${data}.new`);
       await chmod(`${data}.new`, 0o777);
-      await this.#limit(`${data}.new`, limitBytes);
+      await this.#quotas.limit(volume, `${data}.new`, limitBytes);
       await rename(`${data}.new`, data);
     });
   }
@@ -87,12 +179,21 @@ export class BtrfsPool implements Pool {
   }
 
   setLimit(volume: string, limitBytes: number): Promise<void> {
-    return this.#change(volume, async () => this.#limit(await this.#data(volume), limitBytes));
+    return this.#change(volume, async () => this.#quotas.limit(volume, await this.#data(volume), limitBytes));
+  }
+
+  async fitQuota(volume: string, sizeBytes: number): Promise<void> {
+    await this.#open();
+    const apply = await this.#quotas.planFit(volume, await this.#data(volume), sizeBytes);
+    if (apply !== undefined) await this.#locked(volume, apply);
   }
 
   async usage(volume: string): Promise<VolumeUsage> {
     await this.#open();
-    const { usedBytes, limitBytes } = await showQuota(await this.#data(volume));
+    const data = await this.#data(volume);
+    // This also restarts the accounting if the kernel has given it up.
+    await showQuota(data);
+    const { usedBytes, sizeBytes: limitBytes } = await this.#quotas.describe(volume, data);
     const { freeBytes } = await this.#fileSystem.space();
     return { usedBytes, limitBytes, availableBytes: Math.max(0, Math.min(limitBytes - usedBytes, freeBytes)) };
   }
@@ -105,15 +206,13 @@ export class BtrfsPool implements Pool {
     if (!(await this.#openIfInitialized())) return;
     await this.#change(volume, () => removeWithSubvolumes(this.directoryOf(volume)));
     this.#known.delete(volume);
+    this.#quotas.forget(volume);
   }
 
   async removeTrashed(path: string): Promise<void> {
     await this.#open();
     await removeWithSubvolumes(path);
-    // The kernel frees a deleted subvolume in the background; the first command wakes it.
-    await btrfs("filesystem", "sync", this.root);
-    await btrfs("subvolume", "sync", this.root);
-    await syncFileSystem(this.root);
+    await this.freeDeleted();
   }
 
   snapshot(volume: string, name: string): Promise<Snapshot> {
@@ -123,10 +222,19 @@ export class BtrfsPool implements Pool {
   async snapshots(volume: string): Promise<Snapshot[]> {
     if (!(await this.#openIfInitialized())) return [];
     return this.#locked(volume, async () => {
-      const found: [string, Subvolume][] = [];
-      for (const name of await listNames(`${this.directoryOf(volume)}/snapshots`))
-        if (await exists(this.snapshotPath(volume, name))) found.push([name, await this.#find(volume, name)]);
-      return found.sort(([, one], [, other]) => one.number - other.number).map((entry) => describe(...entry));
+      const isDamaged = await this.#damageCheck(volume);
+      return (await this.#list(volume)).map(([name, subvolume]) => ({
+        ...describe(name, subvolume),
+        ...(isDamaged(name, subvolume) && { isDamaged: true }),
+      }));
+    });
+  }
+
+  snapshotBytes(volume: string, name: string): Promise<{ totalBytes: number; exclusiveBytes: number }> {
+    return this.#locked(volume, async () => {
+      await this.#find(volume, name);
+      const { usedBytes, exclusiveBytes } = await showQuota(this.snapshotPath(volume, name));
+      return { totalBytes: usedBytes, exclusiveBytes };
     });
   }
 
@@ -179,30 +287,11 @@ export class BtrfsPool implements Pool {
     stream: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
   ): Promise<Snapshot> {
-    const incoming = `${this.directoryOf(volume)}/incoming`;
     await this.#open({ mayCreate: true });
     // A stream can take hours, so it does not hold the volume's own lock.
-    return this.#locks.take(`receive ${volume}`, async () => {
-      await this.#checkUnused(volume, name);
-      await removeWithSubvolumes(incoming);
-      await mkdir(incoming, { recursive: true, mode: 0o700 });
-      try {
-        await receiveStream(incoming, this.#withHeadroom(stream), signal);
-        const received = (await exists(`${incoming}/data`)) ? await showSubvolume(`${incoming}/data`) : undefined;
-        if (received?.receivedUuid === undefined || !received.isReadOnly)
-          throw new PoolError("BadStream", `the stream for volume ${volume} ended before its snapshot was complete`);
-        await syncFileSystem(incoming);
-        await this.#change(volume, async () => {
-          await mkdir(`${this.directoryOf(volume)}/snapshots`, { recursive: true, mode: 0o700 });
-          await rename(incoming, this.#snapshotDirectory(volume, name));
-        });
-        return describe(name, received);
-      } catch (error) {
-        // If this fails too, the next stream removes it.
-        await removeWithSubvolumes(incoming).catch(() => undefined);
-        throw error;
-      }
-    });
+    return this.#locks.take(`receive ${volume}`, () =>
+      this.#incoming.track(volume, (tracked) => this.#receive(tracked, name, stream, signal)),
+    );
   }
 
   clone(volume: string, snapshot: string, options: { keepAs: string; limitBytes: number }): Promise<void> {
@@ -211,7 +300,8 @@ export class BtrfsPool implements Pool {
       await this.#find(volume, snapshot);
       const hadData = await this.#keep(volume, options.keepAs);
       await btrfs("subvolume", "snapshot", this.snapshotPath(volume, snapshot), `${data}.new`);
-      await this.#limit(`${data}.new`, options.limitBytes);
+      await this.#quotas.restoreHoles(`${data}.new`, options.limitBytes);
+      await this.#quotas.limit(volume, `${data}.new`, options.limitBytes);
       await this.#replaceData(volume, `${data}.new`, hadData);
     });
   }
@@ -220,17 +310,14 @@ export class BtrfsPool implements Pool {
     const stage = this.#stagePath(volume);
     await this.#open({ mayCreate: true });
     await this.discardStage(volume);
-    const { freeBytes } = await this.#locks.take("", () => this.#fileSystem.ensureHeadroom(bytes));
-    if (freeBytes < bytes)
-      throw new PoolError(
-        "NoSpace",
-        `volume ${volume} needs ${bytes} bytes, but ${this.root} has only ${freeBytes} free`,
-      );
+    checkStageFits(volume, bytes, await this.#measure());
+    await this.#grow(bytes);
     await this.#change(volume, async () => {
       await mkdir(this.directoryOf(volume), { recursive: true, mode: 0o700 });
       await btrfs("subvolume", "create", stage);
       await chmod(stage, 0o777);
     });
+    this.#stages.set(volume, bytes);
     return stage;
   }
 
@@ -240,12 +327,14 @@ export class BtrfsPool implements Pool {
       if (!(await exists(stage))) throw new PoolError("NotFound", `volume ${volume} has no staged data`);
       await syncFileSystem(stage);
       const hadData = await this.#keep(volume, options.keepAs);
-      await this.#limit(stage, options.limitBytes);
+      await this.#quotas.limit(volume, stage, options.limitBytes);
       await this.#replaceData(volume, stage, hadData);
+      this.#stages.delete(volume);
     });
   }
 
   async discardStage(volume: string): Promise<void> {
+    this.#stages.delete(volume);
     if (!(await this.#openIfInitialized())) return;
     await this.#change(volume, () => removeWithSubvolumes(this.#stagePath(volume)));
   }
@@ -254,6 +343,7 @@ export class BtrfsPool implements Pool {
     if (!(await this.#openIfInitialized())) return;
     await this.#change(volume, async () => {
       if (await this.#keep(volume, keepAs)) await btrfs("subvolume", "delete", this.dataPath(volume));
+      this.#quotas.forget(volume);
     });
   }
 
@@ -351,10 +441,6 @@ export class BtrfsPool implements Pool {
       throw new PoolError("Exists", `volume ${volume} already has a snapshot ${name}`);
   }
 
-  async #limit(path: string, limitBytes: number): Promise<void> {
-    await btrfs("qgroup", "limit", String(limitBytes), path);
-  }
-
   /** The ioctl commits the transaction, so no further sync is needed. */
   async #snapshot(volume: string, name: string): Promise<Snapshot> {
     const data = await this.#data(volume);
@@ -393,17 +479,102 @@ export class BtrfsPool implements Pool {
     return true;
   }
 
-  /** A stream can arrive faster than the periodic check grows the image. */
-  async *#withHeadroom(stream: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
-    let uncheckedBytes = 0;
-    for await (const chunk of stream) {
-      uncheckedBytes += chunk.length;
-      if (uncheckedBytes >= headroomCheckBytes) {
-        uncheckedBytes = 0;
-        // The rest may still fit. If it does not, btrfs reports that.
-        await this.ensureHeadroom().catch(() => undefined);
-      }
-      yield chunk;
+  /** Oldest first. */
+  async #list(volume: string): Promise<[string, Subvolume][]> {
+    const found: [string, Subvolume][] = [];
+    for (const name of await listNames(`${this.directoryOf(volume)}/snapshots`))
+      if (await exists(this.snapshotPath(volume, name))) found.push([name, await this.#find(volume, name)]);
+    return found.sort(([, one], [, other]) => one.number - other.number);
+  }
+
+  /** The data, or the newest copy. */
+  async #pathOf(volume: string, part: "data" | "copy"): Promise<string | undefined> {
+    if (part === "data") return (await exists(this.dataPath(volume))) ? this.dataPath(volume) : undefined;
+    const [name] = (await this.#list(volume)).findLast(([each]) => isReplicationCopy(each)) ?? [];
+    return name === undefined ? undefined : this.snapshotPath(volume, name);
+  }
+
+  async #damageCheck(volume: string): Promise<(name: string, subvolume: Subvolume) => boolean> {
+    const damaged = (await readScrubRecord(this.root))?.damaged ?? [];
+    const last = damaged.find((each) => each.volume === volume && each.part === "copy")?.lastSubvolume ?? 0;
+    return (name, subvolume) => isReplicationCopy(name) && subvolume.number <= last;
+  }
+
+  async #receive(tracked: IncomingStream, name: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal) {
+    const { volume, stop } = tracked;
+    const incoming = `${this.directoryOf(volume)}/incoming`;
+    const isReplacement = (await this.snapshots(volume)).some((each) => each.name === name && each.isDamaged);
+    if (!isReplacement) await this.#checkUnused(volume, name);
+    this.#canReceiveHoles ||= await canReceiveHoles();
+    const abort = () => stop.abort(signal.reason);
+    signal.addEventListener("abort", abort);
+    if (signal.aborted) abort();
+    try {
+      await removeWithSubvolumes(incoming);
+      await mkdir(incoming, { recursive: true, mode: 0o700 });
+      const limited = this.#incoming.limit(tracked, this.#canReceiveHoles ? withHoles(stream) : stream);
+      await receiveStream(incoming, limited, stop.signal);
+      const received = (await exists(`${incoming}/data`)) ? await showSubvolume(`${incoming}/data`) : undefined;
+      if (received?.receivedUuid === undefined || !received.isReadOnly)
+        throw new PoolError("BadStream", `the stream for volume ${volume} ended before its snapshot was complete`);
+      await syncFileSystem(incoming);
+      await this.#change(volume, async () => {
+        const isDamaged = await this.#damageCheck(volume);
+        const parent = (await this.#list(volume)).find(([, { uuid }]) => uuid === received.parentUuid);
+        if (parent !== undefined && isDamaged(...parent))
+          throw new PoolError("BadStream", `the copy of volume ${volume} is damaged, so it must be sent in full`);
+        if (isReplacement) await removeWithSubvolumes(this.#snapshotDirectory(volume, name));
+        await mkdir(`${this.directoryOf(volume)}/snapshots`, { recursive: true, mode: 0o700 });
+        await rename(incoming, this.#snapshotDirectory(volume, name));
+      });
+      return describe(name, received);
+    } catch (error) {
+      // If this fails too, the next stream removes it.
+      await removeWithSubvolumes(incoming).catch(() => undefined);
+      const cause = stop.signal.reason instanceof PoolError ? stop.signal.reason : asNoSpace(error, this.root);
+      const isFull = cause instanceof PoolError && cause.code === "NoSpace";
+      if (isFull && tracked.writtenBytes > 0) await this.freeDeleted().catch(() => undefined);
+      throw cause;
+    } finally {
+      signal.removeEventListener("abort", abort);
     }
+  }
+
+  async #measure(): Promise<BudgetInput> {
+    await this.#open();
+    return this.#measureOpen();
+  }
+
+  async #measureOpen(): Promise<BudgetInput> {
+    const volumes: LiveVolume[] = [];
+    for (const name of await listNames(`${this.root}/volumes`)) {
+      const data = `${this.root}/volumes/${name}/data`;
+      // Without the volume's lock, its data can vanish at any time.
+      const live = (await exists(data)) ? await this.#quotas.describe(name, data).catch(() => undefined) : undefined;
+      if (live === undefined) this.#quotas.forget(name);
+      const stagedBytes = this.#stages.get(name);
+      if (live !== undefined) volumes.push(live);
+      else if (stagedBytes !== undefined) volumes.push({ name, sizeBytes: stagedBytes, usedBytes: 0 });
+    }
+    const fileSystem = this.#fileSystem;
+    const [space, disk] = await Promise.all([fileSystem.space(), fileSystem.disk()]);
+    return {
+      space,
+      disk,
+      volumes,
+      headroomBytes: fileSystem.headroomBytes,
+      incomingBytes: this.#incoming.writtenBytes,
+    };
+  }
+
+  /** `extraBytes` are about to be written. It waits for a shrink only if the image has to grow. */
+  async #grow(extraBytes = 0): Promise<BudgetInput> {
+    const input = await this.#measure();
+    if (planGrowth(input, extraBytes) === 0) return input;
+    return this.#locks.take("", async () => {
+      const bytes = planGrowth(await this.#measureOpen(), extraBytes);
+      if (bytes > 0) await this.#fileSystem.grow(bytes);
+      return this.#measureOpen();
+    });
   }
 }

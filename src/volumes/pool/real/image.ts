@@ -1,28 +1,13 @@
 /** A btrfs file system in a fully allocated image file, on a loop device. DESIGN.md explains each precaution. */
-import { mkdir, rename, rm, stat, statfs, writeFile } from "node:fs/promises";
+import { mkdir, rename, rm, stat, statfs, truncate, writeFile } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { mount } from "../../../env/real/fs/mounts.ts";
 import { PoolError } from "../pool.ts";
-import { btrfs, execute, syncFileSystem } from "./btrfs.ts";
+import { btrfs, execute, run, syncFileSystem } from "./btrfs.ts";
 import { syncPath } from "./files.ts";
 
 const mebibyte = 2 ** 20;
-/** The pool leaves this share of its disk free, so that it causes neither evictions nor a full store. */
-const reservedShare = 0.1;
-const smallestStepBytes = 64 * mebibyte;
-
-async function spareBytes(directory: string): Promise<number> {
-  const { bavail, blocks, bsize } = await statfs(directory);
-  return Math.floor(((bavail - blocks * reservedShare) * bsize) / mebibyte) * mebibyte;
-}
-
-function diskFull(image: string, bytes: number): PoolError {
-  return new PoolError(
-    "NoSpace",
-    `cannot allocate ${Math.ceil(bytes / mebibyte)} MiB for the pool image ${image}, because less than 10% of its disk ` +
-      "would remain free. Free some space on that disk, or delete snapshots",
-  );
-}
+const shrinkLimitMs = 45_000;
 
 async function allocate(image: string, offset: number, length: number): Promise<void> {
   await execute("fallocate", "--offset", String(offset), "--length", String(length), image);
@@ -32,8 +17,6 @@ async function allocate(image: string, offset: number, length: number): Promise<
 /** The image gets its name last, so a power cut never leaves an unformatted image under that name. */
 export async function createImage(image: string, bytes: number): Promise<void> {
   const draft = `${image}.new`;
-  await rm(draft, { force: true });
-  if ((await spareBytes(dirname(image))) < bytes) throw diskFull(image, bytes);
   try {
     await writeFile(draft, "", { mode: 0o600 });
     await allocate(draft, 0, bytes);
@@ -65,23 +48,72 @@ export async function mountImage(image: string, target: string): Promise<void> {
   }
 }
 
-/** Makes the file system fill the image. This also completes a growth that a crash interrupted. */
+async function updateLoopDevice(image: string): Promise<void> {
+  const { stdout } = await execute("losetup", "--noheadings", "--output", "NAME", "--associated", image);
+  await execute("losetup", "--set-capacity", stdout.trim());
+}
+
+/** Makes the file system fill the image. After a crash, this completes a growth or undoes a shrink. */
 export async function fillImage(image: string, target: string): Promise<void> {
   const [{ size }, { blocks, bsize }] = await Promise.all([stat(image), statfs(target)]);
   if (blocks * bsize >= size) return;
-  const { stdout } = await execute("losetup", "--noheadings", "--output", "NAME", "--associated", image);
-  await execute("losetup", "--set-capacity", stdout.trim());
+  await updateLoopDevice(image);
   await btrfs("filesystem", "resize", "max", target);
   await syncFileSystem(target);
 }
 
-/** Grows by `bytes`, or by as much as the disk can spare. An image never shrinks, so it is `leastBytes` or nothing. */
-export async function growImage(image: string, target: string, bytes: number, leastBytes: number): Promise<void> {
-  const step = Math.min(Math.ceil(bytes / mebibyte) * mebibyte, await spareBytes(dirname(image)));
-  if (step < Math.max(leastBytes, Math.min(bytes, smallestStepBytes))) throw diskFull(image, bytes);
+export async function growImage(image: string, target: string, bytes: number): Promise<void> {
   const { size, blocks } = await stat(image);
   // Starting at 0 also fills any holes, but XFS then demands free space for the whole range.
   const offset = blocks * 512 < size ? 0 : size;
-  await allocate(image, offset, size + step - offset);
+  await allocate(image, offset, size + bytes - offset);
   await fillImage(image, target);
+}
+
+/** Moves the file system's end below `size` by `bytes`, or by less if btrfs cannot clear that much. */
+async function shrinkFileSystem(target: string, size: number, bytes: number): Promise<void> {
+  // If this ends a resize, the chunks that it has moved stay moved, and the next attempt continues.
+  const signal = AbortSignal.timeout(shrinkLimitMs);
+  const resize = (step: number) => {
+    const newSize = size - Math.ceil(step / mebibyte) * mebibyte;
+    return run("btrfs", ["filesystem", "resize", String(newSize), target], { signal });
+  };
+  await resize(bytes).catch(async (error: unknown) => {
+    if (!(error instanceof PoolError) || error.code !== "NoSpace") throw error;
+    // The free space is inside chunks, but a chunk from the end can only move to unallocated space.
+    for (const usage of [0, 50])
+      await run("btrfs", ["balance", "start", `-dusage=${usage}`, target], { signal }).catch(() => undefined);
+    await resize(bytes)
+      .catch(() => resize(bytes / 2))
+      .catch(() => resize(bytes / 4));
+  });
+}
+
+/**
+ * The file is cut only after the smaller file system is on disk, so a crash at any step leaves a file system that fits
+ * its image.
+ */
+export async function shrinkImage(image: string, target: string, bytes: number): Promise<void> {
+  const { size } = await stat(image);
+  // In a pool without any data, btrfs wants to allocate a chunk before it removes one, and may have no space for it.
+  const ballast = `${target}/shrinking`;
+  try {
+    await execute("fallocate", "--length", "4096", ballast);
+    await btrfs("filesystem", "sync", target);
+    await shrinkFileSystem(target, size, bytes);
+  } finally {
+    await rm(ballast, { force: true });
+  }
+  await btrfs("filesystem", "sync", target);
+  await syncPath(image);
+  const devices = [...(await btrfs("filesystem", "show", "--raw", target)).matchAll(/^\s*devid\s+\d+ size (\d+) /gm)];
+  const newSize = Number(devices[0]?.[1]);
+  if (devices.length !== 1 || !(newSize >= size - bytes - mebibyte && newSize < size))
+    throw new PoolError(
+      "Failed",
+      `the file system in ${image} does not have the expected size, so the image is not cut`,
+    );
+  await truncate(image, newSize);
+  await syncPath(image);
+  await updateLoopDevice(image);
 }

@@ -1,0 +1,90 @@
+/** Tests that copies give way to a node's own volumes, on three simulated servers. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { sleep } from "../../env/clock.ts";
+import { eventKind } from "../../kinds/core/event.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { fleet } from "../fleet.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
+import type { SimulatedNode } from "../node.ts";
+import { simulate } from "../simulation.ts";
+import { Ledger } from "../workloads/fleet/ledger.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+interface Scene {
+  readonly holder: SimulatedNode;
+  readonly standby: SimulatedNode;
+  readonly ledger: Ledger;
+  until(what: string, condition: () => unknown): Promise<void>;
+  wait(ms: number): Promise<void>;
+  reported(reason: string): Promise<void>;
+}
+
+/** The volume has a file of 60 kB, the standby's pool has 100 kB, and no other node can become the standby. */
+function run(story: (scene: Scene) => Promise<void>) {
+  return simulate(1, async (sim) => {
+    const nodes = await fleet(sim, {});
+    const [holder, standby, last] = nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
+    const cordon = ({ name }: SimulatedNode, unschedulable: boolean) =>
+      last.client.patch(nodeKind, { name }, "application/merge-patch+json", { spec: { unschedulable } });
+    const ledger = new Ledger(sim, nodes, last);
+    const wait = (ms: number) => sleep(sim.clock, ms);
+    const until = async (what: string, condition: () => unknown) => {
+      for (let tries = 0; !(await condition()); tries++) {
+        if (tries > 800) throw new Error(`not ${what}: ${JSON.stringify(ledger.record)}`);
+        await wait(250);
+      }
+    };
+    const reported = (reason: string) =>
+      until(reason, async () => (await last.client.list(eventKind)).items.some((event) => event.reason === reason));
+    const work = async () => {
+      await Promise.all([cordon(standby, true), cordon(last, true)]);
+      await ledger.create({});
+      await until("running", () => ledger.writers().length > 0);
+      holder.pool.write(ledger.volume, "large", "a".repeat(60_000), { sync: true });
+      await cordon(standby, false);
+      await ledger.converge();
+      await until("copied", async () =>
+        (await standby.pool.snapshots(ledger.volume)).some(({ name }) => standby.pool.read(ledger.volume, name)?.large),
+      );
+      standby.pool.capacityBytes = 100_000;
+      await story({ holder, standby, ledger, until, wait, reported });
+    };
+    await sim.clock.complete(Promise.race([work(), ledger.run(sim.signal)]), 3_600_000, "the scenario");
+  });
+}
+
+test("a copy gives way to the standby's own volume, is not called protected, and returns when it fits", () =>
+  run(async ({ standby, ledger, until, wait }) => {
+    await standby.pool.create("own", 50_000);
+    await until("released", async () => (await standby.pool.snapshots(ledger.volume)).length === 0);
+    standby.pool.write("own", "file", "b".repeat(50_000));
+    await wait(15_000);
+    expect(ledger.record?.state).not.toBe("Protected");
+    expect(ledger.record?.reason).toContain("not enough space");
+    await standby.pool.remove("own");
+    await until("protected", () => ledger.record?.state === "Protected");
+  }));
+
+test("the copy of a lost holder is never released, and a full partition raises an event", () =>
+  run(async ({ holder, standby, ledger, wait, reported }) => {
+    holder.cutPower();
+    holder.engine.restart();
+    await standby.pool.create("own", 50_000);
+    standby.pool.write("own", "file", "b".repeat(30_000));
+    await reported("PoolNearlyFull");
+    await wait(30_000);
+    expect(await standby.pool.snapshots(ledger.volume)).not.toEqual([]);
+  }));
+
+test("a holder deletes the snapshots that it keeps for an absent standby before its volume runs out of space", () =>
+  run(async ({ holder, standby, ledger, until }) => {
+    standby.pool.isMissing = true;
+    await until("behind", () => ledger.record?.state === "Behind");
+    holder.pool.capacityBytes = 200_000;
+    holder.pool.write(ledger.volume, "large", "b".repeat(60_000), { sync: true });
+    await until("released", async () => (await holder.pool.snapshots(ledger.volume)).length === 0);
+    standby.pool.capacityBytes = 1_000_000;
+    standby.pool.isMissing = false;
+    await until("protected", () => ledger.record?.state === "Protected");
+  }));

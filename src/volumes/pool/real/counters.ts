@@ -1,0 +1,55 @@
+/** Reads a btrfs file system's counters in sysfs. Unlike statfs(2) and btrfs(8), they include unwritten pages. */
+import { realpath } from "node:fs/promises";
+import { basename } from "node:path";
+import { execute } from "./btrfs.ts";
+import { exists, listNames, readText } from "./files.ts";
+
+const sysfs = "/sys/fs/btrfs";
+
+export class Counters {
+  /** Undefined if sysfs does not show the file system. */
+  readonly #directory: string | undefined;
+
+  constructor(directory?: string) {
+    this.#directory = directory;
+  }
+
+  /** Searches by device, because copies of one image have the same UUID. */
+  static async of(path: string): Promise<Counters> {
+    const { stdout } = await execute("findmnt", "--noheadings", "--nofsroot", "--output", "SOURCE", "--target", path);
+    const source = stdout.trim().split("\n").at(-1) ?? "";
+    const device = basename(await realpath(source).catch(() => source));
+    for (const name of await listNames(sysfs))
+      if (await exists(`${sysfs}/${name}/devices/${device}`)) return new Counters(`${sysfs}/${name}`);
+    return new Counters();
+  }
+
+  /** Data that has been accepted, but that statfs still counts as free. */
+  async pendingBytes(): Promise<number> {
+    return (await this.#sum("allocation/data/bytes_may_use", "allocation/data/bytes_reserved")) ?? 0;
+  }
+
+  /** What counts towards a subvolume's quota. Undefined before Linux 5.9. */
+  referencedBytes(subvolume: number): Promise<number | undefined> {
+    return this.#sum(`qgroups/0_${subvolume}/referenced`, `qgroups/0_${subvolume}/rsv_data`);
+  }
+
+  /** The directories of the file system's devices. */
+  async devices(): Promise<string[]> {
+    if (this.#directory === undefined) return [];
+    return (await listNames(`${this.#directory}/devinfo`)).map((id) => `${this.#directory}/devinfo/${id}`);
+  }
+
+  /** The read and checksum errors that the kernel has ever met. Always 0 before Linux 5.14. */
+  async readErrors(): Promise<number> {
+    const texts = await Promise.all((await this.devices()).map((device) => readText(`${device}/error_stats`)));
+    const counts = texts.join("\n").matchAll(/^(?:read|corruption)_errs (\d+)$/gm);
+    return [...counts].reduce((sum, [, count]) => sum + Number(count), 0);
+  }
+
+  async #sum(...files: string[]): Promise<number | undefined> {
+    if (this.#directory === undefined) return undefined;
+    const texts = await Promise.all(files.map((file) => readText(`${this.#directory}/${file}`)));
+    return texts.includes(undefined) ? undefined : texts.reduce((sum, text) => sum + Number(text), 0);
+  }
+}

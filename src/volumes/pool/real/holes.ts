@@ -1,0 +1,179 @@
+/**
+ * Keeps holes in copies. Before Linux 6.17, and in protocol 1 always, `btrfs send` describes a new hole in an existing
+ * file as writes of zeros. This filter replaces those with fallocate commands. It runs on the receiving node, so it
+ * works with every sender. The format is in btrfs-progs, Documentation/dev/dev-send-stream.rst.
+ */
+import { PoolError } from "../pool.ts";
+import { run } from "./btrfs.ts";
+
+const streamHeader = Buffer.from("btrfs-stream\0\x01\0\0\0", "latin1");
+/** Length (4 bytes), type (2) and checksum (4). */
+const commandHeaderBytes = 10;
+const longestCommandBytes = 64 * 1024;
+const commands = { subvolume: 1, snapshot: 2, mkfile: 3, rename: 9, write: 15, end: 21, fallocate: 23 } as const;
+const attributes = {
+  uuid: 1,
+  transaction: 2,
+  size: 4,
+  path: 15,
+  pathTo: 16,
+  offset: 18,
+  data: 19,
+  fallocateMode: 25,
+} as const;
+/** FALLOC_FL_KEEP_SIZE | FALLOC_FL_PUNCH_HOLE */
+const punchMode = 3;
+const blockBytes = 4096;
+const zeros = Buffer.alloc(longestCommandBytes);
+
+interface Hole {
+  readonly path: Buffer;
+  readonly start: bigint;
+  readonly end: bigint;
+}
+
+const crcTable = Uint32Array.from({ length: 256 }, (_, byte) => {
+  let crc = byte;
+  for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (crc & 1 ? 0x82f63b78 : 0);
+  return crc;
+});
+
+/** CRC-32C without its two inversions. The checksum's own field counts as zeros. */
+function checksumOf(command: Buffer): number {
+  let crc = 0;
+  for (let at = 0; at < command.length; at++) {
+    const byte = at >= 6 && at < commandHeaderBytes ? 0 : (command[at] ?? 0);
+    crc = (crc >>> 8) ^ (crcTable[(crc ^ byte) & 0xff] ?? 0);
+  }
+  return crc >>> 0;
+}
+
+function encodeCommand(type: number, values: readonly (readonly [number, Buffer])[]): Buffer {
+  const fields = values.flatMap(([attribute, value]) => {
+    const header = Buffer.alloc(4);
+    header.writeUInt16LE(attribute, 0);
+    header.writeUInt16LE(value.length, 2);
+    return [header, value];
+  });
+  const command = Buffer.concat([Buffer.alloc(commandHeaderBytes), ...fields]);
+  command.writeUInt32LE(command.length - commandHeaderBytes, 0);
+  command.writeUInt16LE(type, 4);
+  command.writeUInt32LE(checksumOf(command), 6);
+  return command;
+}
+
+function fallocate(path: Buffer, mode: number, start: bigint, end: bigint): Buffer {
+  const numbers = Buffer.alloc(20);
+  numbers.writeUInt32LE(mode, 0);
+  numbers.writeBigUInt64LE(start, 4);
+  numbers.writeBigUInt64LE(end - start, 12);
+  return encodeCommand(commands.fallocate, [
+    [attributes.path, path],
+    [attributes.fallocateMode, numbers.subarray(0, 4)],
+    [attributes.offset, numbers.subarray(4, 12)],
+    [attributes.size, numbers.subarray(12)],
+  ]);
+}
+
+/** The writes may have extended the file, which punching does not do. Allocating their last byte does. */
+const punch = ({ path, start, end }: Hole) => [
+  fallocate(path, 0, end - 1n, end),
+  fallocate(path, punchMode, start, end),
+];
+
+function attributeOf(command: Buffer, attribute: number): Buffer | undefined {
+  for (let at = commandHeaderBytes; at + 4 <= command.length; at += 4 + command.readUInt16LE(at + 2))
+    if (command.readUInt16LE(at) === attribute) return command.subarray(at + 4, at + 4 + command.readUInt16LE(at + 2));
+  return undefined;
+}
+
+/** Undefined unless the command is an intact write of zeros. */
+function holeOf(command: Buffer): Hole | undefined {
+  const [path, offset, data] = [attributes.path, attributes.offset, attributes.data].map((each) =>
+    attributeOf(command, each),
+  );
+  if (path === undefined || offset?.length !== 8 || data === undefined || data.length < blockBytes) return undefined;
+  if (!data.equals(zeros.subarray(0, data.length)) || checksumOf(command) !== command.readUInt32LE(6)) return undefined;
+  const start = offset.readBigUInt64LE();
+  return { path, start, end: start + BigInt(data.length) };
+}
+
+class HoleFilter {
+  #hole: Hole | undefined;
+  /** The file that the stream has just created. Its holes are skipped by the sender, so its zeros are data. */
+  #newFile: Buffer | undefined;
+
+  /** Returns the commands to pass on. */
+  accept(command: Buffer): Buffer[] {
+    const type = command.readUInt16LE(4);
+    const path = attributeOf(command, attributes.path);
+    const isNewFile = path !== undefined && this.#newFile?.equals(path) === true;
+    if (type === commands.mkfile) this.#newFile = path;
+    if (type === commands.rename && isNewFile) this.#newFile = attributeOf(command, attributes.pathTo);
+    const previous = this.#hole;
+    const hole = type === commands.write && !isNewFile ? holeOf(command) : undefined;
+    if (hole !== undefined && previous?.end === hole.start && previous.path.equals(hole.path)) {
+      this.#hole = { ...previous, end: hole.end };
+      return [];
+    }
+    this.#hole = hole;
+    return [...(previous === undefined ? [] : punch(previous)), ...(hole === undefined ? [command] : [])];
+  }
+}
+
+/** Anything but an increment in protocol 1 passes unchanged. */
+export async function* withHoles(stream: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+  const filter = new HoleFilter();
+  let state: "header" | "commands" | "unchanged" = "header";
+  let rest: Buffer = Buffer.alloc(0);
+  for await (const chunk of stream) {
+    if (state === "unchanged") {
+      yield chunk;
+      continue;
+    }
+    rest = Buffer.concat([rest, chunk]);
+    const output: Buffer[] = [];
+    if (state === "header") {
+      if (rest.length < streamHeader.length + commandHeaderBytes) continue;
+      const header = rest.subarray(0, streamHeader.length);
+      const isIncrement = header.equals(streamHeader) && rest.readUInt16LE(header.length + 4) === commands.snapshot;
+      state = isIncrement ? "commands" : "unchanged";
+      output.push(header);
+      rest = rest.subarray(header.length);
+    }
+    while (state === "commands" && rest.length >= commandHeaderBytes) {
+      const length = commandHeaderBytes + rest.readUInt32LE(0);
+      if (length > longestCommandBytes) throw new PoolError("BadStream", `the stream has a command of ${length} bytes`);
+      if (length > rest.length) break;
+      output.push(...filter.accept(rest.subarray(0, length)));
+      rest = rest.subarray(length);
+    }
+    if (state === "unchanged") output.push(rest);
+    if (output.length > 0) yield Buffer.concat(output);
+  }
+  if (state !== "unchanged" && rest.length > 0) yield rest;
+}
+
+/** btrfs-progs before 5.19 do not know the fallocate command, and some of those skip it silently. */
+export async function canReceiveHoles(): Promise<boolean> {
+  const subvolume = encodeCommand(commands.subvolume, [
+    [attributes.path, Buffer.from("probe")],
+    [attributes.uuid, Buffer.alloc(16)],
+    [attributes.transaction, Buffer.alloc(8)],
+  ]);
+  const hole = fallocate(Buffer.from("file"), punchMode, 0n, 1n);
+  const input = Buffer.concat([streamHeader, subvolume, hole, encodeCommand(commands.end, [])]);
+  const { stdout } = await run("btrfs", ["receive", "--dump"], { input }).catch(() => ({ stdout: "" }));
+  return /^fallocate\b/m.test(stdout);
+}
+
+/**
+ * Makes holes of the zeros in a subvolume that no pod uses, for copies that were received without `withHoles`. It keeps
+ * modification times, and skips executables because they would lose their capabilities. It stops at the time limit.
+ */
+export async function digHoles(path: string, limitSeconds: number): Promise<void> {
+  const script = 'for f; do t=$(stat -c %.9Y "$f") && fallocate --dig-holes "$f"; touch -m -d "@$t" "$f"; done';
+  const files = [path, "-xdev", "-type", "f", "-size", "+1M", "!", "-perm", "/111"];
+  const find = ["find", ...files, "-exec", "sh", "-c", script, "sh", "{}", "+"];
+  await run("timeout", [String(limitSeconds), ...find]).catch(() => undefined);
+}

@@ -1,0 +1,70 @@
+/** Keeps the streams that a pool receives within the budget for copies. */
+import { type BudgetInput, noSpaceForCopy, planBudget } from "../budget.ts";
+
+const mebibyte = 2 ** 20;
+
+export interface IncomingStream {
+  readonly volume: string;
+  /** Aborted with the PoolError to report. */
+  readonly stop: AbortController;
+  writtenBytes: number;
+}
+
+export interface IncomingSpace {
+  /** Grows the image if necessary, and measures. */
+  measure(): Promise<BudgetInput>;
+  freeDeleted(): Promise<void>;
+}
+
+export class Incoming {
+  readonly #streams = new Set<IncomingStream>();
+  readonly #space: IncomingSpace;
+
+  constructor(space: IncomingSpace) {
+    this.#space = space;
+  }
+
+  get writtenBytes(): number {
+    return [...this.#streams].reduce((sum, { writtenBytes }) => sum + writtenBytes, 0);
+  }
+
+  async track<T>(volume: string, receive: (stream: IncomingStream) => Promise<T>): Promise<T> {
+    const stream = { volume, stop: new AbortController(), writtenBytes: 0 };
+    this.#streams.add(stream);
+    try {
+      return await receive(stream);
+    } finally {
+      this.#streams.delete(stream);
+    }
+  }
+
+  /** A stream that has stalled never reaches its next check, but its space may be needed. */
+  stopIfShort(input: BudgetInput): void {
+    if (!planBudget(input).isShort) return;
+    for (const { volume, stop, writtenBytes } of this.#streams)
+      if (writtenBytes > 0) stop.abort(noSpaceForCopy(volume, input));
+  }
+
+  /** Checks before the first chunk, and then more often the less space is left. */
+  async *limit(stream: IncomingStream, chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+    let checkAtBytes = 0;
+    let hasFreed = false;
+    for await (const chunk of chunks) {
+      if (stream.writtenBytes + chunk.length > checkAtBytes) {
+        let input = await this.#space.measure();
+        if (planBudget(input).copyBytes < chunk.length && !hasFreed) {
+          hasFreed = true;
+          await this.#space.freeDeleted();
+          input = await this.#space.measure();
+        }
+        const { copyBytes } = planBudget(input);
+        if (copyBytes < chunk.length) throw noSpaceForCopy(stream.volume, input);
+        // Small files take several times the space that they have in the stream.
+        const shareBytes = copyBytes / 8 / this.#streams.size;
+        checkAtBytes = stream.writtenBytes + Math.min(32 * mebibyte, Math.max(mebibyte / 2, shareBytes));
+      }
+      stream.writtenBytes += chunk.length;
+      yield chunk;
+    }
+  }
+}

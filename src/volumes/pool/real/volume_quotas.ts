@@ -1,0 +1,112 @@
+/** Measures the volumes that this node holds, and applies ../quota.ts. */
+import type { LiveVolume } from "../pool.ts";
+import { needsSlack, planQuota } from "../quota.ts";
+import { btrfs, run, showQuota, showSubvolume, syncFileSystem } from "./btrfs.ts";
+import type { Counters } from "./counters.ts";
+import { digHoles } from "./holes.ts";
+
+const measureTimeoutMs = 60_000;
+const remeasureMs = 60_000;
+/** Walking a volume takes at most this share of the time. */
+const measuringShare = 0.05;
+const digLimitSeconds = 20;
+
+interface Entry {
+  readonly subvolume: number;
+  /** Undefined after a restart, because only the quota is stored. */
+  sizeBytes: number | undefined;
+  quotaBytes: number;
+  overheadBytes: number;
+  measured?: { readonly referencedBytes: number; readonly atMs: number; readonly nextAtMs: number } | undefined;
+}
+
+async function fileBytesOf(path: string): Promise<number> {
+  // du fails if a file vanishes during the walk, but still prints the total.
+  const args = ["--summarize", "--one-file-system", "--block-size=1", path];
+  const { stdout } = await run("du", args, { signal: AbortSignal.timeout(measureTimeoutMs), exitCodes: [0, 1] });
+  return /^\d+\t/.test(stdout) ? Number.parseInt(stdout, 10) : Number.POSITIVE_INFINITY;
+}
+
+export class VolumeQuotas {
+  readonly #counters: () => Counters;
+  readonly #entries = new Map<string, Entry>();
+
+  constructor(counters: () => Counters) {
+    this.#counters = counters;
+  }
+
+  /** Sets the size of a subvolume that is, or is about to become, the volume's data. */
+  async limit(volume: string, path: string, sizeBytes: number): Promise<void> {
+    const { usedBytes } = await showQuota(path);
+    // Until `fit` has measured it, data that fitted on its former holder must stay writable here.
+    const quotaBytes = Math.ceil(usedBytes > sizeBytes ? usedBytes + sizeBytes / 10 : sizeBytes);
+    await btrfs("qgroup", "limit", String(quotaBytes), path);
+    const { number } = await showSubvolume(path);
+    this.#entries.set(volume, { subvolume: number, sizeBytes, quotaBytes, overheadBytes: 0 });
+  }
+
+  /** An earlier release, or an old btrfs-progs, received holes as zeros. A clone of such a copy may exceed its size. */
+  async restoreHoles(path: string, sizeBytes: number): Promise<void> {
+    if ((await showQuota(path)).usedBytes <= sizeBytes) return;
+    await digHoles(path, digLimitSeconds);
+    await syncFileSystem(path);
+  }
+
+  /** Call it when the volume's data is gone. */
+  forget(volume: string): void {
+    this.#entries.delete(volume);
+  }
+
+  async describe(volume: string, path: string): Promise<LiveVolume> {
+    const { entry, referencedBytes } = await this.#read(volume, path);
+    const usedBytes = Math.max(0, referencedBytes - entry.overheadBytes);
+    return { name: volume, sizeBytes: entry.sizeBytes ?? entry.quotaBytes, usedBytes };
+  }
+
+  /** Measures without the lock, because that can take long. Resolves to the step that needs the lock, if any. */
+  async planFit(volume: string, path: string, claimedBytes: number): Promise<(() => Promise<void>) | undefined> {
+    const { entry, referencedBytes } = await this.#read(volume, path);
+    // An expansion reaches the pool before the PersistentVolume.
+    const sizeBytes = Math.max(claimedBytes, entry.sizeBytes ?? 0);
+    if (sizeBytes !== entry.sizeBytes) entry.measured = undefined;
+    entry.sizeBytes = sizeBytes;
+    let fileBytes = referencedBytes;
+    if (needsSlack(sizeBytes, referencedBytes)) {
+      const [{ measured }, atMs] = [entry, performance.now()];
+      if (measured !== undefined) {
+        const changeBytes = Math.abs(referencedBytes - measured.referencedBytes);
+        const isDue = changeBytes >= sizeBytes / 100 || (changeBytes > 0 && atMs - measured.atMs >= remeasureMs);
+        if (!isDue || atMs < measured.nextAtMs) return undefined;
+      }
+      try {
+        fileBytes = await fileBytesOf(path);
+      } finally {
+        entry.measured = { referencedBytes, atMs, nextAtMs: atMs + (performance.now() - atMs) / measuringShare };
+      }
+    } else entry.measured = undefined;
+    const { quotaBytes, overheadBytes } = planQuota({ sizeBytes, referencedBytes, fileBytes });
+    entry.overheadBytes = overheadBytes;
+    if (quotaBytes === entry.quotaBytes) return undefined;
+    return async () => {
+      if (this.#entries.get(volume) !== entry) return;
+      await btrfs("qgroup", "limit", String(quotaBytes), path);
+      entry.quotaBytes = quotaBytes;
+    };
+  }
+
+  async #read(volume: string, path: string): Promise<{ entry: Entry; referencedBytes: number }> {
+    let entry = this.#entries.get(volume);
+    if (entry === undefined) {
+      const [{ number }, { limitBytes }] = [await showSubvolume(path), await showQuota(path)];
+      entry = this.#entries.get(volume) ?? {
+        subvolume: number,
+        sizeBytes: undefined,
+        quotaBytes: limitBytes,
+        overheadBytes: 0,
+      };
+      this.#entries.set(volume, entry);
+    }
+    const counted = await this.#counters().referencedBytes(entry.subvolume);
+    return { entry, referencedBytes: counted ?? (await showQuota(path)).usedBytes };
+  }
+}
