@@ -22,6 +22,7 @@ export interface MaintenanceOptions extends ReleaseOptions {
 const checkEveryMs = 2000;
 const retryAfterMs = 15_000;
 const shrinkRetryMs = 300_000;
+const relieveLimitMs = 60_000;
 const scrubCheckMs = 60_000;
 const scrubRetryMs = 3_600_000;
 const repeatWarningMs = 600_000;
@@ -35,6 +36,7 @@ export class PoolMaintenance {
   readonly #warnedAtMs = new Map<string, number>();
   #shrinkAtMs = 0;
   #releaseAtMs = 0;
+  #relieving: Promise<void> | undefined;
 
   constructor(options: MaintenanceOptions) {
     this.#options = options;
@@ -64,17 +66,23 @@ export class PoolMaintenance {
     ]);
   }
 
-  /** For the kubelet, before it evicts a pod. Never rejects. */
+  /** For the kubelet, before it evicts a pod. Never rejects, and leaves the work running if it takes too long. */
   async relieveDisk(): Promise<void> {
-    const { pool, log } = this.#options;
-    try {
+    const { clock, pool, log } = this.#options;
+    const relieve = async () => {
       if (!(await pool.isInitialized())) return;
       await pool.freeDeleted();
       await pool.shrink();
       while (await this.#releaseIfShort()) await pool.shrink();
-    } catch (error) {
-      log.warn("cannot shrink the volume pool's image", { error: describeError(error) });
-    }
+    };
+    const done = new AbortController();
+    this.#relieving ??= relieve()
+      .catch((error: unknown) => log.warn("cannot shrink the volume pool's image", { error: describeError(error) }))
+      .finally(() => {
+        this.#relieving = undefined;
+      });
+    await Promise.race([this.#relieving, sleep(clock, relieveLimitMs, done.signal)]);
+    done.abort();
   }
 
   async #checkSpace(): Promise<number> {

@@ -16,6 +16,7 @@ const timeoutMs = 72 * hourMs;
 const bytesPerSecond = 64 * 2 ** 20;
 
 const ScrubRecord = z.object({
+  /** 0 until every volume has been checked. */
   finishedAtMs: z.number(),
   /** Blocks that could not be read or repaired. */
   errors: z.number(),
@@ -53,8 +54,11 @@ export async function readScrubRecord(root: string): Promise<ScrubRecord | undef
 
 export async function isScrubDue(root: string, counters: Counters): Promise<boolean> {
   const record = await readScrubRecord(root);
-  if (record === undefined || (await counters.readErrors()) > record.deviceErrors) return true;
-  return Math.abs(Date.now() - record.finishedAtMs) >= (record.errors > 0 ? intervalAfterErrorsMs : intervalMs);
+  if (record === undefined) return true;
+  const ageMs = Math.abs(Date.now() - record.finishedAtMs);
+  // A pod that keeps reading a damaged file must not cause one scrub after the other.
+  if ((record.errors === 0 || ageMs >= hourMs) && (await counters.readErrors()) > record.deviceErrors) return true;
+  return ageMs >= (record.errors > 0 ? intervalAfterErrorsMs : intervalMs);
 }
 
 export async function scrub(root: string, counters: Counters, targets: readonly ScrubTarget[], stop: AbortSignal) {
@@ -62,7 +66,10 @@ export async function scrub(root: string, counters: Counters, targets: readonly 
   const scratch = `${root}/scrub`;
   await removeWithSubvolumes(scratch);
   const errors = await countErrors(root, counters, signal);
+  const earlier = (await readScrubRecord(root))?.damaged ?? [];
   const damaged: ScrubRecord["damaged"] = [];
+  const save = async (record: Pick<ScrubRecord, "finishedAtMs" | "damaged">) =>
+    writeAtomically(recordPath(root), JSON.stringify({ ...record, errors, deviceErrors: await counters.readErrors() }));
   // A scrub names the damaged files only in the kernel's log, so each volume is read to find them.
   for (const { volume, part, withPath } of errors > 0 ? targets : []) {
     // A private snapshot, because replication replaces its own every few seconds.
@@ -70,16 +77,17 @@ export async function scrub(root: string, counters: Counters, targets: readonly 
     try {
       const file = await firstUnreadableFile(scratch, signal);
       if (file === undefined) continue;
-      // Increments that arrived during the check share the damage, so the number is taken after it.
+      // Increments that arrived during the check share the damage, and no other may arrive before it is recorded.
       await withPath(async (path) => {
         damaged.push({ volume, part, file, lastSubvolume: (await showSubvolume(path)).number });
+        const others = earlier.filter((each) => !damaged.some((found) => found.volume === each.volume));
+        await save({ finishedAtMs: 0, damaged: [...damaged, ...others] });
       });
     } finally {
       await removeWithSubvolumes(scratch);
     }
   }
-  const record: ScrubRecord = { finishedAtMs: Date.now(), errors, deviceErrors: await counters.readErrors(), damaged };
-  await writeAtomically(recordPath(root), JSON.stringify(record));
+  await save({ finishedAtMs: Date.now(), damaged });
 }
 
 async function countErrors(root: string, counters: Counters, signal: AbortSignal): Promise<number> {

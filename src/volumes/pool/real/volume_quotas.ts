@@ -38,8 +38,8 @@ export class VolumeQuotas {
   /** Sets the size of a subvolume that is, or is about to become, the volume's data. */
   async limit(volume: string, path: string, sizeBytes: number): Promise<void> {
     const { usedBytes } = await showQuota(path);
-    // Until `fit` has measured it, data that fitted on its former holder must stay writable here.
-    const quotaBytes = Math.ceil(usedBytes > sizeBytes ? usedBytes + sizeBytes / 10 : sizeBytes);
+    // Until `planFit` has measured it, data that fitted on its former holder must stay writable here.
+    const quotaBytes = Math.ceil(Math.max(sizeBytes, usedBytes + sizeBytes / 10));
     await btrfs("qgroup", "limit", String(quotaBytes), path);
     const { number } = await showSubvolume(path);
     this.#entries.set(volume, { subvolume: number, sizeBytes, quotaBytes, overheadBytes: 0 });
@@ -48,6 +48,8 @@ export class VolumeQuotas {
   /** An earlier release, or an old btrfs-progs, received holes as zeros. A clone of such a copy may exceed its size. */
   async restoreHoles(path: string, sizeBytes: number): Promise<void> {
     if ((await showQuota(path)).usedBytes <= sizeBytes) return;
+    // If only partly overwritten extents exceed the size, reading every file would delay the takeover for nothing.
+    if ((await fileBytesOf(path).catch(() => 0)) <= sizeBytes) return;
     await digHoles(path, digLimitSeconds);
     await syncFileSystem(path);
   }
