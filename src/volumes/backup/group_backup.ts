@@ -3,6 +3,7 @@ import { BackupError } from "../../backup/backup_error.ts";
 import type { Client } from "../../client/client.ts";
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import { skipMountsAnnotation } from "../../inventory/host_path_items.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -219,7 +220,9 @@ export class GroupBackup {
     const startedMs = clock.monotonicMs();
     const deadline = abortAfter(clock, limitMs);
     const expired = new Promise<never>((_, reject) => {
-      const advice = `raise the pod's annotation ${podAnnotations.freezeLimit}, or use the class "replicated"`;
+      const hasPaths = this.#members.some(({ job }) => job.kind === "path");
+      const alternative = hasPaths ? `leave mounts out with ${skipMountsAnnotation}` : 'use the class "replicated"';
+      const advice = `raise the pod's annotation ${podAnnotations.freezeLimit}, or ${alternative}`;
       const problem = `the second pass did not finish within ${limitMs / 1000}s: ${advice}`;
       deadline.signal.addEventListener("abort", () => reject(new BackupError(problem)));
     });

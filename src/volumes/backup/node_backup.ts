@@ -158,8 +158,8 @@ export class NodeBackup {
   }
 
   /**
-   * Each namespace works through its own jobs, and they take turns at restic. Dumps come last, because a dump occupies
-   * restic for as long as its command runs.
+   * Each namespace works through its own jobs, and they take turns at restic. Streams come last: a dump occupies
+   * restic for as long as its command runs, and a stream that came first would need an extra run of `restic unlock`.
    */
   async #saveAll(request: SaveRequest, run: NodeRun, finish: (results: JobResult[]) => void): Promise<void> {
     const effects = this.#effects;
@@ -184,14 +184,15 @@ export class NodeBackup {
       for (const image of images)
         finish([await this.#resticLock.run(run.signal, () => saveImage(effects, run, image))]);
     };
-    await allFinished([...savingGroups, saveImages()]);
+    await allFinished(savingGroups);
     const options = { limitBytes, taken: new Set(dumps.map(({ pod }) => pod)) };
-    await allFinished(
-      lanes.map(async ({ namespace, runJob }) => {
+    await allFinished([
+      saveImages(),
+      ...lanes.map(async ({ namespace, runJob }) => {
         for (const dump of dumps.filter((one) => one.namespace === namespace))
           await runJob(async (jobRun) => [await saveDump(effects, jobRun, dump, options)]);
       }),
-    );
+    ]);
   }
 
   #withRepository<T>(access: Repository, signal: AbortSignal, work: (opened: ResticRepository) => Promise<T>) {

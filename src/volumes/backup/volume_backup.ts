@@ -67,7 +67,8 @@ export class VolumeBackup {
   readonly #superseded: string[] = [];
   /** Groups are concluded one after another, because their results share an object. */
   #concluding = Promise.resolve();
-  #writer: string | undefined;
+  /** A node that has reported superseded snapshots, and can therefore forget them. */
+  #forgetOn: string | undefined;
 
   constructor(options: Options, plan: BackupPlan, backup: string) {
     this.#options = options;
@@ -174,9 +175,7 @@ export class VolumeBackup {
     this.#failRest(items, `node ${node} did not report it: back up again`);
     this.#problems.push(...problems);
     this.#superseded.push(...superseded);
-    // Only a node of this release reports superseded snapshots, and only such a node can forget them.
-    if (superseded.length > 0 || (this.#writer === undefined && results.some(({ saved }) => saved)))
-      this.#writer = node;
+    if (superseded.length > 0) this.#forgetOn = node;
   }
 
   #accept(items: readonly Item[], results: readonly JobResult[]): void {
@@ -228,9 +227,9 @@ export class VolumeBackup {
   /** Forgetting locks the whole repository, so it waits until all nodes have finished. */
   async #forgetSuperseded(repository: Repository): Promise<void> {
     const { caller, signal } = this.#options;
-    if (this.#writer === undefined || this.#superseded.length === 0) return;
+    if (this.#forgetOn === undefined) return;
     await caller
-      .call(this.#writer, forgetOperation, { repository, snapshots: this.#superseded }, { signal })
+      .call(this.#forgetOn, forgetOperation, { repository, snapshots: this.#superseded }, { signal })
       .catch(() => {
         // The manifest does not name them, and they expire with their backup.
       });
