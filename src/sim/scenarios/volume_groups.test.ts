@@ -1,112 +1,13 @@
 /** Tests that a pod's data and log are copied and promoted together, and only from a copy that is fit for it. */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import { sleep } from "../../env/clock.ts";
-import { deploymentKind } from "../../kinds/apps/deployment.ts";
-import { nodeKind } from "../../kinds/core/node.ts";
-import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
-import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
-import { type ReplicaRecord, replicaRecordOf, replicatedDriver } from "../../kinds/storage/replicated.ts";
-import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import { takeHold } from "../../volumes/hold/hold.ts";
-import { runWherry } from "../command_line.ts";
 import { readTree, writeTree } from "../devices/file_trees.ts";
-import { fleet } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import type { SimulatedNode } from "../node.ts";
-import { type Simulation, simulate } from "../simulation.ts";
+import { automatic, powerOff, run } from "./database.test_support.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
-
-const namespace = "default";
-const merge = "application/merge-patch+json";
-const automatic = { failoverAfter: "30s", maxLoss: "20s" };
-
-/** The holder is the first node and the standby the second. The pod writes one counter to both volumes. */
-async function database(sim: Simulation, nodes: SimulatedNode[], parameters: Record<string, string>) {
-  const [holder, standby, third] = nodes as [SimulatedNode, SimulatedNode, SimulatedNode];
-  const { clock } = sim;
-  const { client } = third;
-  const patchNode = ({ name }: SimulatedNode, spec: object) => client.patch(nodeKind, { name }, merge, { spec });
-  const volumes = async () => (await client.list(persistentVolumeKind)).items;
-  const records = async () => (await volumes()).flatMap((volume) => replicaRecordOf(volume) ?? []);
-  const until = async (what: string, condition: () => unknown) => {
-    for (const deadlineMs = clock.monotonicMs() + 120_000; !(await condition()); await sleep(clock, 200))
-      if (clock.monotonicMs() > deadlineMs) throw new Error(`not ${what}: ${JSON.stringify(await records())}`);
-  };
-  const untilAll = (what: string, condition: (record: ReplicaRecord) => unknown) =>
-    until(what, async () => (await records().catch(() => [])).filter(condition).length === 2);
-  const writes = ({ engine, freezer }: SimulatedNode) =>
-    [...engine.containers.values()].some(
-      ({ id, state, config: { pod } }) =>
-        pod.namespace === namespace && state === "running" && !engine.frozenPods.has(pod.uid) && !freezer.isPaused(id),
-    );
-
-  for (const node of [standby, third]) await patchNode(node, { unschedulable: true });
-  const storageClass = { provisioner: replicatedDriver, volumeBindingMode: "WaitForFirstConsumer", parameters };
-  await client.create(storageClassKind, { metadata: { name: "db" }, ...storageClass });
-  const claims = ["data", "wal"];
-  const spec = { storageClassName: "db", accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
-  for (const name of claims) await client.create(persistentVolumeClaimKind, { metadata: { namespace, name }, spec });
-  const labels = { app: "db" };
-  const pod = {
-    terminationGracePeriodSeconds: 1,
-    containers: [
-      { name: "db", image: "nginx:1", volumeMounts: claims.map((name) => ({ name, mountPath: `/${name}` })) },
-    ],
-    volumes: claims.map((name) => ({ name, persistentVolumeClaim: { claimName: name } })),
-  };
-  await client.create(deploymentKind, {
-    metadata: { namespace, name: "db" },
-    spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec: pod } },
-  });
-  await until("running", () => writes(holder));
-  await untilAll("given a standby", (record) => record.standby !== undefined);
-  for (const node of [standby, third]) await patchNode(node, { unschedulable: false });
-  const names = (await volumes()).map(({ metadata }) => metadata.name).sort();
-  const counters = ({ pool }: SimulatedNode, snapshot?: string) =>
-    names.map((name) => Number(pool.read(name, snapshot)?.counter ?? 0));
-  const state = { isIdle: false };
-  const write = async () => {
-    for (; !sim.signal.aborted; await sleep(clock, 300, sim.signal))
-      for (const node of nodes.filter(writes)) {
-        const [first = 0, second] = counters(node);
-        expect(second).toBe(first);
-        if (!state.isIdle) for (const name of names) node.pool.write(name, "counter", `${first + 1}`, { sync: true });
-      }
-  };
-  const untilProtected = () =>
-    untilAll("protected", (record) => record.state === "Protected" && record.armed === "failoverAfter" in parameters);
-  return {
-    ...{ sim, holder, standby, third, names, state, counters, volumes, records, patchNode },
-    ...{ until, untilAll, untilProtected, write },
-    wait: (ms: number) => sleep(clock, ms),
-    runsOn: (node: SimulatedNode) => until(`running on ${node.name}`, () => writes(node)),
-    wherry: (...argv: string[]) => runWherry(sim, third, argv),
-    kept: async ({ pool }: SimulatedNode) =>
-      (await pool.snapshots(names[0] ?? "")).map(({ name }) => name).filter((name) => name.startsWith("kept-")),
-  };
-}
-
-function run(
-  parameters: Record<string, string>,
-  story: (scene: Awaited<ReturnType<typeof database>>) => Promise<void>,
-) {
-  return simulate(1, async (sim) => {
-    const nodes = await fleet(sim);
-    const work = async () => {
-      const scene = await database(sim, nodes, parameters);
-      await Promise.race([scene.untilProtected().then(() => story(scene)), scene.write()]);
-    };
-    await sim.clock.complete(work(), 3_600_000, "the scenario");
-  });
-}
-
-function powerOff(node: SimulatedNode): void {
-  node.cutPower();
-  node.engine.restart();
-  node.guard.reboot();
-}
 
 /** Returns a function that puts the pool back as it is now. */
 function saveDisk({ files, pool }: SimulatedNode): () => void {
