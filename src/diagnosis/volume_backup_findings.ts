@@ -99,7 +99,7 @@ function leftOut(all: readonly ItemProtection[]): Finding[] {
     rows.slice(0, 1).map((first) => ({
       id,
       severity: id === "BindMountsNotBackedUp" ? "medium" : "low",
-      finding: `backups leave out ${namesOf(rows)}, because ${cause}`,
+      finding: `the backups leave out ${namesOf(rows)}, because ${cause}`,
       risk: "a restore does not bring that data back",
       command: line(first),
       autoFixable: false,

@@ -2,10 +2,13 @@
 import { backupProblem } from "../../backup/backup_problem.ts";
 import { describeRetention } from "../../backup/retention.ts";
 import { type BackupSchedule, type BackupState, keptBackupsOf } from "../../backup/schedule.ts";
-import { formatCapacity } from "../../lib/byte_size.ts";
+import { formatQuantity, quantityOf } from "../../kinds/machinery/quantity.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
+
+const sizeText = (bytes: number) =>
+  formatQuantity(quantityOf(bytes, bytes % 1024 ** 2 === 0 ? "BinarySI" : "DecimalSI"));
 
 export async function printSettings(cli: Cli, schedule: BackupSchedule): Promise<void> {
   const { volumes, seal } = schedule;
@@ -15,9 +18,9 @@ export async function printSettings(cli: Cli, schedule: BackupSchedule): Promise
   await cli.print(`saves ${contents}; encrypted ${key}`);
   const { memoryLimitBytes, commandLimitMs, dumpLimitBytes } = volumes || {};
   const limits = [
-    ...(memoryLimitBytes === undefined ? [] : [`${formatCapacity(memoryLimitBytes)} of memory`]),
+    ...(memoryLimitBytes === undefined ? [] : [`${sizeText(memoryLimitBytes)} of memory`]),
     ...(commandLimitMs === undefined ? [] : [`${humanDuration(commandLimitMs)} for each namespace's commands`]),
-    ...(dumpLimitBytes === undefined ? [] : [`${formatCapacity(dumpLimitBytes)} for each dump`]),
+    ...(dumpLimitBytes === undefined ? [] : [`${sizeText(dumpLimitBytes)} for each dump`]),
   ];
   if (limits.length > 0) await cli.print(`limits: ${limits.join(", ")}`);
   if (volumes === undefined)

@@ -58,7 +58,7 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   if (state?.checkProblem) problems.push(`Volume data cannot be read back: ${state.checkProblem}`);
   const warnings = [
     ...(schedule.volumes ? [] : ["This schedule does not save the data in volumes."]),
-    ...gaps.filter(({ id }) => isLeftOut(id)).map((gap) => `${textOf(gap)}. Run: ${gap.command}`),
+    ...gaps.filter(({ id }) => isLeftOut(id)).map((gap) => `${textOf(gap)}. For the remedy, run: wherry doctor`),
     ...(state?.pruneProblem ? [`Old backups cannot be deleted: ${state.pruneProblem}`] : []),
   ];
   const kept = new Map(keptBackupsOf(state).map(({ backup, reason }) => [backup, reason]));

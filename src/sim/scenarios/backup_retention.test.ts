@@ -62,7 +62,7 @@ test("the last backup of a re-created claim outlives the policy and --no-volumes
     for (const flags of ["--volumes", "--volumes", "--no-volumes", "--no-volumes"]) await schedule(flags);
     expect(await archives()).toHaveLength(3);
     expect(await wherry("backup schedule")).toContain(
-      `${first}\n    it is the last good backup of volume default/data from before it was re-created`,
+      `${first}\n    it is the last good backup of the volume default/data from before it was re-created`,
     );
     expect(await restored(first)).toBe("orders");
     await schedule(`--release ${first}`);

@@ -94,7 +94,8 @@ export function fromLabel(label: SnapshotLabel): Description {
   if (label.kind === "image") return { title: `image ${label.image}` };
   if (label.kind === "dump") return { title: `dump of pod ${label.pod}`, namespace: label.pod.split("/")[0] };
   const { group } = label;
-  if (label.kind === "path") return { title: `${label.path} of ${label.namespace}`, namespace: label.namespace, group };
+  if (label.kind === "path")
+    return { title: `path ${label.path} of ${label.namespace}`, namespace: label.namespace, group };
   const { volume, claim } = label;
   return { title: `volume ${claim ?? volume}`, namespace: claim?.split("/")[0], group, volume };
 }

@@ -195,6 +195,6 @@ async function forget(
   const spared = orphans.filter(({ id }) => !ids.has(id)).map(({ label }) => [label.backup, label] as const);
   return [...new Map(spared)].reverse().map(([backup, label]) => ({
     backup,
-    reason: `it is the last backup of ${fromLabel(label).title}. Its archive is gone, so only restic can restore it`,
+    reason: `it is the last backup of the ${fromLabel(label).title}. Its archive is gone, so only restic can restore it`,
   }));
 }

@@ -165,7 +165,7 @@ test("of a deleted claim only the last good backup stays, until it is released",
   const [, , last = ""] = [history.backUp(), history.backUp(), history.backUp()];
   const night = { outcomes: { [data]: "absent" } } as const;
   for (let count = 0; count < 5; count++) history.backUp(night);
-  expect(history.kept).toMatchObject([{ backup: last, reason: `it is the last good backup of ${data}` }]);
+  expect(history.kept).toMatchObject([{ backup: last, reason: `it is the last good backup of the ${data}` }]);
   history.released = [last];
   history.backUp(night);
   expect(history.archives).toHaveLength(3);

@@ -112,7 +112,7 @@ function seriesOf(backups: readonly Backup[]): Series[] {
     for (const members of [...items, ...groups]) {
       const keys = [...new Set(members.map(keyOf))].sort();
       if (series.has(keys.join("\n"))) continue;
-      const titles = [...new Set(members.map(({ title }) => title))].sort();
+      const titles = [...new Set(members.map(({ title }) => `the ${title}`))].sort();
       const title = titles.length === 1 ? titles.join("") : `${titles.join(" and ")} together`;
       series.set(keys.join("\n"), { keys, isOwner: level > 0, title, namespace: members[0]?.namespace });
     }

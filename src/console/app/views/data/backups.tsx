@@ -101,7 +101,7 @@ function BackupTable({ backups }: Pick<BackupsOverview, "backups">) {
             <tr key={name}>
               <td>
                 <time dateTime={created}>{localTime(created)}</time>
-                {keptBecause && <small>{text.kept(keptBecause)}</small>}
+                {keptBecause && <small class="kept-reason">{text.kept(keptBecause)}</small>}
               </td>
               <td data-name={type}>{isScheduled ? text.scheduled : text.manual}</td>
               <td data-name={contents}>{hasVolumeData ? text.withVolumes : text.objectsOnly}</td>
