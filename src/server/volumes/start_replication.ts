@@ -65,6 +65,11 @@ export function startReplicaController(
     random,
     log: log.with({ area: "replication" }),
     isServer: (nodeName: string) => nodeName === ownName || servers.urlOf(nodeName) !== undefined,
+    // The limits of node_lifecycle.ts, with a margin: for a peer, an agent, and a server that only has a Lease.
+    detectionMs(nodeName: string) {
+      if (servers.reachability(nodeName) !== undefined) return 10_000;
+      return servers.urlOf(nodeName) === undefined ? 25_000 : 60_000;
+    },
     // An external etcd has its own members, which outlive a server.
     hasThirdVote: () => cluster === undefined || cluster.members().filter(({ role }) => role !== "learner").length >= 3,
   };

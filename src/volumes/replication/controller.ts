@@ -4,7 +4,6 @@ import { runController } from "../../client/controller.ts";
 import { EventRecorder } from "../../client/events.ts";
 import { Informers } from "../../client/informers.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
-import type { Clock } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -16,20 +15,17 @@ import type { NodeCaller } from "../operations/operation.ts";
 import { swapRecord } from "./change_record.ts";
 import { readCopyStatus } from "./copy_status.ts";
 import type { Member } from "./groups.ts";
-import { Observer } from "./observer.ts";
+import { Observer, type ObserverOptions } from "./observer.ts";
 import type { CopyStatus } from "./operations.ts";
 import { planGroup, planPod } from "./plan.ts";
 import type { Change } from "./promotion.ts";
 
-export interface ReplicaControllerOptions {
+export interface ReplicaControllerOptions extends Omit<ObserverOptions, "informers"> {
   /** Its writes count only in this leader's term. */
   readonly client: Client;
   readonly caller: NodeCaller;
-  readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  isServer(nodeName: string): boolean;
-  hasThirdVote(): boolean;
 }
 
 /** No event reports a change of the cluster's members, and other workloads' pods can fill a standby. */

@@ -30,6 +30,8 @@ export interface ObserverOptions {
   readonly informers: Informers;
   isServer(nodeName: string): boolean;
   hasThirdVote(): boolean;
+  /** The longest time from the node's failure until it is Unknown. */
+  detectionMs(nodeName: string): number;
 }
 
 type Volume = Observed<PersistentVolume>;
@@ -47,8 +49,6 @@ interface History {
 
 const byClaim = "replica claim";
 const byNamespace = "replica namespace";
-/** The longest time from a node's failure until it is Unknown. */
-const detectionMs = { server: 10_000, agent: 25_000 };
 const readyOf = ({ status }: Observed<Node>) => status.conditions?.find(({ type }) => type === "Ready");
 
 export class Observer {
@@ -195,7 +195,7 @@ export class Observer {
       isReady,
       isCordoned: node.spec.unschedulable === true,
       lostForMs,
-      silentForMs: Math.min(unknownForMs + (isServer ? detectionMs.server : detectionMs.agent), ...armedForMs),
+      silentForMs: Math.min(unknownForMs + this.#options.detectionMs(name), ...armedForMs),
       unavailableForMs: this.#elapsed(this.#unavailableAtMs.get(name)) ?? 0,
       unfit,
       unfitForMs: this.#elapsed(histories[0]?.unfitAtMs.get(name)) ?? 0,

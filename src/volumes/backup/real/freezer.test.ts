@@ -41,6 +41,13 @@ describe.skipIf(!hasDocker)("freezing a container (needs Docker)", () => {
     await expect(frozen).rejects.toThrow("was thawed or stopped");
   }, 60_000);
 
+  test("two callers that freeze it at once both find it frozen", async () => {
+    const shared = freezer();
+    const freeze = () => shared.whileFrozen([container.id], 60_000, isPaused);
+    expect(await Promise.all([freeze(), freeze()])).toEqual([true, true]);
+    expect(await isPaused()).toBe(false);
+  }, 60_000);
+
   test("the guard thaws it when Wherry is killed", async () => {
     const script = `
       import { dockerFreezer } from "./freezer.ts";
