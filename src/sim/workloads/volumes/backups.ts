@@ -155,9 +155,14 @@ export class Backups {
     const { policy } = this;
     const reasons = new Map<Item, ReadonlyMap<Backup, "recent" | "periodic">>();
     const isManaged = ({ schedule }: Backup) => policy !== undefined && schedule === this.#schedule;
+    const managed = this.all.filter(isManaged);
+    // The guide promises only the last good backup of a deleted item. Its earlier ones expire at the usual pace.
+    const lastWithApp = managed.findLastIndex(({ versions }) => versions.some((version) => version !== noData));
+    const sinceDeletion = managed.slice(lastWithApp + 1).filter(({ good }) => good.size === 0);
     for (const item of this.#items) {
-      const good = this.all.filter((backup) => isManaged(backup) && backup.good.has(item));
-      const kept = retained(good, policy ?? defaultPolicy);
+      const good = managed.filter((backup) => backup.good.has(item));
+      const kept = retained([...good, ...sinceDeletion], policy ?? defaultPolicy);
+      for (const last of good.slice(-1)) kept.set(last, "recent");
       for (const backup of good) if (!kept.has(backup)) backup.released.add(item);
       reasons.set(item, kept);
     }
