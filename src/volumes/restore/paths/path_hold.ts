@@ -81,11 +81,19 @@ export async function stoppablePodsOf({ client, caller }: VolumeCluster, target:
   throw new StatusError(409, "VolumeInUse", `cannot stop the pods that use ${subjectOf(target)}: ${obstacle}`);
 }
 
-/** The path must be held. When this resolves, no container uses the path until `releasePathHold`. */
-export async function stopPathPods(cluster: VolumeCluster, target: NodePath, options: GroupStopOptions): Promise<void> {
+/**
+ * The path must be held. When this resolves, no container uses the path until `releasePathHold`. `podUids` are the pods
+ * that used it just after the hold was taken. Later pods wait for the hold, so they need not be stopped.
+ */
+export async function stopPathPods(
+  cluster: VolumeCluster,
+  target: NodePath,
+  options: GroupStopOptions & { readonly podUids?: readonly string[] | undefined },
+): Promise<void> {
   const subject = subjectOf(target);
   // A pod that is assigned after this list was read finds the hold when its volumes are set up.
-  const pods = await stoppablePodsOf(cluster, target, options.force);
+  const users = await stoppablePodsOf(cluster, target, options.force);
+  const pods = users.filter(({ metadata }) => options.podUids?.includes(metadata.uid) ?? true);
   await updatePathHold(cluster.client, target, (hold) => {
     if (hold !== undefined) return withSavedPods(hold, pods);
     throw new StatusError(409, "VolumeNotHeld", `the hold on ${subject} was released by another command`);

@@ -6,6 +6,7 @@ import { type RestoreListener, restoreOperation } from "../restore_volume.ts";
 import {
   commitHostPath,
   discardHostPath,
+  hostPathUse,
   inspectHostPath,
   type PathScope,
   type PathSource,
@@ -60,6 +61,7 @@ export async function stagePath(
     : { repository: request.repository, snapshot: request.snapshot };
   const options = { ...(signal && { signal }), ...(onProgress && { onProgress }) };
   const { stageId, bytes } = await caller.call(nodeName, stageHostPath, { path, excludes, keep, source }, options);
+  let podUids: readonly string[] | undefined;
   return {
     bytes,
     async hold() {
@@ -71,9 +73,11 @@ export async function stagePath(
         isNew = held === undefined;
         return { ...own, since: held?.since ?? rfc3339(clock.now()), pods: held?.pods };
       });
+      // Without this list, each member of a group would stop the replacements of the pods that the last one stopped.
+      podUids = (await caller.call(nodeName, hostPathUse, { path }).catch(() => undefined))?.podUids;
       return isNew;
     },
-    stop: () => stopPathPods(cluster, request, { signal, report, force }),
+    stop: () => stopPathPods(cluster, request, { signal, report, force, podUids }),
     async commit() {
       const commit = { path, stageId, itemId, namespace, group, replacement };
       const [trashPath, ...later] = (await caller.call(nodeName, commitHostPath, commit)).trashPaths;
