@@ -12,14 +12,14 @@ import { timeMs } from "../kinds/meta/timestamp.ts";
 import { type CertificateView, certificateFindings } from "./certificate_findings.ts";
 import { command, quoted } from "./command_text.ts";
 import type { Finding } from "./finding.ts";
-import { heldVolumeFindings } from "./held_volumes.ts";
-import { type KeptData, keptDataFindings } from "./kept_data_findings.ts";
-import type { NodeStorage } from "./node_storage_findings.ts";
 import { isDone, isPodFailing, isReady } from "./pod_view.ts";
-import { protectionFindings } from "./protection_findings.ts";
+import { heldVolumeFindings } from "./storage/held_volumes.ts";
+import { type KeptData, keptDataFindings } from "./storage/kept_data_findings.ts";
+import type { NodeStorage } from "./storage/node_storage_findings.ts";
+import { protectionFindings } from "./storage/protection_findings.ts";
+import { volumeFindings } from "./storage/volume_problems.ts";
+import type { Backups } from "./storage/volume_protection.ts";
 import { stuckPodFindings } from "./stuck_pods.ts";
-import { volumeFindings } from "./volume_problems.ts";
-import type { Backups } from "./volume_protection.ts";
 
 /** The input of the cluster checks. Data that could not be read is undefined or empty. */
 export interface ClusterSnapshot {

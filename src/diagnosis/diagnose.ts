@@ -6,15 +6,15 @@ import { containerCauses } from "./container_causes.ts";
 import { containerLines, podLine } from "./containers.ts";
 import type { Cause, Diagnosis } from "./diagnosis.ts";
 import { pastLogLines } from "./event_history.ts";
-import { heldVolumeCauses } from "./held_volumes.ts";
 import { nodeCauses } from "./node_causes.ts";
 import type { Observation } from "./observation.ts";
 import { isDone, isPodFailing, isReady } from "./pod_view.ts";
-import { replicaCauses } from "./replica_problems.ts";
 import { creationCauses, schedulingCauses } from "./scheduling_causes.ts";
+import { heldVolumeCauses } from "./storage/held_volumes.ts";
+import { replicaCauses } from "./storage/replica_problems.ts";
+import { volumeCauses } from "./storage/volume_problems.ts";
 import { stuckPodCauses } from "./stuck_pods.ts";
 import { timelineOf } from "./timeline.ts";
-import { volumeCauses } from "./volume_problems.ts";
 
 /**
  * Diagnoses an application, a pod or a node from API objects. Pure, so the CLI and the console show the same result.

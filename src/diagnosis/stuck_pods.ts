@@ -5,10 +5,10 @@ import type { Observed } from "../kinds/kind.ts";
 import { command } from "./command_text.ts";
 import type { Cause } from "./diagnosis.ts";
 import type { Finding } from "./finding.ts";
-import { localVolumes, usesVolume } from "./local_volumes.ts";
-import { lostHolders } from "./lost_holders.ts";
 import { isUnreachable } from "./node_causes.ts";
-import type { StorageState } from "./storage_state.ts";
+import { localVolumes, usesVolume } from "./storage/local_volumes.ts";
+import { lostHolders } from "./storage/lost_holders.ts";
+import type { StorageState } from "./storage/storage_state.ts";
 
 const outOfService = "node.kubernetes.io/out-of-service";
 const maxNamed = 5;

@@ -1,7 +1,7 @@
 /** Reads the input of the volume findings, for `wherry doctor` and `wherry status`. */
 import type { ClusterSnapshot } from "../../diagnosis/cluster_findings.ts";
-import type { KeptData } from "../../diagnosis/kept_data_findings.ts";
 import { isUnreachable } from "../../diagnosis/node_causes.ts";
+import type { KeptData } from "../../diagnosis/storage/kept_data_findings.ts";
 import { abortAfter } from "../../env/clock.ts";
 import { describeKeepReason } from "../../inventory/gate.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";

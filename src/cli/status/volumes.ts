@@ -1,9 +1,9 @@
 /** The volume lines of `wherry status`: the age of each volume's last good backup and of its standby copy. */
 import type { ClusterSnapshot } from "../../diagnosis/cluster_findings.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
-import { protectionFindings } from "../../diagnosis/protection_findings.ts";
-import { volumeFindings } from "../../diagnosis/volume_problems.ts";
-import { type VolumeProtection, volumeProtection } from "../../diagnosis/volume_protection.ts";
+import { protectionFindings } from "../../diagnosis/storage/protection_findings.ts";
+import { volumeFindings } from "../../diagnosis/storage/volume_problems.ts";
+import { type VolumeProtection, volumeProtection } from "../../diagnosis/storage/volume_protection.ts";
 import { type ReplicaState, replicationParameters } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { standbyAgeMs } from "../../volumes/listing/copy_ages.ts";

@@ -1,8 +1,8 @@
 /** Requests each node's report on restic, its pool and its kept data, as `wherry doctor` does. */
 import { useEffect, useState } from "preact/hooks";
 import { isUnreachable } from "../../diagnosis/node_causes.ts";
-import type { NodeStorage } from "../../diagnosis/node_storage_findings.ts";
-import { volumeProtection } from "../../diagnosis/volume_protection.ts";
+import type { NodeStorage } from "../../diagnosis/storage/node_storage_findings.ts";
+import { volumeProtection } from "../../diagnosis/storage/volume_protection.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";

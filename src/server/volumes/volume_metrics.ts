@@ -1,6 +1,10 @@
 /** The Prometheus metrics of volume backups and standby copies. Every server reports the same series. */
 import type { Client } from "../../client/client.ts";
-import { isBackedUpByWherry, type VolumeProtection, volumeProtection } from "../../diagnosis/volume_protection.ts";
+import {
+  isBackedUpByWherry,
+  type VolumeProtection,
+  volumeProtection,
+} from "../../diagnosis/storage/volume_protection.ts";
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import { type ItemStatuses, itemStatusObject, parseItemStatuses } from "../../inventory/backup_status.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";

@@ -1,10 +1,10 @@
 /** The input and the intermediate result of the checks on volumes. */
-import type { Event } from "../kinds/core/event_versions.ts";
-import type { Node } from "../kinds/core/node.ts";
-import type { PersistentVolume } from "../kinds/core/persistent_volume.ts";
-import type { Pod } from "../kinds/core/pod.ts";
-import type { Observed } from "../kinds/kind.ts";
-import type { Cause } from "./diagnosis.ts";
+import type { Event } from "../../kinds/core/event_versions.ts";
+import type { Node } from "../../kinds/core/node.ts";
+import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { Cause } from "../diagnosis.ts";
 
 export interface StorageState {
   readonly nowMs: number;

@@ -1,12 +1,12 @@
 /** How well each item of the inventory is protected. `wherry status`, the findings and the metrics use these rows. */
-import { type BackupObjects, backupStatusOfItem, type ItemStatuses } from "../inventory/backup_status.ts";
-import { type InventoryInput, takeInventory } from "../inventory/inventory.ts";
-import type { Item } from "../inventory/item.ts";
-import type { PersistentVolume } from "../kinds/core/persistent_volume.ts";
-import type { Observed } from "../kinds/kind.ts";
-import { timeMs } from "../kinds/meta/timestamp.ts";
-import { type ReplicaRecord, replicaRecordOf } from "../kinds/storage/replicated.ts";
-import type { VolumeBackupStatus } from "../kinds/storage/volume_backup.ts";
+import { type BackupObjects, backupStatusOfItem, type ItemStatuses } from "../../inventory/backup_status.ts";
+import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
+import type { Item } from "../../inventory/item.ts";
+import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
+import { type ReplicaRecord, replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import type { VolumeBackupStatus } from "../../kinds/storage/volume_backup.ts";
 
 /** The fields of the schedule's ConfigMap that concern volumes. `BackupState` in backup/schedule.ts describes them. */
 export interface ScheduleState {

@@ -1,6 +1,6 @@
 /** Names the data that the trash keeps indefinitely, once its space matters. */
-import { formatBytes } from "../lib/byte_size.ts";
-import type { Finding } from "./finding.ts";
+import { formatBytes } from "../../lib/byte_size.ts";
+import type { Finding } from "../finding.ts";
 
 /** The part of one deletion that is on one node. */
 export interface KeptData {

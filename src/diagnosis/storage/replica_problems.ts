@@ -1,21 +1,21 @@
 /** Finds replicated volumes that pods cannot use, or that would not survive the loss of their node. */
-import type { Node } from "../kinds/core/node.ts";
-import type { Pod } from "../kinds/core/pod.ts";
-import type { Observed } from "../kinds/kind.ts";
-import { timeMs } from "../kinds/meta/timestamp.ts";
+import type { Node } from "../../kinds/core/node.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
 import {
   copyAgeMs,
   isReplicated,
   type ReplicaRecord,
   replicaAnnotation,
   replicationParameters,
-} from "../kinds/storage/replicated.ts";
-import { humanDuration } from "../lib/duration.ts";
-import { command } from "./command_text.ts";
-import type { Cause } from "./diagnosis.ts";
-import type { Finding, Severity } from "./finding.ts";
+} from "../../kinds/storage/replicated.ts";
+import { humanDuration } from "../../lib/duration.ts";
+import { command } from "../command_text.ts";
+import type { Cause } from "../diagnosis.ts";
+import type { Finding, Severity } from "../finding.ts";
+import { isUnreachable } from "../node_causes.ts";
 import { podsUsing } from "./local_volumes.ts";
-import { isUnreachable } from "./node_causes.ts";
 import type { NodeCopies } from "./storage_state.ts";
 import { type ProtectionInput, type VolumeProtection, volumeProtection } from "./volume_protection.ts";
 

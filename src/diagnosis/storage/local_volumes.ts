@@ -1,8 +1,8 @@
-import type { PersistentVolume } from "../kinds/core/persistent_volume.ts";
-import type { Pod } from "../kinds/core/pod.ts";
-import type { Observed } from "../kinds/kind.ts";
-import { backupStatusOf } from "../kinds/storage/volume_backup.ts";
-import { command } from "./command_text.ts";
+import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { backupStatusOf } from "../../kinds/storage/volume_backup.ts";
+import { command } from "../command_text.ts";
 
 export const hostnameLabel = "kubernetes.io/hostname";
 

@@ -1,9 +1,9 @@
 /** Finds workloads whose volumes are on different nodes, as a move by an earlier release could leave them. */
-import { groupsOf, takeInventory } from "../inventory/inventory.ts";
-import { replicaRecordOf } from "../kinds/storage/replicated.ts";
-import { holdOf } from "../kinds/storage/volume_hold.ts";
-import { command } from "./command_text.ts";
-import type { Finding } from "./finding.ts";
+import { groupsOf, takeInventory } from "../../inventory/inventory.ts";
+import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import { holdOf } from "../../kinds/storage/volume_hold.ts";
+import { command } from "../command_text.ts";
+import type { Finding } from "../finding.ts";
 import type { ProtectionInput } from "./volume_protection.ts";
 
 const changingStates: readonly (string | undefined)[] = ["Switching", "Fencing", "Promoting", "Conflict"];

@@ -1,10 +1,12 @@
 /** Finds local volumes that pods cannot use: their node is unreachable or removed, or their directory is missing. */
-import type { Pod } from "../kinds/core/pod.ts";
-import type { Observed } from "../kinds/kind.ts";
-import { timeMs } from "../kinds/meta/timestamp.ts";
-import { command, quoted } from "./command_text.ts";
-import type { Cause } from "./diagnosis.ts";
-import type { Finding } from "./finding.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { timeMs } from "../../kinds/meta/timestamp.ts";
+import { command, quoted } from "../command_text.ts";
+import type { Cause } from "../diagnosis.ts";
+import type { Finding } from "../finding.ts";
+import { isUnreachable } from "../node_causes.ts";
+import { eventsOf, isDone, isReady, lastSeenMs, statusesOf } from "../pod_view.ts";
 import {
   type ClaimName,
   hostnameLabel,
@@ -14,8 +16,6 @@ import {
   restoreCommand,
 } from "./local_volumes.ts";
 import { lostHolders } from "./lost_holders.ts";
-import { isUnreachable } from "./node_causes.ts";
-import { eventsOf, isDone, isReady, lastSeenMs, statusesOf } from "./pod_view.ts";
 import type { StorageState, VolumeProblem } from "./storage_state.ts";
 
 /** Explains why the pods cannot get their local volumes. */

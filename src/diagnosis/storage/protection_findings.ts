@@ -1,4 +1,4 @@
-import type { Finding } from "./finding.ts";
+import type { Finding } from "../finding.ts";
 import { type NodeStorage, nodeStorageFindings } from "./node_storage_findings.ts";
 import { type ReplicaInput, replicaFindings } from "./replica_problems.ts";
 import { splitGroupFindings } from "./split_groups.ts";

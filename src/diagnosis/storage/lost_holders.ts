@@ -1,9 +1,9 @@
 /** Finds replicated volumes whose holder is unreachable or removed. */
-import { copyAgeMs, replicaRecordOf } from "../kinds/storage/replicated.ts";
-import { humanDuration } from "../lib/duration.ts";
-import { command } from "./command_text.ts";
+import { copyAgeMs, replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import { humanDuration } from "../../lib/duration.ts";
+import { command } from "../command_text.ts";
+import { isUnreachable } from "../node_causes.ts";
 import { podsUsing, restoreCommand } from "./local_volumes.ts";
-import { isUnreachable } from "./node_causes.ts";
 import type { StorageState, VolumeProblem } from "./storage_state.ts";
 
 export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs }: StorageState): VolumeProblem[] {

@@ -1,7 +1,7 @@
 /** Findings that only a node can report: a missing restic, a full, missing or damaged pool, and kept data. */
-import { formatBytes, wholeMebibytes } from "../lib/byte_size.ts";
-import { command } from "./command_text.ts";
-import type { Finding } from "./finding.ts";
+import { formatBytes, wholeMebibytes } from "../../lib/byte_size.ts";
+import { command } from "../command_text.ts";
+import type { Finding } from "../finding.ts";
 import {
   isBackedUpByWherry,
   type ProtectionInput,
