@@ -16,7 +16,7 @@ import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { BackupsOverview, ScheduleSummary } from "../../kinds/storage/data_api.ts";
-import { checkDestination } from "../../volumes/backup/destination_history.ts";
+import { checkDestination, findLoss } from "../../volumes/backup/destination_history.ts";
 import { surveyOperation } from "../../volumes/backup/operations.ts";
 import { readBackupObjects } from "../../volumes/backup/read_protection.ts";
 import {
@@ -41,12 +41,14 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
   });
   if (schedule === undefined) return { problems, warnings: [], backups: [] };
   const state = await findBackupState(client);
-  const files = await destinations
-    .use(schedule, (destination) => destination.list())
+  const [files, loss] = await destinations
+    .use(schedule, (destination) => Promise.all([destination.list(), findLoss(client, destination)]))
     .catch((error: unknown) => {
       problems.push(`The backups cannot be listed: ${describeError(error)}`);
-      return [];
+      return [[], undefined] as const;
     });
+  const hasFailedForLoss = state?.problem?.includes(vanishedPhrase) === true;
+  if (loss !== undefined && !hasFailedForLoss) problems.push(`The ${loss}`);
   const late = state && backupProblem(state, clock.now());
   if (late !== undefined) problems.push(late);
   const gaps = await gapsOf(client, { problem: late, state }, clock.now());
@@ -69,7 +71,7 @@ export async function backupsOverview({ client, clock, destinations }: BackupCon
     const hasVolumeData = names.has(keyFileName(name));
     return [{ name, bytes, created, isScheduled: owner !== undefined, hasVolumeData, keptBecause: kept.get(name) }];
   });
-  const hasVanished = state?.problem?.includes(vanishedPhrase) === true;
+  const hasVanished = hasFailedForLoss || loss !== undefined;
   const { due, last } = state ?? {};
   return { schedule: summaryOf(schedule), due, last, problems, warnings, hasVanished, backups };
 }

@@ -97,7 +97,7 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
     destination: place,
     target: { to, s3, memoryLimitBytes: (schedule.volumes || schedule.pausedVolumes)?.memoryLimitBytes },
     retention: { schedule: current, owner, incarnation, latest: name },
-    before: volumes && { checked, checkedPart, checkProblem },
+    before: volumes !== undefined || checkProblem !== undefined ? { checked, checkedPart, checkProblem } : undefined,
   };
   const { check, pruned, kept } = await delegate(maintainDestination(sources, maintenance, signal));
   return { name, pruned, kept, volumes: { volumeProblem, ...check } };

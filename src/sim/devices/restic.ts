@@ -38,6 +38,8 @@ export class SimRestic implements Restic {
   isUnreadable: (directory: string) => boolean = () => false;
   /** A fault: `check` and `restore` find damage. */
   isDamaged = false;
+  /** Limits the damage that `check` finds to one of its parts. */
+  damagedPart: number | undefined;
   readonly options: SimResticOptions;
   #processes = new AbortController();
 
@@ -167,9 +169,9 @@ class SimRepository implements ResticRepository {
     return this.#begin();
   }
 
-  async check(): Promise<void> {
+  async check({ part, parts }: { readonly part: number; readonly parts: number }): Promise<void> {
     await this.#begin();
-    this.#checkIntact();
+    if (parts === 1 || (this.#restic.damagedPart ?? part) === part) this.#checkIntact();
   }
 
   #checkIntact(): void {

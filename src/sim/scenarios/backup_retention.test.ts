@@ -83,6 +83,34 @@ test("nothing with volume data is pruned while the repository is damaged", () =>
     expect(await archives()).toHaveLength(1);
   }));
 
+test("no change to the schedule clears a failed check", () =>
+  simulate(1, async (sim) => {
+    const { node, run, wherry, schedule, archives } = await startShop(sim);
+    Object.assign(node.restic, { isDamaged: true, damagedPart: 2 });
+    await schedule("@daily --to /mnt/backups --keep 1");
+    const [first] = await archives();
+    for (const changes of [["--volumes"], ["--keep 1"], ["--no-volumes"], ["--off", "@daily --to /mnt/backups"]]) {
+      for (const flags of changes) await schedule(flags);
+      expect(await run("status")).toMatchObject({ code: 1, stdout: expect.stringContaining("cannot be read back") });
+      expect(await archives()).toContain(first ?? "");
+    }
+    expect((await run("backup now --to /mnt/backups")).stderr).toContain("cannot be read back");
+    node.restic.isDamaged = false;
+    await schedule("--volumes");
+    await wherry("status");
+  }));
+
+test("verify does not call volume data intact if restic is missing", () =>
+  simulate(1, async (sim) => {
+    const { node, run, wherry, schedule, archives } = await startShop(sim);
+    await schedule("@yearly --to /mnt/backups");
+    const line = `backup verify /mnt/backups/${(await archives())[0]}`;
+    await wherry(`${line} --volumes`);
+    node.restic.installedVersion = undefined;
+    expect(await wherry(line)).toContain("volume data NOT VERIFIED");
+    expect(await run(`${line} --volumes`)).toMatchObject({ code: 1 });
+  }));
+
 test("a schedule that is turned off and on continues with its policy", () =>
   simulate(1, async (sim) => {
     const { wherry, schedule } = await startShop(sim);
@@ -97,7 +125,12 @@ test("an unmounted destination fails, whatever happens to the schedule, and reco
   simulate(1, async (sim) => {
     const { node, run, wherry, schedule, files, archives } = await startShop(sim);
     await schedule("@yearly --to /mnt/backups");
+    // The route loads this module on its first request, which takes real time.
+    await import("../../server/data/data_service.ts");
+    const overview = async () => JSON.parse(await wherry("get --raw /wherry/v1/data/backups"));
+    expect(await overview()).toMatchObject({ problems: [], hasVanished: false });
     node.backups.state = "unmounted";
+    expect(await overview()).toMatchObject({ problems: [expect.stringContaining("have vanished")], hasVanished: true });
     for (const changes of [["--volumes"], ["--no-volumes"], ["--off", "@yearly --to /mnt/backups/"]]) {
       for (const flags of changes) await schedule(flags);
       await wherry("backup adopt");

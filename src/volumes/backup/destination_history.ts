@@ -7,7 +7,13 @@ import { BackupError } from "../../backup/backup_error.ts";
 import { vanishedPhrase } from "../../backup/backup_problem.ts";
 import type { Destination } from "../../backup/destination.ts";
 import { parseBackupName } from "../../backup/names.ts";
-import { BackupSchedule, isSameDestination, scheduleObject, VolumeSettings } from "../../backup/schedule.ts";
+import {
+  BackupSchedule,
+  BackupState,
+  isSameDestination,
+  scheduleObject,
+  VolumeSettings,
+} from "../../backup/schedule.ts";
 import type { Client } from "../../client/client.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
 import { editable } from "../../kinds/kind.ts";
@@ -21,6 +27,10 @@ const historyKey = "destinations.json";
 /** Scripts may back up to a new directory each day. */
 const mostRecords = 100;
 
+/** Where the read-back check continues, and why it failed. */
+const CheckProgress = BackupState.pick({ checkedPart: true, checkProblem: true });
+type CheckProgress = z.infer<typeof CheckProgress>;
+
 const DestinationRecord = z.object({
   to: z.string(),
   /** The last scheduled archive. Null once its loss is accepted. Manual archives may be moved, so they do not count. */
@@ -32,6 +42,8 @@ const DestinationRecord = z.object({
   /** The settings of the last schedule that wrote here. */
   retention: BackupSchedule.shape.retention,
   volumes: VolumeSettings.optional(),
+  /** As of the last change to the schedule. */
+  check: CheckProgress.optional(),
 });
 export type DestinationRecord = z.infer<typeof DestinationRecord>;
 
@@ -81,6 +93,13 @@ export async function lastArchive(client: Client, to: string): Promise<string | 
   return isSameDestination(state?.to ?? "", to) ? state?.file : undefined;
 }
 
+/** Damage belongs to the destination, so no change to the schedule may clear it. */
+export async function lastCheck(client: Client, to: string): Promise<CheckProgress> {
+  const state = (await findConfigMap(client, scheduleObject))?.data;
+  if (isSameDestination(state?.to ?? "", to)) return CheckProgress.parse(state);
+  return (await findRecord(client, to))?.check ?? {};
+}
+
 export const hasRepository = (destination: Destination, name: string): Promise<boolean> =>
   destination.contains(`${name}/config`);
 
@@ -109,13 +128,9 @@ export async function checkDestination(
   { acceptMissing }: CheckOptions = {},
 ): Promise<void> {
   const to = destination.name;
-  const names = (await destination.list()).map(({ name }) => name);
-  const record = await findRecord(client, to);
-  const archive = await lastArchive(client, to);
-  const repository = record?.repository ?? (await repositoryOfLastGood(client, to));
-  const lacksArchive = archive !== undefined && !names.some((name) => isSameOrSuccessor(name, archive));
-  const lacksRepository = repository !== undefined && !(await hasRepository(destination, repository));
-  if (acceptMissing === true || record?.acceptsMissing === true) {
+  const found = await inspect(client, destination);
+  const { names, archive, repository, lacksArchive, lacksRepository } = found;
+  if (acceptMissing === true || found.isAccepted) {
     await dropLastGood(client, to, (backup) => lacksRepository || !names.includes(backup));
     return updateRecord(client, to, {
       archive: lacksArchive ? null : archive,
@@ -123,15 +138,38 @@ export async function checkDestination(
       acceptsMissing: undefined,
     });
   }
+  const loss = describeLoss(to, found);
+  if (loss !== undefined) throw new BackupError(`${vanishedPhrase} ${to}, so nothing was written there. ${loss}`);
+}
+
+/** Like `checkDestination`, but for a report: it changes nothing, and returns the problem. */
+export async function findLoss(client: Client, destination: Destination): Promise<string | undefined> {
+  const found = await inspect(client, destination);
+  const loss = found.isAccepted ? undefined : describeLoss(destination.name, found);
+  return loss && `${vanishedPhrase} ${destination.name}. ${loss}`;
+}
+
+async function inspect(client: Client, destination: Destination) {
+  const to = destination.name;
+  const record = await findRecord(client, to);
+  const archive = await lastArchive(client, to);
+  const repository = record?.repository ?? (await repositoryOfLastGood(client, to));
+  // Listed last, because a backup may be recorded meanwhile.
+  const names = (await destination.list()).map(({ name }) => name);
+  const lacksArchive = archive !== undefined && !names.some((name) => isSameOrSuccessor(name, archive));
+  const lacksRepository = repository !== undefined && !(await hasRepository(destination, repository));
+  return { names, archive, repository, lacksArchive, lacksRepository, isAccepted: record?.acceptsMissing === true };
+}
+
+function describeLoss(to: string, found: Awaited<ReturnType<typeof inspect>>): string | undefined {
+  const { archive, repository, lacksArchive, lacksRepository } = found;
   const missing = [
     ...(lacksArchive ? [`the archive ${archive}`] : []),
     ...(lacksRepository ? [`the volume data ${repository}`] : []),
   ];
-  if (missing.length === 0) return;
+  if (missing.length === 0) return undefined;
   const remedy = to.startsWith("s3://") ? "Check the endpoint and the bucket" : "If its disk is not mounted, mount it";
-  throw new BackupError(
-    `${vanishedPhrase} ${to}, so nothing was written there. Missing: ${missing.join(" and ")}. ${remedy}. If you removed them on purpose, run "wherry backup schedule --accept-missing", or add --accept-missing to "wherry backup now"`,
-  );
+  return `Missing: ${missing.join(" and ")}. ${remedy}. If you removed them on purpose, run "wherry backup schedule --accept-missing", or add --accept-missing to "wherry backup now"`;
 }
 
 /** A restored cluster remembers an archive that may have expired since. Retention then left a later one. */

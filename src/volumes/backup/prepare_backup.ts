@@ -8,7 +8,7 @@ import { workloadsOf } from "../../inventory/workloads.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { wholeName } from "../../node/images/exchange.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
-import { hasRepository } from "./destination_history.ts";
+import { hasRepository, lastCheck } from "./destination_history.ts";
 import { ensurePassword, findPassword } from "./password.ts";
 import { type BackupSettings, plannedGap } from "./plan.ts";
 import { readItemStatuses } from "./record_status.ts";
@@ -50,6 +50,7 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
   const imageFaults = nodes.flatMap(({ name, found }) => (found?.imageProblems ?? []).map((one) => ({ ...one, name })));
   const hasAllImages = nodes.every(({ found, imageProblem }) => found && !imageProblem) && imageFaults.length === 0;
   const existing = new Set(items.map(({ id }) => id));
+  const { checkProblem } = await lastCheck(client, options.target.to);
   const plan: BackupPlan = {
     ...{ items, statuses, obstacles, isSetUp },
     password: hasVolumeData ? password : undefined,
@@ -62,6 +63,9 @@ export async function prepareVolumeBackup(options: VolumeBackupOptions): Promise
       ),
     ],
     warnings: [
+      ...(checkProblem === undefined
+        ? []
+        : [`this backup shares its data with earlier ones, which cannot be read back: ${checkProblem}`]),
       ...new Set(
         imageFaults.flatMap(({ image, isInvalidName }) =>
           isInvalidName ? [`image ${image.slice(0, 80)} is not saved, because Docker rejects its name`] : [],

@@ -19,7 +19,7 @@ import { configMapKind } from "../../kinds/core/config_map.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import type { Kind, KubeObject } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import { findRecord, lastArchive, updateRecord } from "./destination_history.ts";
+import { findRecord, lastArchive, lastCheck, updateRecord } from "./destination_history.ts";
 
 function absent(error: unknown): undefined {
   if (!isNotFound(error)) throw error;
@@ -90,7 +90,9 @@ export async function setSchedule(
   if (before !== undefined) await remember(client, before);
   if (acceptMissing === true) await updateRecord(client, settings.to, { acceptsMissing: true });
   const kept = continued && (await findBackupState(client))?.kept;
-  const data = { ...stateOfSchedule(schedule), ...(kept === undefined ? {} : { kept }), due: set };
+  const fields = { ...stateOfSchedule(schedule), ...(await lastCheck(client, settings.to)), kept, due: set };
+  const data: Record<string, string> = {};
+  for (const [name, value] of Object.entries(fields)) if (value !== undefined) data[name] = value;
   await put(client, configMapKind, { metadata: scheduleObject, data });
   await writeSchedule(client, schedule);
   return schedule;
@@ -108,7 +110,11 @@ export async function removeSchedule(client: Client): Promise<void> {
 async function remember(client: Client, schedule: BackupSchedule): Promise<void> {
   const { to, volumes, pausedVolumes } = schedule;
   const archive = await lastArchive(client, to);
-  const settings = { retention: policyOf(schedule), volumes: volumes || pausedVolumes };
+  const settings = {
+    retention: policyOf(schedule),
+    volumes: volumes || pausedVolumes,
+    check: await lastCheck(client, to),
+  };
   await updateRecord(client, to, archive === undefined ? settings : { ...settings, archive });
 }
 
