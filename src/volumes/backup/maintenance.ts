@@ -33,7 +33,7 @@ export interface Maintenance {
   readonly destination: Destination;
   readonly target: Omit<Repository, "password">;
   readonly retention: Omit<Retention, "needed">;
-  /** The state after the previous backup. Absent if the schedule saves no volumes, and so reads none back. */
+  /** The state after the previous backup. Absent if the schedule saves no volumes and no check has failed. */
   readonly before: CheckState | undefined;
 }
 
@@ -64,6 +64,8 @@ export async function maintainDestination(
   try {
     const password = await findPassword(cluster.client);
     const isPresent = password !== undefined && (await hasRepository(destination, repositoryName(password)));
+    // The damaged repository was removed, and its loss was accepted.
+    if (!isPresent) check = {};
     const opened = isPresent
       ? await open(cluster, { ...target, password }, retention.latest, signal).catch(note)
       : undefined;
@@ -192,9 +194,9 @@ async function forget(
     const request = { repository, forget: expired, released: [...released], prune: compacts !== "never" };
     await caller.call(node, maintenanceOperation, request, { signal });
   }
-  const spared = orphans.filter(({ id }) => !ids.has(id)).map(({ label }) => [label.backup, label] as const);
-  return [...new Map(spared)].reverse().map(([backup, label]) => ({
-    backup,
-    reason: `it is the last backup of the ${fromLabel(label).title}. Its archive is gone, so only restic can restore it`,
-  }));
+  const spared = orphans.filter(({ id }) => !ids.has(id)).map(({ label }) => label);
+  return [...Map.groupBy(spared, ({ backup }) => backup)].reverse().map(([backup, labels]) => {
+    const titles = labels.map((label) => `the ${fromLabel(label).title}`).join(" and ");
+    return { backup, reason: `it is the last backup of ${titles}. Its archive is gone, so only restic can restore it` };
+  });
 }

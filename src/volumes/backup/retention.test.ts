@@ -172,6 +172,20 @@ test("of a deleted claim only the last good backup stays, until it is released",
   expect(history.snapshots.filter(({ id }) => id.startsWith(last))).toEqual([]);
 });
 
+test("a kept backup names every item whose last good copy it is", () => {
+  const history = new History(only(1));
+  history.backUp();
+  history.generation++;
+  history.backUp({ outcomes: { [data]: "absent", [dump]: "failed" } });
+  expect(history.kept.map(({ reason }) => reason.split("; "))).toEqual([
+    [
+      `it is the last good backup of the ${dump}`,
+      `it is the last good backup of the ${data}`,
+      `it is the last good backup of the ${wal} from before it was re-created`,
+    ],
+  ]);
+});
+
 test("an image that no workload names holds no backup back", () => {
   const history = new History(only(1));
   history.backUp();

@@ -34,6 +34,8 @@ interface Backup {
 /** One item, or the items of one group, across all backups. */
 interface Series {
   readonly keys: readonly string[];
+  /** The inventory's IDs. */
+  readonly items: readonly string[];
   /** True if it follows one claim or PersistentVolume, and not the ID that a re-created claim inherits. */
   readonly isOwner: boolean;
   readonly title: string;
@@ -72,7 +74,26 @@ export function keptBeyondPolicy(contents: DestinationContents, retention: Omit<
     const doubt = whyUnknown(backup, contents);
     if (doubt !== undefined) keep(backup.name, doubt);
   }
-  return names.flatMap((name) => kept.get(name) ?? []);
+  return backups.flatMap((backup) => {
+    const found = kept.get(backup.name);
+    if (found === undefined) return [];
+    // A release deletes the whole backup, so the reason must name everything that would be lost.
+    const others = new Set([...staying].filter((name) => name !== backup.name));
+    const lost = distinct(series.filter((one) => isLastCopy(backup, one, backups, others)));
+    const reasons = new Set([found.reason, ...lost.map((one) => lastOf(one, backups))]);
+    const isOfOneNamespace = lost.every(({ namespace }) => namespace === undefined || namespace === found.namespace);
+    return [{ ...found, reason: [...reasons].join("; "), namespace: isOfOneNamespace ? found.namespace : undefined }];
+  });
+}
+
+/** Leaves out each series that has an item of an earlier one. */
+function distinct(series: readonly Series[]): Series[] {
+  const named = new Set<string>();
+  return series.filter(({ items }) => {
+    if (items.some((item) => named.has(item))) return false;
+    for (const item of items) named.add(item);
+    return true;
+  });
 }
 
 function readBackups(names: readonly string[], contents: DestinationContents): Backup[] {
@@ -114,7 +135,8 @@ function seriesOf(backups: readonly Backup[]): Series[] {
       if (series.has(keys.join("\n"))) continue;
       const titles = [...new Set(members.map(({ title }) => `the ${title}`))].sort();
       const title = titles.length === 1 ? titles.join("") : `${titles.join(" and ")} together`;
-      series.set(keys.join("\n"), { keys, isOwner: level > 0, title, namespace: members[0]?.namespace });
+      const ids = members.map(({ item }) => item);
+      series.set(keys.join("\n"), { keys, items: ids, isOwner: level > 0, title, namespace: members[0]?.namespace });
     }
   return [...series.values()];
 }
@@ -142,26 +164,44 @@ function retainedOf(series: Series, backups: readonly Backup[], policy: Retentio
   return good.slice(1).flatMap(({ name }) => (retained.has(name) ? [name] : []));
 }
 
-/** The backups that the gate does not let go. One that lacks its key file cannot replace one that has it. */
+/** The backups that the gate does not let go. */
 function lastCopiesOf(
   series: Series,
   backups: readonly Backup[],
   staying: ReadonlySet<string>,
   released: ReadonlySet<string>,
 ): string[] {
-  const copies = backups.flatMap((backup) => {
-    const state = stateIn(backup, series);
-    return state === "good" || state === "flawed" ? [{ backup, timeMs: backup.rank, isGood: state === "good" }] : [];
-  });
+  const copies = copiesOf(series, backups);
   const remaining = copies.filter(({ backup }) => staying.has(backup.name));
   return copies.flatMap((target) => {
-    const { name, hasKeyFile } = target.backup;
-    const usable = remaining.filter(({ backup }) => backup.hasKeyFile || !hasKeyFile);
-    if (staying.has(name) || whyKeep({ target, remaining: usable, isReleased: released.has(name) }) === undefined)
-      return [];
+    const { name } = target.backup;
+    if (staying.has(name) || !isNeeded(target, remaining, released.has(name))) return [];
     remaining.push(target);
     return [name];
   });
+}
+
+/** Whether the gate would hold `backup` back if only the backups named in `others` remained. */
+function isLastCopy(backup: Backup, series: Series, backups: readonly Backup[], others: ReadonlySet<string>): boolean {
+  const [target] = copiesOf(series, [backup]);
+  if (target === undefined) return false;
+  const remaining = backups.filter(({ name }) => others.has(name));
+  return isNeeded(target, copiesOf(series, remaining), false);
+}
+
+type Copy = DataCopy & { readonly backup: Backup };
+
+function copiesOf(series: Series, backups: readonly Backup[]): Copy[] {
+  return backups.flatMap((backup) => {
+    const state = stateIn(backup, series);
+    return state === "good" || state === "flawed" ? [{ backup, timeMs: backup.rank, isGood: state === "good" }] : [];
+  });
+}
+
+/** A backup that lacks its key file cannot replace one that has it. */
+function isNeeded(target: Copy, remaining: readonly Copy[], isReleased: boolean): boolean {
+  const usable = remaining.filter(({ backup }) => backup.hasKeyFile || !target.backup.hasKeyFile);
+  return whyKeep({ target, remaining: usable, isReleased }) !== undefined;
 }
 
 function lastOf(series: Series, backups: readonly Backup[]): string {
