@@ -131,3 +131,13 @@ test("bad settings are named", async () => {
   bucket.intercept = () => s3Failure(301, "PermanentRedirect", "Moved", { "x-amz-bucket-region": "eu-west-1" });
   await expect(destination.list()).rejects.toThrow("the bucket is in eu-west-1: check AWS_REGION");
 });
+
+test("a repository is found where restic puts it if the prefix has repeated slashes", async () => {
+  const { bucket, destination } = setUp("s3://harbour/a//b");
+  bucket.put("a/b/repository/config");
+  await write(destination, "archive");
+  expect([await destination.contains("repository/config"), await destination.contains("archive")]).toEqual([
+    true,
+    true,
+  ]);
+});

@@ -26,17 +26,17 @@ export function s3Destination(
   const name = url.replace(/\/+$/, "");
   const client = new S3Client(httpClient, bucket, access, signal);
 
-  const list = async (start: string): Promise<StoredFile[]> => {
+  const list = async (start: string, directory = prefix): Promise<StoredFile[]> => {
     const found: StoredFile[] = [];
-    let query: Record<string, string> = { "list-type": "2", prefix: prefix + start, delimiter: "/" };
+    let query: Record<string, string> = { "list-type": "2", prefix: directory + start, delimiter: "/" };
     for (;;) {
       const { text } = await client.send({ method: "GET", query });
       if (!/<ListBucket\w*Result/.test(text))
         throw new BackupError(`${access.endpoint} did not return a bucket listing: check that it is an S3 endpoint`);
       for (const entry of elements(text, "Contents")) {
         const key = textIn(entry, "Key");
-        const file = key.slice(prefix.length);
-        if (key.startsWith(prefix) && !file.slice(start.length).includes("/"))
+        const file = key.slice(directory.length);
+        if (key.startsWith(directory) && !file.slice(start.length).includes("/"))
           found.push({ name: file, bytes: Number(textIn(entry, "Size")) });
       }
       if (textIn(text, "IsTruncated") !== "true") return found.sort((a, b) => (a.name < b.name ? -1 : 1));
@@ -50,7 +50,11 @@ export function s3Destination(
   return {
     name,
     list: () => list(""),
-    contains: async (file) => (await list(file)).some((found) => found.name === file),
+    async contains(file) {
+      // Only restic writes to subdirectories, and it removes repeated slashes from the prefix.
+      const directory = file.includes("/") ? prefix.replace(/\/+/g, "/") : prefix;
+      return (await list(file, directory)).some((found) => found.name === file);
+    },
 
     async write(file, content, check) {
       if ((await list(file)).some((found) => found.name === file))

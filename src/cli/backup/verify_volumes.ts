@@ -16,6 +16,8 @@ import { isBucket, openDestination, resolveLocation, s3AccessOf } from "./destin
 export interface Verification {
   /** False if an item that the backup should contain is missing or inconsistent. */
   readonly isComplete: boolean;
+  /** True if the volume data was not read, because this host has no restic. */
+  readonly isUnread?: boolean;
   readonly lines: readonly string[];
 }
 
@@ -70,7 +72,7 @@ export async function verifyVolumes(
   } catch (error) {
     if (!(error instanceof ResticError && error.code === "NotInstalled")) throw error;
     await cli.warn(`WARNING: the volume data was NOT verified, because ${error.message}`);
-    return compare(manifest?.items.filter(({ gap }) => gap !== undefined) ?? [], undefined);
+    return { ...compare(manifest?.items.filter(({ gap }) => gap !== undefined) ?? [], undefined), isUnread: true };
   }
 }
 

@@ -33,8 +33,10 @@ export function otherDataLines({ otherData }: OtherDataReport): string[] {
       ? result !== "good"
       : kind !== "host-path" || (result !== "not-requested" && result !== "excluded"),
   );
-  return shown.map(({ title, node, backup }, index) => {
-    const line = `${title}: ${node === undefined ? "" : `on ${node}, `}${backupText(backup)}`;
+  return shown.map(({ kind, title, node, backup }, index) => {
+    const isDeclined = backup.result === "unsupported" && (kind === "bind-mount" || kind === "host-path");
+    const text = isDeclined ? "cannot be backed up" : backupText(backup);
+    const line = `${title}: ${node === undefined ? "" : `on ${node}, `}${text}`;
     return `${index === 0 ? "Other data:" : ""}\t${printable(line)}`;
   });
 }

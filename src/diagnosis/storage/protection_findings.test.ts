@@ -125,6 +125,17 @@ describe("backups", () => {
     expect(ids({ pods: withBindMount, backups: schedule({ bindMounts }) })).toEqual(expected);
   });
 
+  test("a bind mount that its node declines is reported until the user excludes it", () => {
+    const lastAttempt = { time: ago(59), result: "excluded", problem: "it is in Wherry's data directory" };
+    const itemStatuses = { "bind-mount/shop/shop/srv/pgdata@n1": { version: 1, title: "", lastAttempt } };
+    const given = { backupObjects: { itemStatuses }, backups: schedule({ bindMounts: "on" }) };
+    expect(find({ ...given, pods: withBindMount })).toMatchObject([
+      { id: "MountsNotBackedUp", severity: "medium", finding: expect.stringContaining(lastAttempt.problem) },
+    ]);
+    const annotations = { "wherry.io/backup-skip-mounts": "/srv/pgdata" };
+    expect(ids({ ...given, pods: [pod("db", podSpec(["/srv/pgdata"]), { ...compose, annotations })] })).toEqual([]);
+  });
+
   test("a host path is a note until an annotation decides, also if its workload is scaled to zero", () => {
     const of = (annotations: object) => {
       const deployments = [deployment("web", podSpec(["/srv/logs"], { nodeName: "n1" }), { annotations })];

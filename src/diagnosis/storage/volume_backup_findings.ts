@@ -26,7 +26,7 @@ export function volumeBackupFindings(input: ProtectionInput & { readonly nowMs: 
   const isScheduled = schedule?.volumes === "on";
   const ofItems = rows.flatMap((row) => itemFinding(row, isScheduled, input.nowMs) ?? []);
   if (schedule === undefined) return ofItems;
-  if (!isScheduled) return [...withoutVolumes(schedule, rows), ...ofItems];
+  if (!isScheduled) return [...withoutVolumes(schedule, rows), ...ofItems, ...checkFindings(schedule, [])];
   return [...(ofItems.length > 0 ? ofItems : incomplete(schedule)), ...checkFindings(schedule, rows), ...leftOut(all)];
 }
 
@@ -84,12 +84,19 @@ function withoutVolumes({ volumes }: ScheduleState, rows: readonly ItemProtectio
 }
 
 /** The findings about data that the schedule does not try to save. Each command also says how to accept that. */
-const leftOutIds = ["BindMountsNotBackedUp", "HostPathsNotBackedUp", "StorageNotBackedUp"] as const;
+const leftOutIds = [
+  "BindMountsNotBackedUp",
+  "MountsNotBackedUp",
+  "HostPathsNotBackedUp",
+  "StorageNotBackedUp",
+] as const;
 export const isLeftOut = (findingId: string): boolean => leftOutIds.some((id) => id === findingId);
 
 /** Host paths and foreign storage are informational, because they are often logs, or have backups of their own. */
 function leftOut(all: readonly ItemProtection[]): Finding[] {
   const unrequested = all.filter(({ backup }) => backup === "not-requested");
+  const unsupported = all.filter(({ backup }) => backup === "unsupported");
+  const declined = unsupported.filter(({ kind }) => kind === "bind-mount" || kind === "host-path");
   const finding = (
     id: (typeof leftOutIds)[number],
     rows: readonly ItemProtection[],
@@ -98,7 +105,7 @@ function leftOut(all: readonly ItemProtection[]): Finding[] {
   ): Finding[] =>
     rows.slice(0, 1).map((first) => ({
       id,
-      severity: id === "BindMountsNotBackedUp" ? "medium" : "low",
+      severity: id === "BindMountsNotBackedUp" || id === "MountsNotBackedUp" ? "medium" : "low",
       finding: `the backups leave out ${namesOf(rows)}, because ${cause}`,
       risk: "a restore does not bring that data back",
       command: line(first),
@@ -112,6 +119,13 @@ function leftOut(all: readonly ItemProtection[]): Finding[] {
       () => `${command(["backup", "schedule", "--bind-mounts"])}   # or --no-bind-mounts, if they need no backup`,
     ),
     ...finding(
+      "MountsNotBackedUp",
+      declined,
+      declined[0]?.backupProblem ?? "",
+      ({ path = "", namespace, workload = "pod/NAME" }) =>
+        `${command(["edit", workload], namespace)}   # mount another directory, or add ${skipMountsAnnotation}: ${path} if it needs no backup`,
+    ),
+    ...finding(
       "HostPathsNotBackedUp",
       unrequested.filter(({ kind }) => kind === "host-path"),
       "host paths are saved only on request",
@@ -120,7 +134,7 @@ function leftOut(all: readonly ItemProtection[]): Finding[] {
     ),
     ...finding(
       "StorageNotBackedUp",
-      all.filter(({ backup }) => backup === "unsupported"),
+      unsupported.filter((row) => !declined.includes(row)),
       "only local and replicated volumes are saved",
       ({ id, claim, namespace }) => {
         const target = claim === undefined ? ["pv", id.replace("volume/", "")] : ["pvc", claim];

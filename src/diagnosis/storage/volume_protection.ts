@@ -34,7 +34,7 @@ export interface ProtectionInput extends Pick<InventoryInput, "volumes" | "claim
 }
 
 /**
- * "none": no backup was attempted. "unsupported": backups do not save this type of volume, such as NFS.
+ * "none": no backup was attempted. "unsupported": an NFS, CSI or block volume, or a path that its node declines.
  * "not-requested": a host path that no annotation asks for, or a bind mount that an earlier release's schedule omits.
  */
 export type BackupResult =
@@ -137,7 +137,8 @@ function whyLeftOut({ kind, coverage: { action } }: Item, backups: Backups): Bac
 function resultOf(item: Item, attempt: VolumeBackupStatus["lastAttempt"] | undefined, backups: Backups): BackupResult {
   if (attempt?.result === "failed" || attempt?.result === "inconsistent") return attempt.result;
   // The node has declined the path, for example because it links to a system directory.
-  if (attempt?.result === "excluded" && item.volume === undefined && attempt.problem !== undefined) return "excluded";
+  if (attempt?.result === "excluded" && item.volume === undefined && attempt.problem !== undefined)
+    return "unsupported";
   const seenMs = lastSeenMs(item, attempt, backups);
   if (seenMs !== undefined && seenMs + clockSlackMs < (expectedBackupMs(backups) ?? 0)) return "overdue";
   return attempt?.result === "good" ? "good" : "none";

@@ -40,8 +40,9 @@ function resultOf({ item, saved, gap }: Outcome): VolumeBackupStatus["lastAttemp
 function nextStatus(before: VolumeBackupStatus | undefined, outcome: Outcome, attempt: Attempt) {
   const { saved, gap } = outcome;
   const result = resultOf(outcome);
-  if (result === undefined || (result === "excluded" && before?.lastAttempt.result === result)) return undefined;
   const problem = gap?.cause === "excluded" ? undefined : gap?.reason.slice(0, problemChars);
+  const isSame = before?.lastAttempt.result === result && before?.lastAttempt.problem === problem;
+  if (result === undefined || (result === "excluded" && isSame)) return undefined;
   return {
     version: 1,
     lastGood: result === "good" ? { ...attempt, bytes: saved?.bytes ?? 0 } : before?.lastGood,

@@ -16,22 +16,24 @@ export function define(cli: Cli) {
       "Decrypt with the passphrase in this file (default: $WHERRY_BACKUP_PASSPHRASE, or a prompt)",
     )
     .option("-i, --identity <file>", "Decrypt with the age private key in this file")
+    .option("--volumes", "Fail if this host lacks restic (default: only warn)")
     .option("--no-volumes", "Do not read back the volume data")
     .addOption(memoryLimitOption)
     .addHelpText("after", "\nExample:\n  wherry backup verify /mnt/backups/wherry-20261123T120000Z.tar.gz.age")
     .action(async (file, { volumes, memoryLimit, ...flags }) => {
-      if (!volumes && memoryLimit !== undefined)
+      if (volumes === false && memoryLimit !== undefined)
         throw new UsageError("--memory-limit has no effect with --no-volumes: remove one of them");
       const { manifest, decryption } = await readBackup(cli, file, flags, { versions: "check" });
-      const found = volumes ? await verifyVolumes(cli, file, manifest, decryption, memoryLimit) : undefined;
+      const found = volumes === false ? undefined : await verifyVolumes(cli, file, manifest, decryption, memoryLimit);
+      const verdict = found?.isUnread ? "objects intact, volume data NOT VERIFIED" : "intact";
       const lines = [
-        `Backup:\t${found?.isComplete === false ? "INCOMPLETE" : "intact"}`,
+        `Backup:\t${found?.isComplete === false ? "INCOMPLETE" : verdict}`,
         `Created:\t${manifest.created}, by Wherry ${manifest.wherry}`,
         `Cluster:\t${manifest.clusterUid}`,
         `Revisions:\t${manifest.oldestRevision} to ${manifest.revision}`,
       ];
       await cli.print(alignTabs(lines.join("\n"), describeStops));
       for (const line of found?.lines ?? []) await cli.print(printable(line));
-      if (found?.isComplete === false) throw new ExitError(1);
+      if (found?.isComplete === false || (found?.isUnread && volumes === true)) throw new ExitError(1);
     });
 }
