@@ -1,14 +1,24 @@
 /**
  * A shop with an unmodified PostgreSQL survives a deleted namespace, a drain, a dead server, a partition and the loss
- * of the whole site. The cluster is two servers and a witness, and each test continues from the one before.
+ * of the whole site. Its data and its write-ahead log are on separate volumes. A Compose project with a database on a
+ * bind mount survives the loss of the site too. The cluster is two servers and a witness, and each test continues from
+ * the one before.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { readdirSync, writeFileSync } from "node:fs";
+import { chownSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "./support/command.ts";
 import type { DockerInNamespace } from "./support/docker_in_namespace.ts";
 import { procFile } from "./support/host_processes.ts";
-import { type Commit, claimSpec, clientContainer, failoverClass, inDatabase, Ledger } from "./support/ledger.ts";
+import {
+  type Commit,
+  claimSpec,
+  clientContainer,
+  failoverClass,
+  inDatabase,
+  Ledger,
+  postgresVariables,
+} from "./support/ledger.ts";
 import { executable } from "./support/node_under_test.ts";
 import { S3Server, weed } from "./support/s3_server.ts";
 import {
@@ -26,6 +36,7 @@ import {
 setDefaultTimeout(600_000);
 
 const claim = "data-db-0";
+const logClaim = "wal-db-0";
 const bucket = "s3://backups/shop";
 /** The default `maxLoss` of a class. */
 const maxLossMs = 60_000;
@@ -82,7 +93,7 @@ function shopObjects() {
       spec: { selector: { app: "db" }, ports: [{ port: 5432 }] },
     },
     { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: metadata("uploads"), spec: claimSpec("local-path") },
-    ledger.database([clientContainer("pgbench", pgbench)]),
+    ledger.database([clientContainer("pgbench", pgbench)], { hasLogVolume: true }),
     deployment("web", {
       containers: [{ ...clientContainer("web", storefront, "db"), ports: [{ containerPort: 8080 }] }],
     }),
@@ -92,6 +103,41 @@ function shopObjects() {
     }),
   ];
 }
+
+const blogDirectory = () => join(one.directory, "blog");
+
+/** A Compose project whose database is in ./pgdata, which ties it to the first server. */
+async function startBlog(): Promise<void> {
+  const environment = {
+    ...postgresVariables,
+    PGHOST: "/tmp",
+    PGUSER: "shop",
+    PGPASSWORD: "secret",
+    PGDATABASE: "postgres",
+  };
+  const db = { image: "postgres:test", user: "999:999", restart: "always", environment, volumes: ["./pgdata:/data"] };
+  const [file, data] = [join(blogDirectory(), "compose.yaml"), join(blogDirectory(), "pgdata")];
+  mkdirSync(data, { recursive: true });
+  chownSync(data, 999, 999);
+  writeFileSync(file, JSON.stringify({ name: "blog", services: { db } }));
+  await wherry(one, "create namespace blog");
+  // The test's hosts share one machine, so only the host name tells the command which node has the directory.
+  const script = 'echo "$0" >/proc/sys/kernel/hostname && exec "$@"';
+  const command = ["--uts", "sh", "-c", script, one.name, executable, "apply", "-n", "blog", "-f", file];
+  expect(await one.client("unshare", command, { timeoutMs: slowMs })).toMatchObject({ code: 0 });
+  await inBlog(
+    one,
+    "psql",
+    "-c",
+    "create table posts as select generate_series(1, 5000) id; create index on posts (id)",
+  );
+  expect(existsSync(join(data, "postgres", "PG_VERSION"))).toBe(true);
+}
+
+const inBlog = (host: DockerInNamespace, ...command: string[]) =>
+  until("the blog's database", () =>
+    wherry(host, ["exec", "-n", "blog", "deployment/db", "--", ...command]).then((output) => ({ output })),
+  );
 
 const backupVariables = () => ({ ...s3.variables, WHERRY_BACKUP_PASSPHRASE: "correct horse battery staple" });
 
@@ -152,7 +198,9 @@ function step(name: string, work: () => Promise<void>): void {
   test(name, async () => {
     if (unfinished !== undefined) throw new Error(`an earlier step failed: ${unfinished}`);
     unfinished = name;
-    await work().catch((error: unknown) => {
+    await work().catch(async (error: unknown) => {
+      for (const host of cluster.hosts)
+        console.error(await wherry(host, "volume list -A -o json", { timeoutMs: 15_000 }).catch(String));
       for (const host of cluster.hosts) console.error(`--- ${host.name}\n${host.nodeLog().slice(-8000)}`);
       throw error;
     });
@@ -173,6 +221,8 @@ describe.skipIf(weed === null)("a shop on two servers and a witness (needs weed 
     await s3?.stop();
     await cluster?.destroy();
     ledger?.remove();
+    // The restore creates the blog's directory again.
+    if (one !== undefined) rmSync(one.directory, { recursive: true, force: true });
   }, 600_000);
 
   step("starts on one server, and its volume gets a standby when the second one joins", async () => {
@@ -187,6 +237,8 @@ describe.skipIf(weed === null)("a shop on two servers and a witness (needs weed 
     await until("pgbench", () => inDatabase(one, "pgbench", "-n", "-t", "1"));
     const row = await untilProtected(two, claim);
     expect(row).toMatchObject({ node: one.name, replication: { standby: two.name } });
+    expect(await untilProtected(two, logClaim)).toMatchObject({ node: one.name, replication: { standby: two.name } });
+    expect(await inDatabase(one, "psql", "-Atc", "select count(*) > 0 from pg_ls_dir('/wal/log')")).toBe("t\n");
     expect(row.usedBytes).toBeGreaterThan(20e6);
     expect(await wherry(two, "volume list -n shop")).toMatch(/^data-db-0 +Protected +failover +\S+ +[\d.]+ MB +5Gi /m);
   });
@@ -194,7 +246,7 @@ describe.skipIf(weed === null)("a shop on two servers and a witness (needs weed 
   step("loses nothing if its namespace is deleted and undeleted", async () => {
     await ledger.nextWriter(async () => {
       await wherry(two, "delete namespace shop");
-      await until("both volumes in the trash", async () => (await wherry(two, "get pv -o name")) === "");
+      await until("all volumes in the trash", async () => (await wherry(two, "get pv -o name")) === "");
       await wherry(two, "undelete namespace shop");
     });
     expect(await checkShop(two)).toEqual([]);
@@ -214,7 +266,7 @@ describe.skipIf(weed === null)("a shop on two servers and a witness (needs weed 
 
   step("comes back by itself if the holder loses power during a backup", async () => {
     await s3.createBucket("backups");
-    await untilArmed(one, claim);
+    for (const each of [claim, logClaim]) await untilArmed(one, each);
     const backup = one.client(executable, ["backup", "now", "--to", bucket], {
       env: backupVariables(),
       timeoutMs: 500_000,
@@ -230,7 +282,7 @@ describe.skipIf(weed === null)("a shop on two servers and a witness (needs weed 
   });
 
   step("never has two writers if the holder is cut off but alive", async () => {
-    await untilArmed(two, claim);
+    for (const each of [claim, logClaim]) await untilArmed(two, each);
     let cutAtMs = 0;
     const { first, last } = await ledger.nextWriter(async () => {
       await cluster.network.cable(one.name, "down");
@@ -248,15 +300,17 @@ describe.skipIf(weed === null)("a shop on two servers and a witness (needs weed 
 
   step("is backed up to a bucket from both servers, although the last backup was interrupted", async () => {
     await inUploads(two, "echo another one >>/uploads/photo");
+    await startBlog();
     backedUpAtMs = Date.now();
     await wherry(two, `backup now --volumes --to ${bucket}`, { env: backupVariables() });
     expect(await volumeOf(two, claim)).toMatchObject({ node: two.name, lastBackupResult: "good" });
+    expect(await volumeOf(two, logClaim)).toMatchObject({ node: two.name, lastBackupResult: "good" });
     expect(await volumeOf(two, "uploads")).toMatchObject({ node: one.name, lastBackupResult: "good" });
   });
 
   step("leaves no data in either pool if it is deleted and purged", async () => {
     await wherry(two, "delete namespace shop");
-    await until("both volumes in the trash", async () => (await wherry(two, "get pv -o name")) === "");
+    await until("all volumes in the trash", async () => (await wherry(two, "get pv -o name")) === "");
     await wherry(two, "volume purge namespace shop --yes");
     for (const host of [one, two])
       await until(`an empty pool on ${host.name}`, async () => {
@@ -268,6 +322,7 @@ describe.skipIf(weed === null)("a shop on two servers and a witness (needs weed 
 
   step("is restored on a new host by one command, also if the power fails meanwhile", async () => {
     await cluster.destroyHosts();
+    expect(existsSync(blogDirectory())).toBe(false);
     const fresh = await cluster.addHost("new");
     await fresh.startEngine();
     const variables = Object.entries(backupVariables()).map(([name, value]) => `${name}=${value}`);
@@ -283,6 +338,8 @@ describe.skipIf(weed === null)("a shop on two servers and a witness (needs weed 
     expect(first.node).toBe(fresh.name);
     expect((await checkShop(fresh)).filter(({ atMs }) => atMs < backedUpAtMs)).toEqual([]);
     expect(await inUploads(fresh, "cat /uploads/photo")).toBe("a photograph\nanother one\n");
+    expect((await inBlog(fresh, "psql", "-Atc", "select count(*) from posts")).output).toBe("5000\n");
+    await inBlog(fresh, "pg_amcheck", "--install-missing", "--heapallindexed");
     await eventually("the end of the restore", () => fresh.nodeLog().includes("the restore has finished"), slowMs);
   });
 });

@@ -22,7 +22,8 @@ const start = `#!/bin/sh
 set -e
 if [ ! -d "$PGDATA" ]; then
   rm -rf "$PGDATA.new"; printf %s "$POSTGRES_PASSWORD" >/tmp/password
-  initdb -D "$PGDATA.new" -U "$POSTGRES_USER" --pwfile=/tmp/password --auth=scram-sha-256 --locale=C -E UTF8
+  [ -z "$POSTGRES_INITDB_WALDIR" ] || { rm -rf "$POSTGRES_INITDB_WALDIR"; set -- --waldir="$POSTGRES_INITDB_WALDIR"; }
+  initdb "$@" -D "$PGDATA.new" -U "$POSTGRES_USER" --pwfile=/tmp/password --auth=scram-sha-256 --locale=C -E UTF8
   echo "host all all all scram-sha-256" >>"$PGDATA.new/pg_hba.conf"
   mv "$PGDATA.new" "$PGDATA"
 fi

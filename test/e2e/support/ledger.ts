@@ -49,14 +49,23 @@ export const claimSpec = (storageClassName: string) => ({
   resources: { requests: { storage: "5Gi" } },
 });
 
-/** Its pod is NAME-0, and its claim data-NAME-0. */
-export function database(name: string, storageClass: string, clients: readonly object[], volumes: object[] = []) {
-  const variables = { PGDATA: "/data/postgres", POSTGRES_USER: "shop", POSTGRES_PASSWORD: "secret" };
+export const postgresVariables = { PGDATA: "/data/postgres", POSTGRES_USER: "shop", POSTGRES_PASSWORD: "secret" };
+
+/** Its pod is NAME-0, and its claim data-NAME-0. With `hasLogVolume`, its write-ahead log is on the claim wal-NAME-0. */
+export function database(
+  name: string,
+  storageClass: string,
+  clients: readonly object[],
+  volumes: object[] = [],
+  hasLogVolume = false,
+) {
+  const variables = { ...postgresVariables, ...(hasLogVolume && { POSTGRES_INITDB_WALDIR: "/wal/log" }) };
+  const claims = hasLogVolume ? ["data", "wal"] : ["data"];
   const postgres = {
     name: "postgres",
     image: "postgres:test",
     env: Object.entries(variables).map(([name, value]) => ({ name, value })),
-    volumeMounts: [{ name: "data", mountPath: "/data" }],
+    volumeMounts: claims.map((name) => ({ name, mountPath: `/${name}` })),
   };
   const securityContext = { runAsUser: 999, runAsGroup: 999 };
   return {
@@ -70,7 +79,7 @@ export function database(name: string, storageClass: string, clients: readonly o
         metadata: { labels: { app: name } },
         spec: { securityContext, containers: [postgres, ...clients], volumes },
       },
-      volumeClaimTemplates: [{ metadata: { name: "data" }, spec: claimSpec(storageClass) }],
+      volumeClaimTemplates: claims.map((name) => ({ metadata: { name }, spec: claimSpec(storageClass) })),
     },
   };
 }
@@ -93,13 +102,13 @@ export class Ledger {
   }
 
   /** The StatefulSet `db`. Its container `client` can run other commands too. */
-  database(otherClients: readonly object[] = []) {
+  database(otherClients: readonly object[] = [], { hasLogVolume = false } = {}) {
     const client = {
       ...clientContainer("client", writeLedger),
       volumeMounts: [{ name: "ledger", mountPath: "/ledger" }],
     };
     const volume = { name: "ledger", hostPath: { path: this.#directory } };
-    return database("db", failoverClass.metadata.name, [client, ...otherClients], [volume]);
+    return database("db", failoverClass.metadata.name, [client, ...otherClients], [volume], hasLogVolume);
   }
 
   commits(): Commit[] {
