@@ -6,9 +6,12 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { nodeOperationPath } from "../../kinds/storage/node_operations.ts";
+import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
+import { takeHold } from "../../volumes/hold/hold.ts";
 import { nodeCaller } from "../../volumes/operations/caller.ts";
+import { rollbackOperation } from "../../volumes/pool/snapshot_operations.ts";
 import { rollBack } from "../../volumes/pool/snapshot_rollback.ts";
 import { createSnapshot, deleteSnapshot, listSnapshots } from "../../volumes/pool/snapshots.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
@@ -112,6 +115,45 @@ test("a claim creates the class and gets a volume that can be expanded and rolle
     expect(await pool.volumes()).toEqual([]);
     const [entry] = await node.files.list(`${pool.root}/.trash`);
     expect(node.files.text(`${pool.root}/.trash/${entry}/data/file`)).toBe("one");
+  }));
+
+test("the volumes of a deleted workload are rolled back together or not at all", () =>
+  simulate(4, async (sim) => {
+    const { node, client, cluster, now, until, createPod, running, install } = await boot(sim);
+    const names = [await install("data"), await install("log")];
+    const [volumeName = ""] = names;
+    const write = (text: string) => names.map((name) => node.pool.write(name, "file", text));
+    const read = () => names.map((name) => node.pool.read(name)?.file);
+    const isGrouped = async () =>
+      replicaRecordOf(await client.get(persistentVolumeKind, { name: volumeName }))?.group !== undefined;
+    const deletePods = async (...pods: string[]) => {
+      for (const name of pods) await now(client.delete(podKind, { namespace, name }));
+      await until("no pods", async () => (await client.list(podKind, { namespace })).items.length === 0);
+    };
+    const containers = [{ name: "app", image: "nginx:1" }];
+    const volumes = ["data", "log"].map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
+    await now(client.create(podKind, { metadata: { namespace, name: "both" }, spec: { containers, volumes } }));
+    for (const name of ["data", "log", "both"]) await running(name);
+    await until("the group", isGrouped);
+    await deletePods("data", "log", "both");
+    write("one");
+    expect((await now(createSnapshot(cluster, data, "good"))).along).toEqual(["log"]);
+    write("two");
+    await now(rollBack(cluster, data, "good"));
+    expect(read()).toEqual(["one", "one"]);
+
+    // A pod that uses only one of the volumes ends the group.
+    write("three");
+    await createPod("repair", "data");
+    await until("the end of the group", async () => !(await isGrouped()));
+    await expect(now(rollBack(cluster, data, "good")).catch(String)).resolves.toContain('together with claim "log"');
+
+    // A client of an earlier release rolls back one volume, and sends no `keepAs`.
+    await deletePods("repair");
+    await now(takeHold(cluster, volumeName, { operation: "rollback", reason: "of a test", finish: "none" }));
+    const earlier = cluster.caller.call(node.name, rollbackOperation, { volumeName, name: "good" });
+    await expect(now(earlier).catch(String)).resolves.toContain("covers several volumes");
+    expect(read()).toEqual(["three", "three"]);
   }));
 
 test("a claim that cannot be provisioned has an event with the cause", () =>

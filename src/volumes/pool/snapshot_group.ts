@@ -1,11 +1,12 @@
 /** The volumes that a snapshot or a rollback of one claim involves. */
 import type { Client } from "../../client/client.ts";
-import { groupOfVolume, takeInventory } from "../../inventory/inventory.ts";
+import { takeInventory } from "../../inventory/inventory.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { type ReplicaRecord, replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { holdOf, type VolumeHold } from "../../kinds/storage/volume_hold.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
+import { replicaGroupOf } from "../replication/groups.ts";
 
 export interface ClaimName {
   readonly namespace: string;
@@ -44,7 +45,8 @@ export async function readSnapshotGroup(client: Client, claim: ClaimName): Promi
     const problem = `claim "${claim.name}" has class "${volume.spec.storageClassName ?? ""}", which has no snapshots`;
     throw new StatusError(400, "BadRequest", `${problem}: use the class "replicated", or "wherry backup now"`);
   }
-  const members = groupOfVolume(items, named.volumeName)?.items ?? [];
+  // The records still name the group while its workload is deleted, as after "compose down".
+  const members = replicaGroupOf(items, named.volumeName).items;
   const inside = neighbours.filter(
     ({ volumeName, record }) =>
       record.holder === named.record.holder && members.some(({ volume }) => volume?.metadata.name === volumeName),

@@ -155,14 +155,17 @@ export function serveSnapshots(handlers: OperationHandlers, options: SnapshotHan
     return {};
   });
 
-  handle(rollbackOperation, async ({ volumeName, name, keepAs = `${kept}rollback-${timeName(clock.now())}` }) => {
+  handle(rollbackOperation, async ({ volumeName, name, keepAs }) => {
     const volume = await heldHere(volumeName);
     if (holdOf(volume)?.operation !== rollbackOperation.name || (await options.isInUse(volumeName)))
       throw conflict(`cannot roll back volume ${volumeName}, because pods may be using it: run the command again`);
     const stored = await storedName(volumeName, name);
     if (stored === undefined) throw conflict(`node ${nodeName} has no snapshot "${name}" of volume ${volumeName}`);
+    // Only a client of an earlier release omits `keepAs`, and it would leave the set's other volumes as they are.
+    if (keepAs === undefined && setSuffix.test(stored))
+      throw conflict(`snapshot "${name}" covers several volumes: roll it back with an upgraded wherry command`);
     const keptAs = freeName(
-      keepAs,
+      keepAs ?? `${kept}rollback-${timeName(clock.now())}`,
       (await pool.snapshots(volumeName)).map((snapshot) => snapshot.name),
     );
     await pool.clone(volumeName, stored, { keepAs: keptAs, limitBytes: limitOf(volume) });

@@ -12,7 +12,7 @@ import type { VolumeCluster } from "../operations/cluster.ts";
 import { waitForRound } from "../replication/wait_for_round.ts";
 import { snapshotPrefixes } from "./pool.ts";
 import { type ClaimName, readSnapshotGroup, type SnapshotGroup, type SnapshotMember } from "./snapshot_group.ts";
-import { freeName, rollbackOperation, timeName } from "./snapshot_operations.ts";
+import { freeName, rollbackOperation, timeName, type VisibleSnapshot } from "./snapshot_operations.ts";
 import { findSnapshots, membersWith, snapshotsOn } from "./snapshots.ts";
 
 export interface RollbackOptions extends Pick<StopOptions, "force" | "report"> {
@@ -104,7 +104,7 @@ export async function rollBack(
 async function chooseMembers(
   cluster: VolumeCluster,
   claim: ClaimName,
-  { named, others, outsiders }: SnapshotGroup,
+  { named, others, outsiders, neighbours }: SnapshotGroup,
   name: string,
   { allowMixed = false }: RollbackOptions,
 ): Promise<SnapshotMember[]> {
@@ -134,7 +134,25 @@ async function chooseMembers(
     throw refuse(
       `its pods also use ${left.join(" and ")}, without a snapshot of the same instant. They would start on data from different times, which can corrupt a database. Restore a backup instead, or add --allow-mixed`,
     );
+  const former = neighbours.filter((member) => member !== named && !others.includes(member));
+  const [partner] = allowMixed ? [] : await takenWith(cluster, holder, former, snapshot);
+  if (partner !== undefined)
+    throw refuse(
+      `the snapshot was taken together with claim "${partner.claimName}", but no workload uses both now, so that claim would keep its later data. Create the workload first, or add --allow-mixed`,
+    );
   return [named, ...along];
+}
+
+/** The members that have a part of the snapshot's set on the node. */
+async function takenWith(
+  cluster: VolumeCluster,
+  nodeName: string,
+  members: readonly SnapshotMember[],
+  { name, set }: VisibleSnapshot,
+): Promise<SnapshotMember[]> {
+  if (set === undefined) return [];
+  const lists = await Promise.all(members.map(({ volumeName }) => snapshotsOn(cluster, nodeName, volumeName)));
+  return members.filter((_, index) => lists[index]?.some((other) => other.name === name && other.set === set));
 }
 
 /** Gives each member that was replaced its own data back, and releases the group. */
