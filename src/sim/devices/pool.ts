@@ -53,6 +53,8 @@ export class SimPool implements Pool {
   readonly #now: () => number;
   /** What a power cut leaves of each volume that has unsynced writes. */
   readonly #synced = new Map<string, Contents>();
+  /** The volumes whose data a scrub cannot read. */
+  readonly damagedData = new Set<string>();
   #isInitialized = false;
   #sequence = 0;
 
@@ -124,9 +126,11 @@ export class SimPool implements Pool {
 
   async damage(): Promise<PoolDamage | undefined> {
     const damaged = (await this.volumes()).filter((volume) => this.#list(volume).some(({ isDamaged }) => isDamaged));
-    return damaged.length === 0
-      ? undefined
-      : { volumes: damaged.map((volume) => ({ volume, part: "copy", file: "." })) };
+    const volumes = [
+      ...damaged.map((volume) => ({ volume, part: "copy" as const, file: "." })),
+      ...[...this.damagedData].map((volume) => ({ volume, part: "data" as const, file: "." })),
+    ];
+    return volumes.length === 0 ? undefined : { volumes };
   }
 
   async volumes(): Promise<string[]> {

@@ -77,6 +77,17 @@ test("the copy of a lost holder is never released, and a full partition raises a
     expect(await standby.pool.snapshots(ledger.volume)).not.toEqual([]);
   }));
 
+test("a copy is not released while the holder's data is damaged", () =>
+  run(async ({ holder, standby, ledger, until, wait }) => {
+    const isReleased = async () => (await standby.pool.snapshots(ledger.volume)).length === 0;
+    holder.pool.damagedData.add(ledger.volume);
+    await standby.pool.create("own", 50_000);
+    await wait(60_000);
+    expect(await isReleased()).toBe(false);
+    holder.pool.damagedData.clear();
+    await until("released", isReleased);
+  }));
+
 test("a holder deletes the snapshots that it keeps for an absent standby before its volume runs out of space", () =>
   run(async ({ holder, standby, ledger, until }) => {
     standby.pool.isMissing = true;

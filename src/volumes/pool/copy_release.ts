@@ -80,9 +80,9 @@ async function releaseStandby(options: ReleaseOptions, candidate: Candidate, lea
   const { client, clock, pool, log, nodeName } = options;
   const { volume, record, copies, bytes } = candidate;
   if (bytes < leastBytes) return false;
-  // The holder must be alive and have this very snapshot. Otherwise the copy may have writes that exist nowhere else.
+  // The holder must be alive and have this very snapshot, intact. Otherwise the copy may have data that only it has.
   const holder = await readCopyStatus(options, record.holder, volume);
-  const isRedundant = holder.copies.some(({ id }) => id === copies.at(-1)?.id);
+  const isRedundant = holder.damage === undefined && holder.copies.some(({ id }) => id === copies.at(-1)?.id);
   if (!holder.hasData || holder.epoch !== record.epoch || !isRedundant) return false;
   const reason = `node ${nodeName} has deleted its copy, because it has not enough space in the pool for its own volumes`;
   const withdraw = () =>

@@ -22,6 +22,8 @@ export const CopyStatus = z.object({
   kept: z.array(z.object({ name: z.string(), createdAtMs: z.number(), path: z.string() })),
   /** What the node's data descends from. Absent if its release keeps neither lineages nor complete rounds. */
   lineage: Lineage.optional(),
+  /** A file that a scrub could not read, and the path of the data or copy that has it. `copies` omits such a copy. */
+  damage: z.object({ file: z.string(), path: z.string() }).optional(),
   /** Data of an earlier epoch that the node cannot set aside. Only this node has those files. */
   stranded: z.object({ path: z.string(), reason: z.string() }).optional(),
 });

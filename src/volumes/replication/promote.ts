@@ -65,6 +65,11 @@ export async function preparePromotion(
         ? `node ${node} already holds volume ${name}`
         : `node ${record.holder} is running and has the latest data; to move the volume without loss, run "wherry volume move pv/${name} --to ${node}"`,
     );
+  const damage = statuses[0]?.damage;
+  if (sources[0] === undefined && damage !== undefined)
+    throw new Error(
+      `the copy of volume ${name} on node ${node} is damaged: ${JSON.stringify(damage.file)} cannot be read. Start node ${record.holder} or restore a backup. You can copy the readable files from ${damage.path} on node ${node}`,
+    );
   if (sources[0] === undefined) throw new Error(`node ${node} has no complete copy of volume ${name}; ${seeCopies}`);
 
   const others = group.members.filter((member) => member !== own).map(titleOf);

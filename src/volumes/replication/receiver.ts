@@ -87,7 +87,13 @@ export class Receiver {
           ageMs: Math.max(0, atMs === undefined ? clock.now() - takenAtMs : clock.monotonicMs() - atMs),
         };
       });
+    const damage = (await pool.damage())?.volumes.find((each) => each.volume === volume);
+    const damagedCopy = all.findLast(({ isDamaged }) => isDamaged);
     return {
+      damage: damage && {
+        file: damage.file,
+        path: damagedCopy === undefined ? pool.dataPath(volume) : pool.snapshotPath(volume, damagedCopy.name),
+      },
       epoch: await pool.readEpoch(volume),
       hasData: await pool.hasData(volume),
       inTrash,

@@ -190,6 +190,29 @@ describe.skipIf(!canRun)("the btrfs pool (needs root) (needs btrfs)", () => {
     expect(readFileSync(join(pool.snapshotPath("rotten", "copy-1-1"), "file"), "utf8")).toBe(text);
   });
 
+  test("damaged data stays damaged through a rollback, and as the copy of a former holder", async () => {
+    const { pool, image, write } = node("former");
+    const text = "this block will rot ".repeat(1000);
+    await pool.create("v", 8 * mebibyte);
+    await pool.snapshot("v", "user-empty");
+    await write("v", "file", text);
+    await pool.snapshot("v", "user-full");
+    const file = await open(image, "r+");
+    await file.write("damage", (await file.readFile()).indexOf(text));
+    await file.sync().finally(() => file.close());
+    await pool.scrubIfDue(signal);
+    const parts = async () => (await pool.damage())?.volumes.map(({ part }) => part);
+    await pool.clone("v", "user-full", { keepAs: "kept-1", limitBytes: 8 * mebibyte });
+    expect(await parts()).toEqual(["data"]);
+    await pool.snapshot("v", "copy-1-1");
+    await pool.retire("v", "kept-2");
+    expect(await parts()).toEqual(["copy"]);
+    expect((await pool.snapshots("v")).find(({ name }) => name === "copy-1-1")?.isDamaged).toBe(true);
+    await pool.clone("v", "user-empty", { keepAs: "kept-3", limitBytes: 8 * mebibyte });
+    await pool.scrubIfDue(signal);
+    expect(await parts()).toEqual([]);
+  });
+
   test("checking an idle volume writes nothing, and a write through mmap is a change", async () => {
     const { pool, image, write } = node("idle");
     await pool.create("v", 8 * mebibyte);

@@ -29,7 +29,7 @@ import { PoolFileSystem, type PoolOptions } from "./file_system.ts";
 import { exists, listNames, readText, statIfExists, writeAtomically } from "./files.ts";
 import { canReceiveHoles, withHoles } from "./holes.ts";
 import { Incoming, type IncomingStream } from "./incoming.ts";
-import { isScrubDue, readScrubRecord, type ScrubTarget, scrub } from "./scrub.ts";
+import { type Damage, isScrubDue, readScrubRecord, recordDamage, type ScrubTarget, scrub } from "./scrub.ts";
 import { removeWithSubvolumes } from "./subvolume_removal.ts";
 import { VolumeQuotas } from "./volume_quotas.ts";
 
@@ -120,14 +120,15 @@ export class BtrfsPool implements Pool {
     if (!(await isScrubDue(this.root, counters))) return;
     const targets: ScrubTarget[] = [];
     for (const volume of await this.volumes()) {
-      const part = (await this.hasData(volume)) ? "data" : "copy";
       const withPath: ScrubTarget["withPath"] = (use) =>
         this.#locked(volume, async () => {
+          // A scrub can take hours, and the node's role can change meanwhile.
+          const part = (await exists(this.dataPath(volume))) ? "data" : "copy";
           const path = await this.#pathOf(volume, part);
-          if (path !== undefined) await use(path);
+          if (path !== undefined) await use(path, part);
           return path !== undefined;
         });
-      targets.push({ volume, part, withPath });
+      targets.push({ volume, withPath });
     }
     await scrub(this.root, counters, targets, signal);
   }
@@ -136,12 +137,10 @@ export class BtrfsPool implements Pool {
     const record = (await this.#openIfInitialized()) ? await readScrubRecord(this.root) : undefined;
     if (record === undefined || record.errors === 0) return undefined;
     const volumes: PoolDamage["volumes"][number][] = [];
-    for (const { volume, part, file, lastSubvolume } of record.damaged)
-      await this.#locked(volume, async () => {
-        const path = await this.#pathOf(volume, part);
-        if (path !== undefined && (await showSubvolume(path)).number <= lastSubvolume)
-          volumes.push({ volume, part, file });
-      });
+    for (const { volume } of record.damaged) {
+      const damage = await this.#locked(volume, () => this.#damageOf(volume));
+      if (damage !== undefined) volumes.push({ volume, part: damage.part, file: damage.file });
+    }
     return volumes.length === 0 && record.damaged.length > 0 ? undefined : { volumes };
   }
 
@@ -300,6 +299,8 @@ export class BtrfsPool implements Pool {
       await this.#find(volume, snapshot);
       const hadData = await this.#keep(volume, options.keepAs);
       await btrfs("subvolume", "snapshot", this.snapshotPath(volume, snapshot), `${data}.new`);
+      // The clone may share the damaged blocks. It counts as damaged until the next scrub has read it.
+      await this.#passDamageOn(volume, "data", `${data}.new`);
       await this.#quotas.restoreHoles(`${data}.new`, options.limitBytes);
       await this.#quotas.limit(volume, `${data}.new`, options.limitBytes);
       await this.#replaceData(volume, `${data}.new`, hadData);
@@ -342,7 +343,11 @@ export class BtrfsPool implements Pool {
   async retire(volume: string, keepAs: string): Promise<void> {
     if (!(await this.#openIfInitialized())) return;
     await this.#change(volume, async () => {
-      if (await this.#keep(volume, keepAs)) await btrfs("subvolume", "delete", this.dataPath(volume));
+      if (await this.#keep(volume, keepAs)) {
+        // The node's snapshots become the standby's copy, and share the blocks of its data.
+        await this.#passDamageOn(volume, "copy", this.snapshotPath(volume, keepAs));
+        await btrfs("subvolume", "delete", this.dataPath(volume));
+      }
       this.#quotas.forget(volume);
     });
   }
@@ -492,6 +497,21 @@ export class BtrfsPool implements Pool {
     if (part === "data") return (await exists(this.dataPath(volume))) ? this.dataPath(volume) : undefined;
     const [name] = (await this.#list(volume)).findLast(([each]) => isReplicationCopy(each)) ?? [];
     return name === undefined ? undefined : this.snapshotPath(volume, name);
+  }
+
+  /** What the last scrub found in the volume, unless that part has been replaced since. */
+  async #damageOf(volume: string): Promise<Damage | undefined> {
+    const damage = (await readScrubRecord(this.root))?.damaged.find((each) => each.volume === volume);
+    const path = damage && (await this.#pathOf(volume, damage.part));
+    if (damage === undefined || path === undefined) return undefined;
+    return (await showSubvolume(path)).number <= damage.lastSubvolume ? damage : undefined;
+  }
+
+  /** Extends the volume's damage, if it has any, to all of its subvolumes up to the one at `path`. */
+  async #passDamageOn(volume: string, part: Damage["part"], path: string): Promise<void> {
+    const damage = await this.#damageOf(volume);
+    if (damage === undefined) return;
+    await recordDamage(this.root, { ...damage, part, lastSubvolume: (await showSubvolume(path)).number });
   }
 
   async #damageCheck(volume: string): Promise<(name: string, subvolume: Subvolume) => boolean> {

@@ -1,6 +1,7 @@
 /** Reads the whole pool to find damage, and records the result in the pool. */
 import { writeFile } from "node:fs/promises";
 import { z } from "zod";
+import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
 import { PoolError } from "../pool.ts";
 import { btrfs, run, showSubvolume } from "./btrfs.ts";
 import type { Counters } from "./counters.ts";
@@ -33,12 +34,12 @@ const ScrubRecord = z.object({
   ),
 });
 export type ScrubRecord = z.infer<typeof ScrubRecord>;
+export type Damage = ScrubRecord["damaged"][number];
 
 export interface ScrubTarget {
   readonly volume: string;
-  readonly part: "data" | "copy";
-  /** Calls `use` with the subvolume's path while it cannot be deleted. Resolves to false if there is none. */
-  withPath(use: (path: string) => Promise<void>): Promise<boolean>;
+  /** Calls `use` with the data or else the newest copy, while it cannot be deleted. False if there is neither. */
+  withPath(use: (path: string, part: Damage["part"]) => Promise<void>): Promise<boolean>;
 }
 
 const recordPath = (root: string) => `${root}/scrub.json`;
@@ -50,6 +51,24 @@ export async function readScrubRecord(root: string): Promise<ScrubRecord | undef
   } catch {
     return undefined;
   }
+}
+
+const recordLocks = new KeyedMutex();
+
+function changeRecord(root: string, change: (record: ScrubRecord) => Partial<ScrubRecord>): Promise<void> {
+  return recordLocks.take(root, async () => {
+    const record = (await readScrubRecord(root)) ?? { finishedAtMs: 0, errors: 0, deviceErrors: 0, damaged: [] };
+    await writeAtomically(recordPath(root), JSON.stringify({ ...record, ...change(record) }));
+  });
+}
+
+/** Replaces the volume's entry, and makes a scrub due. The caller holds the volume's lock. */
+export function recordDamage(root: string, damage: Damage): Promise<void> {
+  return changeRecord(root, ({ errors, damaged }) => ({
+    finishedAtMs: 0,
+    errors: Math.max(errors, 1),
+    damaged: [...damaged.filter(({ volume }) => volume !== damage.volume), damage],
+  }));
 }
 
 export async function isScrubDue(root: string, counters: Counters): Promise<boolean> {
@@ -66,28 +85,30 @@ export async function scrub(root: string, counters: Counters, targets: readonly 
   const scratch = `${root}/scrub`;
   await removeWithSubvolumes(scratch);
   const errors = await countErrors(root, counters, signal);
-  const earlier = (await readScrubRecord(root))?.damaged ?? [];
-  const damaged: ScrubRecord["damaged"] = [];
-  const save = async (record: Pick<ScrubRecord, "finishedAtMs" | "damaged">) =>
-    writeAtomically(recordPath(root), JSON.stringify({ ...record, errors, deviceErrors: await counters.readErrors() }));
+  const found = new Set<string>();
   // A scrub names the damaged files only in the kernel's log, so each volume is read to find them.
-  for (const { volume, part, withPath } of errors > 0 ? targets : []) {
+  for (const { volume, withPath } of errors > 0 ? targets : []) {
     // A private snapshot, because replication replaces its own every few seconds.
     if (!(await withPath(async (path) => void (await btrfs("subvolume", "snapshot", path, scratch))))) continue;
     try {
       const file = await firstUnreadableFile(scratch, signal);
       if (file === undefined) continue;
       // Increments that arrived during the check share the damage, and no other may arrive before it is recorded.
-      await withPath(async (path) => {
-        damaged.push({ volume, part, file, lastSubvolume: (await showSubvolume(path)).number });
-        const others = earlier.filter((each) => !damaged.some((found) => found.volume === each.volume));
-        await save({ finishedAtMs: 0, damaged: [...damaged, ...others] });
+      await withPath(async (path, part) => {
+        found.add(volume);
+        await recordDamage(root, { volume, part, file, lastSubvolume: (await showSubvolume(path)).number });
       });
     } finally {
       await removeWithSubvolumes(scratch);
     }
   }
-  await save({ finishedAtMs: Date.now(), damaged });
+  const deviceErrors = await counters.readErrors();
+  await changeRecord(root, ({ damaged }) => ({
+    finishedAtMs: Date.now(),
+    errors,
+    deviceErrors,
+    damaged: damaged.filter(({ volume }) => found.has(volume)),
+  }));
 }
 
 async function countErrors(root: string, counters: Counters, signal: AbortSignal): Promise<number> {
