@@ -232,3 +232,106 @@ test("a copy starts no workload on the original's storage, and has the Secrets t
       `a2V5,${await uidIn("copy")}`,
     );
   }));
+
+const bind = (name: string, path = `/srv/${name}`) => ({ name, hostPath: { path, type: "DirectoryOrCreate" } });
+const named = (name: string) => ({ name, persistentVolumeClaim: { claimName: name } });
+function service(volumes: readonly { name: string }[], name = "db") {
+  const labels = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": name };
+  const spec = { selector: { matchLabels: labels }, template: { ...template(volumes), metadata: { labels } } };
+  return { ...workload("Deployment", volumes), metadata: { name }, spec };
+}
+
+async function project(sim: Simulation, ...volumes: { name: string }[]) {
+  const shop = await cluster(sim);
+  const claims = volumes.filter((volume) => !("hostPath" in volume)).map(({ name }) => claim(name));
+  await shop.apply(...claims, service(volumes));
+  await shop.write("old");
+  await shop.backUp();
+  await shop.write("new");
+  return shop;
+}
+
+/** Fails the first move of a matching directory to the trash. */
+function failOnce({ folders }: SimulatedNode, source: RegExp): void {
+  const move = folders.move.bind(folders);
+  folders.move = (from, to) => {
+    if (!source.test(from)) return move(from, to);
+    folders.move = move;
+    return Promise.reject(new Error("EIO"));
+  };
+}
+
+test.each([
+  ["a claim", named("wal"), "pvc wal"],
+  ["a bind mount", bind("wal"), "path /srv/wal"],
+])(
+  "a restore that failed after the commit of a bind mount and before that of %s is undone as a whole",
+  (_, wal, what) =>
+    simulate(1, async (sim) => {
+      const { node, wherry, fails, settled } = await project(sim, bind("data"), wal);
+      failOnce(node, /wal$/);
+      expect(await fails("restore /mnt/backups -n shop --in-place")).toContain("is unfinished");
+      expect(await fails("restore /mnt/backups -n shop")).toContain("is held");
+      await sim.clock.advance(5000);
+      await wherry("restore /mnt/backups -n shop --in-place");
+      expect(await settled()).toEqual(["old old"]);
+      await wherry(`undelete ${what} -n shop --replace`);
+      expect(await settled()).toEqual(["new new"]);
+    }),
+);
+
+test("a backup that was taken while a project was down does not mix with its bind mount, or hide it", () =>
+  simulate(1, async (sim) => {
+    const { wherry, fails, apply, remove, settled, write, backUp } = await project(sim, bind("data"), named("wal"));
+    await remove("deployment/db");
+    await backUp();
+    expect(await wherry("restore /mnt/backups -n shop")).toContain("To restore it, add --volume /srv/data");
+    await apply(service([bind("data"), named("wal")]));
+    await write("newest");
+    expect(await fails("restore /mnt/backups -n shop --in-place")).toContain("/srv/data has no data in the backup");
+    expect(await settled()).toEqual(["newest newest"]);
+    await wherry("restore /mnt/backups -n shop --volume /srv/data --in-place");
+    expect(await settled()).toEqual(["old old"]);
+  }));
+
+test("a restore in place fails if the service now mounts another directory", () =>
+  simulate(1, async (sim) => {
+    const { wherry, fails, apply, remove, settled } = await project(sim, bind("data"));
+    await apply(service([bind("data", "/opt/data")]));
+    await settled();
+    expect(await fails("restore /mnt/backups -n shop --in-place")).toContain("would not use the restored data");
+    expect(await wherry("restore /mnt/backups -n shop --volume /srv/data --in-place")).toContain("no longer mounts it");
+    await remove("deployment/db");
+    await wherry("restore /mnt/backups -n shop");
+    expect(await settled()).toEqual(["old"]);
+  }));
+
+test.each([named("data"), bind("data")])("a renamed service's old version does not come back beside it: %j", (data) =>
+  simulate(1, async (sim) => {
+    const { wherry, fails, apply, remove, settled } = await project(sim, data);
+    await remove("deployment/db");
+    await apply(service([data], "postgres"));
+    expect(await fails("restore /mnt/backups -n shop")).toContain("deployment/postgres of namespace shop now uses");
+    await wherry("restore /mnt/backups -n shop --allow-mixed");
+    expect(await settled()).toHaveLength(2);
+  }),
+);
+
+test("a namespace does not come back on a bind mount that another one has taken over, unless they shared it", () =>
+  simulate(1, async (sim) => {
+    const { wherry, fails, remove, settled, backUp } = await project(sim, bind("data"));
+    await remove("namespace/shop");
+    await wherry("create namespace other");
+    await wherry("apply -n other -f -", JSON.stringify(service([bind("data")])));
+    await settled();
+    const commands = ["restore /mnt/backups -n shop", "undelete namespace shop"];
+    for (const command of commands) expect(await fails(command)).toContain("of namespace other now uses");
+    await wherry("undelete namespace shop --allow-mixed");
+    await settled();
+    await backUp();
+    for (const command of commands.toReversed()) {
+      await remove("namespace/shop");
+      await wherry(command);
+      expect(await settled()).toEqual(["new", "new"]);
+    }
+  }));

@@ -173,6 +173,8 @@ test.each(["moved away", "released"])("existing files are not mixed with restore
     const { stdout } = await run("why deployment/db");
     expect(stdout.replace(/\s+/g, " ")).toContain(`already has data for bind mount ${bind} of default, but none for`);
     const [, command = "", patch = ""] = /run: wherry (patch .*?) '(.*?)'/.exec(stdout.replace(/\s+/g, " ")) ?? [];
+    const refused = await run("restore /mnt/backups -n default");
+    expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining("is held") });
     await (how === "released" ? wherry([...command.split(" "), patch]) : node.files.removeTree(bind));
     expect(await firstSeen(180_000)).toEqual([how === "released" ? "found" : "saved", "saved", "saved"]);
   }),

@@ -257,6 +257,19 @@ test("an image volume replaces that of the running service, and a restore of a p
     }
   }));
 
+test("a claim does not come back beside a newer bind mount without --allow-mixed", () =>
+  simulate(1, async (sim) => {
+    const { wherry, attempt, install, remove, until, seen } = await boot(sim, 1);
+    const project = [claim("data"), workload(["data", "srv"], { labels: compose })];
+    await install("old", ...project);
+    await remove();
+    await install("new", ...project);
+    const refused = await attempt("undelete pvc data --replace");
+    expect(refused).toMatchObject({ code: 1, text: expect.stringMatching(/shop\/srv.*--allow-mixed/) });
+    await wherry("undelete pvc data --replace --allow-mixed");
+    await until("the mix", () => seen().join() === "old,new");
+  }));
+
 test("a replicated claim is one entry, and its snapshots come back on a node that was down", () =>
   simulate(1, async (sim) => {
     const { nodes, wherry, install, remove, apply, sees, trash, protectedOn, start, until, volumes, now } = await boot(

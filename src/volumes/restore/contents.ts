@@ -157,10 +157,27 @@ export class BackupContents {
   earlierBackupWith(namespace: string, claim?: string): string | undefined {
     return this.#saved.find(({ snapshot: { label }, backup }) => {
       if (backup === this.#backup) return false;
+      if (claim?.startsWith("/")) return label.kind === "path" && label.namespace === namespace && label.path === claim;
       if (claim !== undefined) return label.kind === "volume" && label.claim === `${namespace}/${claim}`;
       if (label.kind === "volume") return label.claim?.startsWith(`${namespace}/`);
       return label.kind === "path" && label.namespace === namespace;
     })?.backup;
+  }
+
+  /** The bind mounts and host paths of the namespace, each with the newest backup that has it. */
+  savedPaths(namespace: string): { readonly path: string; readonly backup: string }[] {
+    const all = this.#saved.flatMap(({ snapshot: { label }, backup, time }) =>
+      label.kind === "path" && label.namespace === namespace && this.#existedAt(namespace, time)
+        ? [{ path: label.path, backup }]
+        : [],
+    );
+    return [...Map.groupBy(all, ({ path }) => path).values()].flatMap((copies) => copies.slice(0, 1));
+  }
+
+  /** An earlier namespace of this name may have belonged to other users. */
+  #existedAt(name: string | undefined, time: string): boolean {
+    const namespace = this.#namespaces?.find(({ metadata }) => metadata.name === name);
+    return Date.parse(namespace?.metadata.creationTimestamp ?? "") <= Date.parse(time);
   }
 
   #entriesOf(backup: string): readonly ManifestItem[] | undefined {
@@ -177,10 +194,7 @@ export class BackupContents {
     if (isSameVolume(item, saved)) return saved.backup === this.#backup || this.#whyLeftOut(item) === undefined;
     if (!hasSameId(item, saved)) return false;
     if (saved.backup === this.#backup) return item.volume === undefined;
-    // An earlier namespace of this name may have belonged to other users.
-    const namespace = this.#namespaces?.find(({ metadata }) => metadata.name === item.namespace);
-    const isOwn = Date.parse(namespace?.metadata.creationTimestamp ?? "") <= Date.parse(saved.time);
-    return isOwn && this.#whyLeftOut(item) === undefined;
+    return this.#existedAt(item.namespace, saved.time) && this.#whyLeftOut(item) === undefined;
   }
 
   /** Set if this backup was not meant to contain the item. Older data then never stands in for it. */

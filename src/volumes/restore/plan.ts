@@ -86,7 +86,7 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
 /** Backups do not contain it, and the user knows that. Nothing could ever be restored together with it. */
 function isLeftOutOnPurpose({ saved, live, missing }: ChosenMember): boolean {
   if (saved !== undefined) return missing?.isIntended === true;
-  return live?.claim === undefined || live.coverage.action === "excluded";
+  return live === undefined || live.coverage.action === "excluded" || live.coverage.action === "on-request";
 }
 
 const listOf = (members: readonly Member[]): string => members.map(labelOf).join(", ");
@@ -94,7 +94,8 @@ const listOf = (members: readonly Member[]): string => members.map(labelOf).join
 function mixError(written: readonly PlannedMember[], blocking: readonly PlannedMember[]): BackupError {
   const lacking = blocking.filter(({ action }) => action === "none");
   const causes = lacking.map(
-    (member) => `${labelOf(member)} has no data in the backup, because ${member.missing?.reason ?? "it is newer"}. `,
+    (member) =>
+      `${labelOf(member)} has no data in the backup, because ${member.missing?.reason ?? "it was not in use then"}. `,
   );
   const way =
     lacking.length === 0 ? "To restore all of them, add --in-place" : "Use another backup, or restore with --new-name";

@@ -2,9 +2,11 @@
 import { BackupError } from "../../backup/backup_error.ts";
 import { type InventoryInput, takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
+import { workloadsOf } from "../../inventory/workloads.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { composeServiceOf, imageVolumeOf, isSameService } from "../../kinds/storage/image_volumes.ts";
+import { describePathHold } from "../../kinds/storage/path_hold.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { heldError } from "../hold/hold.ts";
@@ -38,6 +40,7 @@ import { prepareClaim } from "./restore_claim.ts";
 import { type DataRestore, dataOf, type SavedNamespace } from "./restore_data.ts";
 import type { StagedMember } from "./restore_group.ts";
 import { find, type RestoreListener, restoreHoldOf } from "./restore_volume.ts";
+import { formerUserOf } from "./unused_data.ts";
 
 export interface DataRequest extends DataOptions {
   /** In the backup. */
@@ -200,11 +203,12 @@ async function prepareGroup(
   const ready: ReadyMember[] = [];
   let placementWarning = warning;
   for (const member of planGroup(found, request, otherCluster)) {
-    const { data, nodeName, warnings } = member;
+    const { data, nodeName } = member;
     if (!isWritten(member) || data === undefined) {
       ready.push(member);
       continue;
     }
+    const warnings = [...member.warnings, ...checkUsed(planning, member)];
     const prepare = member.claimName === undefined ? preparePath : prepareVolume;
     const write = await prepare(planning, member, data, nodeName);
     ready.push({ ...member, write, warnings: placementWarning ? [...warnings, placementWarning] : warnings });
@@ -213,6 +217,18 @@ async function prepareGroup(
   // A path that is inside another one is committed first, because its stage would be replaced with the outer path.
   const depthOf = ({ claimName, saved }: ReadyMember) => (claimName === undefined ? (saved?.path?.length ?? 0) : 0);
   return ready.sort((a, b) => depthOf(b) - depthOf(a));
+}
+
+/** Returns a warning if the member's workload will not see the restored data. Throws if that was the purpose. */
+function checkUsed({ request, live }: Planning, member: PlannedMember): string[] {
+  const user = formerUserOf(member, workloadsOf(live.input));
+  if (user === undefined) return [];
+  const advice = `To run it on that data, delete ${user.name} and restore the namespace again`;
+  if (user.hasReplacedPath && request.inPlace && request.claim === undefined && !request.allowMixed)
+    throw new BackupError(
+      `${user.name} now mounts other storage in place of the ${labelOf(member)}, and would not use the restored data, so nothing was restored. ${advice}. To restore the files anyway and copy them yourself, add --allow-mixed`,
+    );
+  return [`${user.name} no longer mounts it, and keeps the data that it has. ${advice}`];
 }
 
 /** `hasData` says whether the backup has any member of the group. If it has none, most members need no check. */
@@ -232,7 +248,11 @@ async function presenceOf(
     const { path, excludes, keep } = target;
     const { contains } = await context.caller.call(nodeName, inspectHostPath, { path, excludes, keep });
     if (contains === "nothing") return "absent";
-    return (await pathHoldOf(context.client, target)) && !request.inPlace ? "unfinished" : "present";
+    const hold = request.inPlace ? undefined : await pathHoldOf(context.client, target);
+    if (hold === undefined) return "present";
+    // Any other hold may be on the workload's own data, which only --in-place replaces.
+    if (hold.data?.isNew === undefined) throw new BackupError(describePathHold(hold));
+    return "unfinished";
   }
   if (!hasData) return "absent";
   const volume = member.live?.volume;
@@ -319,6 +339,7 @@ const preparePath: Prepare = async (planning, member, { snapshot, time }, nodeNa
     repository: data.repository,
     snapshot,
     replacement: { timeMs: Date.parse(time) },
+    isNew: member.action === "create",
   };
   return {
     nodeName,

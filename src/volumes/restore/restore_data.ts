@@ -75,9 +75,17 @@ export class DataRestore {
   /** The newest earlier backup with data of the namespace or claim, if this backup's archive lacks that object. */
   earlierBackupFor(namespace: string, claim: string | undefined, revision?: number): string | undefined {
     const hasNamespace = namesIn(this.source.backup, "namespaces", revision).includes(namespace);
+    if (hasNamespace && claim?.startsWith("/"))
+      return this.earlierPaths(namespace, revision).find(({ path }) => path === claim)?.backup;
     const claims = hasNamespace && claim !== undefined ? this.saved(namespace, revision).input.claims : [];
     const isThere = claim === undefined ? hasNamespace : claims?.some(({ metadata }) => metadata.name === claim);
     return isThere ? undefined : this.contents.earlierBackupWith(namespace, claim);
+  }
+
+  /** The namespace's paths that only earlier backups have, for example because the project was down during this one. */
+  earlierPaths(namespace: string, revision?: number): { readonly path: string; readonly backup: string }[] {
+    const { items, contents } = this.saved(namespace, revision);
+    return contents.savedPaths(namespace).filter(({ path }) => !items.some((item) => item.path === path));
   }
 
   /** The entry at `path` in a saved volume ("" is its root), and the first of its direct children. */

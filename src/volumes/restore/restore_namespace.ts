@@ -2,13 +2,14 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Backup } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
-import { type BackedUpObject, objectsOf } from "../../backup/objects.ts";
+import { type BackedUpObject, namesIn, objectsOf } from "../../backup/objects.ts";
 import { hasGeneratedData, type RestorableObject, restorableObjects } from "../../backup/restored_objects.ts";
 import type { Client } from "../../client/client.ts";
 import { describeError } from "../../env/log.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { isSameWriter, whySecondWriter, writersIn } from "../groups/second_writers.ts";
 import { createIfMissing, kindOf } from "../trash/create_objects.ts";
 import { keyOf, metadataOf } from "../trash/undeleted_objects.ts";
 import { imageFilter, type Origin, type SavedImage } from "./contents.ts";
@@ -23,7 +24,7 @@ import type { DataRestore } from "./restore_data.ts";
 import { find } from "./restore_volume.ts";
 import { planRestoredClaim } from "./restored_claims.ts";
 import { type BackupOrigin, describePlan, readOrigin, runPlan } from "./run_plan.ts";
-import { objectsOfKind } from "./saved_inventory.ts";
+import { inventoryInputOf, objectsOfKind, savedInventoryInput } from "./saved_inventory.ts";
 
 export interface NamespaceRestoreOptions extends Omit<DataOptions, "path"> {
   /** Absent if no volume data is restored. */
@@ -64,6 +65,7 @@ export async function planNamespaceRestore(
     volumes: objectsOfKind(volumes, persistentVolumeKind),
   };
   await checkNotTerminating(client, namespace, claimNames);
+  if (!isCopy && !options.allowMixed) await checkOnlyWriter(context, backup, revision, namespace, originals);
   const origin = await readOrigin(client, backup);
   const request = { ...options, namespace: original, revision, newName: isCopy ? namespace : undefined };
   const dataPlan =
@@ -86,8 +88,32 @@ export async function planNamespaceRestore(
     restorable: copies.flatMap(({ copy }) => copy ?? []),
     storage: { ...storage, claims: storage.claims.filter(({ metadata }) => !superseded.includes(metadata.name)) },
     images: data?.contents.images(isUsed).filter(({ image }) => isUsed(image)) ?? [],
-    warnings: copies.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
+    warnings: [
+      ...copies.flatMap(({ label, warning }) => (warning === undefined ? [] : [`${label} ${warning}`])),
+      ...(isCopy ? [] : (data?.earlierPaths(original, revision) ?? [])).map(
+        ({ path, backup }) =>
+          `no workload in this backup uses ${path}, so it is not restored. Its last data is in ${backup}. To restore it, add --volume ${path}`,
+      ),
+    ],
   };
+}
+
+async function checkOnlyWriter(
+  { client, random }: RestoreContext,
+  backup: Backup,
+  revision: number | undefined,
+  namespace: string,
+  objects: readonly BackedUpObject[],
+): Promise<void> {
+  const problem = await whySecondWriter(client, {
+    namespace,
+    saved: inventoryInputOf(objects),
+    wasSharing(other) {
+      const names = namesIn(backup, "namespaces", revision).filter((name) => name === other.workload.namespace);
+      return writersIn(savedInventoryInput(backup, names, revision, random)).some((each) => isSameWriter(each, other));
+    },
+  });
+  if (problem !== undefined) throw new BackupError(`nothing was restored: ${problem}`);
 }
 
 async function survivingClaims(client: Client, namespace: string, storage: BackedUpStorage): Promise<Set<string>> {

@@ -6,6 +6,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import type { RestoreContext } from "./context.ts";
 import { labelOf } from "./members.ts";
+import { pathHoldOf } from "./paths/path_hold.ts";
 import { isWritten } from "./plan.ts";
 import type { DataPlan, ReadyMember } from "./plan_data.ts";
 import type { DataRestore } from "./restore_data.ts";
@@ -107,13 +108,22 @@ function newRunId({ clock, random }: RestoreContext): string {
   return `${time}-${Buffer.from(random.bytes(2)).toString("hex")}`;
 }
 
+/** A run that finishes another one takes its ID, so that the trash keeps the data that both replaced together. */
+async function interruptedRunId({ client }: RestoreContext, group: readonly ReadyMember[]) {
+  for (const { live, saved, claimName, write } of group) {
+    const path = claimName === undefined ? saved?.path : undefined;
+    const hold = path && write ? await pathHoldOf(client, { nodeName: write.nodeName, path }) : undefined;
+    const runId = hold?.data?.runId ?? (live?.volume && restoreHoldOf(live.volume)?.runId);
+    if (runId !== undefined) return runId;
+  }
+  return undefined;
+}
+
 export async function runPlan(context: RestoreContext, data: DataRestore, plan: DataPlan): Promise<void> {
   for (const group of plan.groups) {
     const writes = group.flatMap((member) => (member.write === undefined ? [] : [{ ...member, ...member.write }]));
     const finish = finishCommand(data, plan, writes);
-    const [runId = newRunId(context)] = group.flatMap(
-      ({ live }) => (live?.volume && restoreHoldOf(live.volume)?.runId) ?? [],
-    );
+    const runId = (await interruptedRunId(context, group)) ?? newRunId(context);
     const stages = writes.map((member) => () => {
       const progress = context.progress(labelOf(member));
       const report = (line: string) => void context.warn(line);

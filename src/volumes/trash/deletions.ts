@@ -109,7 +109,18 @@ export async function listDeletions(
     return [{ id: entry.id, ...subjectOf(entry), reason, ...times, kept: undefined, ...common(own) }];
   });
   const deletions = [...withObjects, ...dataOnly].sort((a, b) => b.deletedAtMs - a.deletedAtMs);
-  return { deletions, retentionMs, outdated, unreachable };
+  return { deletions: deletions.map(ungroupedIfRepeated), retentionMs, outdated, unreachable };
+}
+
+/**
+ * An operation that is repeated after an interruption may displace a member twice. Only the first entry has the
+ * workload's data. Later ones have what the interrupted run put in its place. `all` is sorted newest first.
+ */
+function ungroupedIfRepeated(deletion: Deletion, index: number, all: readonly Deletion[]): Deletion {
+  const { group, namespace, name } = deletion;
+  const isSameMember = (other: Deletion) =>
+    other.group === group && other.namespace === namespace && other.name === name;
+  return group !== undefined && all.findLastIndex(isSameMember) > index ? { ...deletion, group: undefined } : deletion;
 }
 
 function subjectOf({ volume, hostPath, originalPath }: NodeEntry): Pick<Deletion, "kind" | "namespace" | "name"> {

@@ -9,10 +9,12 @@ import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import { isRecord } from "../../lib/record.ts";
+import { whySecondWriter } from "../groups/second_writers.ts";
 import { releaseGroup, takeGroupHold } from "../hold/group_hold.ts";
 import { checkStoppable, type HoldRequest, stopGroupPods } from "../hold/hold.ts";
 import { releasePathHold } from "../restore/paths/path_hold.ts";
 import { stagePath } from "../restore/paths/restore_path.ts";
+import { inventoryInputOf } from "../restore/saved_inventory.ts";
 import { createObjects } from "./create_objects.ts";
 import { undeleteCommand } from "./deletions.ts";
 import { packContents, removeKept, saveKept } from "./kept_objects.ts";
@@ -40,6 +42,7 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   const plan = await planUndelete(context, request);
   const warnings = checkPlan(plan, request);
   const { sources, claims } = plan;
+  if (request.kind === "namespace" && !request.allowMixed) await checkOnlyWriter(context, sources[0]);
   const available = claims.filter((each) => "volume" in each.plan);
   for (const each of available) if (each.plan.action === "swap") await checkStoppable(client, volumeNameOf(each));
   for (const { deletion, wanted } of sources.slice(1)) {
@@ -61,6 +64,22 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   if (!isCreated || problems.length > 0) return false;
   for (const { deletion, isWhole } of sources.toReversed()) if (isWhole) await removeKept(client, deletion.id);
   return true;
+}
+
+async function checkOnlyWriter({ client }: UndeleteContext, { deletion, objects }: Source): Promise<void> {
+  const problem = await whySecondWriter(client, {
+    namespace: deletion.namespace,
+    saved: inventoryInputOf(objects),
+    // The trash does not know the other namespaces of that time, so the age of the other workload decides.
+    wasSharing: ({ workload: { namespace, name } }, { deployments = [], statefulSets = [], daemonSets = [] }) =>
+      [...deployments, ...statefulSets, ...daemonSets].some(
+        ({ metadata }) =>
+          metadata.namespace === namespace &&
+          metadata.name === name.replace(/^pod\/(.*)-\d+$|^\w+\//, "$1") &&
+          Date.parse(metadata.creationTimestamp ?? "") < deletion.deletedAtMs,
+      ),
+  });
+  if (problem !== undefined) throw new Error(`nothing was undeleted: ${problem}`);
 }
 
 /** Resolves to whether all objects were created. */

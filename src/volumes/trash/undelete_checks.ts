@@ -36,16 +36,17 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
         `nothing was undeleted: ${deletion.name} has other data now. To restart its pods on the old data and move its data to the trash, add --replace`,
       );
 
-  // A bind mount outlives the deletion of its project, so it is only named.
-  const [paths, volumes] = [true, false].map((isPath) => plan.mixed.filter(({ volume }) => !volume === isPath));
-  const mixed = [...new Set([...(volumes ?? []).map(({ title }) => title), ...mixedWithSpares(plan)])];
+  // A mount that backups skip, such as a media library, could never come back with the rest, so it is only named.
+  const skipped = plan.mixed.filter(({ volume, coverage }) => volume === undefined && coverage.action === "excluded");
+  const members = plan.mixed.filter((item) => !skipped.includes(item));
+  const mixed = [...new Set([...members.map(({ title }) => title), ...mixedWithSpares(plan)])];
   if (mixed.length > 0 && !request.allowMixed)
     throw new Error(
       `nothing was undeleted: the same pods also use ${mixed.join(" and ")}, and the trash has no data of it from the same instant. A database may not start on such a mix. Restore all of them from one backup with "wherry restore", or add --allow-mixed`,
     );
   return [
     ...warnings,
-    ...[...mixed, ...(paths ?? []).map(({ title }) => title)].map(
+    ...[...mixed, ...skipped.map(({ title }) => title)].map(
       (title) => `the same pods also use ${title}, whose data is from another instant`,
     ),
     ...plan.claims.flatMap(({ claim, plan }) =>

@@ -143,14 +143,11 @@ function choose(trash: TrashContents, volumes: readonly Volume[], request: Undel
   return first;
 }
 
-/** The other members of the group that the same operation displaced. A repeated operation may have left several. */
+/** The other members of the group that the same operation displaced. */
 function displacedWith(deletion: Deletion, deletions: readonly Deletion[]): Deletion[] {
-  const distance = ({ deletedAtMs }: Deletion) => Math.abs(deletedAtMs - deletion.deletedAtMs);
-  const members = deletions
+  return deletions
     .filter(({ group, kind }) => group !== undefined && group === deletion.group && kind !== "namespace")
-    .filter(({ name, kind, entries }) => name !== deletion.name && (kind === "path" || entries.every(hasClaim)))
-    .sort((a, b) => distance(a) - distance(b));
-  return [...Map.groupBy(members, ({ name }) => name).values()].flatMap((same) => same.slice(0, 1));
+    .filter(({ name, kind, entries }) => name !== deletion.name && (kind === "path" || entries.every(hasClaim)));
 }
 
 const hasClaim = ({ volume }: { readonly volume: Volume }) => Boolean(volume.spec.claimRef?.name);

@@ -157,7 +157,8 @@ async function openData(
   );
   const earlier = dump === undefined ? data?.earlierBackupFor(namespace, volume, revision) : undefined;
   if (earlier === undefined) return { source, data };
-  const problem = `${baseName(source.path)} has no ${volume === undefined ? `namespace ${namespace}` : `claim ${namespace}/${volume}`}`;
+  const item = volume?.startsWith("/") ? `path ${volume}` : `claim ${namespace}/${volume}`;
+  const problem = `${baseName(source.path)} has no ${volume === undefined ? `namespace ${namespace}` : item}`;
   await context.warn(`WARNING: ${problem}. The last backup with its data is ${earlier}`);
   if (source.openOther === undefined || revision !== undefined) return { source, data };
   return openData(context, await source.openOther(earlier), namespace, flags);
@@ -196,9 +197,7 @@ function checkFlags(scope: Scope, flags: Flags): void {
   const needsData =
     scope === "volume" || scope === "dump"
       ? `--${scope}`
-      : (flags.inPlace && "--in-place") ||
-        (flags.allowMixed && "--allow-mixed") ||
-        (flags.recoverKey && "--recover-key");
+      : (flags.inPlace && "--in-place") || (flags.recoverKey && "--recover-key");
   if (flags.volumes === false && needsData)
     throw new UsageError(`--no-volumes and ${needsData} cannot be used together`);
   if (flags.fromOtherCluster && !flags.inPlace)

@@ -26,6 +26,8 @@ export type PathRestore = PathTarget &
     /** These two are as in `TrashItem`. */
     readonly group?: string | undefined;
     readonly replacement?: Replacement | undefined;
+    /** The path had no data, so the restore can be repeated without --in-place. */
+    readonly isNew?: boolean | undefined;
     /** As in `StopOptions`. */
     readonly force?: boolean | undefined;
   };
@@ -67,7 +69,8 @@ export async function stagePath(
     async hold() {
       let isNew = false;
       const reason = `its data is being restored from ${isUndelete ? "the trash" : "a backup"}`;
-      const own = { version: 1, operation: restoreOperation, path, reason, finish } as const;
+      const data = { ...(request.isNew && { isNew: "true" }), ...(group && !isUndelete && { runId: group }) };
+      const own = { version: 1, operation: restoreOperation, path, reason, finish, data } as const;
       // Every restore replaces the entire path, so it finishes any earlier one.
       await updatePathHold(client, request, (held) => {
         isNew = held === undefined;

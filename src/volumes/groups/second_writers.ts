@@ -1,0 +1,84 @@
+/** Keeps a workload that comes back from writing to data that another workload has taken over in the meantime. */
+import type { Client } from "../../client/client.ts";
+import { hostPathItems } from "../../inventory/host_path_items.ts";
+import type { InventoryInput } from "../../inventory/inventory.ts";
+import { type Workload, workloadsOf } from "../../inventory/workloads.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { readInventoryInput } from "./read_inventory.ts";
+
+export interface ReturningWorkloads {
+  readonly namespace: string;
+  /** The namespace's objects in the backup or in the trash. */
+  readonly saved: InventoryInput;
+  /** Whether a workload of another namespace already wrote to this data when the objects were saved. */
+  wasSharing(other: Writer, live: InventoryInput): boolean;
+}
+
+export interface Writer {
+  readonly workload: Workload;
+  /** "the claim shop/data", or a path on the host. */
+  readonly data: string;
+  /** Set for a path whose node is known. */
+  readonly node?: string | undefined;
+}
+
+/** Jobs and bare pods are often meant to run beside a service, for example to migrate or inspect its data. */
+function isService({ name, pod, isIdle }: Workload): boolean {
+  if (isIdle || pod?.metadata.deletionTimestamp !== undefined || /^(cron)?job\//.test(name)) return false;
+  return pod === undefined || (pod.metadata.ownerReferences ?? []).length > 0;
+}
+
+function writtenClaims({ spec: { volumes = [], containers } }: Workload): string[] {
+  const mounts = containers.flatMap(({ volumeMounts = [] }) => volumeMounts).filter(({ readOnly }) => !readOnly);
+  return volumes.flatMap(({ name, persistentVolumeClaim: source }) =>
+    source?.claimName && !source.readOnly && mounts.some((mount) => mount.name === name) ? [source.claimName] : [],
+  );
+}
+
+/** Paths that backups leave out, such as media libraries and logs, and ReadWriteMany claims are meant to be shared. */
+export function writersIn(input: InventoryInput): Writer[] {
+  const services = workloadsOf(input).filter(isService);
+  const shared = (input.claims ?? []).filter(({ spec }) => spec.accessModes?.includes("ReadWriteMany"));
+  const ofClaims = services.flatMap((workload) =>
+    writtenClaims(workload)
+      .filter(
+        (name) => !shared.some(({ metadata }) => metadata.name === name && metadata.namespace === workload.namespace),
+      )
+      .map((name) => ({ workload, data: `the claim ${workload.namespace}/${name}` })),
+  );
+  const ofPaths = hostPathItems(services, input.namespaces ?? [])
+    .filter(({ coverage }) => coverage.action === "save" || coverage.action === "invalid")
+    .flatMap(({ workloads, path: data = "", node }) => workloads.map((workload) => ({ workload, data, node })));
+  return [...ofClaims, ...ofPaths];
+}
+
+export const isSameWriter = (a: Writer, b: Writer): boolean =>
+  a.workload.namespace === b.workload.namespace && a.workload.name === b.workload.name && a.data === b.data;
+
+/** Why the missing workloads must not be created, as a sentence with advice. Undefined if they may be. */
+export async function whySecondWriter(client: Client, returning: ReturningWorkloads): Promise<string | undefined> {
+  const { namespace, saved } = returning;
+  const writers = writersIn(saved);
+  if (writers.length === 0) return undefined;
+  const hasPaths = writers.some(({ data }) => data.startsWith("/"));
+  const live = await readInventoryInput(client, hasPaths ? undefined : namespace).catch((error: unknown) => {
+    // A namespace's own users can restore its objects, but cannot read the inventory.
+    if (error instanceof StatusError && error.code === 403) return {};
+    throw error;
+  });
+  const existing = workloadsOf(live).filter((workload) => workload.namespace === namespace);
+  const others = writersIn(live);
+  const isNewcomer = (other: Writer) =>
+    other.workload.namespace === namespace
+      ? !writers.some((each) => isSameWriter(each, other))
+      : !returning.wasSharing(other, live);
+  for (const { workload, data, node } of writers) {
+    if (existing.some(({ name }) => name === workload.name)) continue;
+    const other = others.find(
+      (each) => each.data === data && (!node || !each.node || node === each.node) && isNewcomer(each),
+    )?.workload;
+    if (other !== undefined)
+      return `${workload.name} would start and write to ${data}, which ${other.name} of namespace ${other.namespace} now uses. Stop that workload first. If both may write there, add --allow-mixed`;
+  }
+  return undefined;
+}
