@@ -156,6 +156,11 @@ test("a replicated volume with a lost holder is promoted if it has a copy, and r
   expect(findings).toMatchObject([{ id: "VolumeOnLostNode", severity: "high" }]);
   expect(inState({ state: "Copying" }).cause?.remedy.command).toStartWith("wherry restore SOURCE");
   expect(inState({ state: "Fencing" }).cause?.remedy.text).toContain("automatically");
+  for (const state of ["Protected", "Fencing"]) {
+    const blocked = inState({ state, armed: true, copiedAt: at(4), failoverBlocked: "the standby is cordoned" });
+    expect(blocked.findings[0]?.finding).toEndWith("failover is blocked: the standby is cordoned");
+    expect(blocked.cause?.remedy.command).toBe("wherry volume promote ledger -n shop");
+  }
 });
 
 test("a hold explains a waiting pod at once, and becomes a finding after ten minutes", () => {

@@ -20,6 +20,8 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
     if (state === "Conflict" || (holderNode !== undefined && !isUnreachable(holderNode))) return [];
     const about = `${namespace}/${name}`;
     const where = holderNode === undefined ? "no longer in the cluster" : "unreachable";
+    const blocked = record.requested?.action === "promote" ? undefined : record.failoverBlocked;
+    const obstacle = blocked === undefined ? "" : `, and its automatic failover is blocked: ${blocked}`;
     const problem = (evidence: string, text: string, line: string, hint: string): VolumeProblem[] => [
       {
         about,
@@ -28,13 +30,13 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
         risk: ` until ${holder} is back or the volume has another holder`,
         cause: {
           id: holderNode === undefined ? "VolumeOnRemovedNode" : "VolumeOnLostNode",
-          summary: `the replicated volume of the PVC ${about} is held by the node ${holder}, which is ${where}`,
+          summary: `the replicated volume of the PVC ${about} is held by the node ${holder}, which is ${where}${obstacle}`,
           evidence,
           remedy: { text, command: line },
         },
       },
     ];
-    if (state === "Fencing" || (state === "Protected" && record.armed && record.failoverBlocked === undefined)) {
+    if (blocked === undefined && (state === "Fencing" || (state === "Protected" && record.armed))) {
       const list = command(["volume", "list"], namespace);
       return problem(
         `it is ${state}`,

@@ -22,12 +22,8 @@ export interface OtherCopy {
 async function readCopy(reader: StatusReader, node: string, volume: string, record: ReplicaRecord): Promise<OtherCopy> {
   const others = (record.group ?? []).filter((name) => name !== volume);
   const statuses = await readGroupStatus(reader, node, [volume, ...others], timeoutMs);
-  const poolMs = newestRound(statuses)?.ageMs;
-  // A standby that has restarted knows only when its snapshot was taken, which on an idle volume is long ago.
-  const isRecorded = node === record.standby && record.copiedAt !== undefined;
-  const recordedMs = isRecorded ? copyAgeMs(record, reader.clock.now()) : undefined;
-  const ageMs = poolMs === undefined ? undefined : Math.min(poolMs, recordedMs ?? poolMs);
-  return { volume, ageMs, stranded: statuses[0]?.stranded };
+  // The record's `copiedAt` may describe a newer copy than the node has, if it has returned with an older disk.
+  return { volume, ageMs: newestRound(statuses)?.ageMs, stranded: statuses[0]?.stranded };
 }
 
 /** The standby's copy has every write that is older than this. Undefined if there is no copy. */
