@@ -13,6 +13,7 @@ import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 import { whyNotPlaceable } from "../../volumes/groups/placement.ts";
 import { readInventoryInput } from "../../volumes/groups/read_inventory.ts";
 import type { VolumeCluster } from "../../volumes/operations/cluster.ts";
+import { checkStandby } from "../../volumes/replication/copy_status.ts";
 import {
   type Member,
   type ReplicaGroup,
@@ -86,7 +87,12 @@ async function prepareGroup(
     .map(({ metadata }) => metadata.name)
     .sort((a, b) => Number(b === record.standby) - Number(a === record.standby));
   const unfit = await whyNotPlaceable(cluster, group, servers);
-  const obstacles = servers.map((server) => whyPinned(group, server) ?? unfit.get(server));
+  const names = group.members.map((member) => member.name);
+  const obstacles = await Promise.all(
+    servers.map(
+      async (server) => whyPinned(group, server) ?? unfit.get(server) ?? checkStandby(cluster, server, names),
+    ),
+  );
   const target = servers.find((_, index) => obstacles[index] === undefined);
   if (target === undefined) return [...new Set(obstacles)].join("; ") || "no other server is ready";
   if (target !== record.standby || record.state === "Copying")
@@ -94,7 +100,6 @@ async function prepareGroup(
       () => undefined,
       describeError,
     );
-  const names = group.members.map((member) => member.name);
   return (await waitForRound(cluster, names, Math.min(leftMs(), catchUpMs))) ?? whyNotProtected(cluster, names);
 }
 

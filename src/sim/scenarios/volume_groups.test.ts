@@ -1,13 +1,22 @@
 /** Tests that a pod's data and log are copied and promoted together, and only from a copy that is fit for it. */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { podKind } from "../../kinds/core/pod.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import { takeHold } from "../../volumes/hold/hold.ts";
+import { changeRecord } from "../../volumes/replication/change_record.ts";
+import { withStandby } from "../../volumes/replication/plan.ts";
 import { readTree, writeTree } from "../devices/file_trees.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import type { SimulatedNode } from "../node.ts";
 import { automatic, powerOff, run } from "./database.test_support.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
+
+type Scene = Parameters<Parameters<typeof run>[1]>[0];
 
 /** Returns a function that puts the pool back as it is now. */
 function saveDisk({ files, pool }: SimulatedNode): () => void {
@@ -62,6 +71,95 @@ test("a move takes both volumes along, and a drain avoids a standby with a taint
     for (const node of [holder, standby, third]) expect(await kept(node)).toEqual([]);
   }));
 
+/** Adds two apps to the holder. Each has one volume, and only one of them fits on the standby. */
+async function addRivals({ holder, standby, third, patchNode, until, records }: Scene) {
+  const { client } = third;
+  const namespace = "rivals";
+  await client.create(namespaceKind, { metadata: { name: namespace } });
+  const { status } = await client.get(nodeKind, { name: standby.name });
+  const resources = { requests: { cpu: `${Number(status.allocatable?.cpu) * 400}m` } };
+  const container = { name: "app", image: "nginx:1", resources };
+  for (const node of [standby, third]) await patchNode(node, { unschedulable: true });
+  for (const name of ["a", "b"]) {
+    const size = { requests: { storage: "1Gi" } };
+    const claim = { storageClassName: "db", accessModes: ["ReadWriteOnce"], resources: size };
+    await client.create(persistentVolumeClaimKind, { metadata: { namespace, name }, spec: claim });
+    const labels = { app: name };
+    const spec = { containers: [container], volumes: [{ name, persistentVolumeClaim: { claimName: name } }] };
+    await client.create(deploymentKind, {
+      metadata: { namespace, name },
+      spec: { selector: { matchLabels: labels }, template: { metadata: { labels }, spec } },
+    });
+  }
+  const count = async () =>
+    (await records()).filter((each) => each.state === "Protected" && each.standby === standby.name);
+  await until("protected", async () => (await count()).length === 4);
+  for (const node of [standby, third]) await patchNode(node, { unschedulable: false });
+  const filler = { nodeName: standby.name, containers: [container] };
+  await client.create(podKind, { metadata: { namespace, name: "filler" }, spec: filler });
+  /** The nodes on which the apps run, apart from the holder. */
+  return async () =>
+    (await client.list(podKind)).items
+      .filter(({ metadata, status }) => ["a", "b"].includes(metadata.labels?.app ?? "") && status.phase === "Running")
+      .flatMap(({ spec }) => (spec.nodeName === holder.name ? [] : [spec.nodeName]))
+      .sort();
+}
+
+test("a drain sends workloads that do not fit on their standby together to different servers", () =>
+  run({}, async (scene) => {
+    const { holder, standby, third, wherry, until } = scene;
+    const running = await addRivals(scene);
+    expect(await wherry("drain", holder.name, "--ignore-daemonsets")).toMatchObject({ code: 0 });
+    await until("running", async () => (await running()).length === 2);
+    expect(await running()).toEqual([standby.name, third.name]);
+  }));
+
+test("a failover promotes only the workloads that fit on the standby together", () =>
+  run(automatic, async (scene) => {
+    const { holder, until, records, wait, wherry } = scene;
+    const running = await addRivals(scene);
+    await until("armed", async () => (await records()).every(({ armed }) => armed));
+    powerOff(holder);
+    await until("running", async () => (await running()).length === 1);
+    await wait(10_000);
+    const left = (await records()).filter((record) => record.holder === holder.name);
+    expect(left).toMatchObject([{ failoverBlocked: expect.stringContaining("Insufficient cpu") }]);
+    expect((await wherry("status")).stdout).toContain("failover is blocked");
+  }));
+
+test("a server that cannot store a copy neither becomes nor stays the standby", () =>
+  run({ maxLoss: "20s" }, async ({ holder, standby, third, names, wherry, records, untilAll, patchNode }) => {
+    third.pool.unsupported = "btrfs-progs is missing";
+    const moved = await wherry("volume", "move", "data", "--to", third.name);
+    expect([moved.code, moved.stderr]).toEqual([1, expect.stringContaining("btrfs-progs")]);
+    await patchNode(standby, { taints: [{ key: "reserved", effect: "NoSchedule" }] });
+    expect((await wherry("drain", holder.name, "--ignore-daemonsets")).stderr).toContain("btrfs-progs");
+    const unchanged = { state: "Protected", standby: standby.name };
+    expect(await records()).toMatchObject([unchanged, unchanged]);
+    await patchNode(standby, { taints: null });
+    await patchNode(holder, { unschedulable: false });
+    // An earlier release did not check the node.
+    for (const name of names) await changeRecord(third.client, name, 0, (record) => withStandby(record, third.name));
+    await untilAll("replaced", (record) => record.state === "Protected" && record.standby === standby.name);
+  }));
+
+test("the reports take the age from the pool of a standby that returns with an older disk", () =>
+  run({}, async ({ holder, standby, wait, untilAll, until, wherry }) => {
+    const putBack = saveDisk(standby);
+    await wait(130_000);
+    powerOff(holder);
+    await untilAll("dated", ({ copiedAt }) => copiedAt);
+    powerOff(standby);
+    putBack();
+    await standby.start();
+    await until("as old as the disk", async () => {
+      const { stdout } = await wherry("volume", "list", "-o", "json");
+      const ageSeconds = Number(/"copyAgeSeconds": *(\d+)/.exec(stdout)?.[1]);
+      if (!Number.isNaN(ageSeconds)) expect(ageSeconds).toBeGreaterThan(130);
+      return ageSeconds;
+    });
+  }));
+
 test("a holder with an older disk is a conflict, and the data that is not chosen is kept", () =>
   run({}, async ({ holder, standby, wait, untilAll, untilProtected, until, wherry, runsOn, counters, kept }) => {
     for (const chosen of [holder, standby]) {
@@ -74,6 +172,7 @@ test("a holder with an older disk is a conflict, and the data that is not chosen
       await untilAll("in conflict", ({ state }) => state === "Conflict");
       const promoted = await wherry("volume", "promote", "data", "--to", chosen.name, "--yes");
       expect([promoted.code, promoted.stdout]).toEqual([0, expect.stringContaining("wal")]);
+      expect(promoted.stdout).toContain("newer than the data on the holder");
       await runsOn(chosen);
       await untilProtected();
       if (chosen === standby) expect(counters(standby)[0]).toBeGreaterThan(older + 30);

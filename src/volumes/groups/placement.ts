@@ -14,11 +14,15 @@ import type { Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import type { Group } from "../../inventory/inventory.ts";
 import type { Workload } from "../../inventory/workloads.ts";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { type ClusterObjects, expectedPods } from "./expected_pods.ts";
 
 type Members = Pick<Group, "items" | "workloads">;
 
@@ -39,6 +43,7 @@ export class Placement {
   readonly #nodes: Informer<Node>;
   readonly #pods: Informer<Pod>;
   readonly #claims: Informer<PersistentVolumeClaim>;
+  readonly #objects: () => ClusterObjects;
   readonly #plugins: readonly SchedulerPlugin[];
 
   /** Call `whyNot` only after the informers have synced. */
@@ -47,6 +52,17 @@ export class Placement {
     this.#nodes = informers.of(nodeKind);
     this.#pods = informers.of(podKind);
     this.#claims = informers.of(persistentVolumeClaimKind);
+    const volumes = informers.of(persistentVolumeKind);
+    const deployments = informers.of(deploymentKind);
+    const statefulSets = informers.of(statefulSetKind);
+    this.#objects = () => ({
+      nodes: this.#nodes.list(),
+      pods: this.#pods.list(),
+      claims: this.#claims.list(),
+      volumes: volumes.list(),
+      deployments: deployments.list(),
+      statefulSets: statefulSets.list(),
+    });
     const host = { ...context, random: noRandom, log: warningsTo(() => undefined), retry: () => undefined };
     this.#plugins = plugins.map((create) => create(host));
   }
@@ -63,32 +79,45 @@ export class Placement {
     let target = views.find(({ node }) => node.metadata.name === nodeName && !node.metadata.deletionTimestamp);
     if (target === undefined) return `there is no node ${nodeName}`;
     const rest = views.filter((view) => view !== target);
+    const volumes = group.items.flatMap(({ volume }) => volume ?? []);
+    const expected = expectedPods(this.#objects(), volumes, nodeName).filter(
+      (other) => !group.workloads.some(({ namespace, name }) => namespace === other.namespace && name === other.name),
+    );
+    const counted: string[] = [];
+    for (const workload of withoutReplaced(expected)) {
+      const pod = this.#podFor(workload, workload.moving);
+      if (whyFiltered(pod, target, rest, this.#plugins) !== undefined) continue;
+      target = withPod(target, pod);
+      counted.push(`${workload.name} in ${workload.namespace}`);
+    }
+    const claims = group.items.flatMap(({ claim }) => claim?.metadata.name ?? []);
     const hasImageVolumes = group.items.some(({ kind }) => kind === "image-volume");
     const rules = this.#plugins.filter(({ name }) => !hasImageVolumes || name !== "ComposeImageVolumes");
     // One workload may have an affinity to another, so those that do not fit are tried again after the others.
     for (let waiting = withoutReplaced(group.workloads); waiting.length > 0; ) {
       const failed: { readonly workload: Workload; readonly reason: string }[] = [];
       for (const workload of waiting) {
-        const pod = this.#podFor(workload, group);
+        const pod = this.#podFor(workload, claims);
         const reason = whyBound(workload, nodeName) ?? whyFiltered(pod, target, rest, rules);
         if (reason !== undefined) failed.push({ workload, reason });
         else if (!workload.isIdle) target = withPod(target, pod);
       }
       const [first] = failed;
+      const note = counted.length === 0 ? "" : ` (also on the way there: ${counted.join(", ")})`;
       if (first !== undefined && failed.length === waiting.length)
-        return `${first.workload.name} cannot run on node ${nodeName}: ${first.reason}`;
+        return `${first.workload.name} cannot run on node ${nodeName}: ${first.reason}${note}`;
       waiting = failed.map(({ workload }) => workload);
     }
     return undefined;
   }
 
   /** The workload's next pod, without the claims that come along and those that have no volume yet. */
-  #podFor({ namespace, name, labels, annotations, spec, pod }: Workload, { items }: Members): ObservedPod {
+  #podFor({ namespace, name, labels, annotations, spec, pod }: Workload, moving: readonly string[]): ObservedPod {
     const podName = pod?.metadata.name ?? name.slice(name.indexOf("/") + 1);
     const volumes = (spec.volumes ?? []).filter((volume) => {
       const claim = claimOf(podName, volume);
       if (claim === undefined) return true;
-      if (volume.ephemeral !== undefined || items.some((item) => item.claim?.metadata.name === claim)) return false;
+      if (volume.ephemeral !== undefined || moving.includes(claim)) return false;
       return this.#claims.get(namespace, claim)?.status.phase === "Bound";
     });
     // The API server gives a pod these defaults, but not a template.
@@ -111,10 +140,12 @@ export class Placement {
 }
 
 /** A terminating pod and its replacement need only one place. */
-function withoutReplaced(workloads: readonly Workload[]): Workload[] {
+function withoutReplaced<T extends Workload>(workloads: readonly T[]): T[] {
   const isTerminating = ({ pod }: Workload) => pod?.metadata.deletionTimestamp !== undefined;
   return workloads.filter(
-    (one) => !isTerminating(one) || !workloads.some((other) => other.name === one.name && !isTerminating(other)),
+    (one) =>
+      !isTerminating(one) ||
+      !workloads.some((other) => other.name === one.name && other.namespace === one.namespace && !isTerminating(other)),
   );
 }
 

@@ -1,5 +1,6 @@
 /** Queries nodes for what they have of a replicated volume. */
 import { abortAfter, type Clock } from "../../env/clock.ts";
+import { isForbidden } from "../../kinds/meta/status_error.ts";
 import type { NodeCaller } from "../operations/operation.ts";
 import { type CopyStatus, copyStatus } from "./operations.ts";
 
@@ -35,6 +36,28 @@ export function readGroupStatus(
   timeoutMs = defaultTimeoutMs,
 ): Promise<CopyStatus[]> {
   return Promise.all(volumes.map((volume) => readCopyStatus(reader, nodeName, volume, timeoutMs)));
+}
+
+/** Why a node with these statuses of a group's volumes cannot store their copies. */
+export function whyNoStandby(node: string, statuses: readonly CopyStatus[] | "unreachable"): string | undefined {
+  const [problem] =
+    statuses === "unreachable"
+      ? ["it does not respond, or cannot read its pool"]
+      : statuses.flatMap(({ unsupported, stranded }) => unsupported ?? stranded?.reason ?? []);
+  return problem && `node ${node} cannot be the standby: ${problem}`;
+}
+
+/** Queries the node for `whyNoStandby`. */
+export async function checkStandby(
+  reader: StatusReader,
+  node: string,
+  volumes: readonly string[],
+): Promise<string | undefined> {
+  const statuses = await readGroupStatus(reader, node, volumes).catch((error: unknown) => {
+    if (isForbidden(error)) throw error;
+    return "unreachable" as const;
+  });
+  return whyNoStandby(node, statuses);
 }
 
 /** By node name. Nodes that do not respond are left out. */

@@ -1,5 +1,6 @@
 /** The leader's half of the state machine in DESIGN.md, as a pure function. The holder's half is in sender.ts. */
 import type { ReplicaRecord } from "../../kinds/storage/replicated.ts";
+import { whyNoStandby } from "./copy_status.ts";
 import { groupField, isSameGroup } from "./groups.ts";
 import {
   type Holding,
@@ -17,7 +18,7 @@ import { unfinished } from "./promotion.ts";
 
 /** A standby that is down or cordoned is replaced after this long, so that a reboot does not cause a full copy. */
 export const replaceStandbyAfterMs = 10 * 60_000;
-/** The same for a standby that is full or cannot run the pods, which is often brief. */
+/** The same for a standby that is full, cannot store a copy or cannot run the pods, which is often brief. */
 export const replaceUnfitAfterMs = 30_000;
 /** Standbys that had no space are tried again after this long. */
 const forgetFullAfterMs = 3_600_000;
@@ -92,15 +93,23 @@ function planLiveHolder(holding: Holding, holder: NodeState): Plan {
   const regrouped = noteGroup(holding, isAvailable(holder) && requested === undefined && !isSwitching);
   if (regrouped !== undefined) return regrouped;
 
+  const reject = (reason: string) =>
+    update(held, ({ state }) => ({ state: notSwitching(state), requested: undefined, reason }));
   if (requested !== undefined) {
     const target = nodeOf(holding, requested.node);
     const isUsable = isAvailable(target) && target?.isServer && target !== holder;
     const reason = isUsable ? target.unfit : `node ${requested.node} is not a ready, uncordoned server`;
-    if (reason !== undefined)
-      return update(held, ({ state }) => ({ state: notSwitching(state), requested: undefined, reason })) ?? wait;
+    if (reason !== undefined) return reject(reason) ?? wait;
   }
   const home = held.length < members.length && !isInUse ? homeOf(holding) : undefined;
   const target = requested?.node ?? (home === holder.name ? undefined : home);
+  // A working standby is not given up for a node that cannot store the copy.
+  if (target !== undefined && records.some(({ standby }) => standby !== target)) {
+    const statuses = statusesOn(holding, target);
+    if (statuses === undefined) return { action: "query", node: target };
+    const problem = whyNoStandby(target, statuses);
+    if (problem !== undefined) return reject(problem) ?? wait;
+  }
   const standbys = records.flatMap(({ standby }) => standby ?? []);
   const standbyName = target ?? standbys.find((name) => isFit(nodeOf(holding, name))) ?? standbys[0];
   const standby = nodeOf(holding, standbyName);
@@ -138,7 +147,15 @@ function untilReplacedMs({ held, nowMs }: Holding, standby: NodeState, isDrained
 function planStandby(holding: Holding, standby: NodeState | undefined, isDrained: boolean): Plan {
   const { held, holder, nodes, nowMs } = holding;
   const hasStandby = standby?.isServer === true;
-  const forMs = hasStandby ? untilReplacedMs(holding, standby, isDrained) : 0;
+  const behind = held.find(({ record }) => record.state === "Behind");
+  let isUsable = hasStandby;
+  if (hasStandby && standby.isReady && behind && nowMs - Date.parse(behind.record.since) >= replaceUnfitAfterMs) {
+    const statuses = statusesOn(holding, standby.name);
+    if (statuses === undefined) return { action: "query", node: standby.name };
+    // A standby that is only slow to respond keeps the copy that it is receiving.
+    isUsable = statuses === "unreachable" || whyNoStandby(standby.name, statuses) === undefined;
+  }
+  const forMs = hasStandby && isUsable ? untilReplacedMs(holding, standby, isDrained) : 0;
   if (forMs === undefined) return wait;
   if (forMs > 0) return { action: "wait", forMs };
 
@@ -148,7 +165,7 @@ function planStandby(holding: Holding, standby: NodeState | undefined, isDrained
   const others = nodes.filter((node) => node.isServer && node.name !== holder && node !== standby);
   const withSpace = others.filter(({ name }) => !hasStandby || !full.includes(name));
   // A copy on a node that cannot run the pods is better than no copy.
-  const needsCopy = !hasStandby || full.includes(standby.name);
+  const needsCopy = !hasStandby || !isUsable || full.includes(standby.name);
   const candidates = [
     ...withSpace.filter(isFit),
     ...withSpace.filter((node) => needsCopy && node.isReady && !isFit(node)),
@@ -157,12 +174,9 @@ function planStandby(holding: Holding, standby: NodeState | undefined, isDrained
   for (const { name } of candidates) {
     const statuses = statusesOn(holding, name);
     if (statuses === undefined) return { action: "query", node: name };
-    const [problem] =
-      statuses === "unreachable"
-        ? ["it does not respond"]
-        : statuses.flatMap(({ unsupported, stranded }) => unsupported ?? stranded?.reason ?? []);
+    const problem = whyNoStandby(name, statuses);
     if (problem === undefined) return update(held, (record) => withStandby(record, name)) ?? wait;
-    reason = `node ${name} cannot be the standby: ${problem}`;
+    reason = problem;
   }
   const alone =
     !hasStandby && update(held, () => ({ state: "Alone", standby: undefined, copiedAt: undefined, reason }));

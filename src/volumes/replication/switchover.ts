@@ -9,6 +9,7 @@ import { type ReplicaRecord, replicaRecordOf } from "../../kinds/storage/replica
 import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
 import { needsRecreating, podsOfVolume, stopObstacle } from "../hold/volume_pods.ts";
 import { changeRecord } from "./change_record.ts";
+import { checkStandby, type StatusReader } from "./copy_status.ts";
 import { type Member, memberOf, titleOf } from "./groups.ts";
 import { withStandby } from "./plan.ts";
 import { readReplicaGroup, whyNotOn } from "./read_group.ts";
@@ -29,8 +30,8 @@ export interface WaitOptions {
 const pollMs = 200;
 const firstCopyTimeoutMs = 86_400_000;
 
-function describe({ state, holder, standby, reason }: ReplicaRecord): string | undefined {
-  if (state === "Copying" || state === "Behind")
+function describe({ state, holder, standby, reason, requested }: ReplicaRecord): string | undefined {
+  if ((state === "Copying" || state === "Behind") && requested?.action !== "promote")
     return `Copying the volume to ${standby}${reason ? ` (${reason})` : ""}`;
   if (state === "Switching") return `Stopping the pods on ${holder} and sending the last changes to ${standby}`;
   if (state === "Fencing") return `Waiting 30 s, until ${holder} has certainly stopped writing`;
@@ -145,13 +146,16 @@ async function moveMember(reader: RecordReader, member: Member, toNode: string, 
 
 /** Makes `toNode` the group's standby and waits for its copy, so that a `switchOver` that follows is brief. */
 export async function prepareStandby(
-  { client, clock }: RecordReader,
+  reader: RecordReader & StatusReader,
   volumeName: string,
   toNode: string,
   { signal, onProgress, timeoutMs = firstCopyTimeoutMs }: WaitOptions = {},
 ): Promise<void> {
+  const { client, clock } = reader;
   const group = await readReplicaGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
   const names = group.members.filter(({ record }) => record.holder !== toNode).map(({ name }) => name);
+  const problem = await checkStandby(reader, toNode, names);
+  if (problem !== undefined) throw new Error(`cannot copy volume ${volumeName}: ${problem}`);
   for (const name of names)
     await changeRecord(client, name, clock.now(), (record) => {
       checkMovable(name, record);
