@@ -84,16 +84,16 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     `Restored the backup of ${manifest.created} into ${dataDir} (revision ${restored.revision}, ${restored.keys} keys)`,
   );
   if (repository !== undefined) await cli.print(describeRemainingWork(plan));
+  if (restored.nodes.length > (flags.starting ? 1 : 0))
+    await cli.print(
+      `Nodes in the backup: ${restored.nodes.join(", ")}. On a new host, the server replaces every node that ${flags.starting ? "--restore-map-node" : "--map-node"} does not name, and uses the backup's data even if that node has survived. On one of these nodes, it waits for the others; if one is permanently lost, run: wherry delete node NAME`,
+    );
   if (flags.starting) return;
   const flagsOfUp = settings.map(([name, value]) => ` --${name} ${value}`).join("");
   await cli.print(`To start the server, run: wherry up --data-dir ${dataDir}${flagsOfUp}`);
   await cli.print(
     "Then join any other servers as new members, each with an empty data directory. For a join token, run: wherry token create",
   );
-  if (restored.nodes.length > 0)
-    await cli.print(
-      `Nodes in the backup: ${restored.nodes.join(", ")}. On a new host, the server replaces every node that --map-node does not name. On one of these nodes, it waits for the others; if one is permanently lost, run: wherry delete node NAME`,
-    );
 }
 
 function localEffects({ env: { restic, restoreFiles: files } }: Cli) {

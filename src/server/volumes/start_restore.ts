@@ -96,11 +96,16 @@ export async function resumeClusterRestore(
   const completing = completeClusterRestore(options, { ...plan, takeover }, takeover, lifecycle.ending);
   lifecycle.run(
     "restore",
-    completing.then(async (isComplete) => {
-      if (!isComplete) return;
+    completing.then(async (unrestored) => {
+      if (unrestored === undefined) return;
       await disk.remove(path);
       await disk.syncDirectory(dataDir);
-      log.info("the restore has finished", { backup: plan.source });
+      if (unrestored.length === 0) log.info("the restore has finished", { backup: plan.source });
+      else
+        log.error('the restore has finished WITHOUT the data of these items; "wherry why" shows what their pods need', {
+          backup: plan.source,
+          items: unrestored.join(", "),
+        });
     }),
   );
   const ended = abortedWith(lifecycle.ending);

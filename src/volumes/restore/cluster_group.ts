@@ -1,6 +1,7 @@
 /** Brings back the volumes and host paths of one group in a restored cluster. See "A cluster" in DESIGN.md. */
 import type { Log } from "../../env/log.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { isReplicated, replicaRecordOf, replicaRecordPatch } from "../../kinds/storage/replicated.ts";
 import { holdOf, type VolumeHold } from "../../kinds/storage/volume_hold.ts";
@@ -8,12 +9,13 @@ import { formatBytes } from "../../lib/byte_size.ts";
 import type { Repository } from "../backup/repository.ts";
 import type { Snapshot } from "../backup/restic.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
-import { releaseHold, takeHold, updateHold } from "../hold/hold.ts";
+import { releaseHold, stopGroupPods, takeHold, updateHold } from "../hold/hold.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
 import { titleOf } from "./cluster_choice.ts";
 import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
+import { findMovedData } from "./moved_data.ts";
 import { inspectTarget, type RestoreProgress } from "./operations.ts";
-import { inspectHostPath } from "./paths/operations.ts";
+import { hostPathUse, inspectHostPath } from "./paths/operations.ts";
 import { pathHoldOf, releaseCommand, releasePathHold, updatePathHold } from "./paths/path_hold.ts";
 import { stagePath } from "./paths/restore_path.ts";
 import { nodeOfVolume, targetOf, type Volume } from "./placement.ts";
@@ -53,6 +55,9 @@ export interface GroupContext extends VolumeCluster {
 /** Only a person can resolve this. The step is repeated to notice that. */
 export class NeedsDecision extends Error {}
 
+/** The step needs a node that is not ready, or a pod that has not stopped. */
+export class NotYet extends Error {}
+
 /** A volume or a path that the cluster restore is still responsible for, on the group's node. */
 interface Member {
   readonly pending: PendingVolume | PendingPath;
@@ -91,14 +96,26 @@ function oldNodeOf({ volumes, paths }: PendingGroup): string {
   return [...paths, ...volumes.filter(({ volume }) => !isReplicated(volume)), ...volumes][0]?.oldNode ?? "";
 }
 
-export async function bringBackGroup(context: GroupContext, group: PendingGroup): Promise<void> {
+/** Resolves to the titles of the members that are left without data. */
+export async function bringBackGroup(context: GroupContext, group: PendingGroup): Promise<string[]> {
   const { plan, takeover, log } = context;
   const successor = successorOf(takeover, oldNodeOf(group));
   const volumes = await pendingVolumes(context, group, successor);
   const paths = await pendingPaths(context, group, successor);
-  if (volumes.length === 0 && paths.length === 0) return;
-  const nodeName = await context.readyNode(successor);
-  if (!(await claimPaths(context, group, paths, { successor, nodeName }))) return;
+  if (volumes.length === 0 && paths.length === 0) return [];
+  const home = await context.readyNode(successor);
+  if (!(await claimPaths(context, group, paths, { successor, nodeName: home })))
+    return [...group.volumes, ...group.paths].map(titleOf);
+  const mayHaveMoved =
+    takeover.isSameHost && group.paths.length === 0 && !group.volumes.some((each) => context.hasBegun(keyOf(each)));
+  const movedTo = mayHaveMoved
+    ? await findMovedData(
+        context,
+        volumes.map(({ pending }) => pending),
+        home,
+      )
+    : undefined;
+  const nodeName = movedTo ?? home;
   const members: Member[] = [];
   for (const pending of paths) members.push(await pathMember(context, pending, nodeName));
   for (const { pending, current } of volumes) members.push(await volumeMember(context, pending, current, nodeName));
@@ -108,6 +125,12 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
   const restored = members.filter((member) => !isKept(member) && member.pending.snapshot !== undefined);
   for (const member of kept) await member.adopt();
   refuseMixing(kept, restored, nodeName);
+  if (movedTo !== undefined) {
+    // The pods in the backup are assigned to the node that the data has left.
+    const held = volumes.map(({ current }) => ({ volumeName: current.metadata.name, nodeName: undefined }));
+    await stopGroupPods(context, held, { force: true, signal: context.signal });
+  }
+  if (kept.length > 0) await checkNoOrphans(context, nodeName);
   if (restored.length > 0) await restoreMembers(context, restored, nodeName);
   for (const member of members) {
     const item = titleOf(member.pending);
@@ -122,6 +145,31 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
       });
     }
   }
+  return members
+    .filter((each) => !kept.includes(each) && !restored.includes(each))
+    .map(({ pending }) => titleOf(pending));
+}
+
+/** A pod that was created after the backup is not in the API, and writes to its data until the kubelet has stopped it. */
+async function checkNoOrphans({ caller, signal }: GroupContext, nodeName: string): Promise<void> {
+  // Orphans are reported for any path. A node of an earlier release does not have the operation.
+  const use = await caller.call(nodeName, hostPathUse, { path: "/dev/null" }, { signal }).catch((error: unknown) => {
+    if (!(error instanceof StatusError && error.code === 501)) throw error;
+  });
+  if (use?.orphaned !== undefined)
+    throw new NotYet(`pod ${use.orphaned}, which is newer than the backup, has not yet stopped on node ${nodeName}`);
+}
+
+/** Holds the paths of a deleted node on this server. Resolves to the paths of the groups that cannot come here. */
+export async function claimPathsOf(context: GroupContext, groups: readonly PendingGroup[], deleted: string) {
+  const { takeover } = context;
+  const taken: PendingPath[] = [];
+  for (const group of groups.filter((each) => successorOf(takeover, oldNodeOf(each)) === deleted)) {
+    const paths = await pendingPaths(context, group, deleted);
+    if (!(await claimPaths(context, group, paths, { successor: deleted, nodeName: takeover.nodeName })))
+      taken.push(...group.paths.map((each) => ({ ...each, oldNode: deleted })));
+  }
+  return taken;
 }
 
 /** Writes the problem into the holds of the group, where `why` and the pods' events show it. */

@@ -12,6 +12,7 @@ import { Snapshot } from "./operations.ts";
 import { Repin } from "./repin.ts";
 
 const Texts = z.record(z.string(), z.string());
+const Manifests = z.array(z.record(z.string(), z.unknown()));
 
 /** The plan of an earlier release has none of the optional fields but `snapshot`. */
 const Pending = z.object({
@@ -56,6 +57,8 @@ export const ClusterPlan = z.object({
   paths: z.array(PendingPath).default([]),
   /** The volumes (by name) and paths (by ID) whose data has begun to be put in place. */
   begun: z.array(z.string()).default([]),
+  /** The titles of the items that the restore has left without data. */
+  unrestored: z.array(z.string()).optional(),
   images: z.array(z.object({ snapshot: Snapshot, image: z.string(), node: z.string() })),
   /** Decided at the first start, before anything is changed. */
   takeover: z
@@ -68,7 +71,9 @@ export const ClusterPlan = z.object({
       /** Labels of replaced nodes, by the node that still has to get them. */
       labels: z.record(z.string(), Texts),
       /** Manifests of the pods of replaced nodes that no controller re-creates. */
-      pods: z.array(z.record(z.string(), z.unknown())),
+      pods: Manifests,
+      /** The labels and such pods of each node that is expected back. This server gets them if the node is deleted. */
+      expected: z.record(z.string(), z.object({ labels: Texts, pods: Manifests })).default({}),
       /** The workloads that name a replaced node. */
       repins: z.array(Repin).default([]),
       /** The IDs of the paths that are not restored, because the successor gets the same path of another node. */

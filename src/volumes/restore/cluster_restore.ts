@@ -5,10 +5,19 @@ import { nodeKind } from "../../kinds/core/node.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
 import { titleOf } from "./cluster_choice.ts";
-import { bringBackGroup, explainGroup, type GroupContext, groupsIn, NeedsDecision } from "./cluster_group.ts";
+import {
+  bringBackGroup,
+  claimPathsOf,
+  explainGroup,
+  type GroupContext,
+  groupsIn,
+  NeedsDecision,
+  NotYet,
+} from "./cluster_group.ts";
 import { type ClusterPlan, successorOf, type Takeover } from "./cluster_plan.ts";
 import { loadImage } from "./operations.ts";
 import { find } from "./restore_volume.ts";
+import { addLabels, replaceDeletedNode } from "./takeover.ts";
 
 export interface ClusterRestoreOptions extends VolumeCluster {
   readonly log: Log;
@@ -21,14 +30,12 @@ const longestRetryMs = 60_000;
 /** A failure may have come after hours of reading, so it is not repeated as often as a check for a node. */
 const longestFailureRetryMs = 900_000;
 
-/** The step needs a node that is not ready. */
-class NodeAbsent extends Error {}
-
 interface Step {
   readonly subject: Readonly<Record<string, string>>;
   /** The node that later steps must wait for if this one cannot reach it. */
   readonly node?: string;
-  run(): Promise<void>;
+  /** May resolve to the titles of the items that it leaves without data. */
+  run(): Promise<readonly string[] | undefined>;
   without(plan: ClusterPlan): ClusterPlan;
   explain?(problem: string): Promise<void>;
   problem?: string;
@@ -36,19 +43,28 @@ interface Step {
   notBeforeMs?: number;
 }
 
-/** Resolves to true when everything is restored, and to false if `signal` is aborted first. It retries until then. */
+/** Retries until it is done. Resolves to the items that have no data, or to undefined if `signal` is aborted first. */
 export async function completeClusterRestore(
   options: ClusterRestoreOptions,
   initial: ClusterPlan,
   takeover: Takeover,
   signal: AbortSignal,
-): Promise<boolean> {
+): Promise<readonly string[] | undefined> {
   const { clock, log, save } = options;
   const absent = new Set<string>();
-  let plan = initial;
+  let plan: ClusterPlan = { ...initial, takeover };
   const context: Context = {
     ...{ ...options, plan: initial, takeover, absent, signal },
-    readyNode: (wanted) => readyNode(context, wanted),
+    async readyNode(wanted) {
+      const name = await readyNode(context, wanted);
+      const { [wanted]: deleted, ...expected } = plan.takeover?.expected ?? {};
+      if (name === wanted || deleted === undefined) return name;
+      // The paths are held first, because the workloads may start here afterwards.
+      await replaceDeletedNode(context, takeover, wanted, await claimPathsOf(context, groupsIn(plan), wanted));
+      plan = { ...plan, takeover: { ...takeover, ...plan.takeover, expected } };
+      await save(plan);
+      return name;
+    },
     hasBegun: (item) => plan.begun.includes(item),
     async begin(item) {
       const next = { ...plan, begun: [...new Set([...plan.begun, item])] };
@@ -60,20 +76,20 @@ export async function completeClusterRestore(
   for (let waitMs = firstRetryMs; ; waitMs = Math.min(waitMs * 1.5, longestRetryMs)) {
     absent.clear();
     for (const step of steps) {
-      if (signal.aborted) return false;
+      if (signal.aborted) return undefined;
       if (clock.monotonicMs() < (step.notBeforeMs ?? 0)) continue;
       try {
-        await step.run();
-        plan = step.without(plan);
+        const unrestored = (await step.run()) ?? [];
+        plan = { ...step.without(plan), unrestored: [...(plan.unrestored ?? []), ...unrestored] };
         await save(plan);
         steps.delete(step);
       } catch (error) {
-        if (signal.aborted) return false;
+        if (signal.aborted) return undefined;
         const problem = describeError(error);
         // A node with the name of one in the backup looks ready before it serves requests.
         const isUnavailable = error instanceof StatusError && error.code === 503;
         if (isUnavailable && step.node !== undefined) absent.add(step.node);
-        const isWaiting = isUnavailable || error instanceof NodeAbsent || error instanceof NeedsDecision;
+        const isWaiting = isUnavailable || error instanceof NotYet || error instanceof NeedsDecision;
         if (!isWaiting) {
           step.failures = (step.failures ?? 0) + 1;
           step.notBeforeMs = clock.monotonicMs() + Math.min(firstRetryMs * 2 ** step.failures, longestFailureRetryMs);
@@ -85,7 +101,7 @@ export async function completeClusterRestore(
         await step.explain?.(problem).catch(() => undefined);
       }
     }
-    if (steps.size === 0) return true;
+    if (steps.size === 0) return plan.unrestored ?? [];
     await sleep(clock, waitMs, signal);
   }
 }
@@ -102,15 +118,12 @@ function stepsOf(context: Context): Step[] {
   const labels = Object.entries(takeover.labels).map(
     ([node, wanted]): Step => ({
       subject: { node },
-      async run() {
-        const name = await readyNode(context, node);
-        const { labels: present } = (await client.get(nodeKind, { name })).metadata;
-        const body = { metadata: { labels: { ...wanted, ...present } } };
-        await client.patch(nodeKind, { name }, "application/merge-patch+json", body);
+      async run(): Promise<undefined> {
+        await addLabels(client, await context.readyNode(node), wanted);
       },
       without(rest) {
         const { [node]: _, ...others } = rest.takeover?.labels ?? {};
-        return { ...rest, takeover: { ...takeover, labels: others } };
+        return { ...rest, takeover: { ...takeover, ...rest.takeover, labels: others } };
       },
     }),
   );
@@ -118,11 +131,11 @@ function stepsOf(context: Context): Step[] {
     (pending): Step => ({
       subject: { image: pending.image },
       node: successorOf(takeover, pending.node),
-      async run() {
+      async run(): Promise<undefined> {
         const { repository } = plan;
         if (repository === undefined) return;
         const { snapshot, image } = pending;
-        const node = await readyNode(context, successorOf(takeover, pending.node));
+        const node = await context.readyNode(successorOf(takeover, pending.node));
         const { isLoaded } = await caller.call(node, loadImage, { repository, snapshot, image }, { signal });
         if (isLoaded) log.info("restored an image", { image, node });
       },
@@ -154,5 +167,5 @@ async function readyNode({ client, takeover, absent }: Context, wanted: string):
   absent.add(name);
   const isExpected = node !== undefined && name !== takeover.nodeName;
   const advice = isExpected ? `. If that node is lost, run "wherry delete node ${name}"` : "";
-  throw new NodeAbsent(`node ${name} is not ready${advice}`);
+  throw new NotYet(`node ${name} is not ready${advice}`);
 }

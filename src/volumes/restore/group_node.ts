@@ -84,7 +84,7 @@ export class NodeChooser {
       items: members.flatMap(({ saved, live }) => [saved ?? [], live ?? []].flat()),
       workloads: isMoved ? workloads.map((workload) => unpinned(workload, oldNode)) : workloads,
     };
-    const isChecked = this.#names.length > 1 && workloads.length > 0;
+    const isChecked = (this.#names.length > 1 || isMoved) && workloads.length > 0;
     const reasons = isChecked ? await whyNotPlaceable(this.#cluster, group, candidates) : new Map<string, string>();
     // Data on a node where its pods cannot run yet is better than no data.
     const node = candidates.find((name) => !reasons.has(name)) ?? candidates[0] ?? this.#ready[0];

@@ -1,13 +1,14 @@
 /** Ties workloads that name a replaced node to the node that takes its place, as Compose services with bind mounts do. */
 import { z } from "zod";
-import type { Client } from "../../client/client.ts";
+import type { Client, ObjectName } from "../../client/client.ts";
 import type { WorkloadObjects } from "../../inventory/workloads.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import { cronJobKind } from "../../kinds/batch/cron_job.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
-import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { mappedNode, type NodeMap } from "./node_map.ts";
 
@@ -65,11 +66,29 @@ export async function applyRepin(client: Client, { resource, namespace, name, fi
   const [object, type] = [{ namespace, name }, "application/merge-patch+json"] as const;
   const senders = {
     deployments: () => client.patch(deploymentKind, object, type, patch),
-    statefulSets: () => client.patch(statefulSetKind, object, type, patch),
+    statefulSets: () => repinStatefulSet(client, object, patch),
     daemonSets: () => client.patch(daemonSetKind, object, type, patch),
     cronJobs: () => client.patch(cronJobKind, object, type, { spec: { jobTemplate: patch } }),
   };
   await senders[resource]().catch((error: unknown) => {
     if (!isNotFound(error)) throw error;
   });
+}
+
+/** A StatefulSet can create pods from its earlier revision, and does not replace a pod that has never been ready. */
+async function repinStatefulSet(client: Client, name: ObjectName, patch: unknown): Promise<void> {
+  const type = "application/merge-patch+json";
+  const { metadata, spec, status } = await client.get(statefulSetKind, name);
+  await client.patch(statefulSetKind, name, type, patch);
+  if (spec.updateStrategy?.rollingUpdate?.partition && status.currentRevision !== status.updateRevision)
+    throw new Error(
+      `the pods below the partition of StatefulSet ${name.namespace}/${name.name} still name the old node: finish its rollout`,
+    );
+  await client.patch(statefulSetKind, name, type, { status: { currentRevision: null } }, { subresource: "status" });
+  for (const pod of (await client.listAll(podKind, { namespace: name.namespace })).items) {
+    if (pod.spec.nodeName || !pod.metadata.ownerReferences?.some(({ uid }) => uid === metadata.uid)) continue;
+    await client.delete(podKind, pod.metadata, { preconditions: { uid: pod.metadata.uid } }).catch((error: unknown) => {
+      if (!isNotFound(error) && !isConflict(error)) throw error;
+    });
+  }
 }

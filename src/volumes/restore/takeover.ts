@@ -11,18 +11,19 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { isAlreadyExists, isNotFound } from "../../kinds/meta/status_error.ts";
+import { isAlreadyExists, isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { replicaRecordOf, replicaRecordPatch } from "../../kinds/storage/replicated.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
+import { readInventoryInput } from "../groups/read_inventory.ts";
 import { updateHold } from "../hold/hold.ts";
 import { manifestOf, needsRecreating } from "../hold/volume_pods.ts";
 import { collidingPaths } from "./cluster_choice.ts";
 import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
-import { mappedNode } from "./node_map.ts";
+import { mappedNode, type NodeMap } from "./node_map.ts";
 import { pathHoldOf, releaseCommand, updatePathHold } from "./paths/path_hold.ts";
-import { applyRepin, planRepins, repinnedFields } from "./repin.ts";
+import { applyRepin, planRepins, type Repin, repinnedFields } from "./repin.ts";
 import { changeVolume, find, restoreOperation } from "./restore_volume.ts";
 
 export interface TakeoverOptions {
@@ -59,28 +60,51 @@ export function planTakeover(
     names.map((name) => [name, mappedNode(given, name) ?? (isExpected(name) ? name : nodeName)]),
   );
   const replaced = replacedNodes({ nodeName, nodeMap });
-  const labels: Takeover["labels"] = {};
-  for (const { metadata } of nodes.filter((node) => replaced.includes(node.metadata.name))) {
-    const own = Object.entries(metadata.labels ?? {}).filter(([key]) => !hostLabel.test(key));
-    const successor = nodeMap[metadata.name] ?? nodeName;
-    if (own.length > 0) labels[successor] = { ...Object.fromEntries(own), ...labels[successor] };
-  }
-  const bare = (objects.pods ?? []).filter(
-    (pod) =>
-      replaced.includes(pod.spec.nodeName ?? "") &&
-      needsRecreating(pod) &&
-      pod.spec.restartPolicy !== "Never" &&
-      !hasFinished(pod),
-  );
   const colliding = collidingPaths(paths, (node) => successorOf({ nodeName, nodeMap }, node));
-  // Such a workload would run on another workload's data, so it stays tied to its old node.
-  const mapFor = (spec: DeepReadonly<PodSpec>) =>
-    colliding.some((each) => each.oldNode === pinnedNodeOf(spec) && mountsPath(spec, each)) ? {} : nodeMap;
-  const pods = bare.map((pod) =>
-    manifestOf({ ...pod, spec: { ...pod.spec, ...repinnedFields(pod.spec, mapFor(pod.spec)) } }),
-  );
+  const mapFor = exceptPaths(nodeMap, colliding);
+  const labels: Takeover["labels"] = {};
+  const expected: Takeover["expected"] = {};
+  const pods: Takeover["pods"] = [];
+  for (const { metadata } of nodes.filter((node) => node.metadata.name !== nodeName)) {
+    const { name } = metadata;
+    const own = Object.fromEntries(Object.entries(metadata.labels ?? {}).filter(([key]) => !hostLabel.test(key)));
+    const bare = barePodsOf(objects, name, paths);
+    if (!replaced.includes(name)) expected[name] = { labels: own, pods: bare };
+    else {
+      const successor = nodeMap[name] ?? nodeName;
+      if (Object.keys(own).length > 0) labels[successor] = { ...own, ...labels[successor] };
+      pods.push(...bare.map((manifest) => repinnedPod(manifest, mapFor)));
+    }
+  }
   const [repins, collisions] = [planRepins(objects, mapFor), colliding.map(({ id }) => id)];
-  return { nodeName, isSameHost, nodeMap, labels, pods, repins, collisions, isApplied: false };
+  return { nodeName, isSameHost, nodeMap, labels, pods, expected, repins, collisions, isApplied: false };
+}
+
+type MapFor = (spec: DeepReadonly<PodSpec>) => NodeMap;
+type Manifest = Takeover["pods"][number];
+
+/** A workload that mounts one of `taken` would run on another workload's data, so it stays tied to its old node. */
+const exceptPaths =
+  (nodeMap: NodeMap, taken: readonly PendingPath[]): MapFor =>
+  (spec) =>
+    taken.some((each) => each.oldNode === pinnedNodeOf(spec) && mountsPath(spec, each)) ? {} : nodeMap;
+
+/** The pods of a node that no controller re-creates. One that mounts a saved path is tied to the node of that path. */
+function barePodsOf({ pods = [] }: WorkloadObjects, node: string, paths: readonly PendingPath[]): Manifest[] {
+  return pods
+    .filter((pod) => pod.spec.nodeName === node && needsRecreating(pod))
+    .filter((pod) => pod.spec.restartPolicy !== "Never" && !hasFinished(pod))
+    .map((pod) => {
+      const isTied = paths.some((each) => each.oldNode === node && mountsPath(pod.spec, each));
+      const nodeSelector = { ...pod.spec.nodeSelector, "kubernetes.io/hostname": node };
+      return manifestOf(isTied ? { ...pod, spec: { ...pod.spec, nodeSelector } } : pod);
+    });
+}
+
+function repinnedPod(manifest: Manifest, mapFor: MapFor): Manifest {
+  // `barePodsOf` wrote the manifest.
+  const spec = manifest.spec as PodSpec;
+  return { ...manifest, spec: { ...spec, ...repinnedFields(spec, mapFor(spec)) } };
 }
 
 export const mountsPath = ({ volumes = [] }: DeepReadonly<PodSpec>, { path }: PendingPath): boolean =>
@@ -140,15 +164,7 @@ export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan,
       takeover.isSameHost && (await pathHoldOf(client, { nodeName, path: pending.path })) !== undefined;
     if (!isInterrupted) await holdPath(options, plan.source, pending, nodeName);
   }
-  for (const repin of takeover.repins) {
-    const workload = `${repin.namespace}/${repin.name}`;
-    // An admission webhook, which cannot be running yet, must not keep the server from starting.
-    await applyRepin(client, repin).then(
-      () => log.info("tied a workload to the node that replaces its node", { workload }),
-      (error: unknown) =>
-        log.error("a workload names a node that is gone: edit it", { workload, error: describeError(error) }),
-    );
-  }
+  await applyRepins(options, takeover.repins);
   const replaced = replacedNodes(takeover);
   const { items: pods } = await client.listAll(podKind);
   for (const node of (await client.list(nodeKind)).items) {
@@ -168,8 +184,55 @@ export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan,
       log.warn("a node of the backup is expected to join again; if it is lost, delete it", { node: name });
     }
   }
+  await createPods(options, takeover.pods);
+}
+
+/**
+ * Gives this server the labels, workloads and pods of an expected node that the user has deleted. `taken` are that
+ * node's paths that have other data on this server. It can be repeated after a crash.
+ */
+export async function replaceDeletedNode(
+  options: Pick<TakeoverOptions, "client" | "log">,
+  { nodeName, expected }: Takeover,
+  deleted: string,
+  taken: readonly PendingPath[],
+): Promise<void> {
+  const { client } = options;
+  const { labels = {}, pods = [] } = expected[deleted] ?? {};
+  const mapFor = exceptPaths({ [deleted]: nodeName }, taken);
+  await addLabels(client, nodeName, labels);
+  const objects = await readInventoryInput(client);
+  await applyRepins(options, planRepins(objects, mapFor));
+  for (const pod of objects.pods ?? [])
+    if (pod.spec.nodeName === deleted && !hasFinished(pod)) await deletePod(client, pod, 0);
+  await createPods(
+    options,
+    pods.map((manifest) => repinnedPod(manifest, mapFor)),
+  );
+}
+
+/** The node's own value of a label takes precedence. */
+export async function addLabels(client: Client, name: string, wanted: Readonly<Record<string, string>>): Promise<void> {
+  const { labels: present } = (await client.get(nodeKind, { name })).metadata;
+  const body = { metadata: { labels: { ...wanted, ...present } } };
+  await client.patch(nodeKind, { name }, "application/merge-patch+json", body);
+}
+
+async function applyRepins({ client, log }: Pick<TakeoverOptions, "client" | "log">, repins: readonly Repin[]) {
+  for (const repin of repins) {
+    const workload = `${repin.namespace}/${repin.name}`;
+    // An admission webhook, which may not be running yet, must not stop the restore.
+    await applyRepin(client, repin).then(
+      () => log.info("tied a workload to the node that replaces its node", { workload }),
+      (error: unknown) =>
+        log.error("a workload names a node that is gone: edit it", { workload, error: describeError(error) }),
+    );
+  }
+}
+
+async function createPods({ client, log }: Pick<TakeoverOptions, "client" | "log">, manifests: readonly Manifest[]) {
   // The API server validates the manifest.
-  for (const manifest of takeover.pods)
+  for (const manifest of manifests)
     await client.create(podKind, structuredClone(manifest) as Pod).catch((error: unknown) => {
       if (!isAlreadyExists(error))
         log.warn("cannot re-create a pod of a replaced node", { error: describeError(error) });
@@ -182,8 +245,9 @@ const isStateless = ({ metadata, spec }: Observed<Pod>) =>
   !spec.volumes?.some(({ persistentVolumeClaim, hostPath }) => (persistentVolumeClaim ?? hostPath) !== undefined);
 
 async function deletePod(client: Client, { metadata }: Observed<Pod>, gracePeriodSeconds?: number): Promise<void> {
-  await client.delete(podKind, metadata, { gracePeriodSeconds }).catch((error: unknown) => {
-    if (!isNotFound(error)) throw error;
+  const how = { gracePeriodSeconds, preconditions: { uid: metadata.uid } };
+  await client.delete(podKind, metadata, how).catch((error: unknown) => {
+    if (!isNotFound(error) && !isConflict(error)) throw error;
   });
 }
 

@@ -40,6 +40,8 @@ export const hostPathUse = operation(
     podUids: z.array(z.string()),
     /** A pod, as "NAMESPACE/NAME", whose containers run and may be using the path. */
     running: z.string().optional(),
+    /** A pod that is not in the API, but whose containers still run. Its mounts are unknown. */
+    orphaned: z.string().optional(),
   }),
 );
 

@@ -2,6 +2,7 @@
 import type { Client } from "../../../client/client.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../../node/container/runtime.ts";
+import { mirroredUid } from "../../../node/static_pods/mirror_pod.ts";
 import { volumeUsingPath } from "../../../node/volumes/path_holds.ts";
 import type { RestoreFiles } from "../files.ts";
 
@@ -19,9 +20,12 @@ export async function findPathUse({ nodeName, client, runtime, files }: PathUseO
   const podUids: string[] = [];
   const others = new Set<string>();
   for (const pod of items)
-    if ((await volumeUsingPath(files, pod, path)) === undefined) others.add(pod.metadata.uid);
+    if ((await volumeUsingPath(files, pod, path)) === undefined) others.add(mirroredUid(pod) ?? pod.metadata.uid);
     else if (pod.status.phase !== "Succeeded" && pod.status.phase !== "Failed") podUids.push(pod.metadata.uid);
   // The mounts of a force-deleted pod are unknown, so its containers count until the kubelet has stopped them.
   const user = containers.find(({ state, pod }) => state === "running" && !others.has(pod.uid))?.pod;
-  return { podUids, running: user && `${user.namespace}/${user.name}` };
+  const known = new Set(items.map((pod) => mirroredUid(pod) ?? pod.metadata.uid));
+  const orphan = containers.find(({ state, pod }) => state === "running" && !known.has(pod.uid))?.pod;
+  const [running, orphaned] = [user, orphan].map((pod) => pod && `${pod.namespace}/${pod.name}`);
+  return { podUids, running, orphaned };
 }

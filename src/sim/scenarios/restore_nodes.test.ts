@@ -1,0 +1,165 @@
+/** Tests the first start of a restored cluster that had a server and an agent. */
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { sleep } from "../../env/clock.ts";
+import { runWherry } from "../command_line.ts";
+import { agentOf, firstServer } from "../fleet.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
+import { SharedNetwork, SimulatedNode } from "../node.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+const dataDir = "/var/lib/wherry";
+const onAgent = { nodeSelector: { "kubernetes.io/hostname": "a1" } };
+
+const claim = (name: string) => ({
+  ...{ apiVersion: "v1", kind: "PersistentVolumeClaim" },
+  metadata: { name, annotations: { "volume.kubernetes.io/selected-node": "a1" } },
+  spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
+});
+/** Its container ignores SIGTERM, so it takes 30 s to stop. */
+const podSpec = (name: string, more = {}) => ({
+  containers: [
+    {
+      ...{ name, image: "nginx:1", command: ["sim", "deaf", "sleep", "99999999"] },
+      volumeMounts: [{ name: "data", mountPath: "/data" }],
+    },
+  ],
+  volumes: [{ name: "data", persistentVolumeClaim: { claimName: name } }],
+  ...more,
+});
+const app = (name: string, more = {}, kind = "StatefulSet") => [
+  claim(name),
+  {
+    ...{ apiVersion: "apps/v1", kind, metadata: { name } },
+    spec: {
+      ...(kind === "StatefulSet" && { updateStrategy: { type: "RollingUpdate" } }),
+      selector: { matchLabels: { name } },
+      template: { metadata: { labels: { name } }, spec: podSpec(name, more) },
+    },
+  },
+];
+const pod = (name: string, more = {}, annotations = {}) => ({
+  ...{ apiVersion: "v1", kind: "Pod", metadata: { name, annotations } },
+  spec: podSpec(name, more),
+});
+
+const mountsOf = ({ engine }: SimulatedNode) =>
+  [...engine.containers.values()].flatMap(({ state, config: { name, mounts } }) => {
+    const path = mounts.find(({ containerPath }) => containerPath === "/data")?.hostPath;
+    return state === "running" && path !== undefined ? [{ name, file: `${path}/file` }] : [];
+  });
+/** Each running container, and what it reads. */
+const seen = (node: SimulatedNode) =>
+  mountsOf(node)
+    .map(({ name, file }) => `${name} ${node.files.text(file)}`)
+    .sort();
+
+/** Runs the objects on the agent, and backs them up with the text "saved". */
+async function backedUp(sim: Simulation, items: readonly { kind: string }[]) {
+  const { clock } = sim;
+  const now = <T>(work: Promise<T>) => clock.complete(work, 600_000);
+  const { first: server } = await firstServer(sim, new SharedNetwork(sim));
+  const agent = await agentOf(sim, server, 1, { backups: server.backups });
+  await now(agent.start());
+  await now(agent.server.ready);
+  const wherry = async (line: string, input = "", node = server) => {
+    // Without a running server no timer is pending, and the clock would skip to its limit while a module is loaded.
+    const done = new AbortController();
+    void (async () => {
+      while (!done.signal.aborted) await sleep(clock, 100, done.signal);
+    })();
+    const result = await now(runWherry(sim, node, line.split(" "), { input })).finally(() => done.abort());
+    expect(result).toMatchObject({ code: 0 });
+  };
+  const write = async (node: SimulatedNode, text: string) => {
+    for (const { file } of mountsOf(node)) await node.files.writeFile(file, Buffer.from(text), 0o644);
+  };
+  const restoreStore = async () => {
+    await now(server.stop());
+    for (const name of ["store", "pki", "cluster-uid"])
+      await now(server.disk.rename(`${dataDir}/${name}`, `${dataDir}/old-${name}`));
+    await wherry("restore /mnt/backups");
+    await now(server.start());
+  };
+  await wherry("label node a1 disk=ssd");
+  await wherry("apply -f -", JSON.stringify({ apiVersion: "v1", kind: "List", items }));
+  await clock.advance(15_000);
+  await write(agent, "saved");
+  await wherry("backup now --to /mnt/backups --volumes");
+  return { server, agent, now, wherry, write, restoreStore };
+}
+
+const tied = [
+  ...app("named", onAgent),
+  ...app("labelled", { nodeSelector: { disk: "ssd" } }),
+  claim("bare"),
+  pod("bare", onAgent),
+  pod(
+    "path",
+    { nodeName: "a1", volumes: [{ name: "data", hostPath: { path: "/srv/db", type: "DirectoryOrCreate" } }] },
+    { "wherry.io/backup-mounts": "data" },
+  ),
+];
+const allSaved = ["bare saved", "labelled saved", "named saved", "path saved"];
+
+test("a new host runs the workloads that were tied to a replaced node", () =>
+  simulate(1, async (sim) => {
+    const { server, agent, now, wherry } = await backedUp(sim, tied);
+    for (const node of [server, agent]) node.cutPower();
+    const spare = new SimulatedNode(sim, { name: "spare", address: "198.51.100.9", backups: server.backups });
+    await wherry("restore /mnt/backups", "", spare);
+    await now(spare.start());
+    await sim.clock.advance(120_000);
+    expect(seen(spare)).toEqual(allSaved);
+  }));
+
+test("a pod with a saved host path waits for the node that gets the path", () =>
+  simulate(1, async (sim) => {
+    const { server, agent, now, wherry } = await backedUp(sim, tied.slice(-1));
+    for (const node of [server, agent]) node.cutPower();
+    const spare = new SimulatedNode(sim, { name: "spare", address: "198.51.100.9", backups: server.backups });
+    await wherry("restore /mnt/backups --map-node a1=later", "", spare);
+    await now(spare.start());
+    await sim.clock.advance(30_000);
+    expect(seen(spare)).toEqual([]);
+  }));
+
+test.each([0, 90_000])("the original host runs the workloads of a node that is deleted after %d ms", (waitMs) =>
+  simulate(1, async (sim) => {
+    const { server, agent, wherry, restoreStore } = await backedUp(sim, tied);
+    agent.cutPower();
+    await restoreStore();
+    await sim.clock.advance(waitMs);
+    await wherry("delete node a1");
+    await sim.clock.advance(180_000);
+    expect(seen(server)).toEqual(allSaved);
+  }),
+);
+
+test("a volume that was moved after the backup keeps its newer data", () =>
+  simulate(1, async (sim) => {
+    const { server, agent, wherry, write, restoreStore } = await backedUp(sim, app("db"));
+    await wherry("volume move db --to n1");
+    await sim.clock.advance(10_000);
+    await write(server, "newer");
+    await restoreStore();
+    await sim.clock.advance(180_000);
+    expect([seen(server), seen(agent)]).toEqual([["db newer"], []]);
+  }));
+
+test("a pod of the backup does not start until the pod that replaced it has stopped", () =>
+  simulate(1, async (sim) => {
+    const { agent, wherry, write, restoreStore } = await backedUp(sim, app("db", {}, "Deployment"));
+    await wherry("scale deployment db --replicas 0");
+    await sim.clock.advance(40_000);
+    await wherry("scale deployment db --replicas 1");
+    await sim.clock.advance(10_000);
+    await write(agent, "newer");
+    await restoreStore();
+    for (let waitedMs = 0; waitedMs < 150_000; waitedMs += 250) {
+      await sim.clock.advance(250);
+      expect(seen(agent).length).toBeLessThan(2);
+    }
+    expect(seen(agent)).toEqual(["db newer"]);
+  }));
