@@ -55,7 +55,10 @@ export function define(cli: Cli) {
       "--in-place",
       "Replace the data of existing claims and bind mounts. Their pods are restarted, and the old data goes to the trash",
     )
-    .option("--allow-mixed", "Restore volumes even if other volumes of the same workload keep newer data")
+    .option(
+      "--allow-mixed",
+      "Restore even if other volumes of the same workload keep newer data, or another workload now uses its data",
+    )
     .option("--from-other-cluster", "With --in-place, allow another cluster's backup to replace data")
     .option("--dry-run", "Show which cluster and time each item would come from, and change nothing")
     .option("--new-name <name>", "Restore the namespace, or the claim of --volume, under this name")

@@ -16,7 +16,10 @@ export function define(cli: Cli) {
     .option("--id <id>", "Deletion to bring back, if the name is in the trash more than once")
     .option("--replace", "Replace claims that exist again: restart their pods and move their data to the trash")
     .option("--partial", "Continue if data or objects are missing; a claim without its data stays Pending")
-    .option("--allow-mixed", "Continue if the same pods also use a volume whose data is from another instant")
+    .option(
+      "--allow-mixed",
+      "Continue if the same pods also use a volume from another instant, or another workload now uses their data",
+    )
     .addHelpText(
       "after",
       "\nExamples:\n  wherry undelete --list\n  wherry undelete namespace shop\n  wherry undelete pvc data-db-0 -n shop --replace",

@@ -185,7 +185,8 @@ export const strings = {
       `${what} is replaced with the backup's.${oldData === undefined ? "" : ` The current data ${oldData}.`}`,
     dataOf: (item: string, path: string | undefined) => `${path ?? "The data"} in ${item}`,
     from: (time: string) => `The restored data is of ${time}.`,
-    allowMixed: "Restore even if other volumes of the same app keep newer data (--allow-mixed)",
+    allowMixed:
+      "Restore even if other volumes of the same app keep newer data, or another app now uses its data (--allow-mixed)",
     fromOtherCluster: "Allow a backup of another cluster to replace data (--from-other-cluster)",
     restarts: (pods: readonly string[]) => `These pods restart: ${pods.join(", ")}.`,
     nothing: "Nothing would change, because everything in the backup exists.",
