@@ -156,8 +156,11 @@ test("a pod of the backup does not start until the pod that replaced it has stop
     await wherry("scale deployment db --replicas 1");
     await sim.clock.advance(10_000);
     await write(agent, "newer");
+    // A process that waits for a slow disk outlives SIGKILL.
+    const kill = agent.engine.kill.bind(agent.engine);
+    agent.engine.kill = (id) => void sim.clock.schedule(60_000, () => kill(id));
     await restoreStore();
-    for (let waitedMs = 0; waitedMs < 150_000; waitedMs += 250) {
+    for (let waitedMs = 0; waitedMs < 180_000; waitedMs += 250) {
       await sim.clock.advance(250);
       expect(seen(agent).length).toBeLessThan(2);
     }
