@@ -103,6 +103,7 @@ test("a dump keeps its ID when the pod is replaced, and is missed if the pod doe
   const id = "dump/shop/deployment/db";
   expect(coverage({ pods: [replica("1a", "Running")] })).toEqual({ [id]: "save" });
   expect(coverage({ pods: [replica("2b", "Pending")] })).toEqual({ [id]: "invalid" });
+  expect(coverage({ pods: [replica("1a", "Pending"), replica("2b", "Running")] })).toEqual({ [id]: "save" });
   expect(coverage({ deployments: [deployment("db", podSpec([]), { annotations }, 1)] })).toEqual({ [id]: "invalid" });
   expect(coverage({ deployments: [deployment("db", podSpec([]), { annotations }, 0)] })).toEqual({ [id]: "excluded" });
 });

@@ -88,7 +88,7 @@ function dumpItems(input: InventoryInput): UngroupedItem[] {
   const pods = input.pods?.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   const dumped = workloadsOf({ ...input, pods }).filter(({ annotations }) => annotations[dumpAnnotation] !== undefined);
   return [...Map.groupBy(dumped, ({ namespace, name }) => `dump/${namespace}/${name}`)].flatMap(([id, replicas]) =>
-    replicas
+    withoutStarting(replicas)
       .toSorted((a, b) => ((a.pod?.metadata.name ?? "") < (b.pod?.metadata.name ?? "") ? -1 : 1))
       .map((workload, rank): UngroupedItem => {
         const { namespace, name, node, pod } = workload;
@@ -97,6 +97,12 @@ function dumpItems(input: InventoryInput): UngroupedItem[] {
         return { ...item, id: rank === 0 ? id : `${id}#${rank}`, coverage: dumpCoverage(workload) };
       }),
   );
+}
+
+/** During a rollout, the pod that still runs has a Deployment's data. */
+function withoutStarting(replicas: readonly Workload[]): readonly Workload[] {
+  const isServed = replicas.some(({ name, pod }) => name.startsWith("deployment/") && pod?.status.phase === "Running");
+  return isServed ? replicas.filter(({ pod }) => pod?.status.phase !== "Pending") : replicas;
 }
 
 function dumpCoverage({ pod, isIdle }: Workload): Coverage {
