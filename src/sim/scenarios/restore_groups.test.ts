@@ -335,3 +335,68 @@ test("a namespace does not come back on a bind mount that another one has taken 
       expect(await settled()).toEqual(["new", "new"]);
     }
   }));
+
+test("a workload does not come back beside another copy of itself on a path that backups leave out", () =>
+  simulate(1, async (sim) => {
+    const { wherry, fails, apply, remove, settled, backUp } = await cluster(sim);
+    const db = workload("Deployment", [bind("data")]);
+    await apply(db);
+    await backUp();
+    await remove("namespace/shop");
+    await wherry("create namespace other");
+    await wherry("apply -n other -f -", JSON.stringify(db));
+    await settled();
+    for (const command of ["restore /mnt/backups -n shop", "undelete namespace shop"])
+      expect(await fails(command)).toContain("of namespace other now uses");
+    await wherry("delete -n other deployment/db");
+    await wherry("apply -n other -f -", JSON.stringify(db).replace("nginx:1", "reader:1"));
+    await settled();
+    await wherry("restore /mnt/backups -n shop");
+  }));
+
+test.each([named("wal"), bind("wal")])("a project that is down at the backup and the restore is a group: %j", (wal) =>
+  simulate(1, async (sim) => {
+    const { wherry, fails, apply, remove, settled, write, backUp } = await project(sim, named("data"), wal);
+    const db = service([named("data"), wal]);
+    await remove("deployment/db");
+    await backUp();
+    await apply(db);
+    await write("newest");
+    await remove("deployment/db");
+    const command = "restore /mnt/backups -n shop --volume data --in-place";
+    if ("hostPath" in wal) expect(await fails(command)).toContain("last used together with /srv/wal");
+    else await wherry(command);
+    await apply(db);
+    expect(await settled()).toEqual(["hostPath" in wal ? "newest newest" : "new new"]);
+  }),
+);
+
+test("a bind mount that has always been empty does not stop a restore of missing objects", () =>
+  simulate(1, async (sim) => {
+    const { wherry, remove, settled } = await project(sim, named("data"), bind("inbox"));
+    await remove("deployment/db");
+    await wherry("restore /mnt/backups -n shop");
+    expect(await settled()).toEqual(["new"]);
+  }));
+
+test("a restore that leaves an excluded claim alone is undone with the printed command", () =>
+  simulate(1, async (sim) => {
+    const { wherry, apply, settled, write, backUp } = await cluster(sim);
+    await apply(claim("data"), claim("cache", { "wherry.io/backup": "false" }), app("data", "cache"));
+    await write("old");
+    await backUp();
+    await write("new");
+    expect(await wherry("restore /mnt/backups -n shop --in-place")).not.toContain("--allow-mixed");
+    await wherry("undelete pvc data -n shop --replace");
+    expect(await settled()).toEqual(["new"]);
+  }));
+
+test("a restore says if its undo needs --allow-mixed", () =>
+  simulate(1, async (sim) => {
+    const { wherry, settled, write, backUp } = await project(sim, named("data"), bind("wal"));
+    await backUp("--no-bind-mounts");
+    await write("newest");
+    expect(await wherry("restore /mnt/backups -n shop --in-place")).toContain("add --allow-mixed to each");
+    await wherry("undelete pvc data -n shop --replace --allow-mixed");
+    expect(await settled()).toEqual(["newest newest"]);
+  }));

@@ -365,3 +365,22 @@ test("a move unites a group whose volumes are on different nodes, although its w
     await wherry("scale deployment db --replicas 1");
     await sees("one", "n1");
   }));
+
+test("the claims of a StatefulSet's removed pod come back together, and those of an unknown workload are named", () =>
+  simulate(1, async (sim) => {
+    const { wherry, install, remove, until, seen, clock } = await boot(sim, 1);
+    const set = workload(["data", "wal"], { kind: "StatefulSet" });
+    await install("old", set);
+    await wherry("scale statefulset db --replicas 2");
+    await until("both pods", () => seen().length === 4);
+    await install("old", { ...set, spec: { ...set.spec, replicas: 2 } });
+    await wherry("scale statefulset db --replicas 1");
+    await wherry("delete pvc data-db-1 wal-db-1");
+    await clock.advance(15_000);
+    expect(await wherry("undelete pvc data-db-1")).toContain("wal-db-1 comes back too");
+    await wherry("scale statefulset db --replicas 2");
+    await until("the old data", () => seen().join() === "old,old,old,old");
+
+    await remove();
+    expect(await wherry("undelete pvc data-db-0")).toMatch(/warning: .*deleted at the same time.*wal-db-0/);
+  }));

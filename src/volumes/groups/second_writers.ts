@@ -1,9 +1,10 @@
 /** Keeps a workload that comes back from writing to data that another workload has taken over in the meantime. */
 import type { Client } from "../../client/client.ts";
-import { hostPathItems } from "../../inventory/host_path_items.ts";
+import { hostPathItems, writableMounts } from "../../inventory/host_path_items.ts";
 import type { InventoryInput } from "../../inventory/inventory.ts";
 import { type Workload, workloadsOf } from "../../inventory/workloads.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { repositoryOf } from "../../node/images/pull_secrets.ts";
 import { readInventoryInput } from "./read_inventory.ts";
 
 export interface ReturningWorkloads {
@@ -20,6 +21,8 @@ export interface Writer {
   readonly data: string;
   /** Set for a path whose node is known. */
   readonly node?: string | undefined;
+  /** True for a path that backups leave out. */
+  readonly isUnsaved?: boolean | undefined;
 }
 
 /** Jobs and bare pods are often meant to run beside a service, for example to migrate or inspect its data. */
@@ -35,7 +38,7 @@ function writtenClaims({ spec: { volumes = [], containers } }: Workload): string
   );
 }
 
-/** Paths that backups leave out, such as media libraries and logs, and ReadWriteMany claims are meant to be shared. */
+/** System paths and ReadWriteMany claims are meant to be shared. */
 export function writersIn(input: InventoryInput): Writer[] {
   const services = workloadsOf(input).filter(isService);
   const shared = (input.claims ?? []).filter(({ spec }) => spec.accessModes?.includes("ReadWriteMany"));
@@ -47,9 +50,28 @@ export function writersIn(input: InventoryInput): Writer[] {
       .map((name) => ({ workload, data: `the claim ${workload.namespace}/${name}` })),
   );
   const ofPaths = hostPathItems(services, input.namespaces ?? [])
-    .filter(({ coverage }) => coverage.action === "save" || coverage.action === "invalid")
-    .flatMap(({ workloads, path: data = "", node }) => workloads.map((workload) => ({ workload, data, node })));
+    .filter(({ coverage }) => coverage.action !== "system")
+    .flatMap(({ workloads, path: data = "", node, coverage: { action } }) =>
+      workloads.map((workload) => ({ workload, data, node, isUnsaved: action !== "save" && action !== "invalid" })),
+    );
   return [...ofClaims, ...ofPaths];
+}
+
+/** The images of the containers that write to the path, without their tags. */
+function imagesOf({ workload, data }: Writer): string[] {
+  const names = writableMounts(workload).flatMap(({ path, names }) => (path === data ? names : []));
+  return workload.spec.containers
+    .filter(({ volumeMounts = [] }) => volumeMounts.some(({ name, readOnly }) => !readOnly && names.includes(name)))
+    .map(({ image = "" }) => repositoryOf(image));
+}
+
+/**
+ * A path that backups leave out may be a media library that different programs share, or a database that is saved by a
+ * dump. It therefore conflicts only if both writers run the same image.
+ */
+function areInConflict(a: Writer, b: Writer): boolean {
+  if (a.data !== b.data || (a.node && b.node && a.node !== b.node)) return false;
+  return !(a.isUnsaved || b.isUnsaved) || imagesOf(a).some((image) => imagesOf(b).includes(image));
 }
 
 export const isSameWriter = (a: Writer, b: Writer): boolean =>
@@ -72,11 +94,10 @@ export async function whySecondWriter(client: Client, returning: ReturningWorklo
     other.workload.namespace === namespace
       ? !writers.some((each) => isSameWriter(each, other))
       : !returning.wasSharing(other, live);
-  for (const { workload, data, node } of writers) {
+  for (const writer of writers) {
+    const { workload, data } = writer;
     if (existing.some(({ name }) => name === workload.name)) continue;
-    const other = others.find(
-      (each) => each.data === data && (!node || !each.node || node === each.node) && isNewcomer(each),
-    )?.workload;
+    const other = others.find((each) => areInConflict(writer, each) && isNewcomer(each))?.workload;
     if (other !== undefined)
       return `${workload.name} would start and write to ${data}, which ${other.name} of namespace ${other.namespace} now uses. Stop that workload first. If both may write there, add --allow-mixed`;
   }

@@ -23,6 +23,14 @@ export interface ChosenSnapshot extends Origin {
   readonly excludes: readonly string[];
   /** Why the data may not be what the user expects. The caller must show these. */
   readonly warnings: readonly string[];
+  /** True if the manifest says that the snapshot has no bytes. */
+  readonly isEmpty?: boolean | undefined;
+}
+
+/** A group, as an earlier backup's manifest lists it. */
+export interface FormerGroup {
+  readonly backup: string;
+  readonly members: readonly ManifestItem[];
 }
 
 export interface MissingData {
@@ -174,6 +182,19 @@ export class BackupContents {
     return [...Map.groupBy(all, ({ path }) => path).values()].flatMap((copies) => copies.slice(0, 1));
   }
 
+  /** The group that a volume without a workload was in when it was last used. Undefined if it was alone. */
+  formerGroupOf(item: Item): FormerGroup | undefined {
+    if (item.claim === undefined || item.workloads.length > 0) return undefined;
+    for (const { backup, time, entry } of this.#saved) {
+      if (entry?.id !== item.id || !this.#existedAt(item.namespace, time)) continue;
+      const members = this.#entriesOf(backup)?.filter(({ group }) => group === entry.group) ?? [];
+      if (members.length > 1) return { backup, members };
+      const { consistency } = entry.snapshot ?? {};
+      if (consistency === "frozen" || consistency === "inconsistent") return undefined;
+    }
+    return undefined;
+  }
+
   /** An earlier namespace of this name may have belonged to other users. */
   #existedAt(name: string | undefined, time: string): boolean {
     const namespace = this.#namespaces?.find(({ metadata }) => metadata.name === name);
@@ -248,7 +269,14 @@ export class BackupContents {
         : "pods wrote to the files while they were saved, so a database in it may be corrupt";
       warnings.push(`its backup is INCONSISTENT: ${cause}. ${instead}`);
     }
-    return { snapshot, backup, time, excludes: entry?.excludes ?? item.excludes, warnings };
+    return {
+      snapshot,
+      backup,
+      time,
+      excludes: entry?.excludes ?? item.excludes,
+      warnings,
+      isEmpty: entry?.snapshot?.bytes === 0,
+    };
   }
 }
 

@@ -48,9 +48,14 @@ export function planGroup<T extends ChosenMember & { readonly presence: Presence
   otherCluster: string | undefined,
 ): (T & PlannedMember)[] {
   const { inPlace = false, allowMixed = false, fromOtherCluster = false, path } = options;
+  // A directory that is as empty as it was in the backup has lost nothing.
+  const isIntact = ({ claimName, data, presence }: T) =>
+    data === undefined || presence === "present" || (presence === "absent" && claimName === undefined && data.isEmpty);
+  const isInUse = members.some(({ data, presence, live }) => data && (presence === "present" || live !== undefined));
+  const hasLostNothing = !inPlace && isInUse && members.every(isIntact);
   const actionOf = ({ data, presence }: T): PlannedMember["action"] => {
     if (data === undefined) return "none";
-    if (presence !== "present") return "create";
+    if (presence !== "present" && !hasLostNothing) return "create";
     return inPlace ? "replace" : "keep";
   };
   const planned = members.map((member) => ({ ...member, action: actionOf(member), warnings: [] as string[] }));

@@ -208,7 +208,7 @@ async function prepareGroup(
       ready.push(member);
       continue;
     }
-    const warnings = [...member.warnings, ...checkUsed(planning, member)];
+    const warnings = [...member.warnings, ...checkUsed(planning, member), ...checkFormerPaths(planning, member)];
     const prepare = member.claimName === undefined ? preparePath : prepareVolume;
     const write = await prepare(planning, member, data, nodeName);
     ready.push({ ...member, write, warnings: placementWarning ? [...warnings, placementWarning] : warnings });
@@ -231,6 +231,23 @@ function checkUsed({ request, live }: Planning, member: PlannedMember): string[]
   return [`${user.name} no longer mounts it, and keeps the data that it has. ${advice}`];
 }
 
+/** A project that is down, both in the backup and now, has its bind mounts in neither inventory. */
+function checkFormerPaths({ request, saved, live }: Planning, member: PlannedMember): string[] {
+  const isCopy = live.namespace !== request.namespace || member.claimName === request.newName;
+  if (isCopy || request.path !== undefined || (member.live?.workloads.length ?? 0) > 0) return [];
+  const former = member.saved && saved.contents.formerGroupOf(member.saved);
+  const paths = (former?.members ?? []).flatMap(({ id, volume, path, snapshot }) =>
+    volume === undefined && snapshot !== undefined && !saved.items.some((item) => item.id === id) ? (path ?? []) : [],
+  );
+  if (paths.length === 0) return [];
+  const problem = `was last used together with ${paths.join(", ")}, which this backup does not have`;
+  if (member.action === "replace" && !request.allowMixed)
+    throw new BackupError(
+      `${labelOf(member)} ${problem}, so nothing was restored. To restore all of them, use ${former?.backup}. If they need not match, add --allow-mixed`,
+    );
+  return [`it ${problem}. ${former?.backup} has all of them`];
+}
+
 /** `hasData` says whether the backup has any member of the group. If it has none, most members need no check. */
 async function presenceOf(
   planning: Planning,
@@ -247,7 +264,8 @@ async function presenceOf(
     const target = pathTarget(planning, member, nodeName);
     const { path, excludes, keep } = target;
     const { contains } = await context.caller.call(nodeName, inspectHostPath, { path, excludes, keep });
-    if (contains === "nothing") return "absent";
+    if (contains === "nothing")
+      return data?.isEmpty && (await pathHoldOf(context.client, target)) ? "unfinished" : "absent";
     const hold = request.inPlace ? undefined : await pathHoldOf(context.client, target);
     if (hold === undefined) return "present";
     // Any other hold may be on the workload's own data, which only --in-place replaces.

@@ -68,8 +68,12 @@ export class DataRestore {
 
   saved(namespace: string, revision?: number): SavedNamespace {
     const input = savedInventoryInput(this.source.backup, [namespace], revision, this.#context.random);
+    const contents = new BackupContents(this.source, this.#opened.snapshots, input.namespaces);
     const items = takeInventory(input).filter((item) => item.namespace === namespace);
-    return { input, items, contents: new BackupContents(this.source, this.#opened.snapshots, input.namespaces) };
+    // Volumes still belong together if their project was down during this backup.
+    const unused = new Set(items.flatMap(({ id, workloads }) => (workloads.length === 0 ? [id] : [])));
+    const groupOf = (item: Item) => contents.formerGroupOf(item)?.members.find(({ id }) => unused.has(id))?.id;
+    return { input, items: items.map((item) => ({ ...item, group: groupOf(item) ?? item.group })), contents };
   }
 
   /** The newest earlier backup with data of the namespace or claim, if this backup's archive lacks that object. */

@@ -135,7 +135,19 @@ export async function runPlan(context: RestoreContext, data: DataRestore, plan: 
     );
     for (const [index, member] of writes.entries())
       for (const line of describeResult(plan, member, restored[index] ?? { bytes: 0 })) await context.print(line);
+    if (plan.request.path === undefined && !isUndoneTogether(group, restored))
+      await context.print(
+        "No single command brings back all the data that the workload had. To undo this restore, stop the workload first, and add --allow-mixed to each command above",
+      );
   }
+}
+
+/** An undelete takes only the trash's entries along, and a rollback only snapshots. True if nothing was replaced. */
+function isUndoneTogether(group: readonly ReadyMember[], restored: readonly RestoredMember[]): boolean {
+  const inTrash = restored.filter(({ trashPath }) => trashPath !== undefined).length;
+  const inPool = restored.filter(({ keptSnapshot }) => keptSnapshot !== undefined).length;
+  const members = group.filter((member) => isWritten(member) || member.live?.coverage.action === "save");
+  return inTrash + inPool === 0 || Math.max(inTrash, inPool) === members.length;
 }
 
 function describeResult({ namespace, request }: DataPlan, member: ReadyMember, restored: RestoredMember): string[] {

@@ -83,6 +83,8 @@ export interface GroupPlan {
   readonly awaited: readonly Companion[];
   /** Would stay, although its data is of another instant. */
   readonly mixed: readonly Item[];
+  /** The claims that were deleted at the same time, if no workload shows whether they belong to the wanted data. */
+  readonly unrelated: readonly string[];
 }
 
 interface Trashed extends Companion {
@@ -96,7 +98,9 @@ export function planGroup(
   present: Present,
   deletions: readonly Deletion[],
 ): GroupPlan {
-  const { items, workloads, input } = present;
+  const { items, input } = present;
+  // A StatefulSet's ordinal is a workload only while it has a claim.
+  const workloads = workloadsOf({ ...input, claims: [...(input.claims ?? []), ...states.map(({ claim }) => claim)] });
   const isCovered = ({ path, claim, volume }: Item) =>
     (volume === undefined && paths.includes(path ?? "")) ||
     states.some((state) => (claim && claim === state.current) || (volume && hasDataOf(volume, state)));
@@ -113,6 +117,7 @@ export function planGroup(
   };
   const along = new Set<Trashed>();
   const awaited = new Set<Trashed>();
+  const unrelated = new Set<string>();
   const mixed = new Set(
     membersUsedBy(items.filter((item) => !item.volume && isCovered(item)).flatMap((item) => item.workloads)),
   );
@@ -154,9 +159,12 @@ export function planGroup(
       const other = imageOf(each.volume);
       if (!isOfSameInstant(each, undefined) || input.claims?.some(({ metadata }) => metadata.name === each.name))
         continue;
+      if (users.length === 0 && distance(each) <= sameMomentMs) unrelated.add(each.name);
       if (other === undefined) {
         const isUsed = users.some(({ claims }) => claims.includes(each.name));
-        if (isUsed && ![...awaited].some(({ name }) => name === each.name)) awaited.add(each);
+        if (!isUsed || [...along, ...awaited].some(({ name }) => name === each.name)) continue;
+        // No pod waits for the claim of a template: the StatefulSet would create an empty one.
+        (isFromTemplate(each.name, input) ? along : awaited).add(each);
         continue;
       }
       // No pod waits for an image volume: the node would create an empty one.
@@ -166,7 +174,13 @@ export function planGroup(
       if (!isTaken && users.some(({ service }) => isSameService(service, other))) along.add(each);
     }
   }
-  return { along: [...along], awaited: [...awaited], mixed: [...mixed] };
+  return { along: [...along], awaited: [...awaited], mixed: [...mixed], unrelated: [...unrelated].sort() };
+}
+
+function isFromTemplate(claimName: string, { statefulSets = [] }: InventoryInput): boolean {
+  return statefulSets.some(({ metadata, spec: { volumeClaimTemplates = [] } }) =>
+    volumeClaimTemplates.some((each) => `${each.metadata?.name}-${metadata.name}` === claimName.replace(/-\d+$/, "")),
+  );
 }
 
 const isMember = ({ kind, coverage: { action } }: Item) =>

@@ -37,7 +37,9 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
       );
 
   // A mount that backups skip, such as a media library, could never come back with the rest, so it is only named.
-  const skipped = plan.mixed.filter(({ volume, coverage }) => volume === undefined && coverage.action === "excluded");
+  // So is an excluded claim if a restore is undone, because the restore has left that claim alone.
+  const isUndo = plan.sources[0].deletion.reason === "restored";
+  const skipped = plan.mixed.filter(({ volume, coverage }) => (!volume || isUndo) && coverage.action === "excluded");
   const members = plan.mixed.filter((item) => !skipped.includes(item));
   const mixed = [...new Set([...members.map(({ title }) => title), ...mixedWithSpares(plan)])];
   if (mixed.length > 0 && !request.allowMixed)
@@ -58,6 +60,17 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
       ({ deletion, name }) =>
         `the same pods also need the claim ${name}. Bring it back too: ${undeleteCommand({ ...deletion, kind: "pvc", name })}`,
     ),
+    ...(request.kind === "pvc" ? describeUnrelated(plan.unrelated) : []),
+  ];
+}
+
+const mostNamed = 10;
+
+function describeUnrelated(names: readonly string[]): string[] {
+  if (names.length === 0) return [];
+  const list = `${names.slice(0, mostNamed).join(", ")}${names.length > mostNamed ? ", ..." : ""}`;
+  return [
+    `other claims were deleted at the same time, and stay in the trash: ${list}. If the same pods use them, undelete them before you install the application again, or it starts on empty volumes`,
   ];
 }
 
