@@ -84,6 +84,8 @@ export const BackupState = z.object({
   /** The last one that counts. */
   last: z.string().optional(),
   file: z.string().optional(),
+  /** Set if the cluster was restored from that backup. The next one is then due at once. */
+  restored: z.literal("true").optional(),
   /** Why the last attempt failed, and when it was. */
   problem: z.string().optional(),
   tried: z.string().optional(),

@@ -85,6 +85,8 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   lifecycle.atEnd("audit log", () => front.close());
   const history = runHistory(api, datastore, config, env, lifecycle);
   const operations = openVolumeOperations(api, datastore, agents, config, env, lifecycle);
+  // Before the API listens, because an agent that is still running would act on a restored store at once.
+  const { restored } = await resumeClusterRestore(api.admin, operations.caller, config, env, lifecycle);
   const sources = openSources(api, datastore, env, lifecycle);
   const { port: apiPort, clientAs } = await serveApi(
     {
@@ -113,7 +115,6 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
     lifecycle.run("etcd's certificates", port.renewing);
   }
 
-  const { restored } = await resumeClusterRestore(api.admin, operations.caller, config, env, lifecycle);
   startReencryption(api, datastore, env, lifecycle);
   startScheduledBackups(api, datastore, operations.caller, config, env, lifecycle, restored);
   if (history !== undefined) {

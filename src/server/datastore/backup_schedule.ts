@@ -38,7 +38,7 @@ export function dueAt(schedule: BackupSchedule, state: BackupState | undefined, 
   if (state?.set !== schedule.set) return Date.parse(schedule.set);
   if (state.tried !== undefined)
     return Date.parse(state.tried) + (state.problem?.includes(vanishedPhrase) ? vanishedRetryMs : retryMs);
-  if (state.last === undefined) return Date.parse(schedule.set);
+  if (state.last === undefined || state.restored !== undefined) return Date.parse(schedule.set);
   const parsed = parseSchedule(schedule.schedule);
   if (typeof parsed === "string") return undefined;
   return nextTime(parsed.times, Date.parse(state.last), parsed.timeZone ?? timeZone);

@@ -56,21 +56,25 @@ const seen = (node: SimulatedNode) =>
     .sort();
 
 /** Runs the objects on the agent, and backs them up with the text "saved". */
-async function backedUp(sim: Simulation, items: readonly { kind: string }[]) {
+async function backedUp(sim: Simulation, items: readonly { kind: string }[], flag = "--volumes") {
   const { clock } = sim;
   const now = <T>(work: Promise<T>) => clock.complete(work, 600_000);
   const { first: server } = await firstServer(sim, new SharedNetwork(sim));
   const agent = await agentOf(sim, server, 1, { backups: server.backups });
   await now(agent.start());
   await now(agent.server.ready);
-  const wherry = async (line: string, input = "", node = server) => {
+  const run = async (line: string, input = "", node = server) => {
     // Without a running server no timer is pending, and the clock would skip to its limit while a module is loaded.
     const done = new AbortController();
     void (async () => {
       while (!done.signal.aborted) await sleep(clock, 100, done.signal);
     })();
-    const result = await now(runWherry(sim, node, line.split(" "), { input })).finally(() => done.abort());
+    return now(runWherry(sim, node, line.split(" "), { input })).finally(() => done.abort());
+  };
+  const wherry = async (line: string, input = "", node = server) => {
+    const result = await run(line, input, node);
     expect(result).toMatchObject({ code: 0 });
+    return result.stdout;
   };
   const write = async (node: SimulatedNode, text: string) => {
     for (const { file } of mountsOf(node)) await node.files.writeFile(file, Buffer.from(text), 0o644);
@@ -86,8 +90,8 @@ async function backedUp(sim: Simulation, items: readonly { kind: string }[]) {
   await wherry("apply -f -", JSON.stringify({ apiVersion: "v1", kind: "List", items }));
   await clock.advance(15_000);
   await write(agent, "saved");
-  await wherry("backup now --to /mnt/backups --volumes");
-  return { server, agent, now, wherry, write, restoreStore };
+  await wherry(`backup now --to /mnt/backups ${flag}`);
+  return { server, agent, now, run, wherry, write, restoreStore };
 }
 
 const tied = [
@@ -148,9 +152,9 @@ test("a volume that was moved after the backup keeps its newer data", () =>
     expect([seen(server), seen(agent)]).toEqual([["db newer"], []]);
   }));
 
-test("a pod of the backup does not start until the pod that replaced it has stopped", () =>
+test.each(["--volumes", "--no-volumes"])("a pod of a backup with %s waits for the pod that replaced it", (flag) =>
   simulate(1, async (sim) => {
-    const { agent, wherry, write, restoreStore } = await backedUp(sim, app("db", {}, "Deployment"));
+    const { server, agent, wherry, write, restoreStore } = await backedUp(sim, app("db", {}, "Deployment"), flag);
     await wherry("scale deployment db --replicas 0");
     await sim.clock.advance(40_000);
     await wherry("scale deployment db --replicas 1");
@@ -159,10 +163,96 @@ test("a pod of the backup does not start until the pod that replaced it has stop
     // A process that waits for a slow disk outlives SIGKILL.
     const kill = agent.engine.kill.bind(agent.engine);
     agent.engine.kill = (id) => void sim.clock.schedule(60_000, () => kill(id));
+    // The agent has time to reconnect while the server saves its plan.
+    const { writeFileAtomic } = server.disk;
+    server.disk.writeFileAtomic = async (path, ...rest) => {
+      if (path.endsWith("restore-plan.json")) await sleep(sim.clock, 40_000);
+      return writeFileAtomic.call(server.disk, path, ...rest);
+    };
+    let most = 0;
+    const count = () => {
+      most = Math.max(most, seen(agent).length);
+      timer = sim.clock.schedule(250, count);
+    };
+    let timer = sim.clock.schedule(250, count);
     await restoreStore();
-    for (let waitedMs = 0; waitedMs < 180_000; waitedMs += 250) {
-      await sim.clock.advance(250);
-      expect(seen(agent).length).toBeLessThan(2);
-    }
-    expect(seen(agent)).toEqual(["db newer"]);
+    await sim.clock.advance(360_000);
+    timer.cancel();
+    expect([most, seen(agent)]).toEqual([1, ["db newer"]]);
+  }),
+);
+
+test.each(["is deleted", "returns"])("data that no backup has is not created empty if its node %s", (fate) =>
+  simulate(1, async (sim) => {
+    const { server, agent, now, wherry, restoreStore } = await backedUp(sim, tied, "--no-volumes");
+    agent.cutPower();
+    agent.engine.restart();
+    await restoreStore();
+    await (fate === "returns" ? now(agent.start()) : wherry("delete node a1"));
+    await sim.clock.advance(180_000);
+    expect([seen(server), seen(agent)]).toEqual([[], fate === "returns" ? allSaved : []]);
+    if (fate !== "returns") expect(await wherry("describe pod path")).toContain("the host path /srv/db is held");
+  }),
+);
+
+test("the server gets the workloads of a deleted node that had no data", () =>
+  simulate(1, async (sim) => {
+    const stateless = app("web", { ...onAgent, volumes: [{ name: "data", emptyDir: {} }] }).slice(1);
+    const { server, agent, wherry, restoreStore } = await backedUp(sim, stateless, "--no-volumes");
+    agent.cutPower();
+    await restoreStore();
+    await sim.clock.advance(30_000);
+    await wherry("delete node a1");
+    await sim.clock.advance(180_000);
+    expect(mountsOf(server)).toMatchObject([{ name: "web" }]);
+  }));
+
+test.each(["newer", "saved"])("a claim that was re-created waits until the user chooses the %s data", (choice) =>
+  simulate(1, async (sim) => {
+    const { agent, run, wherry, write, restoreStore } = await backedUp(sim, app("db"));
+    const objects = JSON.stringify({ apiVersion: "v1", kind: "List", items: app("db") });
+    await wherry("delete -f -", objects);
+    await sim.clock.advance(60_000);
+    await wherry("apply -f -", objects);
+    await sim.clock.advance(15_000);
+    await write(agent, "newer");
+    await restoreStore();
+    await sim.clock.advance(180_000);
+    expect(seen(agent)).toEqual([]);
+    const why = (await run("why pod/db-0")).stdout.replace(/\s+/g, " ");
+    const [, later = "", own = ""] = /newer data in (\S+) on a1.*? directory to (\S+) on node a1/.exec(why) ?? [];
+    await agent.files.writeFile(`${choice === "newer" ? own : `${later}.old`}/file`, Buffer.from("newer"), 0o644);
+    await agent.files.removeTree(later);
+    await sim.clock.advance(180_000);
+    expect(seen(agent)).toEqual([`db ${choice}`]);
+  }),
+);
+
+test("status reports the backup that was restored", () =>
+  simulate(1, async (sim) => {
+    const { agent, run, wherry, restoreStore } = await backedUp(sim, tied, "--no-volumes");
+    await wherry("backup schedule @daily --to /mnt/backups");
+    await sim.clock.advance(60_000);
+    const { data } = JSON.parse(await wherry("get configmap wherry-backup -n kube-system -o json"));
+    agent.cutPower();
+    await restoreStore();
+    const { stdout } = await run("status");
+    expect(stdout).toContain(`last taken ${data.last}`);
+    expect(stdout.match(/, backed up \S+ ago/g)).toHaveLength(4);
+  }));
+
+test("a replicated volume is not moved to an agent, and the error names the cause", () =>
+  simulate(1, async (sim) => {
+    const { spec, ...local } = claim("db");
+    const replicated = { ...local, metadata: { name: "db" }, spec: { ...spec, storageClassName: "pool" } };
+    const pool = {
+      ...{ apiVersion: "storage.k8s.io/v1", kind: "StorageClass", metadata: { name: "pool" } },
+      ...{ provisioner: "replicated.wherry.io", volumeBindingMode: "WaitForFirstConsumer" },
+    };
+    const onServer = app("db", { nodeSelector: { "kubernetes.io/hostname": "n1" } }).slice(1);
+    const { run } = await backedUp(sim, [pool, replicated, ...onServer]);
+    const selector = '[{"op":"remove","path":"/spec/template/spec/nodeSelector"}]';
+    await run(`patch statefulset db --type json -p ${selector}`);
+    await sim.clock.advance(60_000);
+    expect((await run("volume move db --to a1")).stderr).toContain("node a1 is an agent");
   }));

@@ -83,7 +83,10 @@ async function recordOnVolume(client: Client, outcome: Outcome, attempt: Attempt
   await client.patch(persistentVolumeKind, { name }, "application/merge-patch+json", patch);
 }
 
-async function updateItemStatuses(client: Client, change: (statuses: ItemStatuses) => ItemStatuses): Promise<void> {
+export async function updateItemStatuses(
+  client: Client,
+  change: (statuses: ItemStatuses) => ItemStatuses,
+): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const object = await client.get(configMapKind, itemStatusObject).catch(absent);
     const data = { [itemStatusKey]: JSON.stringify(change(parseItemStatuses(object?.data))) };

@@ -3,6 +3,7 @@ import type { Client } from "../../client/client.ts";
 import { keyOf } from "../../client/object.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
+import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { type ReplicaRecord, replicaRecordOf } from "../../kinds/storage/replicated.ts";
@@ -105,11 +106,11 @@ export async function switchOver(
   options: MoveOptions = {},
 ): Promise<boolean> {
   const { client } = reader;
-  await client.get(nodeKind, { name: toNode });
   const group = await readReplicaGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
   if (group.members.length === 0) throw new Error(`volume ${volumeName} is not a replicated volume`);
   const moving = group.members.filter(({ record }) => record.holder !== toNode || record.state === "Conflict");
   if (moving.length === 0) return false;
+  await checkServer(client, volumeName, toNode);
   for (const { name, volume, record } of moving) {
     checkMovable(name, record);
     const obstacle = await moveObstacle(client, volume, options);
@@ -122,6 +123,14 @@ export async function switchOver(
   // One request moves all volumes of a holder. The later ones only wait, unless the group was split.
   for (const member of moving) await moveMember(reader, member, toNode, options);
   return true;
+}
+
+async function checkServer(client: Client, volumeName: string, nodeName: string): Promise<void> {
+  const { metadata } = await client.get(nodeKind, { name: nodeName });
+  if (metadata.labels?.[controlPlaneLabel] === undefined)
+    throw new Error(
+      `cannot move volume ${volumeName}: node ${nodeName} is an agent, and only servers receive copies of replicated volumes. Choose a server`,
+    );
 }
 
 function checkMovable(name: string, { state, reason, requested }: ReplicaRecord): void {
@@ -154,6 +163,7 @@ export async function prepareStandby(
   const { client, clock } = reader;
   const group = await readReplicaGroup(client, await client.get(persistentVolumeKind, { name: volumeName }));
   const names = group.members.filter(({ record }) => record.holder !== toNode).map(({ name }) => name);
+  if (names.length > 0) await checkServer(client, volumeName, toNode);
   const problem = await checkStandby(reader, toNode, names);
   if (problem !== undefined) throw new Error(`cannot copy volume ${volumeName}: ${problem}`);
   for (const name of names)

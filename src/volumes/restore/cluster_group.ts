@@ -10,10 +10,11 @@ import type { Repository } from "../backup/repository.ts";
 import type { Snapshot } from "../backup/restic.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
 import { releaseHold, stopGroupPods, takeHold, updateHold } from "../hold/hold.ts";
+import { inspectDirectory } from "../move/operations.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
 import { titleOf } from "./cluster_choice.ts";
 import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
-import { findMovedData } from "./moved_data.ts";
+import { findLaterDirectories, findMovedData } from "./moved_data.ts";
 import { inspectTarget, type RestoreProgress } from "./operations.ts";
 import { hostPathUse, inspectHostPath } from "./paths/operations.ts";
 import { pathHoldOf, releaseCommand, releasePathHold, updatePathHold } from "./paths/path_hold.ts";
@@ -32,7 +33,7 @@ import {
   restoreOperation,
   stageVolume,
 } from "./restore_volume.ts";
-import { clusterHoldData, holdPath, mountsPath, needsHold, needsPathHold, pathCommand } from "./takeover.ts";
+import { clusterHoldData, holdPath, mountsPath, needsHold, pathCommand } from "./takeover.ts";
 
 export interface PendingGroup {
   readonly volumes: readonly PendingVolume[];
@@ -61,11 +62,14 @@ export class NotYet extends Error {}
 /** A volume or a path that the cluster restore is still responsible for, on the group's node. */
 interface Member {
   readonly pending: PendingVolume | PendingPath;
+  /** As it will be on the group's node. Absent for a path. */
+  readonly volume?: Volume;
+  /** True if the node has data, or has survived with the empty directory of an item that no backup has. */
   readonly hasData: boolean;
   /** Makes the objects describe the data that the node has. The member stays held. */
   adopt(): Promise<void>;
   stage(source: { repository: Repository; snapshot: Snapshot }, listener: RestoreListener): Promise<StagedMember>;
-  /** Explains why the member stays held, if it is held. */
+  /** Explains why the member stays held, or releases it if its pods cannot start without its data anyway. */
   leaveWithoutData(): Promise<void>;
   release(): Promise<void>;
   /** The command with which the user releases it. */
@@ -123,6 +127,7 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
   const isKept = ({ hasData, pending }: Member) => hasData && !context.hasBegun(keyOf(pending));
   const kept = members.filter(isKept);
   const restored = members.filter((member) => !isKept(member) && member.pending.snapshot !== undefined);
+  if (takeover.isSameHost) await checkLaterDirectories(context, members, nodeName);
   for (const member of kept) await member.adopt();
   refuseMixing(kept, restored, nodeName);
   if (movedTo !== undefined) {
@@ -149,6 +154,28 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
     .filter((each) => !kept.includes(each) && !restored.includes(each))
     .map(({ pending }) => titleOf(pending));
 }
+
+/** Rejects rather than start a pod on the backup's data while a node has the data of a later claim of the same name. */
+async function checkLaterDirectories(context: GroupContext, members: readonly Member[], nodeName: string) {
+  const problems: string[] = [];
+  for (const { pending, hasData, volume } of members) {
+    if (volume === undefined || context.hasBegun(keyOf(pending))) continue;
+    const found = await findLaterDirectories(context, volume);
+    if (found.length === 0) continue;
+    const [item, directories] = [titleOf(pending), found.join(", ")];
+    if (hasData)
+      context.log.warn("another directory of this claim may be newer, and is not used", { item, directories });
+    else
+      problems.push(
+        `the claim of ${item} may have been re-created after the backup, with newer data in ${directories}. To use that data, move the directory to ${volume.spec.local?.path} on node ${nodeName}. To use the backup, add ".old" to the directory's name`,
+      );
+  }
+  if (problems.length > 0) throw new NeedsDecision(problems.join(". "));
+}
+
+/** True if no backup has the item, and it stays on a node that has survived. */
+const isUnsavedSurvivor = ({ snapshot, oldNode }: Member["pending"], { isSameHost }: Takeover, nodeName: string) =>
+  snapshot === undefined && isSameHost && nodeName === oldNode;
 
 /** A pod that was created after the backup is not in the API, and writes to its data until the kubelet has stopped it. */
 async function checkNoOrphans({ caller, signal }: GroupContext, nodeName: string): Promise<void> {
@@ -207,7 +234,7 @@ async function pendingVolumes({ client, takeover }: GroupContext, group: Pending
 /** Leaves out those that the user has restored or released. Two projects may share a path, which counts once. */
 async function pendingPaths({ client, takeover }: GroupContext, { paths }: PendingGroup, nodeName: string) {
   const found = new Map<string, PendingPath>();
-  for (const pending of paths.filter((each) => needsPathHold(each, takeover))) {
+  for (const pending of paths) {
     const { id, path } = pending;
     if (takeover.collisions.includes(id) || isOwn(await pathHoldOf(client, { nodeName, path })))
       found.set(path, pending);
@@ -298,7 +325,14 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
   const { id: itemId, namespace, path, excludes, keep, oldNode } = pending;
   const target = { nodeName, path };
   const scope = { path, excludes, keep: [...keep, ...(plan.repository ? [plan.repository.to] : [])] };
-  const { contains } = await caller.call(nodeName, inspectHostPath, scope, { signal });
+  const isSurvivor = isUnsavedSurvivor(pending, takeover, nodeName);
+  const { contains, exists } = await caller
+    .call(nodeName, inspectHostPath, scope, { signal })
+    .catch((error: unknown) => {
+      // Nothing would be written, so it does not matter if the node declines the path, or runs an earlier release.
+      if (!(isSurvivor && error instanceof StatusError && [403, 501].includes(error.code))) throw error;
+      return { contains: "nothing", exists: true };
+    });
   const release = async () => {
     await releasePathHold(context, target);
     // The node that was given up has a hold too.
@@ -306,7 +340,7 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
   };
   return {
     pending,
-    hasData: contains === "data",
+    hasData: contains === "data" || (isSurvivor && exists),
     adopt: async () => undefined,
     async stage(source, listener) {
       const finish = pathCommand(plan.source, pending);
@@ -326,9 +360,11 @@ async function pathMember(context: GroupContext, pending: PendingPath, nodeName:
 }
 
 async function volumeMember(context: GroupContext, pending: PendingVolume, current: Volume, nodeName: string) {
-  const { client, caller, signal } = context;
+  const { client, caller, takeover, signal } = context;
   const { name } = current.metadata;
-  const staysPut = nodeName === pending.oldNode && imageVolumeOf(pending.volume) === undefined;
+  const isImageVolume = imageVolumeOf(pending.volume) !== undefined;
+  const isSurvivor = isUnsavedSurvivor(pending, takeover, nodeName);
+  const staysPut = isSurvivor || (nodeName === pending.oldNode && !isImageVolume);
   const volume = staysPut ? pending.volume : await placeVolume(context, pending.volume, nodeName);
   const { contains, epoch: poolEpoch } = await caller.call(
     nodeName,
@@ -338,10 +374,16 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
   );
   const record = replicaRecordOf(current);
   const hold = holdOf(current);
+  const path = volume.spec.local?.path;
+  const isEmptySurvivor =
+    isSurvivor &&
+    path !== undefined &&
+    (await caller.call(nodeName, inspectDirectory, { volumeName: name, path }, { signal })).state === "empty";
   const member: Member = {
     pending,
+    volume,
     // An earlier release marked the hold before it wrote to the pool.
-    hasData: contains !== "nothing" && hold?.data?.pool !== nodeName,
+    hasData: isEmptySurvivor || (contains !== "nothing" && hold?.data?.pool !== nodeName),
     async adopt() {
       const request = { operation: restoreOperation, reason: "its directory is being adopted", finish: "wherry up" };
       await takeHold(context, name, { ...request, data: hold?.data ?? clusterHoldData });
@@ -355,6 +397,8 @@ async function volumeMember(context: GroupContext, pending: PendingVolume, curre
       return { ...staged, hold: () => checkOwn(client.get(persistentVolumeKind, { name }).then(holdOf), pending) };
     },
     async leaveWithoutData() {
+      // A hold would keep the user from adopting a directory or promoting a copy.
+      if (!isImageVolume) return hold && member.release();
       const { namespace, name: claim } = volume.spec.claimRef ?? {};
       const reason = "the backup has no data for it, and its service would start empty";
       const finish = `wherry delete pvc ${claim} --namespace ${namespace}`;

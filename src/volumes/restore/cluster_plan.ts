@@ -45,6 +45,13 @@ const PendingPath = Pending.extend({
 });
 export type PendingPath = z.infer<typeof PendingPath>;
 
+const ExpectedNode = z.object({
+  labels: Texts,
+  pods: Manifests,
+  /** True if a workload selects the node by its name. */
+  isNamed: z.boolean().optional(),
+});
+
 export const ClusterPlan = z.object({
   /** 2 if it has paths, which an earlier release would ignore. */
   version: z.literal([1, 2]),
@@ -73,7 +80,7 @@ export const ClusterPlan = z.object({
       /** Manifests of the pods of replaced nodes that no controller re-creates. */
       pods: Manifests,
       /** The labels and such pods of each node that is expected back. This server gets them if the node is deleted. */
-      expected: z.record(z.string(), z.object({ labels: Texts, pods: Manifests })).default({}),
+      expected: z.record(z.string(), ExpectedNode).default({}),
       /** The workloads that name a replaced node. */
       repins: z.array(Repin).default([]),
       /** The IDs of the paths that are not restored, because the successor gets the same path of another node. */

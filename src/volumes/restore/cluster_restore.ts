@@ -154,7 +154,17 @@ function stepsOf(context: Context): Step[] {
       explain: (problem) => explainGroup(context, group, problem),
     }),
   );
-  return [...labels, ...images, ...groups];
+  // The plan must still exist if such a node is deleted, even if no data waits for the node.
+  const nodes = Object.entries(takeover.expected)
+    .filter(([, { labels, pods, isNamed }]) => isNamed || pods.length > 0 || Object.keys(labels).length > 0)
+    .map(
+      ([node]): Step => ({
+        subject: { node },
+        run: () => context.readyNode(node).then(() => undefined),
+        without: (rest) => rest,
+      }),
+    );
+  return [...labels, ...images, ...groups, ...nodes];
 }
 
 /** If the user deletes a node that was expected back, this server takes its place. */

@@ -81,6 +81,13 @@ export const inspectTarget = operation(
   }),
 );
 
+/** The directories with data that `local-path` has named after a claim, in `directory` and in the node's storage. */
+export const findClaimDirectories = operation(
+  "restore-claim-directories",
+  z.object({ directory: z.string().startsWith("/"), namespace: z.string(), claim: z.string() }),
+  z.array(z.string()),
+);
+
 const StageRequest = z.object({
   repository: Repository,
   snapshot: Snapshot,

@@ -10,6 +10,7 @@ import {
   discardStage,
   downloadDump,
   ensureDockerVolume,
+  findClaimDirectories,
   inspectTarget,
   listFiles,
   listSnapshots,
@@ -25,7 +26,7 @@ export interface ServeRestoreOptions extends NodeRestoreOptions {
 }
 
 export function serveRestore(handlers: OperationHandlers, options: ServeRestoreOptions): void {
-  const { restic, runtime, docker, baseDirectory } = options;
+  const { restic, runtime, docker, files, baseDirectory } = options;
   const node = new NodeRestore(options);
   handlers.handle(listSnapshots, ({ repository }, { signal }) => restic.open(repository, signal).snapshots());
   handlers.handle(listFiles, async ({ repository, snapshot, path = "" }, { signal }) => {
@@ -38,6 +39,15 @@ export function serveRestore(handlers: OperationHandlers, options: ServeRestoreO
     return { directory: await docker.ensure(name) };
   });
   handlers.handle(inspectTarget, ({ target }) => node.inspect(target));
+  handlers.handle(findClaimDirectories, async ({ directory, namespace, claim }) => {
+    const found: string[] = [];
+    for (const base of new Set([directory, baseDirectory]))
+      for (const name of await files.list(base)) {
+        if (!name.startsWith("pvc-") || !name.endsWith(`_${namespace}_${claim}`)) continue;
+        if ((await files.list(`${base}/${name}`)).length > 0) found.push(`${base}/${name}`);
+      }
+    return found;
+  });
   handlers.handle(stageData, (request, context) => node.stage(request, context));
   // A commit is not aborted with its caller, because it is short and half of one leaves the volume unusable.
   handlers.handle(commitData, (request) => node.commit(request));

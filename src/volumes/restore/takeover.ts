@@ -25,6 +25,7 @@ import { mappedNode, type NodeMap } from "./node_map.ts";
 import { pathHoldOf, releaseCommand, updatePathHold } from "./paths/path_hold.ts";
 import { applyRepin, planRepins, type Repin, repinnedFields } from "./repin.ts";
 import { changeVolume, find, restoreOperation } from "./restore_volume.ts";
+import { recordRestoredBackup } from "./restored_backup.ts";
 
 export interface TakeoverOptions {
   readonly client: Client;
@@ -69,7 +70,8 @@ export function planTakeover(
     const { name } = metadata;
     const own = Object.fromEntries(Object.entries(metadata.labels ?? {}).filter(([key]) => !hostLabel.test(key)));
     const bare = barePodsOf(objects, name, paths);
-    if (!replaced.includes(name)) expected[name] = { labels: own, pods: bare };
+    const isNamed = planRepins(objects, () => ({ [name]: nodeName })).length > 0;
+    if (!replaced.includes(name)) expected[name] = { labels: own, pods: bare, isNamed };
     else {
       const successor = nodeMap[name] ?? nodeName;
       if (Object.keys(own).length > 0) labels[successor] = { ...own, ...labels[successor] };
@@ -120,13 +122,12 @@ function replacedNodes({ nodeName, nodeMap }: Pick<Takeover, "nodeName" | "nodeM
 /** Marks the holds of a cluster restore, which a restore of one volume may take over. */
 export const clusterHoldData = { scope: "cluster" };
 
-/** A missing directory keeps a pod from starting by itself, but Docker would create a missing volume empty. */
+/**
+ * On a new host, a missing directory keeps a pod from starting by itself, but Docker would create a missing volume
+ * empty. On the original host, a volume may have moved, or be in use by a pod that the store lacks.
+ */
 export const needsHold = ({ snapshot, volume }: PendingVolume, { isSameHost }: Takeover): boolean =>
-  snapshot !== undefined || (!isSameHost && imageVolumeOf(volume) !== undefined);
-
-/** A kubelet creates a missing host path empty, so a path without data is held too, unless its node has survived. */
-export const needsPathHold = ({ snapshot, oldNode }: PendingPath, takeover: Takeover): boolean =>
-  snapshot !== undefined || !takeover.isSameHost || successorOf(takeover, oldNode) !== oldNode;
+  snapshot !== undefined || isSameHost || imageVolumeOf(volume) !== undefined;
 
 /** The command that restores the path and the rest of its group in a running cluster. */
 export const pathCommand = (source: string, { namespace, path }: PendingPath): string =>
@@ -156,14 +157,16 @@ export function holdPath(
 export async function applyTakeover(options: TakeoverOptions, plan: ClusterPlan, takeover: Takeover): Promise<void> {
   const { client, log } = options;
   for (const pending of plan.volumes) await holdUntilRestored(options, plan, takeover, pending);
+  // A kubelet creates a missing host path empty, so a path without data is held too.
   for (const pending of plan.paths) {
     const nodeName = successorOf(takeover, pending.oldNode);
-    if (!needsPathHold(pending, takeover) || takeover.collisions.includes(pending.id)) continue;
+    if (takeover.collisions.includes(pending.id)) continue;
     // On a host that kept its data, a restore that was interrupted before the backup still has to be finished.
     const isInterrupted =
       takeover.isSameHost && (await pathHoldOf(client, { nodeName, path: pending.path })) !== undefined;
     if (!isInterrupted) await holdPath(options, plan.source, pending, nodeName);
   }
+  await recordRestoredBackup(client, plan);
   await applyRepins(options, takeover.repins);
   const replaced = replacedNodes(takeover);
   const { items: pods } = await client.listAll(podKind);
