@@ -38,3 +38,10 @@ test("host paths are lost with their node too", () => {
   const items = takeInventory({ pods: [pod("db", podSpec(["/srv/pg", "/var/run/docker.sock"]))] });
   expect(removalWarnings(items, "n1", []).slice(1, -1)).toEqual(["  shop (host path)  unknown size  /srv/pg"]);
 });
+
+test("the warning names pods that freeze, and a copy that lacks the rest of its group", () => {
+  const record = { standby: "b", state: "Protected" } as const;
+  const copy = { node: "b", volume: "pv-db", ageMs: 5000 };
+  expect(warning({ ...record, armed: true }, "a", [copy])).toMatch(/pods there freeze.*only if three votes remain/);
+  expect(warning(record, "a", [{ ...copy, isMixed: true }])).toMatch(/not from one instant.*pv-db --allow-mixed$/);
+});

@@ -9,7 +9,12 @@ export interface RemainingCopy {
   readonly node: string;
   readonly volume: string;
   readonly ageMs: number;
+  /** True if the node lacks the workload's other volumes from the same instant. */
+  readonly isMixed?: boolean;
 }
+
+/** A removed node cannot disarm its volumes, so their leases expire. */
+export const freezeNote = "Its pods there freeze";
 
 const section = (heading: string, lines: readonly string[], ...advice: string[]): string[] =>
   lines.length === 0 ? [] : [heading, ...lines.map((line) => printable(`  ${line}`)), ...advice];
@@ -49,11 +54,15 @@ function replicatedLine(
   if (record.standby === node)
     return `${subject} loses its standby. It stays on ${record.holder}, and is unprotected until another server has a copy.`;
   if (record.holder !== node) return undefined;
-  const [best] = copies.filter((copy) => copy.volume === name).sort((a, b) => a.ageMs - b.ageMs);
+  const [best] = copies
+    .filter((copy) => copy.volume === name)
+    .sort((a, b) => Number(a.isMixed ?? false) - Number(b.isMixed ?? false) || a.ageMs - b.ageMs);
   if (best === undefined)
     return `${subject} has no complete copy on a reachable node, so the cluster loses it. Copy the data before you run wherry uninstall there.`;
   const command = `wherry volume promote ${name}${best.node === record.standby ? "" : ` --to ${best.node}`}`;
-  const failsOver = record.armed && record.state === "Protected" && record.failoverBlocked === undefined;
-  const next = failsOver ? "If it does not fail over" : "To use it";
-  return `${subject} was on ${node}. Its copy on ${best.node} is ${humanDuration(best.ageMs)} old. ${next}, stop its pods on ${node} and run: ${command}`;
+  const mixed = best.isMixed ? ", and not from one instant with the workload's other volumes" : "";
+  const next = record.armed
+    ? `${freezeNote}, and it fails over only if three votes remain. Otherwise, run`
+    : `To use it, stop its pods on ${node} and run`;
+  return `${subject} was on ${node}. Its copy on ${best.node} is ${humanDuration(best.ageMs)} old${mixed}. ${next}: ${command}${best.isMixed ? " --allow-mixed" : ""}`;
 }

@@ -1,10 +1,12 @@
 /** Finds replicated volumes whose holder is unreachable or removed. */
-import { copyAgeMs, replicaRecordOf } from "../../kinds/storage/replicated.ts";
+import { copyAgeMs, type ReplicaRecord, replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { humanDuration } from "../../lib/duration.ts";
 import { command } from "../command_text.ts";
 import { isUnreachable } from "../node_causes.ts";
 import { podsUsing, restoreCommand } from "./local_volumes.ts";
 import type { StorageState, VolumeProblem } from "./storage_state.ts";
+
+const isFailingOver = ({ state, armed }: ReplicaRecord) => state === "Fencing" || (state === "Protected" && armed);
 
 export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs }: StorageState): VolumeProblem[] {
   // The user may not list nodes, so a missing node proves nothing.
@@ -36,27 +38,35 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
         },
       },
     ];
-    if (blocked === undefined && (state === "Fencing" || (state === "Protected" && record.armed))) {
+    const others = nodes.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
+    const group = volumes
+      .filter(({ metadata }) => record.group?.includes(metadata.name))
+      .flatMap((member) => replicaRecordOf(member) ?? [])
+      .filter((member) => member.holder === holder);
+    const successor = record.requested?.node ?? standby ?? "";
+    if (blocked === undefined && others.includes(successor) && [record, ...group].every(isFailingOver)) {
       const list = command(["volume", "list"], namespace);
       return problem(
         `it is ${state}`,
-        `It fails over to ${standby} automatically. To follow that, run`,
+        `It fails over to ${successor} automatically. To follow that, run`,
         list,
         "it fails over automatically",
       );
     }
-    const others = nodes.filter((node) => !isUnreachable(node)).map(({ metadata }) => metadata.name);
     const reportOf = (node: string) => nodeStorage.find((report) => report.node === node)?.copies;
     // The record names only the standby. A former standby may have the newest complete copy, or the only one.
-    const ageOn = (node: string) => {
+    const ageOn = (node: string, age: "ageMs" | "ownAgeMs") => {
       const report = reportOf(node);
-      if (report !== undefined) return report.find((copy) => copy.volume === volume.metadata.name)?.ageMs;
+      if (report !== undefined) return report.find((copy) => copy.volume === volume.metadata.name)?.[age];
       return node === standby ? copyAgeMs(record, nowMs) : undefined;
     };
-    const [best] = others
-      .map((node) => ({ node, ageMs: ageOn(node) }))
-      .flatMap(({ node, ageMs }) => (ageMs === undefined ? [] : [{ node, ageMs }]))
-      .sort((a, b) => a.ageMs - b.ageMs);
+    const newest = (age: "ageMs" | "ownAgeMs") =>
+      others
+        .map((node) => ({ node, ageMs: ageOn(node, age) }))
+        .flatMap(({ node, ageMs }) => (ageMs === undefined ? [] : [{ node, ageMs }]))
+        .sort((a, b) => a.ageMs - b.ageMs)[0];
+    const complete = newest("ageMs");
+    const best = complete ?? newest("ownAgeMs");
     if (best === undefined) {
       const remove = holderNode === undefined ? "" : `run "${command(["delete", "node", holder])}", and then `;
       const areAllAsked = others.every((node) => reportOf(node) !== undefined);
@@ -74,11 +84,20 @@ export function lostHolders({ nodes, pods, volumes = [], nodeStorage = [], nowMs
       );
     }
     const { node, ageMs } = best;
+    const promote = ["volume", "promote", name, ...(node === standby ? [] : ["--to", node])];
+    if (complete === undefined)
+      return problem(
+        `${node} has a copy that is ${humanDuration(ageMs)} old, but not from one instant with the workload's other volumes`,
+        `Start ${holder} again if you can. Otherwise make sure that it is powered off, and restore the last backup or ` +
+          "continue from the copies, which can corrupt a database. The command shows their ages and asks first",
+        command([...promote, "--allow-mixed"], namespace),
+        `only if ${holder} is powered off; the copies on ${node} are from different instants, so a backup may be safer`,
+      );
     return problem(
       `${node} has a copy${ageMs === 0 ? "" : ` that is ${humanDuration(ageMs)} old`}`,
       `Start ${holder} again if you can, because the copy lacks the last writes. Otherwise make sure that it is ` +
         "powered off, and continue from the copy. The command shows its age and asks first",
-      command(["volume", "promote", name, ...(node === standby ? [] : ["--to", node])], namespace),
+      command(promote, namespace),
       `only if ${holder} is powered off; the copy on ${node} lacks the last writes`,
     );
   });

@@ -23,6 +23,7 @@ export interface NodeCopies {
     | readonly {
         readonly volume: string;
         readonly ageMs?: number | undefined;
+        readonly ownAgeMs?: number | undefined;
         readonly stranded?: { readonly path: string; readonly reason: string } | undefined;
       }[]
     | undefined;

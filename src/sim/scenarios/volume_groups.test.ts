@@ -221,6 +221,7 @@ test("a standby that returns with an old disk is promoted only by hand, and a mi
     const [name = ""] = names;
     for (const [at, copy] of (await standby.pool.snapshots(name)).entries())
       await standby.pool.renameSnapshot(name, copy.name, `copy-1-${at + 1}`);
+    expect((await wherry("status")).stdout).toContain("wherry volume promote data --allow-mixed");
     expect((await promote()).stderr).toMatch(/uses wal.*--allow-mixed/);
     expect(await promote("--allow-mixed")).toMatchObject({ code: 0 });
     expect(await records()).toMatchObject([{ holder: standby.name }, { holder: standby.name }]);

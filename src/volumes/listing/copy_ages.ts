@@ -14,6 +14,8 @@ export interface OtherCopy {
   readonly volume: string;
   /** Of its newest round that is complete for the volume's group. Absent if it has none. */
   readonly ageMs?: number | undefined;
+  /** Of this volume's own newest copy, which may be from another instant than the rest of its group. */
+  readonly ownAgeMs?: number | undefined;
   /** Data from the node's time as the holder, which it cannot set aside. */
   readonly stranded?: { readonly path: string; readonly reason: string } | undefined;
 }
@@ -23,7 +25,8 @@ async function readCopy(reader: StatusReader, node: string, volume: string, reco
   const others = (record.group ?? []).filter((name) => name !== volume);
   const statuses = await readGroupStatus(reader, node, [volume, ...others], timeoutMs);
   // The record's `copiedAt` may describe a newer copy than the node has, if it has returned with an older disk.
-  return { volume, ageMs: newestRound(statuses)?.ageMs, stranded: statuses[0]?.stranded };
+  const [ageMs, ownAgeMs] = [statuses, statuses.slice(0, 1)].map((some) => newestRound(some)?.ageMs);
+  return { volume, ageMs, ownAgeMs, stranded: statuses[0]?.stranded };
 }
 
 /** The standby's copy has every write that is older than this. Undefined if there is no copy. */

@@ -56,7 +56,8 @@ export function planLostHolder(holding: Holding): Plan {
   const standby = held[0]?.record.standby;
   const isEligible = ({ state, armed, standby: own }: ReplicaRecord) =>
     (state === "Protected" || state === "Fencing") && armed && own === standby;
-  if (standby === undefined || !held.every(({ record }) => isEligible(record))) return wait;
+  if (standby === undefined || !held.every(({ record }) => isEligible(record)))
+    return noteFailoverObstacle(holding) ?? wait;
   if (!isFencing) {
     const leftMs = Math.max(...held.map(({ parameters }) => parameters.failoverAfterMs ?? 0)) - fencingMs - lostForMs;
     const unblocked = noteFailoverObstacle(holding);

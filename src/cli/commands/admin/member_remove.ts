@@ -8,7 +8,7 @@ import { readOtherCopies } from "../../../volumes/listing/copy_ages.ts";
 import type { Cli } from "../../cli.ts";
 import { readAgents } from "../../status/agents.ts";
 import { readMembers } from "../../status/members.ts";
-import { removalWarnings } from "../../volumes/removal_warnings.ts";
+import { freezeNote, removalWarnings } from "../../volumes/removal_warnings.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
 
 export function define(cli: Cli) {
@@ -35,7 +35,7 @@ export function define(cli: Cli) {
       if (warning !== undefined) await cli.warn(warning);
       if (removed === undefined || removed.role === "witness") return;
       await cli.print(
-        `Its pods keep running until you run wherry uninstall on that host.\nTo replace them on other nodes now, run: wherry delete node ${removed.name}`,
+        `Its ${warning?.includes(freezeNote) ? "other " : ""}pods keep running until you run wherry uninstall on that host.\nTo replace them on other nodes now, run: wherry delete node ${removed.name}`,
       );
     });
 }
@@ -49,8 +49,8 @@ async function volumeWarning(cli: Cli, node: string): Promise<string | undefined
     const nodes = held.length === 0 ? [] : (await cluster.client.list(nodeKind)).items;
     const others = nodes.map(({ metadata }) => metadata.name).filter((name) => name !== node);
     const copiesOn = async (other: string) =>
-      ((await readOtherCopies(cluster, other, others, held)) ?? []).flatMap(({ volume, ageMs }) =>
-        ageMs === undefined ? [] : [{ node: other, volume, ageMs }],
+      ((await readOtherCopies(cluster, other, others, held)) ?? []).flatMap(({ volume, ageMs, ownAgeMs }) =>
+        ownAgeMs === undefined ? [] : [{ node: other, volume, ageMs: ageMs ?? ownAgeMs, isMixed: ageMs === undefined }],
       );
     const copies = (await Promise.all(others.map(copiesOn))).flat();
     return removalWarnings(takeInventory(input), node, copies).join("\n") || undefined;
