@@ -1,4 +1,5 @@
 /** The first step of `wherry drain`: a pod is evicted only once its replicated volumes are ready to follow it. */
+import { isReady } from "../../diagnosis/pod_view.ts";
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { takeInventory } from "../../inventory/inventory.ts";
@@ -31,25 +32,36 @@ const catchUpMs = 60_000;
 const recordMs = 3000;
 const dayMs = 86_400_000;
 
+export interface Preparation {
+  /** Why a group cannot leave. */
+  readonly errors: readonly string[];
+  /** The volumes that need not leave, because their workload has a replica on every other server. */
+  readonly staying: readonly string[];
+}
+
 /**
- * Gives each group that the pods use a current copy on a server where they can run. Resolves to the reasons why a group
- * cannot leave. A volume without a standby stays, as a local volume does.
+ * Gives each group that the pods use a current copy on a server where they can run. A volume without a standby stays,
+ * as a local volume does.
  */
 export async function prepareVolumesToLeave(
   cli: Cli,
   node: string,
   pods: readonly Observed<Pod>[],
   leftMs: () => number,
-): Promise<string[]> {
+): Promise<Preparation> {
   const cluster = await volumeCluster(cli);
-  const reasons: string[] = [];
+  const [errors, staying]: [string[], string[]] = [[], []];
   try {
     const { items: volumes } = await cluster.client.listAll(persistentVolumeKind);
     const held = volumes
       .filter((volume) => replicaRecordOf(volume)?.holder === node)
       .map(({ metadata }) => metadata.name);
-    if (held.length === 0) return [];
-    const inventory = takeInventory(await readInventoryInput(cluster.client));
+    if (held.length === 0) return { errors, staying };
+    const input = await readInventoryInput(cluster.client);
+    const inventory = takeInventory(input);
+    const servers = (await cluster.client.list(nodeKind)).items
+      .filter((other) => isAvailableServer(other) && other.metadata.name !== node)
+      .map(({ metadata }) => metadata.name);
     const leaving = new Set(pods.map(({ metadata }) => metadata.uid));
     for (const name of held) {
       const group = replicaGroupOf(inventory, name);
@@ -57,16 +69,38 @@ export async function prepareVolumesToLeave(
       if (first?.name !== name || first.record.standby === undefined) continue;
       if (!group.workloads.some(({ pod }) => leaving.has(pod?.metadata.uid ?? ""))) continue;
       const onProgress = (line: string) => void cli.print(line);
-      const problem = await prepareGroup(cluster, group, first, { leftMs, onProgress });
+      const problem = await prepareGroup(cluster, group, first, servers, { leftMs, onProgress });
       const claims = group.members.map((member) => `${first.volume.spec.claimRef?.namespace}/${titleOf(member)}`);
-      if (problem !== undefined)
-        reasons.push(`cannot move ${claims.join(" and ")} (use --allow-downtime to evict the pods anyway): ${problem}`);
+      if (problem === undefined) continue;
+      if (isRunningOnAll(group, input.pods ?? [], servers)) {
+        staying.push(...group.members.map((member) => member.name));
+        for (const claim of claims)
+          await cli.warn(
+            `Warning: ${claim} stays on ${node}, because every other server already runs a replica. Its pod waits until you uncordon`,
+          );
+      } else
+        errors.push(`cannot move ${claims.join(" and ")} (use --allow-downtime to evict the pods anyway): ${problem}`);
     }
   } catch (error) {
     // Draining needs no rights on volumes.
     if (!isForbidden(error) && !isNotFound(error)) throw error;
   }
-  return reasons;
+  return { errors, staying };
+}
+
+/** Whether each of the group's pods has a ready replica on all of the servers, and no replica that is down. */
+function isRunningOnAll(
+  { workloads }: ReplicaGroup,
+  pods: readonly Observed<Pod>[],
+  servers: readonly string[],
+): boolean {
+  const ownerOf = ({ metadata }: Observed<Pod>) => metadata.ownerReferences?.find(({ controller }) => controller)?.uid;
+  const isReplicated = (pod: Observed<Pod>) => {
+    const replicas = pods.filter((other) => other !== pod && ownerOf(pod) && ownerOf(other) === ownerOf(pod));
+    const isUp = replicas.every((other) => other.metadata.deletionTimestamp === undefined && isReady(other));
+    return isUp && servers.every((server) => replicas.some(({ spec }) => spec.nodeName === server));
+  };
+  return servers.length > 0 && workloads.every(({ pod }) => pod === undefined || isReplicated(pod));
 }
 
 const isAvailableServer = ({ metadata, status }: Observed<Node>): boolean =>
@@ -77,15 +111,13 @@ async function prepareGroup(
   cluster: VolumeCluster,
   group: ReplicaGroup,
   { name, record }: Member,
+  available: readonly string[],
   { leftMs, onProgress }: { readonly leftMs: () => number; readonly onProgress: (line: string) => void },
 ): Promise<string | undefined> {
   const [hold] = group.members.flatMap(({ volume }) => holdOf(volume) ?? []);
   if (hold !== undefined) return describeHold(hold);
   if (record.state === "Switching") return undefined;
-  const servers = (await cluster.client.list(nodeKind)).items
-    .filter((node) => isAvailableServer(node) && node.metadata.name !== record.holder)
-    .map(({ metadata }) => metadata.name)
-    .sort((a, b) => Number(b === record.standby) - Number(a === record.standby));
+  const servers = available.toSorted((a, b) => Number(b === record.standby) - Number(a === record.standby));
   const unfit = await whyNotPlaceable(cluster, group, servers);
   const names = group.members.map((member) => member.name);
   const obstacles = await Promise.all(

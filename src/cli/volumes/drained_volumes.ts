@@ -18,7 +18,12 @@ function whyStuck({ state, standby, reason }: ReplicaRecord): string {
 }
 
 /** Resolves to the reasons why the drain has failed. A volume without a standby stays, as a local volume does. */
-export async function waitForVolumesToLeave(cli: Cli, node: string, leftMs: () => number): Promise<string[]> {
+export async function waitForVolumesToLeave(
+  cli: Cli,
+  node: string,
+  staying: readonly string[],
+  leftMs: () => number,
+): Promise<string[]> {
   const { client, clock } = await volumeCluster(cli);
   const { items } = await client.listAll(persistentVolumeKind).catch((error) => {
     // Draining needs no rights on volumes.
@@ -53,6 +58,7 @@ export async function waitForVolumesToLeave(cli: Cli, node: string, leftMs: () =
   };
   const involved = items.filter((volume) => {
     const record = replicaRecordOf(volume);
+    if (staying.includes(volume.metadata.name)) return false;
     return record?.holder === node || (record?.state === "Promoting" && record.promotion?.from === node);
   });
   return (await Promise.all(involved.map(({ metadata }) => wait(metadata.name)))).flat();

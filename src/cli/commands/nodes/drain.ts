@@ -70,10 +70,12 @@ export function define(cli: Cli) {
           deleteEmptyDirData: flags.deleteEmptydirData === true,
         });
         const isChecked = suffix === "" && plan.errors.length === 0 && flags.allowDowntime !== true;
-        const errors = isChecked ? await prepareVolumesToLeave(cli, name, plan.leaving, leaving.leftMs) : plan.errors;
+        const { errors, staying } = isChecked
+          ? await prepareVolumesToLeave(cli, name, plan.leaving, leaving.leftMs)
+          : { errors: plan.errors, staying: [] };
         let reasons = await drainNode(cli, name, { ...plan, errors }, leaving, suffix);
         if (reasons.length === 0 && suffix === "") {
-          const stuck = await waitForVolumesToLeave(cli, name, leaving.leftMs);
+          const stuck = await waitForVolumesToLeave(cli, name, staying, leaving.leftMs);
           if (flags.allowDowntime !== true) reasons = stuck;
           else for (const reason of stuck) await cli.warn(`Warning: ${reason}`);
         }
