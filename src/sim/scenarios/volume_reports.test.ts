@@ -1,7 +1,10 @@
 /** Tests that drains, rollbacks and reports go by what the pools have, on three simulated servers. */
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
+import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { changeRecord } from "../../volumes/replication/change_record.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
-import { powerOff, run } from "./database.test_support.ts";
+import { automatic, powerOff, run } from "./database.test_support.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
 
@@ -59,4 +62,73 @@ test("a drain evicts nothing unless the volumes can follow, and a rollback waits
     await until("copied", async () => (await copied())[0] === 9999);
     expect(await wherry("volume", "rollback", "data", "good")).toMatchObject({ code: 0, stderr: "" });
     expect(await copied()).toEqual(counters(holder));
+  }));
+
+test("status promises no failover if one volume of the group is not armed, and forgets an obstacle that is gone", () =>
+  run(automatic, async ({ holder, standby, third, names, wherry, wait, patchNode, untilAll }) => {
+    powerOff(holder);
+    await wait(1000);
+    await changeRecord(third.client, names[1] ?? "", 0, (record) => ({ ...record, armed: false }));
+    await patchNode(standby, { unschedulable: true });
+    await untilAll("blocked", ({ failoverBlocked }) => failoverBlocked !== undefined);
+    await wait(20_000);
+    await patchNode(standby, { unschedulable: false });
+    await wait(5000);
+    const { stdout } = await wherry("status");
+    expect(stdout).not.toMatch(/fails over automatically|uncordon/);
+    for (const claim of ["data", "wal"]) expect(stdout).toContain(`wherry volume promote ${claim}`);
+  }));
+
+test("a drain evicts a pod that has a ready replica on every other server, and its volume stays", () =>
+  run({}, async ({ holder, standby, third, wherry, until, records, runsOn }) => {
+    const [namespace, name, labels] = ["queue", "q", { app: "q" }];
+    await third.client.create(namespaceKind, { metadata: { name: namespace } });
+    const apart = [{ topologyKey: "kubernetes.io/hostname", labelSelector: { matchLabels: labels } }];
+    const spec = {
+      affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: apart } },
+      containers: [{ name, image: "nginx:1", volumeMounts: [{ name, mountPath: "/q" }] }],
+    };
+    const size = { requests: { storage: "1Gi" } };
+    const claim = { storageClassName: "db", accessModes: ["ReadWriteOnce"], resources: size };
+    await third.client.create(statefulSetKind, {
+      metadata: { namespace, name },
+      spec: {
+        replicas: 3,
+        selector: { matchLabels: labels },
+        template: { metadata: { labels }, spec },
+        volumeClaimTemplates: [{ metadata: { name }, spec: claim }],
+      },
+    });
+    await until(
+      "ready",
+      async () => (await third.client.get(statefulSetKind, { namespace, name })).status.readyReplicas === 3,
+    );
+    await until("protected", async () => (await records()).every(({ state }) => state === "Protected"));
+    const drained = await wherry("drain", holder.name, "--ignore-daemonsets");
+    expect(drained).toMatchObject({ code: 0, stderr: expect.stringMatching(/queue\/q-q-\d stays on/) });
+    await runsOn(standby);
+    // The other replicas are no longer all up.
+    expect(await wherry("drain", standby.name, "--ignore-daemonsets")).toMatchObject({ code: 1 });
+  }));
+
+test("a restore in place returns when the standby has the result, and fails if the standby takes over first", () =>
+  run(automatic, async ({ holder, standby, names, state, counters, wherry, until, untilProtected }) => {
+    state.isIdle = true;
+    expect(await wherry("backup", "now", "--to", "/mnt/backups", "--volumes")).toMatchObject({ code: 0 });
+    const copied = async () => counters(standby, (await standby.pool.snapshots(names[0] ?? "")).at(-1)?.name);
+    const restore = async (beforeRestore = () => {}) => {
+      for (const name of names) holder.pool.write(name, "counter", "9999", { sync: true });
+      await until("copied", async () => (await copied()).every((counter) => counter === 9999));
+      await untilProtected();
+      beforeRestore();
+      return wherry("restore", "/mnt/backups", "-n", "default", "--volume", "data", "--in-place");
+    };
+    expect(await restore()).toMatchObject({ code: 0 });
+    expect(await copied()).toEqual(counters(holder));
+    const failOnSend = () =>
+      void spyOn(holder.pool, "send").mockImplementation(() => {
+        powerOff(holder);
+        throw new Error("the power is off");
+      });
+    expect(await restore(failOnSend)).toMatchObject({ code: 1, stderr: expect.stringContaining("took over") });
   }));

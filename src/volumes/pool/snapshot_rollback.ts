@@ -9,7 +9,7 @@ import type { VolumeHold } from "../../kinds/storage/volume_hold.ts";
 import { holdGroup, releaseGroup } from "../hold/group_hold.ts";
 import type { HoldRequest, StopOptions } from "../hold/hold.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
-import { waitForRound } from "../replication/wait_for_round.ts";
+import { waitForReplacement } from "../replication/wait_for_round.ts";
 import { snapshotPrefixes } from "./pool.ts";
 import { type ClaimName, readSnapshotGroup, type SnapshotGroup, type SnapshotMember } from "./snapshot_group.ts";
 import { freeName, rollbackOperation, timeName, type VisibleSnapshot } from "./snapshot_operations.ts";
@@ -92,12 +92,7 @@ export async function rollBack(
     throw error;
   }
   await releaseGroup(cluster, namesOf(members), operation);
-  const notCopied = await waitForRound(cluster, namesOf([group.named, ...group.others]));
-  const now = (await readSnapshotGroup(cluster.client, claim)).named.record;
-  if (now.holder !== holder && now.promotion?.kind !== "switchover")
-    throw conflict(
-      `node ${now.holder} took over during the rollback, and may have the data from before it: check the data`,
-    );
+  const notCopied = await waitForReplacement(cluster, "rollback", { volumeName: group.named.volumeName, holder });
   return { claims: members.map(({ claimName }) => claimName), keptAs, notCopied };
 }
 

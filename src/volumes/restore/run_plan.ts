@@ -4,6 +4,7 @@ import type { Client } from "../../client/client.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
+import { waitForReplacements } from "../replication/wait_for_round.ts";
 import type { RestoreContext } from "./context.ts";
 import { labelOf } from "./members.ts";
 import { pathHoldOf } from "./paths/path_hold.ts";
@@ -11,7 +12,7 @@ import { isWritten } from "./plan.ts";
 import type { DataPlan, ReadyMember } from "./plan_data.ts";
 import type { DataRestore } from "./restore_data.ts";
 import { type RestoredMember, restoreGroup } from "./restore_group.ts";
-import { restoreHoldOf } from "./restore_volume.ts";
+import { restoreHoldOf, restoreOperation } from "./restore_volume.ts";
 
 /** Undefined if the user may not read it. */
 export function readClusterUid(client: Client): Promise<string | undefined> {
@@ -140,6 +141,12 @@ export async function runPlan(context: RestoreContext, data: DataRestore, plan: 
         "No single command brings back all the data that the workload had. To undo this restore, stop the workload first, and add --allow-mixed to each command above",
       );
   }
+  const replaced = plan.groups
+    .flat()
+    .flatMap(({ live, write }) =>
+      live?.volume && write ? { volumeName: live.volume.metadata.name, holder: write.nodeName } : [],
+    );
+  for (const warning of await waitForReplacements(context, restoreOperation, replaced)) await context.warn(warning);
 }
 
 /** An undelete takes only the trash's entries along, and a rollback only snapshots. True if nothing was replaced. */

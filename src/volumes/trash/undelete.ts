@@ -12,6 +12,7 @@ import { isRecord } from "../../lib/record.ts";
 import { whySecondWriter } from "../groups/second_writers.ts";
 import { releaseGroup, takeGroupHold } from "../hold/group_hold.ts";
 import { checkStoppable, type HoldRequest, stopGroupPods } from "../hold/hold.ts";
+import { waitForReplacements } from "../replication/wait_for_round.ts";
 import { releasePathHold } from "../restore/paths/path_hold.ts";
 import { stagePath } from "../restore/paths/restore_path.ts";
 import { inventoryInputOf } from "../restore/saved_inventory.ts";
@@ -54,6 +55,10 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   for (const source of sources) if (source.deletion.kept === undefined) await keepForRepetition(context, source);
   const isCreated = await bringBack(context, plan, request);
   for (const each of available) await awaitHolder(context, each, plan.trash.retentionMs);
+  const swapped = available.flatMap(({ plan }) =>
+    plan.action === "swap" ? { volumeName: plan.volume.metadata.name, holder: nodeOfVolume(plan.volume) } : [],
+  );
+  for (const warning of await waitForReplacements(context, undeleteOperation, swapped)) await context.warn(warning);
 
   const problems = problemsOf(plan);
   for (const problem of problems) await context.warn(`error: ${problem}`);
