@@ -2,7 +2,7 @@
  * The Docker volumes behind an image's VOLUME instructions, for services of Compose projects. Each is recorded as a
  * PersistentVolume with a claim. See node/image_volumes/DESIGN.md.
  */
-import { z } from "zod";
+import * as z from "zod/mini";
 import type { PersistentVolume } from "../core/persistent_volume.ts";
 import type { Observed } from "../kind.ts";
 import { composeProjectLabel, imageVolumeKey } from "../meta/compose_label.ts";
