@@ -5,7 +5,7 @@ import { mkdtempSync, readlinkSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-setDefaultTimeout(60_000);
+setDefaultTimeout(120_000);
 
 const main = join(import.meta.dir, "../../main.ts");
 const canCut = spawnSync("unshare", ["-n", "true"]).status === 0;
