@@ -79,11 +79,11 @@ async function backedUp(sim: Simulation, items: readonly { kind: string }[], fla
   const write = async (node: SimulatedNode, text: string) => {
     for (const { file } of mountsOf(node)) await node.files.writeFile(file, Buffer.from(text), 0o644);
   };
-  const restoreStore = async () => {
+  const restoreStore = async (flags = "") => {
     await now(server.stop());
     for (const name of ["store", "pki", "cluster-uid"])
       await now(server.disk.rename(`${dataDir}/${name}`, `${dataDir}/old-${name}`));
-    await wherry("restore /mnt/backups");
+    await wherry(`restore /mnt/backups${flags}`);
     await now(server.start());
   };
   await wherry("label node a1 disk=ssd");
@@ -256,3 +256,40 @@ test("a replicated volume is not moved to an agent, and the error names the caus
     await sim.clock.advance(60_000);
     expect((await run("volume move db --to a1")).stderr).toContain("node a1 is an agent");
   }));
+
+test("a restore rejects a mapped node that does not fit, unless none does", () =>
+  simulate(1, async (sim) => {
+    const { server, run, wherry } = await backedUp(sim, app("db", { nodeSelector: { disk: "ssd" } }));
+    await wherry("delete statefulset/db pvc/db");
+    await sim.clock.advance(60_000);
+    const command = "restore /mnt/backups -n default --map-node a1=n1";
+    expect(await run(command)).toMatchObject({ code: 1, stderr: expect.stringContaining("--map-node a1=a1") });
+    expect(await wherry("get pv,pvc -o name")).toBe("");
+    await wherry("label node a1 disk-");
+    expect(await run(command)).toMatchObject({ code: 0, stderr: expect.stringContaining("No other node fits") });
+    await wherry("label node n1 disk=ssd");
+    await sim.clock.advance(30_000);
+    expect(seen(server)).toEqual(["db saved"]);
+  }));
+
+test.each([false, true])("a cluster restore puts no data on a node that does not fit (mapped: %p)", (isMapped) =>
+  simulate(1, async (sim) => {
+    const { server, agent, now, run, wherry, restoreStore } = await backedUp(sim, app("db"));
+    const other = await agentOf(sim, server, 2, { backups: server.backups });
+    await now(other.start());
+    await now(other.server.ready);
+    await wherry("cordon n1");
+    await wherry("backup now --to /mnt/backups --volumes");
+    agent.cutPower();
+    await restoreStore(isMapped ? " --map-node a1=n1" : "");
+    await sim.clock.advance(90_000);
+    if (!isMapped) await wherry("delete node a1");
+    await sim.clock.advance(180_000);
+    if (isMapped) {
+      const why = (await run("why pod/db-0")).stdout.replace(/\s+/g, " ");
+      await wherry(/fits: wherry (restore .*? --map-node a1=a2)/.exec(why)?.[1] ?? why);
+      await sim.clock.advance(60_000);
+    }
+    expect([seen(server), seen(other)]).toEqual([[], ["db saved"]]);
+  }),
+);

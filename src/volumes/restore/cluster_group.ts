@@ -13,6 +13,10 @@ import { releaseHold, stopGroupPods, takeHold, updateHold } from "../hold/hold.t
 import { inspectDirectory } from "../move/operations.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
 import { titleOf } from "./cluster_choice.ts";
+import { findMisplacement } from "./cluster_node.ts";
+import { fitsNowhere } from "./group_node.ts";
+import { mappedNode } from "./node_map.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
 import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
 import { findLaterDirectories, findMovedData } from "./moved_data.ts";
 import { inspectTarget, type RestoreProgress } from "./operations.ts";
@@ -33,7 +37,7 @@ import {
   restoreOperation,
   stageVolume,
 } from "./restore_volume.ts";
-import { clusterHoldData, holdPath, mountsPath, needsHold, pathCommand } from "./takeover.ts";
+import { clusterHoldData, holdPath, mountsPath, needsHold, pathCommand, volumeCommand } from "./takeover.ts";
 
 export interface PendingGroup {
   readonly volumes: readonly PendingVolume[];
@@ -43,13 +47,14 @@ export interface PendingGroup {
 
 export interface GroupContext extends VolumeCluster {
   readonly log: Log;
-  readonly plan: Pick<ClusterPlan, "source" | "repository">;
+  readonly plan: Pick<ClusterPlan, "source" | "repository" | "nodeMap">;
   readonly takeover: Takeover;
   readonly signal: AbortSignal;
   /** The node that stands for `wanted`. Rejects if it is not ready. */
   readyNode(wanted: string): Promise<string>;
   /** Records durably that the item's data is about to be put in place, so data that is found later is the backup's. */
-  begin(item: string): Promise<void>;
+  begin(item: string, node: string): Promise<void>;
+  begunOn(item: string): string | undefined;
   hasBegun(item: string): boolean;
 }
 
@@ -119,18 +124,25 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
         home,
       )
     : undefined;
-  const nodeName = movedTo ?? home;
-  const members: Member[] = [];
-  for (const pending of paths) members.push(await pathMember(context, pending, nodeName));
-  for (const { pending, current } of volumes) members.push(await volumeMember(context, pending, current, nodeName));
-
+  const membersOn = async (node: string) => {
+    const found: Member[] = [];
+    for (const pending of paths) found.push(await pathMember(context, pending, node));
+    for (const { pending, current } of volumes) found.push(await volumeMember(context, pending, current, node));
+    return found;
+  };
   const isKept = ({ hasData, pending }: Member) => hasData && !context.hasBegun(keyOf(pending));
+  const decided = movedTo ?? (await begunNode(context, group));
+  const found = await membersOn(decided ?? home);
+  const isOpen = decided === undefined && !found.some(isKept) && found.some(({ pending }) => pending.snapshot);
+  const nodeName = decided ?? (isOpen ? await chooseNode(context, group, found, home) : home);
+  const members = nodeName === (decided ?? home) ? found : await membersOn(nodeName);
+
   const kept = members.filter(isKept);
   const restored = members.filter((member) => !isKept(member) && member.pending.snapshot !== undefined);
   if (takeover.isSameHost) await checkLaterDirectories(context, members, nodeName);
   for (const member of kept) await member.adopt();
   refuseMixing(kept, restored, nodeName);
-  if (movedTo !== undefined) {
+  if (nodeName !== home) {
     // The pods in the backup are assigned to the node that the data has left.
     const held = volumes.map(({ current }) => ({ volumeName: current.metadata.name, nodeName: undefined }));
     await stopGroupPods(context, held, { force: true, signal: context.signal });
@@ -153,6 +165,37 @@ export async function bringBackGroup(context: GroupContext, group: PendingGroup)
   return members
     .filter((each) => !kept.includes(each) && !restored.includes(each))
     .map(({ pending }) => titleOf(pending));
+}
+
+/** The node that an interrupted step has begun to put the group's volumes on, unless that node was deleted. */
+async function begunNode(context: GroupContext, { volumes, paths }: PendingGroup): Promise<string | undefined> {
+  const name = paths.length > 0 ? undefined : volumes.map((each) => context.begunOn(keyOf(each))).find(Boolean);
+  return name && (await find(context.client, nodeKind, { name })) ? context.readyNode(name) : undefined;
+}
+
+/** `home`, unless the workloads can run only on another node. Rejects if the user has chosen `home` in that case. */
+async function chooseNode(context: GroupContext, group: PendingGroup, members: readonly Member[], home: string) {
+  const { plan, log } = context;
+  const pending = members.map((member) => member.pending);
+  const misplacement = await findMisplacement(context, pending, home);
+  if (misplacement === undefined) return home;
+  const { reason, awaited, fitting } = misplacement;
+  if (awaited !== undefined) throw new NotYet(`${reason}, and node ${awaited} may be about to become ready`);
+  const items = pending.map(titleOf).join(", ");
+  // A path belongs to its node, and so does a volume that may still get its data back from there.
+  const isTied = group.paths.length > 0 || pending.some(({ snapshot }) => snapshot === undefined);
+  if (fitting === undefined || isTied) {
+    const problem = `${reason}. ${fitting === undefined ? fitsNowhere : "The data belongs to that node, so fix that"}`;
+    log.warn("restoring data onto a node where its pods cannot run at present", { items, problem });
+    return home;
+  }
+  const oldNode = oldNodeOf(group);
+  if (oldNode !== home && mappedNode(plan.nodeMap, oldNode) === home) {
+    const command = volumeCommand(plan.source, members[0]?.volume);
+    throw new NeedsDecision(`${reason}. Fix that, or use a node that fits: ${command} --map-node ${oldNode}=${fitting}`);
+  }
+  log.info("restoring data onto another node, where its pods can run", { items, node: fitting, reason });
+  return fitting;
 }
 
 /** Rejects rather than start a pod on the backup's data while a node has the data of a later claim of the same name. */
@@ -309,7 +352,7 @@ async function restoreMembers(context: GroupContext, members: readonly Member[],
       return {
         ...staged,
         async commit() {
-          await context.begin(keyOf(pending));
+          await context.begin(keyOf(pending), node);
           const committed = await staged.commit();
           log.info("restored data", { item, node, size: formatBytes(staged.bytes), replaced: committed.trashPath });
           return committed;

@@ -64,6 +64,8 @@ export const ClusterPlan = z.object({
   paths: z.array(PendingPath).default([]),
   /** The volumes (by name) and paths (by ID) whose data has begun to be put in place. */
   begun: z.array(z.string()).default([]),
+  /** The node of each of them, so that a repeated step does not split a group. */
+  begunOn: Texts.optional(),
   /** The titles of the items that the restore has left without data. */
   unrestored: z.array(z.string()).optional(),
   images: z.array(z.object({ snapshot: Snapshot, image: z.string(), node: z.string() })),

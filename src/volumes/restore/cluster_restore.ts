@@ -66,8 +66,9 @@ export async function completeClusterRestore(
       return name;
     },
     hasBegun: (item) => plan.begun.includes(item),
-    async begin(item) {
-      const next = { ...plan, begun: [...new Set([...plan.begun, item])] };
+    begunOn: (item) => plan.begunOn?.[item],
+    async begin(item, node) {
+      const next = { ...plan, begun: [...new Set([...plan.begun, item])], begunOn: { ...plan.begunOn, [item]: node } };
       await save(next);
       plan = next;
     },

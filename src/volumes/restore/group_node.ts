@@ -8,6 +8,16 @@ import { labelOf } from "./members.ts";
 import { mappedNode, type NodeMap } from "./node_map.ts";
 import type { ChosenMember } from "./plan.ts";
 import { hostNameLabel } from "./pod_specs.ts";
+import { repinnedFields } from "./repin.ts";
+
+export interface GroupNode {
+  readonly node: string;
+  readonly warning?: string;
+  /** Why nothing may be written to the node: the user chose it, and the workloads could run only on another one. */
+  readonly rejection?: string;
+}
+
+export const fitsNowhere = "No other node fits either, so the pods wait until you fix that or add a node";
 
 /** By name, with cordoned nodes last. */
 export async function readyNodes({ client }: Pick<VolumeCluster, "client">): Promise<[string, ...string[]]> {
@@ -62,36 +72,47 @@ export class NodeChooser {
   }
 
   /** One node for all members without a fixed one. `namespace` is the one that the workloads will run in. */
-  async forGroup(members: readonly ChosenMember[], namespace: string): Promise<{ node: string; warning?: string }> {
+  async forGroup(members: readonly ChosenMember[], namespace: string): Promise<GroupNode> {
     const oldNode = members.flatMap(({ live, data }) => live?.node ?? data?.snapshot.label.node ?? [])[0] ?? "";
     const workloads = workloadsOf(members, namespace);
     const isPinned = workloads.some(({ spec }) => pinnedNodeOf(spec) === oldNode);
     const mapped = mappedNode(isPinned ? this.moves : this.#nodeMap, oldNode);
-    const anchor = members.find((member) => this.fixedNodeOf(member) !== undefined);
+    const anchors = members.filter((member) => this.fixedNodeOf(member) !== undefined);
+    const [anchor] = anchors;
     const fixed = anchor && this.fixedNodeOf(anchor);
     const homeless = members.find((member) => member.data !== undefined && this.fixedNodeOf(member) === undefined);
-    if (homeless === undefined) return { node: fixed ?? this.#ready[0] };
-    const wanted = mappedNode(this.#nodeMap, homeless.data?.snapshot.label.node ?? "");
-    if (anchor !== undefined && wanted !== undefined && wanted !== fixed)
+    const staysPut = anchors.some((member) => this.fixedNodeOf(member) === (member.live?.node ?? member.saved?.node));
+    if (homeless === undefined && (staysPut || fixed === undefined)) return { node: fixed ?? this.#ready[0] };
+    const wanted = mappedNode(this.#nodeMap, homeless?.data?.snapshot.label.node ?? "");
+    if (homeless !== undefined && anchor !== undefined && wanted !== undefined && wanted !== fixed)
       throw new BackupError(
         `${labelOf(homeless)} cannot go to node ${wanted}, because its workload also uses ${labelOf(anchor)} on node ${fixed}. Restore without --map-node, and then use "wherry volume move"`,
       );
     const given = fixed ?? mapped;
-    const candidates =
-      given === undefined ? this.#ready.toSorted((a, b) => Number(b === oldNode) - Number(a === oldNode)) : [given];
+    const first = given ?? oldNode;
+    const candidates = [...new Set([given ?? [], this.#ready].flat())].sort(
+      (a, b) => Number(b === first) - Number(a === first),
+    );
     const isMoved = this.successorOf(oldNode) !== oldNode;
     const group = {
       items: members.flatMap(({ saved, live }) => [saved ?? [], live ?? []].flat()),
-      workloads: isMoved ? workloads.map((workload) => unpinned(workload, oldNode)) : workloads,
+      workloads: isMoved ? workloads.map((workload) => following(workload, oldNode, given)) : workloads,
     };
     const isChecked = (this.#names.length > 1 || isMoved) && workloads.length > 0;
     const reasons = isChecked ? await whyNotPlaceable(this.#cluster, group, candidates) : new Map<string, string>();
+    const fitting = candidates.find((name) => !reasons.has(name));
     // Data on a node where its pods cannot run yet is better than no data.
-    const node = candidates.find((name) => !reasons.has(name)) ?? candidates[0] ?? this.#ready[0];
+    const node = given ?? fitting ?? candidates[0] ?? this.#ready[0];
     if (isMoved && isPinned) this.moves[oldNode] = node;
     const reason = reasons.get(node);
     if (reason === undefined) return { node };
-    return { node, warning: `${reason}. Fix that, or move the data afterwards with "wherry volume move"` };
+    if (fitting === undefined) return { node, warning: `${reason}. ${fitsNowhere}` };
+    if (staysPut || mappedNode(this.#nodeMap, oldNode) !== node)
+      return { node, warning: `${reason}. Fix that, or move the data afterwards with "wherry volume move"` };
+    return {
+      node,
+      rejection: `${reason}, so nothing was restored. Fix that, or use a node that fits: --map-node ${oldNode}=${fitting}`,
+    };
   }
 }
 
@@ -110,7 +131,11 @@ function workloadsOf(members: readonly ChosenMember[], namespace: string): Workl
   return [...live, ...saved];
 }
 
-function unpinned(workload: Workload, node: string): Workload {
+/** The workload after its data has left `oldNode`, for `newNode` if that is already decided. */
+function following(workload: Workload, oldNode: string, newNode: string | undefined): Workload {
   const { [hostNameLabel]: pinned, ...nodeSelector } = workload.spec.nodeSelector ?? {};
-  return pinned === node ? { ...workload, spec: { ...workload.spec, nodeSelector } } : workload;
+  const spec = pinned === oldNode ? { ...workload.spec, nodeSelector } : workload.spec;
+  if (newNode === undefined) return { ...workload, spec };
+  const boundNode = workload.boundNode === oldNode ? newNode : workload.boundNode;
+  return { ...workload, boundNode, spec: { ...spec, ...repinnedFields(spec, { [oldNode]: newNode }) } };
 }

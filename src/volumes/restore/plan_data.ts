@@ -12,7 +12,7 @@ import { readInventoryInput } from "../groups/read_inventory.ts";
 import { heldError } from "../hold/hold.ts";
 import type { ChosenSnapshot } from "./contents.ts";
 import type { RestoreContext } from "./context.ts";
-import { NodeChooser } from "./group_node.ts";
+import { type GroupNode, NodeChooser } from "./group_node.ts";
 import {
   idIn,
   isMember,
@@ -194,7 +194,7 @@ async function prepareGroup(
 ): Promise<ReadyMember[]> {
   const { request, live, nodes } = planning;
   const hasData = members.some(({ data }) => data !== undefined);
-  const { node, warning } = hasData ? await nodes.forGroup(members, live.namespace) : { node: "", warning: undefined };
+  const { node, warning, rejection }: GroupNode = hasData ? await nodes.forGroup(members, live.namespace) : { node: "" };
   const found: (ChosenMember & { readonly nodeName: string; readonly presence: Presence })[] = [];
   for (const member of members) {
     const nodeName = nodes.fixedNodeOf(member) ?? node;
@@ -211,6 +211,7 @@ async function prepareGroup(
     const warnings = [...member.warnings, ...checkUsed(planning, member), ...checkFormerPaths(planning, member)];
     const prepare = member.claimName === undefined ? preparePath : prepareVolume;
     const write = await prepare(planning, member, data, nodeName);
+    if (rejection !== undefined) throw new BackupError(rejection);
     ready.push({ ...member, write, warnings: placementWarning ? [...warnings, placementWarning] : warnings });
     placementWarning = undefined;
   }

@@ -133,6 +133,12 @@ export const needsHold = ({ snapshot, volume }: PendingVolume, { isSameHost }: T
 export const pathCommand = (source: string, { namespace, path }: PendingPath): string =>
   `wherry restore ${source} --namespace ${namespace} --volume ${path} --in-place`;
 
+/** The same for a volume. */
+export function volumeCommand(source: string, volume: PendingVolume["volume"] | undefined): string {
+  const { namespace, name: claim } = volume?.spec.claimRef ?? {};
+  return claim ? `wherry restore ${source} --namespace ${namespace} --volume ${claim} --in-place` : "wherry up";
+}
+
 export function holdPath(
   { client, clock }: Pick<TakeoverOptions, "client" | "clock">,
   source: string,
@@ -272,12 +278,11 @@ async function holdUntilRestored(
     });
   // On a host that kept its data, an operation that was interrupted before the backup still has to be finished.
   if (!needsHold(pending, takeover) || (takeover.isSameHost && holdOf(current) !== undefined)) return;
-  const { namespace, name: claim } = volume.spec.claimRef ?? {};
   await updateHold(client, name, (held) => ({
     version: 1,
     operation: restoreOperation,
     reason: "the cluster was restored, and its data is not back yet",
-    finish: claim ? `wherry restore ${source} --namespace ${namespace} --volume ${claim} --in-place` : "wherry up",
+    finish: volumeCommand(source, volume),
     since: rfc3339(clock.now()),
     data: clusterHoldData,
     pods: held?.pods,
