@@ -16,7 +16,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   api: ["upgrade", "store", "cel", "kinds", "env"],
   backup: ["api", "inventory", "store", "kinds", "env"],
   client: ["kinds", "env"],
-  control: ["client", "ingress", "kinds", "env"],
+  control: ["client", "ingress", "inventory", "kinds", "env"],
   node: ["client", "kinds", "env"],
   dns: ["kinds", "env"],
   ingress: ["client", "kinds", "env"],

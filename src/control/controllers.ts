@@ -44,6 +44,7 @@ import { runLocalPathController } from "./storage/local_path.ts";
 import { runReplicatedClassController } from "./storage/replicated_classes.ts";
 import { runStorageProtectionController } from "./storage/storage_protection.ts";
 import { runVolumeBinder } from "./storage/volume_binder.ts";
+import { runVolumeGroups } from "./storage/volume_groups.ts";
 import { runCronJobController } from "./workloads/cron_job/controller.ts";
 import { runDaemonSetController } from "./workloads/daemon_set/controller.ts";
 import { runDeploymentController } from "./workloads/deployment/controller.ts";
@@ -150,6 +151,7 @@ function startAllOthers(
     runNamespaceController(context, signal),
     runResourceQuotaController(context, signal),
     runStorageProtectionController(context, signal),
+    runVolumeGroups(context, signal),
     runAttachments(context, signal),
     runVolumeBinder(context, signal),
     runEphemeralVolumes(context, signal),

@@ -366,7 +366,7 @@ test("a move unites a group whose volumes are on different nodes, although its w
     await sees("one", "n1");
   }));
 
-test("the claims of a StatefulSet's removed pod come back together, and those of an unknown workload are named", () =>
+test("the claims of a StatefulSet's removed pod come back together, and so do those of a deleted workload", () =>
   simulate(1, async (sim) => {
     const { wherry, install, remove, until, seen, clock } = await boot(sim, 1);
     const set = workload(["data", "wal"], { kind: "StatefulSet" });
@@ -382,5 +382,31 @@ test("the claims of a StatefulSet's removed pod come back together, and those of
     await until("the old data", () => seen().join() === "old,old,old,old");
 
     await remove();
-    expect(await wherry("undelete pvc data-db-0")).toMatch(/warning: .*deleted at the same time.*wal-db-0/);
+    expect(await wherry("undelete pvc data-db-0")).toContain("wal-db-0 comes back too");
+  }));
+
+test("the group of a deleted workload comes back as a whole or not at all, also after a restart", () =>
+  simulate(1, async (sim) => {
+    const shop = await boot(sim, 1, { hasDocker: true });
+    const { nodes, start, wherry, attempt, install, remove, apply, sees, volumes, trash, now, clock } = shop;
+    const db = workload(["data", "wal"], { labels: compose });
+    await install("old", claim("data"), claim("wal"), db);
+    await clock.advance(5000);
+    await wherry("delete deployment db");
+    await clock.advance(40_000);
+    for (const node of nodes) {
+      await now(node.stop());
+      await start(node);
+    }
+    await remove();
+    await wherry("undelete pvc wal");
+    expect(await trash()).toEqual([]);
+    await apply(db);
+    await sees("old");
+
+    await remove();
+    await wherry("volume purge pvc wal --yes");
+    expect(await attempt("undelete pvc data")).toMatchObject({ code: 1, text: expect.stringContaining("default/wal") });
+    expect(await now(volumes())).toEqual([]);
+    await wherry("undelete pvc data --allow-mixed");
   }));

@@ -6,7 +6,7 @@ import { type Workload, workloadsOf } from "../../inventory/workloads.ts";
 import { type ImageVolume, imageVolumeOf, isSameService } from "../../kinds/storage/image_volumes.ts";
 import { type ClaimState, createdAtMsOf, hasDataOf, type Volume, type Wanted } from "./claim_plan.ts";
 import { type Deletion, volumesIn } from "./deletions.ts";
-import { originOf } from "./marks.ts";
+import { originOf, usedWithOf } from "./marks.ts";
 
 /** One namespace, as it is now. */
 export interface Present {
@@ -83,7 +83,9 @@ export interface GroupPlan {
   readonly awaited: readonly Companion[];
   /** Would stay, although its data is of another instant. */
   readonly mixed: readonly Item[];
-  /** The claims that were deleted at the same time, if no workload shows whether they belong to the wanted data. */
+  /** The claims that a deleted workload used with the wanted data, and that have no data of that instant any more. */
+  readonly lost: readonly string[];
+  /** The claims that were deleted at the same time, if neither a workload nor a record shows the group. */
   readonly unrelated: readonly string[];
 }
 
@@ -117,6 +119,7 @@ export function planGroup(
   };
   const along = new Set<Trashed>();
   const awaited = new Set<Trashed>();
+  const lost = new Set<string>();
   const unrelated = new Set<string>();
   const mixed = new Set(
     membersUsedBy(items.filter((item) => !item.volume && isCovered(item)).flatMap((item) => item.workloads)),
@@ -155,11 +158,20 @@ export function planGroup(
       if (companion !== undefined) along.add(companion);
       else if (successor !== undefined || (volume !== undefined && isFromAnotherTime(volume, state))) mixed.add(item);
     }
+    const recorded = users.length === 0 ? oldVolume && usedWithOf(oldVolume) : undefined;
+    for (const name of recorded ?? []) {
+      if (states.some((each) => each.claim.metadata.name === name)) continue;
+      const item = items.find((each) => each.claim?.metadata.name === name);
+      const companion = nearest.find((each) => each.name === name && isOfSameInstant(each, item?.volume));
+      if (companion !== undefined) along.add(companion);
+      else if (item?.volume === undefined) lost.add(name);
+      else if (!isCovered(item) && (successor !== undefined || isFromAnotherTime(item.volume, state))) mixed.add(item);
+    }
     for (const each of nearest) {
       const other = imageOf(each.volume);
       if (!isOfSameInstant(each, undefined) || input.claims?.some(({ metadata }) => metadata.name === each.name))
         continue;
-      if (users.length === 0 && distance(each) <= sameMomentMs) unrelated.add(each.name);
+      if (users.length === 0 && recorded === undefined && distance(each) <= sameMomentMs) unrelated.add(each.name);
       if (other === undefined) {
         const isUsed = users.some(({ claims }) => claims.includes(each.name));
         if (!isUsed || [...along, ...awaited].some(({ name }) => name === each.name)) continue;
@@ -174,7 +186,7 @@ export function planGroup(
       if (!isTaken && users.some(({ service }) => isSameService(service, other))) along.add(each);
     }
   }
-  return { along: [...along], awaited: [...awaited], mixed: [...mixed], unrelated: [...unrelated].sort() };
+  return { along: [...along], awaited: [...awaited], mixed: [...mixed], lost: [...lost], unrelated: [...unrelated].sort() };
 }
 
 function isFromTemplate(claimName: string, { statefulSets = [] }: InventoryInput): boolean {

@@ -1,5 +1,6 @@
-/** The annotations that an undelete writes on PersistentVolumes. */
+/** The annotations on PersistentVolumes that an undelete reads and writes. */
 import { z } from "zod";
+import { usedWithAnnotation } from "../../kinds/storage/used_with.ts";
 import { Replacement } from "./trash.ts";
 
 interface Annotated {
@@ -42,5 +43,6 @@ const reader =
   };
 
 export const recoveryOf = reader(recoveryAnnotation, Recovery);
+export const usedWithOf = reader(usedWithAnnotation, z.array(z.string()));
 export const originOf = reader(originAnnotation, Origin);
 export const replacedOf = reader(replacedAnnotation, Replaced);

@@ -41,7 +41,9 @@ export function checkPlan(plan: UndeletePlan, request: UndeleteRequest): string[
   const isUndo = plan.sources[0].deletion.reason === "restored";
   const skipped = plan.mixed.filter(({ volume, coverage }) => (!volume || isUndo) && coverage.action === "excluded");
   const members = plan.mixed.filter((item) => !skipped.includes(item));
-  const mixed = [...new Set([...members.map(({ title }) => title), ...mixedWithSpares(plan)])];
+  // A namespace brings its own workloads, whose pods wait for a missing claim.
+  const lost = request.kind === "namespace" ? [] : plan.lost.map((name) => `volume ${request.namespace}/${name}`);
+  const mixed = [...new Set([...members.map(({ title }) => title), ...lost, ...mixedWithSpares(plan)])];
   if (mixed.length > 0 && !request.allowMixed)
     throw new Error(
       `nothing was undeleted: the same pods also use ${mixed.join(" and ")}, and the trash has no data of it from the same instant. A database may not start on such a mix. Restore all of them from one backup with "wherry restore", or add --allow-mixed`,

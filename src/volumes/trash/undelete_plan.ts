@@ -76,14 +76,14 @@ export async function planUndelete(context: UndeleteContext, request: UndeleteRe
   let plan: UndeletePlan | undefined;
   await waitWhile(context, async () => {
     const { trash, volumes, present } = plan === undefined ? first : await readState(context, namespace);
-    const { states, awaited, mixed, unrelated } = groupIn(present);
+    const { states, awaited, mixed, lost, unrelated } = groupIn(present);
     const planContext = { trash, volumes, nowMs: context.clock.now(), partial: request.partial === true };
     const claims: PlannedClaim[] = [];
     for (const each of states) {
       const state = { ...each, poolCopies: await findPoolCopies(context, each, trash, volumes) };
       claims.push({ ...state, plan: planData(state, planContext) });
     }
-    plan = { sources, claims, trash, present, awaited, mixed, unrelated };
+    plan = { sources, claims, trash, present, awaited, mixed, lost, unrelated };
     return claims.flatMap(({ claim, plan }) =>
       plan.action === "wait" ? `claim ${claim.metadata.name}: ${plan.why}` : [],
     )[0];

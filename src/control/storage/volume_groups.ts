@@ -1,0 +1,58 @@
+/** Notes each volume's group on the volume, so that the group is known after its workload is gone. */
+import { runController } from "../../client/controller.ts";
+import { WorkQueue } from "../../client/workqueue.ts";
+import { groupsOf, takeInventory } from "../../inventory/inventory.ts";
+import { workloadOfPod } from "../../inventory/workloads.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { type Pod, podKind } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { usedWithAnnotation } from "../../kinds/storage/used_with.ts";
+import type { ControlContext } from "../context.ts";
+
+/** A pod that is starting or stopping may lack some of its volumes, so it says nothing about the group. */
+function isWitness(pod: Observed<Pod>): boolean {
+  if (pod.status.phase !== "Running" || pod.metadata.deletionTimestamp !== undefined) return false;
+  const { claims, service } = workloadOfPod(pod);
+  return claims.length > 0 || service !== undefined;
+}
+
+export function runVolumeGroups(context: ControlContext, signal: AbortSignal): Promise<void> {
+  const { client, informers, clock } = context;
+  const pods = informers.of(podKind);
+  const claims = informers.of(persistentVolumeClaimKind);
+  const volumes = informers.of(persistentVolumeKind);
+  const queue = new WorkQueue(clock);
+  const enqueue = (namespace: string | undefined) => void (namespace && queue.add(namespace));
+  const onPod = (pod: Observed<Pod>) => enqueue(isWitness(pod) ? pod.metadata.namespace : undefined);
+  pods.on({ add: onPod, update: onPod });
+  claims.on({ update: ({ metadata }) => enqueue(metadata.deletionTimestamp ? undefined : metadata.namespace) });
+  volumes.on({ update: ({ spec }) => enqueue(spec.claimRef?.namespace) });
+
+  const reconcile = async (namespace: string) => {
+    const own = claims.list(namespace);
+    const items = takeInventory({
+      pods: pods.list(namespace).filter(isWitness),
+      claims: own,
+      volumes: own.flatMap(({ spec }) => volumes.byKey(spec.volumeName ?? "") ?? []),
+    });
+    for (const group of groupsOf(items).filter(({ workloads }) => workloads.length > 0)) {
+      const names = group.items.flatMap(({ claim }) => claim?.metadata.name ?? []).sort();
+      for (const { volume, claim } of group.items) {
+        if (volume === undefined || claim === undefined || claim.metadata.deletionTimestamp !== undefined) continue;
+        const others = names.filter((name) => name !== claim.metadata.name);
+        const text = others.length === 0 ? null : JSON.stringify(others);
+        if ((volume.metadata.annotations?.[usedWithAnnotation] ?? null) === text) continue;
+        const patch = { metadata: { annotations: { [usedWithAnnotation]: text } } };
+        const { name } = volume.metadata;
+        await client.patch(persistentVolumeKind, { name }, "application/merge-patch+json", patch).catch((error: unknown) => {
+ if (!isNotFound(error)) throw error;
+});
+      }
+    }
+    return undefined;
+  };
+  const synced = [pods.synced, claims.synced, volumes.synced];
+  return runController({ ...context, name: "volume-group-controller", queue, synced, reconcile }, signal);
+}
