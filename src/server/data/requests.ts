@@ -73,6 +73,7 @@ export const RestoreRequest = SavedBackup.extend({
   newName: ObjectName.optional(),
   inPlace: z.boolean().default(false),
   allowMixed: z.boolean().default(false),
+  allowSecondWriter: z.boolean().default(false),
   fromOtherCluster: z.boolean().default(false),
 })
   .refine(({ claim, path }) => path === undefined || claim !== undefined, "a path requires a claim")
@@ -86,5 +87,6 @@ export const PurgeRequest = z.strictObject({ id: z.string() });
 export const UndeleteRequest = PurgeRequest.extend({
   replace: z.boolean().default(false),
   partial: z.boolean().default(false),
+  allowSecondWriter: z.boolean().default(false),
   allowMixed: z.boolean().default(false),
 });

@@ -312,7 +312,8 @@ test.each([named("data"), bind("data")])("a renamed service's old version does n
     await remove("deployment/db");
     await apply(service([data], "postgres"));
     expect(await fails("restore /mnt/backups -n shop")).toContain("deployment/postgres of namespace shop now uses");
-    await wherry("restore /mnt/backups -n shop --allow-mixed");
+    expect(await fails("restore /mnt/backups -n shop --allow-mixed")).toContain("add --allow-second-writer");
+    await wherry("restore /mnt/backups -n shop --allow-second-writer");
     expect(await settled()).toHaveLength(2);
   }),
 );
@@ -326,7 +327,8 @@ test("a namespace does not come back on a bind mount that another one has taken 
     await settled();
     const commands = ["restore /mnt/backups -n shop", "undelete namespace shop"];
     for (const command of commands) expect(await fails(command)).toContain("of namespace other now uses");
-    await wherry("undelete namespace shop --allow-mixed");
+    expect(await fails("undelete namespace shop --allow-mixed")).toContain("add --allow-second-writer");
+    await wherry("undelete namespace shop --allow-second-writer");
     await settled();
     await backUp();
     for (const command of commands.toReversed()) {
@@ -400,3 +402,25 @@ test("a restore says if its undo needs --allow-mixed", () =>
     await wherry("undelete pvc data -n shop --replace --allow-mixed");
     expect(await settled()).toEqual(["newest newest"]);
   }));
+
+const barePod = (volume: { name: string }, annotations = {}) => ({
+  ...{ apiVersion: "v1", kind: "Pod", metadata: { name: "other", annotations } },
+  spec: { ...template([volume]).spec, restartPolicy: "OnFailure" },
+});
+const job = { apiVersion: "batch/v1", kind: "Job", metadata: { name: "other" } };
+const dumped = barePod(bind("data"), { "wherry.io/backup-dump-command": "dump" });
+
+test.each([
+  ["a bare pod", named("data"), barePod(named("data"))],
+  ["a Job", named("data"), { ...job, spec: { template: { spec: barePod(named("data")).spec } } }],
+  ["a path inside it", bind("data"), service([bind("data", "/srv/data/base")], "other")],
+  ["a path above it", bind("data", "/srv/shop/data"), service([bind("data", "/srv/shop")], "other")],
+  ["another image with a dump", bind("data"), JSON.parse(JSON.stringify(dumped).replace("nginx:1", "fork:1"))],
+])("a service does not come back beside a second writer: %s", (_, data, other) =>
+  simulate(1, async (sim) => {
+    const { fails, apply, remove } = await project(sim, data);
+    await remove("deployment/db");
+    await apply(other);
+    expect(await fails("restore /mnt/backups -n shop")).toContain("/other of namespace shop now uses");
+  }),
+);

@@ -2,7 +2,9 @@
 import type { Client } from "../../client/client.ts";
 import { hostPathItems, writableMounts } from "../../inventory/host_path_items.ts";
 import type { InventoryInput } from "../../inventory/inventory.ts";
-import { type Workload, workloadsOf } from "../../inventory/workloads.ts";
+import { type Workload, workloadOfPod, workloadsOf } from "../../inventory/workloads.ts";
+import { dumpAnnotation } from "../../inventory/item.ts";
+import { isWithin } from "../../kinds/storage/host_paths.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { repositoryOf } from "../../node/images/pull_secrets.ts";
 import { readInventoryInput } from "./read_inventory.ts";
@@ -25,10 +27,9 @@ export interface Writer {
   readonly isUnsaved?: boolean | undefined;
 }
 
-/** Jobs and bare pods are often meant to run beside a service, for example to migrate or inspect its data. */
-function isService({ name, pod, isIdle }: Workload): boolean {
-  if (isIdle || pod?.metadata.deletionTimestamp !== undefined || /^(cron)?job\//.test(name)) return false;
-  return pod === undefined || (pod.metadata.ownerReferences ?? []).length > 0;
+/** A CronJob counts between its runs too, so that its next run is not taken for a new workload. */
+function mayWrite({ name, pod, isIdle }: Workload): boolean {
+  return (!isIdle || name.startsWith("cronjob/")) && pod?.metadata.deletionTimestamp === undefined;
 }
 
 function writtenClaims({ spec: { volumes = [], containers } }: Workload): string[] {
@@ -40,16 +41,16 @@ function writtenClaims({ spec: { volumes = [], containers } }: Workload): string
 
 /** System paths and ReadWriteMany claims are meant to be shared. */
 export function writersIn(input: InventoryInput): Writer[] {
-  const services = workloadsOf(input).filter(isService);
+  const active = workloadsOf(input).filter(mayWrite);
   const shared = (input.claims ?? []).filter(({ spec }) => spec.accessModes?.includes("ReadWriteMany"));
-  const ofClaims = services.flatMap((workload) =>
+  const ofClaims = active.flatMap((workload) =>
     writtenClaims(workload)
       .filter(
         (name) => !shared.some(({ metadata }) => metadata.name === name && metadata.namespace === workload.namespace),
       )
       .map((name) => ({ workload, data: `the claim ${workload.namespace}/${name}` })),
   );
-  const ofPaths = hostPathItems(services, input.namespaces ?? [])
+  const ofPaths = hostPathItems(active, input.namespaces ?? [])
     .filter(({ coverage }) => coverage.action !== "system")
     .flatMap(({ workloads, path: data = "", node, coverage: { action } }) =>
       workloads.map((workload) => ({ workload, data, node, isUnsaved: action !== "save" && action !== "invalid" })),
@@ -65,13 +66,17 @@ function imagesOf({ workload, data }: Writer): string[] {
     .map(({ image = "" }) => repositoryOf(image));
 }
 
+const overlaps = (a: string, b: string): boolean =>
+  a === b || (a.startsWith("/") && b.startsWith("/") && (isWithin(a, b) || isWithin(b, a)));
+
 /**
- * A path that backups leave out may be a media library that different programs share, or a database that is saved by a
- * dump. It therefore conflicts only if both writers run the same image.
+ * A path that backups leave out is often a media library that different programs share. It therefore conflicts only if a
+ * writer has a dump command, as a database does, or if both run the same image.
  */
 function areInConflict(a: Writer, b: Writer): boolean {
-  if (a.data !== b.data || (a.node && b.node && a.node !== b.node)) return false;
-  return !(a.isUnsaved || b.isUnsaved) || imagesOf(a).some((image) => imagesOf(b).includes(image));
+  if (!overlaps(a.data, b.data) || (a.node && b.node && a.node !== b.node)) return false;
+  if (!(a.isUnsaved || b.isUnsaved)) return true;
+  return [a, b].some(({ workload }) => dumpAnnotation in workload.annotations) || imagesOf(a).some((image) => imagesOf(b).includes(image));
 }
 
 export const isSameWriter = (a: Writer, b: Writer): boolean =>
@@ -83,23 +88,27 @@ export async function whySecondWriter(client: Client, returning: ReturningWorklo
   const writers = writersIn(saved);
   if (writers.length === 0) return undefined;
   const hasPaths = writers.some(({ data }) => data.startsWith("/"));
-  const live = await readInventoryInput(client, hasPaths ? undefined : namespace).catch((error: unknown) => {
+  const live: InventoryInput = await readInventoryInput(client, hasPaths ? undefined : namespace).catch((error: unknown) => {
     // A namespace's own users can restore its objects, but cannot read the inventory.
     if (error instanceof StatusError && error.code === 403) return {};
     throw error;
   });
-  const existing = workloadsOf(live).filter((workload) => workload.namespace === namespace);
-  const others = writersIn(live);
+  // A Job or a pod that has finished exists too, so it is not created again.
+  const existing = [...workloadsOf(live), ...(live.pods ?? []).map(workloadOfPod)].filter(
+    (workload) => workload.namespace === namespace,
+  );
+  const others = writersIn(live).filter(({ workload }) => !workload.isIdle);
   const isNewcomer = (other: Writer) =>
     other.workload.namespace === namespace
       ? !writers.some((each) => isSameWriter(each, other))
       : !returning.wasSharing(other, live);
   for (const writer of writers) {
     const { workload, data } = writer;
-    if (existing.some(({ name }) => name === workload.name)) continue;
-    const other = others.find((each) => areInConflict(writer, each) && isNewcomer(each))?.workload;
-    if (other !== undefined)
-      return `${workload.name} would start and write to ${data}, which ${other.name} of namespace ${other.namespace} now uses. Stop that workload first. If both may write there, add --allow-mixed`;
+    if (workload.isIdle || existing.some(({ name }) => name === workload.name)) continue;
+    const other = others.find((each) => areInConflict(writer, each) && isNewcomer(each));
+    if (other === undefined) continue;
+    const through = other.data === data ? "" : ` through ${other.data}`;
+    return `${workload.name} would start and write to ${data}, which ${other.workload.name} of namespace ${other.workload.namespace} now uses${through}. Stop that workload first. If both may write there, add --allow-second-writer`;
   }
   return undefined;
 }

@@ -8,6 +8,8 @@ export interface DataOptions {
   readonly inPlace?: boolean | undefined;
   /** Restore members of a group even if others keep newer data. */
   readonly allowMixed?: boolean | undefined;
+  /** Create a workload although another one has taken over its data. */
+  readonly allowSecondWriter?: boolean | undefined;
   /** Start a workload even if its data is gone, and is not in the backup. */
   readonly allowEmpty?: boolean | undefined;
   /** Allow another cluster's backup to replace data. */

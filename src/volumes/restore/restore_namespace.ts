@@ -65,7 +65,7 @@ export async function planNamespaceRestore(
     volumes: objectsOfKind(volumes, persistentVolumeKind),
   };
   await checkNotTerminating(client, namespace, claimNames);
-  if (!isCopy && !options.allowMixed) await checkOnlyWriter(context, backup, revision, namespace, originals);
+  if (!isCopy && !options.allowSecondWriter) await checkOnlyWriter(context, backup, revision, namespace, originals);
   const origin = await readOrigin(client, backup);
   const request = { ...options, namespace: original, revision, newName: isCopy ? namespace : undefined };
   const dataPlan =

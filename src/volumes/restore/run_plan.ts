@@ -90,6 +90,7 @@ function finishCommand({ source, nodeMap }: DataRestore, plan: DataPlan, written
   const switches = {
     "in-place": inPlace,
     "allow-mixed": allowMixed,
+    "allow-second-writer": plan.request.allowSecondWriter && claim === undefined,
     "from-other-cluster": fromOtherCluster,
     "recover-key": source.isKeyRecovered,
   };

@@ -43,7 +43,7 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
   const plan = await planUndelete(context, request);
   const warnings = checkPlan(plan, request);
   const { sources, claims } = plan;
-  if (request.kind === "namespace" && !request.allowMixed) await checkOnlyWriter(context, sources[0]);
+  if (request.kind === "namespace" && !request.allowSecondWriter) await checkOnlyWriter(context, sources[0]);
   const available = claims.filter((each) => "volume" in each.plan);
   for (const each of available) if (each.plan.action === "swap") await checkStoppable(client, volumeNameOf(each));
   for (const { deletion, wanted } of sources.slice(1)) {
@@ -76,13 +76,16 @@ async function checkOnlyWriter({ client }: UndeleteContext, { deletion, objects 
     namespace: deletion.namespace,
     saved: inventoryInputOf(objects),
     // The trash does not know the other namespaces of that time, so the age of the other workload decides.
-    wasSharing: ({ workload: { namespace, name } }, { deployments = [], statefulSets = [], daemonSets = [] }) =>
-      [...deployments, ...statefulSets, ...daemonSets].some(
+    wasSharing({ workload: { namespace, name, pod } }, live) {
+      const { deployments = [], statefulSets = [], daemonSets = [], cronJobs = [] } = live;
+      const owners = [...deployments, ...statefulSets, ...daemonSets, ...cronJobs].filter(
         ({ metadata }) =>
-          metadata.namespace === namespace &&
-          metadata.name === name.replace(/^pod\/(.*)-\d+$|^\w+\//, "$1") &&
-          Date.parse(metadata.creationTimestamp ?? "") < deletion.deletedAtMs,
-      ),
+          metadata.namespace === namespace && metadata.name === name.replace(/^pod\/(.*)-\d+$|^\w+\//, "$1"),
+      );
+      return [...owners, ...(pod ? [pod] : [])].some(
+        ({ metadata }) => Date.parse(metadata.creationTimestamp ?? "") < deletion.deletedAtMs,
+      );
+    },
   });
   if (problem !== undefined) throw new Error(`nothing was undeleted: ${problem}`);
 }
@@ -96,8 +99,8 @@ async function bringBack(context: UndeleteContext, plan: UndeletePlan, request: 
     (each) => each.plan.action === "swap" && (each.plan.entry || holdOf(each.plan.volume)),
   );
   const conflicts = available.filter(isConflict);
-  const { replace, partial, allowMixed } = request;
-  const flags = [replace && " --replace", partial && " --partial", allowMixed && " --allow-mixed"].filter(Boolean);
+  const { replace, partial, allowMixed, allowSecondWriter } = request;
+  const flags = [replace && " --replace", partial && " --partial", allowMixed && " --allow-mixed", allowSecondWriter && " --allow-second-writer"].filter(Boolean);
   const finish = undeleteCommand({ ...deletion, kind: request.kind, name: request.name }) + flags.join("");
   const holdFor = ({ key, claim, plan, deletion: { id } }: PlannedClaim): HoldRequest => ({
     operation: undeleteOperation,

@@ -13,6 +13,8 @@ export interface UndeleteRequest extends Pick<Deletion, "kind" | "namespace" | "
   readonly partial?: boolean | undefined;
   /** Goes on although a workload's volumes would be from different instants. */
   readonly allowMixed?: boolean | undefined;
+  /** Creates a workload although another one has taken over its data. */
+  readonly allowSecondWriter?: boolean | undefined;
 }
 
 export interface UndeleteContext extends VolumeCluster {

@@ -21,7 +21,7 @@ interface RestoreFormProps {
   readonly cancel: () => void;
 }
 
-const overrides = { allowMixed: "add --allow-mixed", fromOtherCluster: "add --from-other-cluster" };
+const overrides = { allowMixed: "add --allow-mixed", allowSecondWriter: "add --allow-second-writer", fromOtherCluster: "add --from-other-cluster" };
 
 type ClaimPreview = RestorePreview["claims"][number];
 
@@ -47,7 +47,7 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
   const [mode, setMode] = useState(claim === undefined ? "missing" : "beside");
   const [newName, setNewName] = useState(`${claim ?? namespace}-restored`);
   const [previewed, setPreviewed] = useState<RestorePreview & { readonly choice: string }>();
-  const [allowed, setAllowed] = useState({ allowMixed: false, fromOtherCluster: false });
+  const [allowed, setAllowed] = useState({ allowMixed: false, allowSecondWriter: false, fromOtherCluster: false });
   const { run, isBusy, failure } = useAction();
   const request = {
     ...access,
@@ -56,7 +56,7 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
     inPlace: mode === "inPlace",
     newName: mode === "beside" ? newName : undefined,
   };
-  const choice = `${mode} ${newName} ${allowed.allowMixed} ${allowed.fromOtherCluster}`;
+  const choice = `${mode} ${newName} ${Object.values(allowed)}`;
   // A preview counts only for the settings that it was computed with.
   const preview = previewed?.choice === choice ? previewed : undefined;
   const subject = [path, claim && `volume ${claim}`].filter(Boolean).join(" in ") || `namespace ${namespace}`;
@@ -96,7 +96,7 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
             <input required value={newName} onInput={({ currentTarget }) => setNewName(currentTarget.value)} />
           </Field>
         )}
-        {(["allowMixed", "fromOtherCluster"] as const).map(
+        {(["allowMixed", "allowSecondWriter", "fromOtherCluster"] as const).map(
           (name) =>
             // A refusal names the flag that overrides it.
             (allowed[name] || failure?.message.includes(overrides[name])) && (

@@ -36,6 +36,7 @@ export const strings = {
     replace: "Replace volumes that exist again (--replace). Their pods restart, and their data goes to the trash.",
     partial: "Continue if some data or objects are missing (--partial).",
     allowMixed: "Continue if the same pods also use a volume whose data is from another time (--allow-mixed).",
+    allowSecondWriter: "Continue if another app now writes to its data (--allow-second-writer).",
     purge: "Purge",
     purgeTitle: (name: string) => `Purge ${name}?`,
     purgeText: (contents: string) => `This permanently deletes ${contents}. Backups are not affected.`,
@@ -186,7 +187,8 @@ export const strings = {
     dataOf: (item: string, path: string | undefined) => `${path ?? "The data"} in ${item}`,
     from: (time: string) => `The restored data is of ${time}.`,
     allowMixed:
-      "Restore even if other volumes of the same app keep newer data, or another app now uses its data (--allow-mixed)",
+      "Restore even if other volumes of the same app keep newer data (--allow-mixed)",
+    allowSecondWriter: "Restore even if another app now writes to its data (--allow-second-writer)",
     fromOtherCluster: "Allow a backup of another cluster to replace data (--from-other-cluster)",
     restarts: (pods: readonly string[]) => `These pods restart: ${pods.join(", ")}.`,
     nothing: "Nothing would change, because everything in the backup exists.",

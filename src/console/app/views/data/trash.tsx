@@ -23,12 +23,13 @@ export function Trash({ namespace, nowMs }: ViewProps) {
   const { run, isBusy, failure } = useAction();
   const items = listing.value?.items.filter((item) => namespace === undefined || item.namespace === namespace);
   const isDisabled = isBusy || jobs.some(({ state }) => state === "running");
-  const undelete = async ({ id, name }: TrashItem) => {
+  const undelete = async ({ id, name, kind }: TrashItem) => {
     const options = { replace: false, partial: false, allowMixed: false };
+    const forNamespace = kind === "namespace" ? (["allowSecondWriter"] as const) : [];
     const question = (
       <>
         <p>{text.undeleteText}</p>
-        {(["replace", "partial", "allowMixed"] as const).map((option) => (
+        {(["replace", "partial", "allowMixed", ...forNamespace] as const).map((option) => (
           <Choice key={option} set={(checked) => Object.assign(options, { [option]: checked })}>
             {text[option]}
           </Choice>
