@@ -2,6 +2,7 @@
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
+import { holdOf, type VolumeHold } from "../../kinds/storage/volume_hold.ts";
 import { command, quoted } from "../command_text.ts";
 import type { Cause } from "../diagnosis.ts";
 import type { Finding } from "../finding.ts";
@@ -50,15 +51,25 @@ function strandedVolumes({ nodes, pods, volumes = [] }: StorageState): VolumePro
     );
     if (volume.claim === undefined || !holders.every(isUnreachable)) return [];
     const users = podsUsing(pods, volume.claim);
-    const restore = restoreCommand(
-      volumes.find(({ metadata }) => metadata.name === volume.name),
-      volume.claim,
-    );
+    const stored = volumes.find(({ metadata }) => metadata.name === volume.name);
+    const restore = restoreCommand(stored, volume.claim);
     const [holder] = holders;
     return holder === undefined
-      ? onRemovedNode(volume, volume.claim, users, restore)
+      ? unlessHeld(onRemovedNode(volume, volume.claim, users, restore), stored && holdOf(stored))
       : onLostNode(volume, volume.claim, users, holder.metadata.name, restore);
   });
+}
+
+/** `wherry volume adopt` rejects a held volume, so the advice is then to finish the operation that holds it. */
+function unlessHeld(problem: VolumeProblem, hold: VolumeHold | undefined): VolumeProblem {
+  if (hold === undefined) return problem;
+  const text = `The volume is held because ${hold.reason}. If that operation is no longer running, finish it with`;
+  return {
+    ...problem,
+    cause: { ...problem.cause, remedy: { text, command: hold.finish } },
+    risk: ` while the volume is held, because ${hold.reason}`,
+    hint: "if it is no longer running",
+  };
 }
 
 function onLostNode(
@@ -149,8 +160,7 @@ function missingDirectories({ pods, volumes = [], events = [] }: StorageState): 
     const adopt = command(["volume", "adopt", subject, "--node", node, "--path", "DIRECTORY"], claim?.namespace);
     const restore =
       claim === undefined ? "" : `If it was deleted, restore a backup with "${restoreCommand(stored, claim)}". `;
-    return [
-      {
+    const problem: VolumeProblem = {
         about,
         pods: group.map(({ pod }) => pod),
         cause: {
@@ -166,8 +176,8 @@ function missingDirectories({ pods, volumes = [], events = [] }: StorageState): 
         },
         risk: `; creating the directory with mkdir would give an empty volume${claim === undefined ? "" : `, and "${restoreCommand(stored, claim)}" restores a backup`}`,
         hint: `on ${node}; if the data is elsewhere, run "${adopt}"`,
-      },
-    ];
+      };
+    return [unlessHeld(problem, stored && holdOf(stored))];
   });
 }
 

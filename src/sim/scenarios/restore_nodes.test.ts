@@ -293,3 +293,14 @@ test.each([false, true])("a cluster restore puts no data on a node that does not
     expect([seen(server), seen(other)]).toEqual([[], ["db saved"]]);
   }),
 );
+
+test("status does not advise adopting a volume that the restore holds", () =>
+  simulate(1, async (sim) => {
+    const { agent, run, restoreStore } = await backedUp(sim, app("db"));
+    agent.cutPower();
+    await restoreStore(" --map-node a1=later");
+    await sim.clock.advance(30_000);
+    const { stdout } = await run("status");
+    expect(stdout).toContain("--volume db --in-place");
+    expect(stdout).not.toContain("adopt");
+  }));

@@ -1,5 +1,6 @@
 /** Tests undeletes and moves of workloads with several volumes, through the command line on simulated servers. */
 import { expect, setDefaultTimeout, test } from "bun:test";
+import { sleep } from "../../env/clock.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
@@ -410,3 +411,40 @@ test("the group of a deleted workload comes back as a whole or not at all, also 
     expect(await now(volumes())).toEqual([]);
     await wherry("undelete pvc data --allow-mixed");
   }));
+
+const pool = {
+  ...{ apiVersion: "storage.k8s.io/v1", kind: "StorageClass", metadata: { name: "pool" } },
+  ...{ provisioner: "replicated.wherry.io", volumeBindingMode: "WaitForFirstConsumer" },
+};
+
+test.each([
+  ["a replicated", [pool, claim("data", "pool"), workload(["data"])]],
+  ["an image", [workload([], { labels: compose })]],
+])("a cluster restore waits for the user if %s volume was re-created after the backup", (kind, objects) =>
+  simulate(1, async (sim) => {
+    const shop = await boot(sim, 1, { hasDocker: kind === "an image" });
+    const { nodes, start, wherry, install, remove, sees, seen, volumes, now, clock } = shop;
+    const [node] = nodes as [SimulatedNode];
+    await install("saved", ...objects);
+    await clock.advance(5000);
+    await wherry("backup now --to /mnt/backups --volumes");
+    await remove();
+    await install("newer", ...objects);
+    await now(node.stop());
+    node.engine.restart();
+    for (const name of ["store", "pki", "cluster-uid"])
+      await now(node.disk.rename(`/var/lib/wherry/${name}`, `/var/lib/wherry/old-${name}`));
+    // Without a running server no timer is pending, and the clock would skip to its limit while a module is loaded.
+    void (async () => {
+      while (!sim.signal.aborted) await sleep(clock, 100, sim.signal);
+    })();
+    await wherry("restore /mnt/backups");
+    await start(node);
+    await clock.advance(120_000);
+    expect(seen()).toEqual([]);
+    const [hold] = (await now(volumes())).map(holdOf);
+    expect(hold?.reason).toContain("with newer data in");
+    await wherry(hold?.finish.replace("wherry ", "") ?? "");
+    await sees("saved");
+  }),
+);

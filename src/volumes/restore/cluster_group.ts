@@ -18,7 +18,7 @@ import { fitsNowhere } from "./group_node.ts";
 import { mappedNode } from "./node_map.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
-import { findLaterDirectories, findMovedData } from "./moved_data.ts";
+import { findLaterData, findMovedData } from "./moved_data.ts";
 import { inspectTarget, type RestoreProgress } from "./operations.ts";
 import { hostPathUse, inspectHostPath } from "./paths/operations.ts";
 import { pathHoldOf, releaseCommand, releasePathHold, updatePathHold } from "./paths/path_hold.ts";
@@ -203,11 +203,18 @@ async function checkLaterDirectories(context: GroupContext, members: readonly Me
   const problems: string[] = [];
   for (const { pending, hasData, volume } of members) {
     if (volume === undefined || context.hasBegun(keyOf(pending))) continue;
-    const found = await findLaterDirectories(context, volume);
+    // The data of these cannot be chosen by renaming a directory.
+    const isManaged = isReplicated(volume) || imageVolumeOf(volume) !== undefined;
+    if (isManaged && (hasData || pending.snapshot === undefined)) continue;
+    const found = await findLaterData(context, volume);
     if (found.length === 0) continue;
     const [item, directories] = [titleOf(pending), found.join(", ")];
     if (hasData)
       context.log.warn("another directory of this claim may be newer, and is not used", { item, directories });
+    else if (isManaged)
+      problems.push(
+        `${item} may have been re-created after the backup, with newer data in ${directories}. To use the backup, run: ${volumeCommand(context.plan.source, volume)}. To use that data, scale the workload to zero, run the same command, and replace the volume's files with it`,
+      );
     else
       problems.push(
         `the claim of ${item} may have been re-created after the backup, with newer data in ${directories}. To use that data, move the directory to ${volume.spec.local?.path} on node ${nodeName}. To use the backup, add ".old" to the directory's name`,

@@ -10,35 +10,61 @@ import { lastSegment } from "../move/relocate.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
 import { parentOf } from "../paths.ts";
 import type { PendingVolume } from "./cluster_plan.ts";
-import { findClaimDirectories } from "./operations.ts";
+import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
+import { isReplicated } from "../../kinds/storage/replicated.ts";
+import { poolVolumes } from "../replication/operations.ts";
+import { findClaimDirectories, findServiceDirectories, inspectTarget } from "./operations.ts";
 import type { Volume } from "./placement.ts";
 
 const isReady = ({ status }: Observed<Node>) =>
   status.conditions?.some(({ type, status }) => type === "Ready" && status === "True") === true;
 
-/** The directories on ready nodes, as "PATH on NODE", that are named after the volume's claim and that no volume owns. */
-export async function findLaterDirectories(
-  { client, caller, signal }: VolumeCluster & { readonly signal: AbortSignal },
-  volume: Volume,
-): Promise<string[]> {
-  const { namespace, name: claim } = volume.spec.claimRef ?? {};
-  const path = localPathLocation(volume)?.path;
-  if (path === undefined || !namespace || !claim) return [];
+type Context = VolumeCluster & { readonly signal: AbortSignal };
+
+/**
+ * The data on ready nodes, as "PATH on NODE", that no volume owns and that may be a later version of this volume's. A
+ * directory is recognized by its name. A pool does not know the claims of its volumes, so all unowned ones count.
+ */
+export async function findLaterData(context: Context, volume: Volume): Promise<string[]> {
+  const { client } = context;
   const found: { readonly path: string; readonly node: string }[] = [];
   for (const { metadata } of (await client.list(nodeKind)).items.filter(isReady)) {
-    const request = { directory: parentOf(path), namespace, claim };
-    const paths = await caller
-      .call(metadata.name, findClaimDirectories, request, { signal })
-      .catch((error: unknown) => {
-        if (!(error instanceof StatusError && error.code === 501)) throw error;
-        return [];
-      });
-    const others = paths.filter((each) => lastSegment(each) !== lastSegment(path));
-    found.push(...others.map((each) => ({ path: each, node: metadata.name })));
+    const paths = await candidatesOn(context, metadata.name, volume).catch((error: unknown) => {
+      if (!(error instanceof StatusError && error.code === 501)) throw error;
+      return [];
+    });
+    found.push(...paths.map((path) => ({ path, node: metadata.name })));
   }
   if (found.length === 0) return [];
-  const owned = (await client.listAll(persistentVolumeKind)).items.map(({ spec }) => spec.local?.path);
+  const { items } = await client.listAll(persistentVolumeKind);
+  const owned = [volume, ...items].map(({ metadata, spec }) => spec.local?.path ?? poolPath(metadata.name));
   return found.filter((each) => !owned.includes(each.path)).map((each) => `${each.path} on ${each.node}`);
+}
+
+const poolPath = (volumeName: string) => `the pool's volumes/${volumeName}/data`;
+
+async function candidatesOn({ caller, signal }: Context, node: string, volume: Volume): Promise<string[]> {
+  const { namespace, name: claim } = volume.spec.claimRef ?? {};
+  if (!namespace || !claim) return [];
+  if (isReplicated(volume)) {
+    const found: string[] = [];
+    for (const name of await caller.call(node, poolVolumes, {}, { signal })) {
+      const { contains } = await caller.call(node, inspectTarget, { target: { volume: name } }, { signal });
+      if (contains === "data") found.push(poolPath(name));
+    }
+    return found;
+  }
+  const image = imageVolumeOf(volume);
+  if (image !== undefined && volume.spec.local !== undefined) {
+    const { project, service } = image;
+    const directory = parentOf(parentOf(volume.spec.local.path));
+    return caller.call(node, findServiceDirectories, { directory, namespace, project, service }, { signal });
+  }
+  const path = localPathLocation(volume)?.path;
+  if (path === undefined) return [];
+  const request = { directory: parentOf(path), namespace, claim };
+  const paths = await caller.call(node, findClaimDirectories, request, { signal });
+  return paths.filter((each) => lastSegment(each) !== lastSegment(path));
 }
 
 /**
@@ -46,7 +72,7 @@ export async function findLaterDirectories(
  * survived without them, they have probably moved, so this rejects while another node is not ready.
  */
 export async function findMovedData(
-  context: VolumeCluster & { readonly signal: AbortSignal; readyNode(wanted: string): Promise<string> },
+  context: Context & { readyNode(wanted: string): Promise<string> },
   group: readonly PendingVolume[],
   home: string,
 ): Promise<string | undefined> {

@@ -88,6 +88,13 @@ export const findClaimDirectories = operation(
   z.array(z.string()),
 );
 
+/** The directories with data of the Docker volumes in `directory` that are named after a Compose service. */
+export const findServiceDirectories = operation(
+  "restore-service-directories",
+  z.object({ directory: z.string().startsWith("/"), namespace: z.string(), project: z.string(), service: z.string() }),
+  z.array(z.string()),
+);
+
 const StageRequest = z.object({
   repository: Repository,
   snapshot: Snapshot,

@@ -11,6 +11,7 @@ import {
   downloadDump,
   ensureDockerVolume,
   findClaimDirectories,
+  findServiceDirectories,
   inspectTarget,
   listFiles,
   listSnapshots,
@@ -46,6 +47,15 @@ export function serveRestore(handlers: OperationHandlers, options: ServeRestoreO
         if (!name.startsWith("pvc-") || !name.endsWith(`_${namespace}_${claim}`)) continue;
         if ((await files.list(`${base}/${name}`)).length > 0) found.push(`${base}/${name}`);
       }
+    return found;
+  });
+  handlers.handle(findServiceDirectories, async ({ directory, namespace, project, service }) => {
+    const prefix = `wherry_${namespace}_${project}_${service}_`;
+    const found: string[] = [];
+    for (const name of await files.list(directory)) {
+      if (!name.startsWith(prefix) || name.slice(prefix.length).includes("_")) continue;
+      if ((await files.list(`${directory}/${name}/_data`)).length > 0) found.push(`${directory}/${name}/_data`);
+    }
     return found;
   });
   handlers.handle(stageData, (request, context) => node.stage(request, context));
