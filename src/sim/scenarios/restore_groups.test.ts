@@ -424,3 +424,43 @@ test.each([
     expect(await fails("restore /mnt/backups -n shop")).toContain("/other of namespace shop now uses");
   }),
 );
+
+async function twoServices(sim: Simulation) {
+  const shop = await cluster(sim);
+  await shop.apply(claim("data"), claim("wal"), service([named("data")]), service([named("wal")], "log"));
+  await shop.write("old");
+  await shop.backUp();
+  await shop.write("new");
+  return shop;
+}
+
+test("damaged data in the last group changes no group", () =>
+  simulate(1, async (sim) => {
+    const { node, fails, settled } = await twoServices(sim);
+    const open = node.restic.open.bind(node.restic);
+    let count = 0;
+    node.restic.open = (...args) => {
+      const repository = open(...args);
+      const restore = repository.restore.bind(repository);
+      repository.restore = (...request) => {
+        node.restic.isDamaged = ++count > 1;
+        return restore(...request);
+      };
+      return repository;
+    };
+    expect(await fails("restore /mnt/backups -n shop --in-place")).toContain("is damaged");
+    expect(await settled()).toEqual(["new", "new"]);
+    expect([...node.files.directories.keys()].filter((path) => path.includes("/.restore-"))).toEqual([]);
+  }));
+
+test("a restore that fails between two groups says what it has restored, and how to go on", () =>
+  simulate(1, async (sim) => {
+    const { node, wherry, fails, settled } = await twoServices(sim);
+    failOnce(node, /data$/);
+    const [, command = ""] = /Not restored: \S+wal\. .*: wherry (.*)/.exec(await fails("restore /mnt/backups -n shop --in-place")) ?? [];
+    failOnce(node, /wal$/);
+    expect(command).toContain("--volume wal --in-place");
+    expect(await fails("restore /mnt/backups -n shop --in-place")).toMatch(/Restored before the failure: \S+data\./);
+    await wherry(command);
+    expect(await settled()).toEqual(["old", "old"]);
+  }));

@@ -3,6 +3,7 @@ import type { Backup } from "../../backup/archive.ts";
 import type { Client } from "../../client/client.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { isWithin } from "../../kinds/storage/host_paths.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
 import { waitForReplacements } from "../replication/wait_for_round.ts";
 import type { RestoreContext } from "./context.ts";
@@ -11,7 +12,7 @@ import { pathHoldOf } from "./paths/path_hold.ts";
 import { isWritten } from "./plan.ts";
 import type { DataPlan, ReadyMember } from "./plan_data.ts";
 import type { DataRestore } from "./restore_data.ts";
-import { type RestoredMember, restoreGroup } from "./restore_group.ts";
+import { type RestoredMember, restoreGroup, type StagedMember } from "./restore_group.ts";
 import { restoreHoldOf, restoreOperation } from "./restore_volume.ts";
 
 /** Undefined if the user may not read it. */
@@ -121,26 +122,64 @@ async function interruptedRunId({ client }: RestoreContext, group: readonly Read
   return undefined;
 }
 
+/** The written members of a group, and a function for each that stages it once. */
+async function prepareRun(context: RestoreContext, data: DataRestore, plan: DataPlan, group: readonly ReadyMember[]) {
+  const writes = group.flatMap((member) => (member.write === undefined ? [] : [{ ...member, ...member.write }]));
+  const finish = finishCommand(data, plan, writes);
+  const runId = (await interruptedRunId(context, group)) ?? newRunId(context);
+  const staged: StagedMember[] = [];
+  const stages = writes.map((member, index) => async () => {
+    const progress = context.progress(labelOf(member));
+    const listener = { onProgress: progress.show, report: (line: string) => void context.warn(line) };
+    const result = staged[index] ?? (await member.stage({ finish, runId }, listener).finally(progress.clear));
+    staged[index] = result;
+    return result;
+  });
+  const paths = writes.flatMap(({ claimName, saved }) => (claimName === undefined ? (saved?.path ?? []) : []));
+  return { group, writes, finish, stages, staged, paths, labels: writes.map(labelOf).join(", ") };
+}
+
+type GroupRun = Awaited<ReturnType<typeof prepareRun>>;
+
+/** A path has one stage at a time, and that stage may lie in a path above it. */
+const sharePath = (one: GroupRun, other: GroupRun) =>
+  one.paths.some((a) => other.paths.some((b) => isWithin(a, b) || isWithin(b, a)));
+
+/** Stages all groups before it commits the first, so that damaged data or a full disk changes nothing. */
 export async function runPlan(context: RestoreContext, data: DataRestore, plan: DataPlan): Promise<void> {
-  for (const group of plan.groups) {
-    const writes = group.flatMap((member) => (member.write === undefined ? [] : [{ ...member, ...member.write }]));
-    const finish = finishCommand(data, plan, writes);
-    const runId = (await interruptedRunId(context, group)) ?? newRunId(context);
-    const stages = writes.map((member) => () => {
-      const progress = context.progress(labelOf(member));
-      const report = (line: string) => void context.warn(line);
-      return member.stage({ finish, runId }, { onProgress: progress.show, report }).finally(progress.clear);
-    });
-    const labels = writes.map(labelOf).join(", ");
-    const restored = await restoreGroup(stages, () =>
-      context.warn(`The restore of ${labels} is unfinished, and their pods stay stopped. To finish it, run: ${finish}`),
-    );
-    for (const [index, member] of writes.entries())
-      for (const line of describeResult(plan, member, restored[index] ?? { bytes: 0 })) await context.print(line);
-    if (plan.request.path === undefined && !isUndoneTogether(group, restored))
-      await context.print(
-        "No single command brings back all the data that the workload had. To undo this restore, stop the workload first, and add --allow-mixed to each command above",
-      );
+  const runs: GroupRun[] = [];
+  for (const group of plan.groups.filter((members) => members.some(({ write }) => write !== undefined)))
+    runs.push(await prepareRun(context, data, plan, group));
+  let [done, begun] = [0, 0];
+  try {
+    for (const [index, run] of runs.entries())
+      if (!runs.slice(0, index).some((earlier) => sharePath(earlier, run))) for (const stage of run.stages) await stage();
+    for (const { group, writes, finish, stages, labels } of runs) {
+      const restored = await restoreGroup(stages, () => {
+        begun++;
+        return context.warn(
+          `The restore of ${labels} is unfinished, and their pods stay stopped. To finish it, run: ${finish}`,
+        );
+      });
+      [done, begun] = [done + 1, begun + 1];
+      for (const [index, member] of writes.entries())
+        for (const line of describeResult(plan, member, restored[index] ?? { bytes: 0 })) await context.print(line);
+      if (plan.request.path === undefined && !isUndoneTogether(group, restored))
+        await context.print(
+          "No single command brings back all the data that the workload had. To undo this restore, stop the workload first, and add --allow-mixed to each command above",
+        );
+    }
+  } catch (error) {
+    const untouched = runs.slice(begun);
+    // If this fails, the next restore removes the stage.
+    for (const member of untouched.flatMap(({ staged }) => staged)) await member.discard().catch(() => undefined);
+    if (done > 0) {
+      const labels = runs.slice(0, done).map((run) => run.labels);
+      await context.warn(`Restored before the failure: ${labels.join(", ")}. Replaced data is kept, as described above`);
+    }
+    for (const { labels, finish } of begun > 0 ? untouched : [])
+      await context.warn(`Not restored: ${labels}. To continue, run: ${finish}`);
+    throw error;
   }
   const replaced = plan.groups
     .flat()
