@@ -19,7 +19,9 @@ export function parsePathHolds(data: Readonly<Record<string, string>> | undefine
   for (const [key, text] of Object.entries(data ?? {}))
     try {
       holds.set(key, PathHold.parse(JSON.parse(text)));
-    } catch {}
+    } catch {
+      // Holding every path of the node instead would stop unrelated pods. A restore commits only under a readable hold.
+    }
   return holds;
 }
 

@@ -1,0 +1,82 @@
+/** Receives a stream into a snapshot, which gets its name only when it is complete. */
+import { mkdir, rename } from "node:fs/promises";
+import { PoolError, type Snapshot } from "../pool.ts";
+import { receiveStream, showSubvolume, syncFileSystem } from "./btrfs.ts";
+import { exists } from "./files.ts";
+import { canReceiveHoles, withHoles } from "./holes.ts";
+import { type IncomingStream } from "./incoming.ts";
+import { removeWithSubvolumes } from "./subvolume_removal.ts";
+import { describe, Subvolumes } from "./subvolumes.ts";
+import { Scrubber } from "./scrubber.ts";
+import { Space } from "./space.ts";
+
+function asNoSpace(error: unknown, root: string): unknown {
+  const isFull = error instanceof Error && "code" in error && error.code === "ENOSPC";
+  return isFull ? new PoolError("NoSpace", `the pool at ${root} is full`, { cause: error }) : error;
+}
+
+export class Receiver {
+  readonly #subvolumes: Subvolumes;
+  readonly #space: Space;
+  readonly #scrubber: Scrubber;
+  #canReceiveHoles = false;
+
+  constructor(subvolumes: Subvolumes, space: Space, scrubber: Scrubber) {
+    this.#subvolumes = subvolumes;
+    this.#space = space;
+    this.#scrubber = scrubber;
+  }
+
+  async receive(
+    volume: string,
+    name: string,
+    stream: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<Snapshot> {
+    await this.#subvolumes.open({ mayCreate: true });
+    // A stream can take hours, so it does not hold the volume's own lock.
+    return this.#subvolumes.locks.take(`receive ${volume}`, () =>
+      this.#space.incoming.track(volume, (tracked) => this.#receive(tracked, name, stream, signal)),
+    );
+  }
+
+  async #receive(tracked: IncomingStream, name: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal) {
+    const { volume, stop } = tracked;
+    const incoming = `${this.#subvolumes.directoryOf(volume)}/incoming`;
+    const isReplacement = (await this.#scrubber.snapshots(volume)).some((each) => each.name === name && each.isDamaged);
+    if (!isReplacement) await this.#subvolumes.checkUnused(volume, name);
+    this.#canReceiveHoles ||= await canReceiveHoles();
+    const abort = () => stop.abort(signal.reason);
+    signal.addEventListener("abort", abort);
+    if (signal.aborted) abort();
+    try {
+      await removeWithSubvolumes(incoming);
+      await mkdir(incoming, { recursive: true, mode: 0o700 });
+      const limited = this.#space.incoming.limit(tracked, this.#canReceiveHoles ? withHoles(stream) : stream);
+      await receiveStream(incoming, limited, stop.signal);
+      const received = (await exists(`${incoming}/data`)) ? await showSubvolume(`${incoming}/data`) : undefined;
+      if (received?.receivedUuid === undefined || !received.isReadOnly)
+        throw new PoolError("BadStream", `the stream for volume ${volume} ended before its snapshot was complete`);
+      await syncFileSystem(incoming);
+      await this.#subvolumes.change(volume, async () => {
+        const isDamaged = await this.#scrubber.damageCheck(volume);
+        const parent = (await this.#subvolumes.list(volume)).find(([, { uuid }]) => uuid === received.parentUuid);
+        if (parent !== undefined && isDamaged(...parent))
+          throw new PoolError("BadStream", `the copy of volume ${volume} is damaged, so it must be sent in full`);
+        if (isReplacement) await removeWithSubvolumes(this.#subvolumes.snapshotDirectory(volume, name));
+        await mkdir(`${this.#subvolumes.directoryOf(volume)}/snapshots`, { recursive: true, mode: 0o700 });
+        await rename(incoming, this.#subvolumes.snapshotDirectory(volume, name));
+      });
+      return describe(name, received);
+    } catch (error) {
+      // If this fails too, the next stream removes it.
+      await removeWithSubvolumes(incoming).catch(() => undefined);
+      const cause = stop.signal.reason instanceof PoolError ? stop.signal.reason : asNoSpace(error, this.#subvolumes.root);
+      const isFull = cause instanceof PoolError && cause.code === "NoSpace";
+      if (isFull && tracked.writtenBytes > 0) await this.#space.freeDeleted().catch(() => undefined);
+      throw cause;
+    } finally {
+      signal.removeEventListener("abort", abort);
+    }
+  }
+}

@@ -1,0 +1,77 @@
+/** Scrubs the pool's volumes, and tracks which of their subvolumes the damage applies to. */
+import { type PoolDamage, type Snapshot } from "../pool.ts";
+import { type Subvolume, showSubvolume } from "./btrfs.ts";
+import { exists, listNames } from "./files.ts";
+import { type Damage, isScrubDue, readScrubRecord, recordDamage, type ScrubTarget, scrub } from "./scrub.ts";
+import { describe, isReplicationCopy, Subvolumes } from "./subvolumes.ts";
+
+export class Scrubber {
+  readonly #subvolumes: Subvolumes;
+
+  constructor(subvolumes: Subvolumes) {
+    this.#subvolumes = subvolumes;
+  }
+
+  async scrubIfDue(signal: AbortSignal): Promise<void> {
+    if (!(await this.#subvolumes.openIfInitialized())) return;
+    const { counters } = this.#subvolumes.fileSystem;
+    if (!(await isScrubDue(this.#subvolumes.root, counters))) return;
+    const targets: ScrubTarget[] = [];
+    for (const volume of await listNames(`${this.#subvolumes.root}/volumes`)) {
+      const withPath: ScrubTarget["withPath"] = (use) =>
+        this.#subvolumes.locked(volume, async () => {
+          // A scrub can take hours, and the node's role can change meanwhile.
+          const part = (await exists(this.#subvolumes.dataPath(volume))) ? "data" : "copy";
+          const path = await this.#subvolumes.pathOf(volume, part);
+          if (path !== undefined) await use(path, part);
+          return path !== undefined;
+        });
+      targets.push({ volume, withPath });
+    }
+    await scrub(this.#subvolumes.root, counters, targets, signal);
+  }
+
+  async damage(): Promise<PoolDamage | undefined> {
+    const record = (await this.#subvolumes.openIfInitialized()) ? await readScrubRecord(this.#subvolumes.root) : undefined;
+    if (record === undefined || record.errors === 0) return undefined;
+    const volumes: PoolDamage["volumes"][number][] = [];
+    for (const { volume } of record.damaged) {
+      const damage = await this.#subvolumes.locked(volume, () => this.#damageOf(volume));
+      if (damage !== undefined) volumes.push({ volume, part: damage.part, file: damage.file });
+    }
+    return volumes.length === 0 && record.damaged.length > 0 ? undefined : { volumes };
+  }
+
+  /** Oldest first, with the damaged ones marked. */
+  async snapshots(volume: string): Promise<Snapshot[]> {
+    if (!(await this.#subvolumes.openIfInitialized())) return [];
+    return this.#subvolumes.locked(volume, async () => {
+      const isDamaged = await this.damageCheck(volume);
+      return (await this.#subvolumes.list(volume)).map(([name, subvolume]) => ({
+        ...describe(name, subvolume),
+        ...(isDamaged(name, subvolume) && { isDamaged: true }),
+      }));
+    });
+  }
+
+  /** What the last scrub found in the volume, unless that part has been replaced since. */
+  async #damageOf(volume: string): Promise<Damage | undefined> {
+    const damage = (await readScrubRecord(this.#subvolumes.root))?.damaged.find((each) => each.volume === volume);
+    const path = damage && (await this.#subvolumes.pathOf(volume, damage.part));
+    if (damage === undefined || path === undefined) return undefined;
+    return (await showSubvolume(path)).number <= damage.lastSubvolume ? damage : undefined;
+  }
+
+  /** Extends the volume's damage, if it has any, to all of its subvolumes up to the one at `path`. */
+  async passDamageOn(volume: string, part: Damage["part"], path: string): Promise<void> {
+    const damage = await this.#damageOf(volume);
+    if (damage === undefined) return;
+    await recordDamage(this.#subvolumes.root, { ...damage, part, lastSubvolume: (await showSubvolume(path)).number });
+  }
+
+  async damageCheck(volume: string): Promise<(name: string, subvolume: Subvolume) => boolean> {
+    const damaged = (await readScrubRecord(this.#subvolumes.root))?.damaged ?? [];
+    const last = damaged.find((each) => each.volume === volume && each.part === "copy")?.lastSubvolume ?? 0;
+    return (name, subvolume) => isReplicationCopy(name) && subvolume.number <= last;
+  }
+}

@@ -1,0 +1,94 @@
+/** Measures the pool, and grows and shrinks its image as `budget.ts` plans. */
+import { type BudgetInput, checkNotNearlyFull, planBudget, planGrowth, planShrink } from "../budget.ts";
+import { type Budget, type LiveVolume, type PoolSpace } from "../pool.ts";
+import { btrfs, syncFileSystem } from "./btrfs.ts";
+import { exists, listNames } from "./files.ts";
+import { Incoming } from "./incoming.ts";
+import { VolumeQuotas } from "./volume_quotas.ts";
+import { Subvolumes } from "./subvolumes.ts";
+
+/** An image keeps a surplus this long, because a volume that was emptied often fills again. */
+const surplusDelayMs = 30_000;
+
+export class Space {
+  readonly incoming = new Incoming({ measure: () => this.grow(), freeDeleted: () => this.freeDeleted() });
+  /** The expected size of each stage. */
+  readonly stages = new Map<string, number>();
+  readonly #subvolumes: Subvolumes;
+  readonly #quotas: VolumeQuotas;
+  #surplusSinceMs: number | undefined;
+
+  constructor(subvolumes: Subvolumes, quotas: VolumeQuotas) {
+    this.#subvolumes = subvolumes;
+    this.#quotas = quotas;
+  }
+
+  async ensureHeadroom(): Promise<PoolSpace> {
+    const input = await this.grow();
+    this.incoming.stopIfShort(input);
+    checkNotNearlyFull(input);
+    return input.space;
+  }
+
+  async budget(): Promise<Budget> {
+    return planBudget(await this.measure());
+  }
+
+  async shrink(): Promise<void> {
+    if (!(await this.#subvolumes.openIfInitialized())) return;
+    await this.#subvolumes.locks.take("", async () => {
+      const plan = planShrink(await this.#measureOpen());
+      const nowMs = performance.now();
+      // The image has just grown for a stage, which is still being filled.
+      this.#surplusSinceMs = plan === undefined || this.stages.size > 0 ? undefined : (this.#surplusSinceMs ?? nowMs);
+      if (plan === undefined || (!plan.isUrgent && nowMs - (this.#surplusSinceMs ?? nowMs) < surplusDelayMs)) return;
+      await this.#subvolumes.fileSystem.shrink(plan.bytes);
+    });
+  }
+
+  async freeDeleted(): Promise<void> {
+    await this.#subvolumes.open();
+    // The first command wakes the kernel's cleaner.
+    await btrfs("filesystem", "sync", this.#subvolumes.root);
+    await btrfs("subvolume", "sync", this.#subvolumes.root);
+    await syncFileSystem(this.#subvolumes.root);
+  }
+
+  async measure(): Promise<BudgetInput> {
+    await this.#subvolumes.open();
+    return this.#measureOpen();
+  }
+
+  async #measureOpen(): Promise<BudgetInput> {
+    const volumes: LiveVolume[] = [];
+    for (const name of await listNames(`${this.#subvolumes.root}/volumes`)) {
+      const data = `${this.#subvolumes.root}/volumes/${name}/data`;
+      // Without the volume's lock, its data can vanish at any time.
+      const live = (await exists(data)) ? await this.#quotas.describe(name, data).catch(() => undefined) : undefined;
+      if (live === undefined) this.#quotas.forget(name);
+      const stagedBytes = this.stages.get(name);
+      if (live !== undefined) volumes.push(live);
+      else if (stagedBytes !== undefined) volumes.push({ name, sizeBytes: stagedBytes, usedBytes: 0 });
+    }
+    const fileSystem = this.#subvolumes.fileSystem;
+    const [space, disk] = await Promise.all([fileSystem.space(), fileSystem.disk()]);
+    return {
+      space,
+      disk,
+      volumes,
+      headroomBytes: fileSystem.headroomBytes,
+      incomingBytes: this.incoming.writtenBytes,
+    };
+  }
+
+  /** `extraBytes` are about to be written. It waits for a shrink only if the image has to grow. */
+  async grow(extraBytes = 0): Promise<BudgetInput> {
+    const input = await this.measure();
+    if (planGrowth(input, extraBytes) === 0) return input;
+    return this.#subvolumes.locks.take("", async () => {
+      const bytes = planGrowth(await this.#measureOpen(), extraBytes);
+      if (bytes > 0) await this.#subvolumes.fileSystem.grow(bytes);
+      return this.#measureOpen();
+    });
+  }
+}
