@@ -77,6 +77,8 @@ export interface ControllersOptions {
   /** See node_lifecycle.ts. */
   readonly isServerReachable?: (nodeName: string) => boolean | undefined;
   /** See node_lifecycle.ts. */
+  readonly isMember?: (nodeName: string) => boolean;
+  /** See node_lifecycle.ts. */
   readonly isAgentConnected?: (nodeName: string) => boolean | undefined;
   /** See node_lifecycle.ts. */
   readonly leaderName?: string;

@@ -151,6 +151,7 @@ export function startControlLoops(
         clusterDns: config.disable.includes("dns") ? undefined : config.clusterDns,
         clusterCaPem: api.ca.certificatePem,
         isServerReachable: (nodeName) => servers.reachability(nodeName),
+        isMember: (nodeName) => nodeName === config.nodeName || servers.urlOf(nodeName) !== undefined,
         isAgentConnected: (nodeName) => tunnels.isConnected(nodeName),
         leaderName: config.nodeName,
         isHostUnresponsive: (address) => isHostUnreachable(env, address, config.httpsListenPort),

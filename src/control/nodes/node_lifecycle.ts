@@ -4,6 +4,7 @@ import { WorkQueue } from "../../client/workqueue.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { leaseKind } from "../../kinds/coordination/lease.ts";
 import { type Node, type NodeCondition, nodeKind, type Taint } from "../../kinds/core/node.ts";
+import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
 import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
@@ -84,6 +85,8 @@ export function runNodeLifecycleController(
   context: ControlContext & {
     /** Whether the node, if it is a server of the cluster, is connected to this one now; undefined: it is none. */
     readonly isServerReachable?: ((nodeName: string) => boolean | undefined) | undefined;
+    /** Whether the node is one of the cluster's servers, connected or not. */
+    readonly isMember?: ((nodeName: string) => boolean) | undefined;
     /** Whether the node, if it is an agent, is connected to any server; undefined if it is not an agent. */
     readonly isAgentConnected?: ((nodeName: string) => boolean | undefined) | undefined;
     /** The server on which this runs: it does not lose sight of itself. */
@@ -103,6 +106,8 @@ export function runNodeLifecycleController(
   /** When each node was last heard of, by the monotonic clock. */
   const heard = new Map<string, number>();
   const renewals = new Map<string, string>();
+  /** The servers that are no longer members. Their Nodes stay until a user deletes them. */
+  const removed = new Set<string>();
   const hear = (name: string) => heard.set(name, clock.monotonicMs());
 
   nodes.on({
@@ -118,6 +123,7 @@ export function runNodeLifecycleController(
     delete: (node) => {
       heard.delete(node.metadata.name);
       renewals.delete(node.metadata.name);
+      removed.delete(node.metadata.name);
     },
   });
   /** The API keeps renewals in memory and tells no watch of them: they have to be asked for. */
@@ -138,6 +144,13 @@ export function runNodeLifecycleController(
     const reachable = connected === undefined ? isServerReachable(name) : undefined;
     if (connected ?? reachable) hear(name);
     else if (connected === undefined) await askForLease(name);
+    const wasServer = node.metadata.labels?.[controlPlaneLabel] !== undefined;
+    if (!wasServer || context.isMember?.(name) !== false || (connected ?? reachable) !== undefined) removed.delete(name);
+    else if (!removed.has(name)) {
+      // It cannot renew its Lease any more, so there is no reason to report it as ready for the grace period.
+      removed.add(name);
+      heard.set(name, Number.NEGATIVE_INFINITY);
+    }
     const silentMs = clock.monotonicMs() - (heard.get(name) ?? 0);
     const address = node.status.addresses?.find(({ type }) => type === "InternalIP")?.address;
     const isGone = async () => address !== undefined && (await isHostUnresponsive?.(address)) === true;

@@ -246,3 +246,17 @@ test("a full standby is replaced, and a former holder with a nested subvolume is
     holder.pool.nested.clear();
     await until("set aside", async () => (await kept(holder)).length === 1);
   }));
+
+test.each(["holder", "standby"] as const)("the reports do not count on a %s that was removed", (role) =>
+  run({}, async (scene) => {
+    const { wherry, wait, records, holder } = scene;
+    const { name } = scene[role];
+    expect(await wherry("member", "remove", name)).toMatchObject({ code: 0 });
+    await wait(5000);
+    expect((await wherry("get", "node", name)).stdout).toContain("NotReady");
+    if (role === "holder") return expect((await wherry("status")).stdout).toContain("wherry volume promote data");
+    await wait(10_000);
+    for (const record of await records())
+      expect(record).not.toMatchObject({ holder: holder.name, standby: name, state: "Protected" });
+  }),
+);
