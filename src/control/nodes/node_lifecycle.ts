@@ -145,7 +145,8 @@ export function runNodeLifecycleController(
     if (connected ?? reachable) hear(name);
     else if (connected === undefined) await askForLease(name);
     const wasServer = node.metadata.labels?.[controlPlaneLabel] !== undefined;
-    if (!wasServer || context.isMember?.(name) !== false || (connected ?? reachable) !== undefined) removed.delete(name);
+    if (!wasServer || context.isMember?.(name) !== false || (connected ?? reachable) !== undefined)
+      removed.delete(name);
     else if (!removed.has(name)) {
       // It cannot renew its Lease any more, so there is no reason to report it as ready for the grace period.
       removed.add(name);

@@ -46,9 +46,11 @@ export function runVolumeGroups(context: ControlContext, signal: AbortSignal): P
         if ((volume.metadata.annotations?.[usedWithAnnotation] ?? null) === text) continue;
         const patch = { metadata: { annotations: { [usedWithAnnotation]: text } } };
         const { name } = volume.metadata;
-        await client.patch(persistentVolumeKind, { name }, "application/merge-patch+json", patch).catch((error: unknown) => {
- if (!isNotFound(error)) throw error;
-});
+        await client
+          .patch(persistentVolumeKind, { name }, "application/merge-patch+json", patch)
+          .catch((error: unknown) => {
+            if (!isNotFound(error)) throw error;
+          });
       }
     }
     return undefined;

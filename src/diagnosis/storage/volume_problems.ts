@@ -161,22 +161,22 @@ function missingDirectories({ pods, volumes = [], events = [] }: StorageState): 
     const restore =
       claim === undefined ? "" : `If it was deleted, restore a backup with "${restoreCommand(stored, claim)}". `;
     const problem: VolumeProblem = {
-        about,
-        pods: group.map(({ pod }) => pod),
-        cause: {
-          id: "VolumeDirectoryMissing",
-          summary: `the directory ${path} of the ${claim === undefined ? "volume" : "PVC"} ${about} is missing on the node ${node}`,
-          evidence,
-          remedy: {
-            text:
-              `The pod starts when the directory is back. ${restore}If the data is elsewhere, run "${adopt}". ` +
-              `Creating the directory with mkdir gives the pod an empty volume. If its disk is not mounted, run on ${node}`,
-            command: `mount -a && ls -ld ${quoted(path)}`,
-          },
+      about,
+      pods: group.map(({ pod }) => pod),
+      cause: {
+        id: "VolumeDirectoryMissing",
+        summary: `the directory ${path} of the ${claim === undefined ? "volume" : "PVC"} ${about} is missing on the node ${node}`,
+        evidence,
+        remedy: {
+          text:
+            `The pod starts when the directory is back. ${restore}If the data is elsewhere, run "${adopt}". ` +
+            `Creating the directory with mkdir gives the pod an empty volume. If its disk is not mounted, run on ${node}`,
+          command: `mount -a && ls -ld ${quoted(path)}`,
         },
-        risk: `; creating the directory with mkdir would give an empty volume${claim === undefined ? "" : `, and "${restoreCommand(stored, claim)}" restores a backup`}`,
-        hint: `on ${node}; if the data is elsewhere, run "${adopt}"`,
-      };
+      },
+      risk: `; creating the directory with mkdir would give an empty volume${claim === undefined ? "" : `, and "${restoreCommand(stored, claim)}" restores a backup`}`,
+      hint: `on ${node}; if the data is elsewhere, run "${adopt}"`,
+    };
     return [unlessHeld(problem, stored && holdOf(stored))];
   });
 }

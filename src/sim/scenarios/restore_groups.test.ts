@@ -457,7 +457,8 @@ test("a restore that fails between two groups says what it has restored, and how
   simulate(1, async (sim) => {
     const { node, wherry, fails, settled } = await twoServices(sim);
     failOnce(node, /data$/);
-    const [, command = ""] = /Not restored: \S+wal\. .*: wherry (.*)/.exec(await fails("restore /mnt/backups -n shop --in-place")) ?? [];
+    const [, command = ""] =
+      /Not restored: \S+wal\. .*: wherry (.*)/.exec(await fails("restore /mnt/backups -n shop --in-place")) ?? [];
     failOnce(node, /wal$/);
     expect(command).toContain("--volume wal --in-place");
     expect(await fails("restore /mnt/backups -n shop --in-place")).toMatch(/Restored before the failure: \S+data\./);

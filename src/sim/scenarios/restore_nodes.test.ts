@@ -279,6 +279,7 @@ test.each([false, true])("a cluster restore puts no data on a node that does not
     await now(other.start());
     await now(other.server.ready);
     await wherry("cordon n1");
+    await sim.clock.advance(2000);
     await wherry("backup now --to /mnt/backups --volumes");
     agent.cutPower();
     await restoreStore(isMapped ? " --map-node a1=n1" : "");

@@ -2,10 +2,10 @@
 import type { Client } from "../../client/client.ts";
 import { hostPathItems, writableMounts } from "../../inventory/host_path_items.ts";
 import type { InventoryInput } from "../../inventory/inventory.ts";
-import { type Workload, workloadOfPod, workloadsOf } from "../../inventory/workloads.ts";
 import { dumpAnnotation } from "../../inventory/item.ts";
-import { isWithin } from "../../kinds/storage/host_paths.ts";
+import { type Workload, workloadOfPod, workloadsOf } from "../../inventory/workloads.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import { isWithin } from "../../kinds/storage/host_paths.ts";
 import { repositoryOf } from "../../node/images/pull_secrets.ts";
 import { readInventoryInput } from "./read_inventory.ts";
 
@@ -76,7 +76,10 @@ const overlaps = (a: string, b: string): boolean =>
 function areInConflict(a: Writer, b: Writer): boolean {
   if (!overlaps(a.data, b.data) || (a.node && b.node && a.node !== b.node)) return false;
   if (!(a.isUnsaved || b.isUnsaved)) return true;
-  return [a, b].some(({ workload }) => dumpAnnotation in workload.annotations) || imagesOf(a).some((image) => imagesOf(b).includes(image));
+  return (
+    [a, b].some(({ workload }) => dumpAnnotation in workload.annotations) ||
+    imagesOf(a).some((image) => imagesOf(b).includes(image))
+  );
 }
 
 export const isSameWriter = (a: Writer, b: Writer): boolean =>
@@ -88,11 +91,13 @@ export async function whySecondWriter(client: Client, returning: ReturningWorklo
   const writers = writersIn(saved);
   if (writers.length === 0) return undefined;
   const hasPaths = writers.some(({ data }) => data.startsWith("/"));
-  const live: InventoryInput = await readInventoryInput(client, hasPaths ? undefined : namespace).catch((error: unknown) => {
-    // A namespace's own users can restore its objects, but cannot read the inventory.
-    if (error instanceof StatusError && error.code === 403) return {};
-    throw error;
-  });
+  const live: InventoryInput = await readInventoryInput(client, hasPaths ? undefined : namespace).catch(
+    (error: unknown) => {
+      // A namespace's own users can restore its objects, but cannot read the inventory.
+      if (error instanceof StatusError && error.code === 403) return {};
+      throw error;
+    },
+  );
   // A Job or a pod that has finished exists too, so it is not created again.
   const existing = [...workloadsOf(live), ...(live.pods ?? []).map(workloadOfPod)].filter(
     (workload) => workload.namespace === namespace,

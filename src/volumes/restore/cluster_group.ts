@@ -1,5 +1,6 @@
 /** Brings back the volumes and host paths of one group in a restored cluster. See "A cluster" in DESIGN.md. */
 import type { Log } from "../../env/log.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
@@ -14,11 +15,10 @@ import { inspectDirectory } from "../move/operations.ts";
 import type { VolumeCluster } from "../operations/cluster.ts";
 import { titleOf } from "./cluster_choice.ts";
 import { findMisplacement } from "./cluster_node.ts";
-import { fitsNowhere } from "./group_node.ts";
-import { mappedNode } from "./node_map.ts";
-import { nodeKind } from "../../kinds/core/node.ts";
 import { type ClusterPlan, type PendingPath, type PendingVolume, successorOf, type Takeover } from "./cluster_plan.ts";
+import { fitsNowhere } from "./group_node.ts";
 import { findLaterData, findMovedData } from "./moved_data.ts";
+import { mappedNode } from "./node_map.ts";
 import { inspectTarget, type RestoreProgress } from "./operations.ts";
 import { hostPathUse, inspectHostPath } from "./paths/operations.ts";
 import { pathHoldOf, releaseCommand, releasePathHold, updatePathHold } from "./paths/path_hold.ts";
@@ -192,7 +192,9 @@ async function chooseNode(context: GroupContext, group: PendingGroup, members: r
   const oldNode = oldNodeOf(group);
   if (oldNode !== home && mappedNode(plan.nodeMap, oldNode) === home) {
     const command = volumeCommand(plan.source, members[0]?.volume);
-    throw new NeedsDecision(`${reason}. Fix that, or use a node that fits: ${command} --map-node ${oldNode}=${fitting}`);
+    throw new NeedsDecision(
+      `${reason}. Fix that, or use a node that fits: ${command} --map-node ${oldNode}=${fitting}`,
+    );
   }
   log.info("restoring data onto another node, where its pods can run", { items, node: fitting, reason });
   return fitting;

@@ -1,9 +1,9 @@
 /** Asks the scheduler where a cluster restore may put a group of which no node has data. */
 import { groupsOf, takeInventory } from "../../inventory/inventory.ts";
 import { nodeKind, type Taint } from "../../kinds/core/node.ts";
+import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { whyNotPlaceable } from "../groups/placement.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
@@ -44,7 +44,8 @@ export async function findMisplacement(
   if (workloads.length === 0) return undefined;
   const { items: nodes } = await client.list(nodeKind);
   const nodeNamed = (name: string) => nodes.find(({ metadata }) => metadata.name === name);
-  const canStore = (name: string) => !volumes.some(isReplicated) || nodeNamed(name)?.metadata.labels?.[controlPlaneLabel] !== undefined;
+  const canStore = (name: string) =>
+    !volumes.some(isReplicated) || nodeNamed(name)?.metadata.labels?.[controlPlaneLabel] !== undefined;
   const others = (await readyNodes(cluster)).filter((name) => name !== home && canStore(name));
   const reasons = await whyNotPlaceable(cluster, { items, workloads }, [home, ...others]);
   const reason = reasons.get(home);

@@ -194,7 +194,9 @@ async function prepareGroup(
 ): Promise<ReadyMember[]> {
   const { request, live, nodes } = planning;
   const hasData = members.some(({ data }) => data !== undefined);
-  const { node, warning, rejection }: GroupNode = hasData ? await nodes.forGroup(members, live.namespace) : { node: "" };
+  const { node, warning, rejection }: GroupNode = hasData
+    ? await nodes.forGroup(members, live.namespace)
+    : { node: "" };
   const found: (ChosenMember & { readonly nodeName: string; readonly presence: Presence })[] = [];
   for (const member of members) {
     const nodeName = nodes.fixedNodeOf(member) ?? node;

@@ -153,7 +153,8 @@ export async function runPlan(context: RestoreContext, data: DataRestore, plan: 
   let [done, begun] = [0, 0];
   try {
     for (const [index, run] of runs.entries())
-      if (!runs.slice(0, index).some((earlier) => sharePath(earlier, run))) for (const stage of run.stages) await stage();
+      if (!runs.slice(0, index).some((earlier) => sharePath(earlier, run)))
+        for (const stage of run.stages) await stage();
     for (const { group, writes, finish, stages, labels } of runs) {
       const restored = await restoreGroup(stages, () => {
         begun++;
@@ -175,7 +176,9 @@ export async function runPlan(context: RestoreContext, data: DataRestore, plan: 
     for (const member of untouched.flatMap(({ staged }) => staged)) await member.discard().catch(() => undefined);
     if (done > 0) {
       const labels = runs.slice(0, done).map((run) => run.labels);
-      await context.warn(`Restored before the failure: ${labels.join(", ")}. Replaced data is kept, as described above`);
+      await context.warn(
+        `Restored before the failure: ${labels.join(", ")}. Replaced data is kept, as described above`,
+      );
     }
     for (const { labels, finish } of begun > 0 ? untouched : [])
       await context.warn(`Not restored: ${labels}. To continue, run: ${finish}`);

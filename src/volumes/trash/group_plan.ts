@@ -186,7 +186,13 @@ export function planGroup(
       if (!isTaken && users.some(({ service }) => isSameService(service, other))) along.add(each);
     }
   }
-  return { along: [...along], awaited: [...awaited], mixed: [...mixed], lost: [...lost], unrelated: [...unrelated].sort() };
+  return {
+    along: [...along],
+    awaited: [...awaited],
+    mixed: [...mixed],
+    lost: [...lost],
+    unrelated: [...unrelated].sort(),
+  };
 }
 
 function isFromTemplate(claimName: string, { statefulSets = [] }: InventoryInput): boolean {

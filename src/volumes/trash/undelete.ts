@@ -100,7 +100,12 @@ async function bringBack(context: UndeleteContext, plan: UndeletePlan, request: 
   );
   const conflicts = available.filter(isConflict);
   const { replace, partial, allowMixed, allowSecondWriter } = request;
-  const flags = [replace && " --replace", partial && " --partial", allowMixed && " --allow-mixed", allowSecondWriter && " --allow-second-writer"].filter(Boolean);
+  const flags = [
+    replace && " --replace",
+    partial && " --partial",
+    allowMixed && " --allow-mixed",
+    allowSecondWriter && " --allow-second-writer",
+  ].filter(Boolean);
   const finish = undeleteCommand({ ...deletion, kind: request.kind, name: request.name }) + flags.join("");
   const holdFor = ({ key, claim, plan, deletion: { id } }: PlannedClaim): HoldRequest => ({
     operation: undeleteOperation,

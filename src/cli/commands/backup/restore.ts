@@ -55,10 +55,7 @@ export function define(cli: Cli) {
       "--in-place",
       "Replace the data of existing claims and bind mounts. Their pods are restarted, and the old data goes to the trash",
     )
-    .option(
-      "--allow-mixed",
-      "Restore even if other volumes of the same workload keep newer data",
-    )
+    .option("--allow-mixed", "Restore even if other volumes of the same workload keep newer data")
     .option("--allow-second-writer", "Re-create a workload even if another one now writes to its data")
     .option("--from-other-cluster", "With --in-place, allow another cluster's backup to replace data")
     .option("--dry-run", "Show which cluster and time each item would come from, and change nothing")

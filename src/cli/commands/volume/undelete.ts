@@ -16,10 +16,7 @@ export function define(cli: Cli) {
     .option("--id <id>", "Deletion to bring back, if the name is in the trash more than once")
     .option("--replace", "Replace claims that exist again: restart their pods and move their data to the trash")
     .option("--partial", "Continue if data or objects are missing; a claim without its data stays Pending")
-    .option(
-      "--allow-mixed",
-      "Continue if the same pods also use a volume from another instant",
-    )
+    .option("--allow-mixed", "Continue if the same pods also use a volume from another instant")
     .option("--allow-second-writer", "Re-create a namespace's workload even if another one now writes to its data")
     .addHelpText(
       "after",
@@ -38,7 +35,8 @@ export function define(cli: Cli) {
       const subject = await parseSubject(cli, type, name);
       if (allowSecondWriter && subject.kind !== "namespace") throw namespaceOnly;
       const context = { ...(await volumeCluster(cli)), print: cli.print, warn: cli.warn };
-      if (!(await undelete(context, { ...subject, id, replace, partial, allowMixed, allowSecondWriter }))) throw new ExitError(1);
+      if (!(await undelete(context, { ...subject, id, replace, partial, allowMixed, allowSecondWriter })))
+        throw new ExitError(1);
     });
 }
 

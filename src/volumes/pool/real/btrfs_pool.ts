@@ -1,16 +1,25 @@
 /** The pool on btrfs. DESIGN.md has the directory layout and the order of steps that makes each change atomic. */
 import { chmod, mkdir, rename, rmdir } from "node:fs/promises";
 import { checkStageFits } from "../budget.ts";
-import { type Budget, type EvictionLimits, type Pool, type PoolDamage, PoolError, type PoolSpace, type Snapshot, type VolumeUsage } from "../pool.ts";
+import {
+  type Budget,
+  type EvictionLimits,
+  type Pool,
+  type PoolDamage,
+  PoolError,
+  type PoolSpace,
+  type Snapshot,
+  type VolumeUsage,
+} from "../pool.ts";
 import { btrfs, sendStream, showQuota, syncFileSystem } from "./btrfs.ts";
 import { PoolFileSystem, type PoolOptions } from "./file_system.ts";
 import { exists, listNames, readText, writeAtomically } from "./files.ts";
-import { removeWithSubvolumes } from "./subvolume_removal.ts";
-import { VolumeQuotas } from "./volume_quotas.ts";
-import { Subvolumes } from "./subvolumes.ts";
 import { Receiver } from "./receiver.ts";
 import { Scrubber } from "./scrubber.ts";
 import { Space } from "./space.ts";
+import { removeWithSubvolumes } from "./subvolume_removal.ts";
+import { Subvolumes } from "./subvolumes.ts";
+import { VolumeQuotas } from "./volume_quotas.ts";
 
 /** Before Linux 6.11, every deleted snapshot leaves its quota group behind. */
 const deletionsPerQuotaCleanup = 100;
@@ -100,11 +109,16 @@ export class BtrfsPool implements Pool {
   }
 
   async hasData(volume: string): Promise<boolean> {
-    return (await this.#subvolumes.openIfInitialized()) && this.#subvolumes.locked(volume, () => exists(this.dataPath(volume)));
+    return (
+      (await this.#subvolumes.openIfInitialized()) &&
+      this.#subvolumes.locked(volume, () => exists(this.dataPath(volume)))
+    );
   }
 
   setLimit(volume: string, limitBytes: number): Promise<void> {
-    return this.#subvolumes.change(volume, async () => this.#quotas.limit(volume, await this.#subvolumes.data(volume), limitBytes));
+    return this.#subvolumes.change(volume, async () =>
+      this.#quotas.limit(volume, await this.#subvolumes.data(volume), limitBytes),
+    );
   }
 
   async fitQuota(volume: string, sizeBytes: number): Promise<void> {
@@ -161,7 +175,8 @@ export class BtrfsPool implements Pool {
     if (!(await this.#subvolumes.openIfInitialized())) return;
     await this.#subvolumes.change(volume, async () => {
       if (await exists(path)) await btrfs("subvolume", "delete", path);
-      if (await exists(this.#subvolumes.snapshotDirectory(volume, name))) await rmdir(this.#subvolumes.snapshotDirectory(volume, name));
+      if (await exists(this.#subvolumes.snapshotDirectory(volume, name)))
+        await rmdir(this.#subvolumes.snapshotDirectory(volume, name));
       this.#subvolumes.forget(volume, name);
       if (this.#deletions++ % deletionsPerQuotaCleanup === 0)
         await btrfs("qgroup", "clear-stale", this.root).catch(() => undefined);
@@ -172,7 +187,10 @@ export class BtrfsPool implements Pool {
     return this.#subvolumes.change(volume, async () => {
       await this.#subvolumes.find(volume, name);
       await this.#subvolumes.checkUnused(volume, newName);
-      await rename(this.#subvolumes.snapshotDirectory(volume, name), this.#subvolumes.snapshotDirectory(volume, newName));
+      await rename(
+        this.#subvolumes.snapshotDirectory(volume, name),
+        this.#subvolumes.snapshotDirectory(volume, newName),
+      );
       this.#subvolumes.forget(volume, name);
     });
   }
@@ -199,12 +217,7 @@ export class BtrfsPool implements Pool {
     yield* sendStream(this.snapshotPath(volume, name), parentPath, signal);
   }
 
-  receive(
-    volume: string,
-    name: string,
-    stream: AsyncIterable<Uint8Array>,
-    signal: AbortSignal,
-  ): Promise<Snapshot> {
+  receive(volume: string, name: string, stream: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<Snapshot> {
     return this.#receiver.receive(volume, name, stream, signal);
   }
 

@@ -4,11 +4,11 @@ import { PoolError, type Snapshot } from "../pool.ts";
 import { receiveStream, showSubvolume, syncFileSystem } from "./btrfs.ts";
 import { exists } from "./files.ts";
 import { canReceiveHoles, withHoles } from "./holes.ts";
-import { type IncomingStream } from "./incoming.ts";
+import type { IncomingStream } from "./incoming.ts";
+import type { Scrubber } from "./scrubber.ts";
+import type { Space } from "./space.ts";
 import { removeWithSubvolumes } from "./subvolume_removal.ts";
-import { describe, Subvolumes } from "./subvolumes.ts";
-import { Scrubber } from "./scrubber.ts";
-import { Space } from "./space.ts";
+import { describe, type Subvolumes } from "./subvolumes.ts";
 
 function asNoSpace(error: unknown, root: string): unknown {
   const isFull = error instanceof Error && "code" in error && error.code === "ENOSPC";
@@ -71,7 +71,8 @@ export class Receiver {
     } catch (error) {
       // If this fails too, the next stream removes it.
       await removeWithSubvolumes(incoming).catch(() => undefined);
-      const cause = stop.signal.reason instanceof PoolError ? stop.signal.reason : asNoSpace(error, this.#subvolumes.root);
+      const cause =
+        stop.signal.reason instanceof PoolError ? stop.signal.reason : asNoSpace(error, this.#subvolumes.root);
       const isFull = cause instanceof PoolError && cause.code === "NoSpace";
       if (isFull && tracked.writtenBytes > 0) await this.#space.freeDeleted().catch(() => undefined);
       throw cause;

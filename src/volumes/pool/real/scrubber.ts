@@ -1,9 +1,9 @@
 /** Scrubs the pool's volumes, and tracks which of their subvolumes the damage applies to. */
-import { type PoolDamage, type Snapshot } from "../pool.ts";
+import type { PoolDamage, Snapshot } from "../pool.ts";
 import { type Subvolume, showSubvolume } from "./btrfs.ts";
 import { exists, listNames } from "./files.ts";
 import { type Damage, isScrubDue, readScrubRecord, recordDamage, type ScrubTarget, scrub } from "./scrub.ts";
-import { describe, isReplicationCopy, Subvolumes } from "./subvolumes.ts";
+import { describe, isReplicationCopy, type Subvolumes } from "./subvolumes.ts";
 
 export class Scrubber {
   readonly #subvolumes: Subvolumes;
@@ -32,7 +32,9 @@ export class Scrubber {
   }
 
   async damage(): Promise<PoolDamage | undefined> {
-    const record = (await this.#subvolumes.openIfInitialized()) ? await readScrubRecord(this.#subvolumes.root) : undefined;
+    const record = (await this.#subvolumes.openIfInitialized())
+      ? await readScrubRecord(this.#subvolumes.root)
+      : undefined;
     if (record === undefined || record.errors === 0) return undefined;
     const volumes: PoolDamage["volumes"][number][] = [];
     for (const { volume } of record.damaged) {

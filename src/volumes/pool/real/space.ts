@@ -1,11 +1,11 @@
 /** Measures the pool, and grows and shrinks its image as `budget.ts` plans. */
 import { type BudgetInput, checkNotNearlyFull, planBudget, planGrowth, planShrink } from "../budget.ts";
-import { type Budget, type LiveVolume, type PoolSpace } from "../pool.ts";
+import type { Budget, LiveVolume, PoolSpace } from "../pool.ts";
 import { btrfs, syncFileSystem } from "./btrfs.ts";
 import { exists, listNames } from "./files.ts";
 import { Incoming } from "./incoming.ts";
-import { VolumeQuotas } from "./volume_quotas.ts";
-import { Subvolumes } from "./subvolumes.ts";
+import type { Subvolumes } from "./subvolumes.ts";
+import type { VolumeQuotas } from "./volume_quotas.ts";
 
 /** An image keeps a surplus this long, because a volume that was emptied often fills again. */
 const surplusDelayMs = 30_000;

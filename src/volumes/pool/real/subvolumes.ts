@@ -3,7 +3,7 @@ import { mkdir, rename } from "node:fs/promises";
 import { KeyedMutex } from "../../../node/csi/keyed_mutex.ts";
 import { checkPoolName, PoolError, type Snapshot, snapshotPrefixes } from "../pool.ts";
 import { btrfs, childSubvolumes, type Subvolume, showSubvolume, syncFileSystem } from "./btrfs.ts";
-import { PoolFileSystem } from "./file_system.ts";
+import type { PoolFileSystem } from "./file_system.ts";
 import { exists, listNames, statIfExists } from "./files.ts";
 
 export const describe = (name: string, { uuid, receivedUuid, createdAtMs }: Subvolume): Snapshot => ({

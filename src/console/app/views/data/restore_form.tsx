@@ -21,7 +21,11 @@ interface RestoreFormProps {
   readonly cancel: () => void;
 }
 
-const overrides = { allowMixed: "add --allow-mixed", allowSecondWriter: "add --allow-second-writer", fromOtherCluster: "add --from-other-cluster" };
+const overrides = {
+  allowMixed: "add --allow-mixed",
+  allowSecondWriter: "add --allow-second-writer",
+  fromOtherCluster: "add --from-other-cluster",
+};
 
 type ClaimPreview = RestorePreview["claims"][number];
 

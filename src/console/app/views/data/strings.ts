@@ -186,8 +186,7 @@ export const strings = {
       `${what} is replaced with the backup's.${oldData === undefined ? "" : ` The current data ${oldData}.`}`,
     dataOf: (item: string, path: string | undefined) => `${path ?? "The data"} in ${item}`,
     from: (time: string) => `The restored data is of ${time}.`,
-    allowMixed:
-      "Restore even if other volumes of the same app keep newer data (--allow-mixed)",
+    allowMixed: "Restore even if other volumes of the same app keep newer data (--allow-mixed)",
     allowSecondWriter: "Restore even if another app now writes to its data (--allow-second-writer)",
     fromOtherCluster: "Allow a backup of another cluster to replace data (--from-other-cluster)",
     restarts: (pods: readonly string[]) => `These pods restart: ${pods.join(", ")}.`,
