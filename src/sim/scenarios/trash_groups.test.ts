@@ -177,9 +177,7 @@ test("two volumes are swapped together, also after an interruption, and what the
     const command = "undelete pvc data-db-0 --replace";
     expect(await wherry(command)).toContain("wal-db-0 comes back too");
     await sees("old");
-    expect((await attempt("undelete pvc wal-db-0 --replace")).text).toContain(
-      "already undeleted together with data-db-0",
-    );
+    expect(await wherry("undelete pvc wal-db-0 --replace")).toContain("already undeleted together with data-db-0");
     for (const [index, killAfterMs] of [15, 30, 60, 400].entries()) {
       if ((await attempt(command, { killAfterMs })).code !== 0) {
         await clock.advance(5000);
@@ -402,6 +400,8 @@ test("the group of a deleted workload comes back as a whole or not at all, also 
     await remove();
     await wherry("undelete pvc wal");
     expect(await trash()).toEqual([]);
+    expect(await wherry("undelete pvc data")).toContain("already undeleted together with wal");
+    expect(await attempt("undelete pvc data --id 0123456789")).toMatchObject({ code: 1 });
     await apply(db);
     await sees("old");
 

@@ -23,6 +23,8 @@ const Origin = z.object({
   /** The time in which the data was in use. */
   createdAtMs: z.number(),
   deletedAtMs: z.number(),
+  /** Set when the undelete of another claim, `name`, has brought this volume back from the deletion `id`. */
+  along: z.object({ name: z.string(), id: z.string() }).optional(),
 });
 export type Origin = z.infer<typeof Origin>;
 

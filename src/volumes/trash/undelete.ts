@@ -16,6 +16,7 @@ import { waitForReplacements } from "../replication/wait_for_round.ts";
 import { releasePathHold } from "../restore/paths/path_hold.ts";
 import { stagePath } from "../restore/paths/restore_path.ts";
 import { inventoryInputOf } from "../restore/saved_inventory.ts";
+import { markBroughtAlong, reportIfBroughtAlong } from "./brought_along.ts";
 import { createObjects } from "./create_objects.ts";
 import { undeleteCommand } from "./deletions.ts";
 import { packContents, removeKept, saveKept } from "./kept_objects.ts";
@@ -23,7 +24,7 @@ import { type Replaced, replacedOf, undeleteOperation } from "./marks.ts";
 import { purgeFromTrash } from "./operations.ts";
 import { checkPlan, isConflict, problemsOf } from "./undelete_checks.ts";
 import { mustEnd, orUndefined, type UndeleteContext, type UndeleteRequest } from "./undelete_context.ts";
-import { type PlannedClaim, planUndelete, type Source, type UndeletePlan } from "./undelete_plan.ts";
+import { NotInTrashError, type PlannedClaim, planUndelete, type Source, type UndeletePlan } from "./undelete_plan.ts";
 import {
   awaitBinding,
   awaitHolder,
@@ -40,7 +41,11 @@ export type { UndeleteRequest };
 export async function undelete(context: UndeleteContext, request: UndeleteRequest): Promise<boolean> {
   const { client } = context;
   await awaitDeletion(context, request);
-  const plan = await planUndelete(context, request);
+  const plan = await planUndelete(context, request).catch(async (error: unknown) => {
+    if (error instanceof NotInTrashError && (await reportIfBroughtAlong(context, request))) return undefined;
+    throw error;
+  });
+  if (plan === undefined) return true;
   const warnings = checkPlan(plan, request);
   const { sources, claims } = plan;
   if (request.kind === "namespace" && !request.allowSecondWriter) await checkOnlyWriter(context, sources[0]);
@@ -67,6 +72,7 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
       `A claim without its data stays Pending, and its pods wait. Run this command again if the data becomes available. To start with an empty volume instead, delete the claim (wherry delete pvc NAME -n ${request.namespace}) and create it again`,
     );
   if (!isCreated || problems.length > 0) return false;
+  await markBroughtAlong(context, available, request);
   for (const { deletion, isWhole } of sources.toReversed()) if (isWhole) await removeKept(client, deletion.id);
   return true;
 }

@@ -42,6 +42,9 @@ export interface UndeletePlan extends Omit<GroupPlan, "along"> {
   readonly present: Present;
 }
 
+/** The trash does not have the requested data. */
+export class NotInTrashError extends Error {}
+
 export async function planUndelete(context: UndeleteContext, request: UndeleteRequest): Promise<UndeletePlan> {
   const { namespace } = request;
   const first = await readState(context, namespace);
@@ -124,7 +127,7 @@ function choose(trash: TrashContents, volumes: readonly Volume[], request: Undel
   const [first] = matches;
   if (first === undefined) {
     const down = unreachable.size === 0 ? "" : ` These nodes are unreachable: ${[...unreachable.keys()].join(", ")}.`;
-    throw new Error(
+    throw new NotInTrashError(
       `${subject} is not in the trash${id === undefined ? "" : ` with the ID ${id}`}: it may have expired, or been purged or undeleted.${down} To see what is there: wherry undelete --list`,
     );
   }
@@ -137,7 +140,7 @@ function choose(trash: TrashContents, volumes: readonly Volume[], request: Undel
   // A user who undeletes the members of a group one after the other would otherwise undo the first command.
   const along = first.entries.map((entry) => displacementOf(entry).replacement?.along).find(Boolean);
   if (id === undefined && along !== undefined && along !== name && first.kind === kind)
-    throw new Error(
+    throw new NotInTrashError(
       `${subject} was already undeleted together with ${along}, and the trash has only the data that was replaced then. To swap both back: ${undeleteCommand(first)} --replace`,
     );
   return first;

@@ -15,7 +15,7 @@ import type { PlannedClaim } from "./undelete_plan.ts";
 
 const mergePatch = "application/merge-patch+json";
 
-const annotate = ({ client }: UndeleteContext, name: string, annotations: Record<string, string | null>) =>
+export const annotate = ({ client }: UndeleteContext, name: string, annotations: Record<string, string | null>) =>
   client.patch(persistentVolumeKind, { name }, mergePatch, { metadata: { annotations } });
 
 /** The volume that the claim is to be bound to. A claim without its data names one that does not exist. */
