@@ -3,7 +3,7 @@ import { describeError } from "../../env/log.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { StatusError } from "../../kinds/meta/status_error.ts";
+import { isAlreadyExists, StatusError } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { type HoldRequest, holdAnnotations, takeHold } from "../hold/hold.ts";
 import { podsOfVolume } from "../hold/volume_pods.ts";
@@ -41,7 +41,12 @@ export async function restoreVolume(context: UndeleteContext, planned: PlannedCl
       ...(hold && holdAnnotations(hold, clock.now())),
     };
     // The volume comes before its data, so that data outside the trash always has one. No pod starts on a missing path.
-    await client.create(persistentVolumeKind, { ...plan.volume, metadata: { ...plan.volume.metadata, annotations } });
+    const volume = { ...plan.volume, metadata: { ...plan.volume.metadata, annotations } };
+    await client.create(persistentVolumeKind, volume).catch(async (error: unknown) => {
+      // The last request of a killed undelete can be committed after this one has read the volumes.
+      const present = isAlreadyExists(error) ? await client.get(persistentVolumeKind, { name }) : undefined;
+      if (present === undefined || originOf(present)?.keys[0] !== planned.key) throw error;
+    });
   } else if (current === undefined || plan.volume.spec.claimRef?.uid !== current.metadata.uid) {
     const { namespace, name: claimName } = claim.metadata;
     const claimRef = { apiVersion: "v1", kind: "PersistentVolumeClaim", namespace, name: claimName, uid: null };
