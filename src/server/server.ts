@@ -86,7 +86,7 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   const history = runHistory(api, datastore, config, env, lifecycle);
   const operations = openVolumeOperations(api, datastore, agents, config, env, lifecycle);
   // Before the API listens, because an agent that is still running would act on a restored store at once.
-  const { restored } = await resumeClusterRestore(api.admin, operations.caller, config, env, lifecycle);
+  const { restored } = await resumeClusterRestore(api, operations.caller, config, env, lifecycle);
   const sources = openSources(api, datastore, env, lifecycle);
   const { port: apiPort, clientAs } = await serveApi(
     {

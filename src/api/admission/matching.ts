@@ -6,6 +6,7 @@ import type { LabelSelector } from "../../kinds/meta/meta.ts";
 import { notFound } from "../../kinds/meta/status_error.ts";
 import type { KindRegistry } from "../../kinds/registry.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
+import type { Identity } from "../core.ts";
 import { objectKey } from "../registry/storage/keys.ts";
 import type { ObjectStorage } from "../registry/storage/object_storage.ts";
 import type { AdmissionRequest } from "./admission.ts";
@@ -18,9 +19,15 @@ const registration = "admissionregistration.k8s.io";
 type Rule = DeepReadonly<RuleWithOperations & Pick<NamedRuleWithOperations, "resourceNames">>;
 type Selector = DeepReadonly<LabelSelector> | undefined;
 
-/** Who could be stopped by a webhook or policy from mending it is never asked about: Kubernetes' rule, and ours. */
-export function isExempt({ kind }: Pick<AdmissionRequest, "kind">): boolean {
-  return kind.group === registration;
+/**
+ * Prepares a restored store before the API listens, when no webhook can run and no user can delete one. It is recognized
+ * by reference, so no credential and no impersonation yields it.
+ */
+export const takeoverIdentity: Identity = { name: "system:wherry", groups: ["system:masters", "system:authenticated"] };
+
+/** Webhooks and policies do not see their own configuration, as in Kubernetes, so that a faulty one can be removed. */
+export function isExempt({ kind, identity }: Pick<AdmissionRequest, "kind" | "identity">): boolean {
+  return kind.group === registration || identity === takeoverIdentity;
 }
 
 /**

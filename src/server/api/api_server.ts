@@ -1,5 +1,6 @@
 /** Sets up the API on top of the store, without HTTP. In-process components call it directly. */
 
+import { takeoverIdentity } from "../../api/admission/matching.ts";
 import { signingKeysStoreKey } from "../../api/authentication/signing_keys.ts";
 import { type CredentialOptions, loadAdminToken, loadCa } from "../../api/credentials.ts";
 import type { KubeletDirectory } from "../../api/kubelet_link.ts";
@@ -40,6 +41,8 @@ export interface ApiServer {
   readonly requests: ClientMetrics;
   /** With the rights of an administrator. */
   readonly admin: Client;
+  /** The same, but exempt from admission webhooks and policies. Only for the takeover of a restored store. */
+  readonly takeoverClient: Client;
   /** Settled when the default roles are there, or could not be brought up to date. */
   readonly defaultRoles: Promise<void>;
   /** For a part of Wherry, with the rights of that name. Uses another server while this server's disk is full. */
@@ -139,6 +142,7 @@ export async function openApiServer(
       encryptionKeys,
     ),
     admin: clientOf("system:wherry", "system:masters"),
+    takeoverClient: new Client(inProcessTransport(core, takeoverIdentity, agentOf(takeoverIdentity.name))),
     defaultRoles,
     requests,
     clientOf,

@@ -1,5 +1,4 @@
 /** Connects `volumes/restore/` to a node, and completes the restore of a cluster on its first server. */
-import type { Client } from "../../client/client.ts";
 import { unknownConditions } from "../../control/nodes/node_lifecycle.ts";
 import { sleep } from "../../env/clock.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -23,6 +22,7 @@ import { findPathUse } from "../../volumes/restore/paths/path_use.ts";
 import { serveRestore } from "../../volumes/restore/serve.ts";
 import { applyTakeover, planTakeover } from "../../volumes/restore/takeover.ts";
 import type { Trash } from "../../volumes/trash/trash.ts";
+import type { ApiServer } from "../api/api_server.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
@@ -63,7 +63,7 @@ const backupDelayMs = 3_600_000;
  * Scheduled backups wait for `restored`, because one is always overdue, and would find every volume held.
  */
 export async function resumeClusterRestore(
-  client: Client,
+  { admin: client, takeoverClient }: Pick<ApiServer, "admin" | "takeoverClient">,
   caller: NodeCaller,
   { dataDir, nodeName }: Config,
   env: ServerEnv,
@@ -86,9 +86,9 @@ export async function resumeClusterRestore(
     const markUnreachable: Parameters<typeof applyTakeover>[0]["markUnreachable"] = (node) => {
       const copy = editable(node);
       copy.status.conditions = editable(unknownConditions(node, clock.now()));
-      return client.updateStatus(nodeKind, copy);
+      return takeoverClient.updateStatus(nodeKind, copy);
     };
-    await applyTakeover({ client, clock, log, markUnreachable }, plan, takeover);
+    await applyTakeover({ client: takeoverClient, clock, log, markUnreachable }, plan, takeover);
     takeover = { ...takeover, pods: [], repins: [], isApplied: true };
     await save({ ...plan, takeover });
   }
