@@ -381,6 +381,18 @@ test("a bind mount that has always been empty does not stop a restore of missing
     expect(await settled()).toEqual(["new"]);
   }));
 
+test("a bind mount that had only empty files is restored", () =>
+  simulate(1, async (sim) => {
+    const { node, wherry, apply, write, backUp, settled } = await cluster(sim);
+    await apply(service([bind("data")]));
+    await write("");
+    await backUp();
+    await node.files.removeTree("/srv/data/f");
+    await wherry("restore /mnt/backups -n shop");
+    await settled();
+    expect(node.files.text("/srv/data/f")).toBe("");
+  }));
+
 test("a restore that leaves an excluded claim alone is undone with the printed command", () =>
   simulate(1, async (sim) => {
     const { wherry, apply, settled, write, backUp } = await cluster(sim);

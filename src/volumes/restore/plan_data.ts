@@ -5,6 +5,7 @@ import type { Item } from "../../inventory/item.ts";
 import { workloadsOf } from "../../inventory/workloads.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
+import { isWithin } from "../../kinds/storage/host_paths.ts";
 import { composeServiceOf, imageVolumeOf, isSameService } from "../../kinds/storage/image_volumes.ts";
 import { describePathHold } from "../../kinds/storage/path_hold.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
@@ -24,6 +25,7 @@ import {
   memberNamed,
   slotFor,
 } from "./members.ts";
+import { placeholders } from "./paths/node_paths.ts";
 import { inspectHostPath } from "./paths/operations.ts";
 import { pathHoldOf } from "./paths/path_hold.ts";
 import { inspectPath, type PathTarget, stagePath } from "./paths/restore_path.ts";
@@ -198,8 +200,9 @@ async function prepareGroup(
     ? await nodes.forGroup(members, live.namespace)
     : { node: "" };
   const found: (ChosenMember & { readonly nodeName: string; readonly presence: Presence })[] = [];
-  for (const member of members) {
-    const nodeName = nodes.fixedNodeOf(member) ?? node;
+  for (const chosen of members) {
+    const nodeName = nodes.fixedNodeOf(chosen) ?? node;
+    const member = await withEmptinessChecked(planning, chosen, nodeName);
     found.push({ ...member, nodeName, presence: await presenceOf(planning, member, nodeName, hasData) });
   }
   const ready: ReadyMember[] = [];
@@ -220,6 +223,20 @@ async function prepareGroup(
   // A path that is inside another one is committed first, because its stage would be replaced with the outer path.
   const depthOf = ({ claimName, saved }: ReadyMember) => (claimName === undefined ? (saved?.path?.length ?? 0) : 0);
   return ready.sort((a, b) => depthOf(b) - depthOf(a));
+}
+
+/** A path's snapshot of zero bytes may still contain directories, symbolic links and empty files. */
+async function withEmptinessChecked(planning: Planning, member: ChosenMember, nodeName: string): Promise<ChosenMember> {
+  const { claimName, data } = member;
+  if (claimName !== undefined || !data?.isEmpty || planning.request.inPlace) return member;
+  const { path, keep = [] } = pathTarget(planning, member, nodeName);
+  const { entries } = await planning.data.list(data.snapshot, "");
+  const isEmpty = entries.every(({ path: name, type }) =>
+    name === ""
+      ? type === "dir"
+      : placeholders.includes(name) || keep.some((inner) => isWithin(inner, `${path}/${name}`)),
+  );
+  return { ...member, data: { ...data, isEmpty } };
 }
 
 /** Returns a warning if the member's workload will not see the restored data. Throws if that was the purpose. */
