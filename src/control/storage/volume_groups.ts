@@ -31,7 +31,10 @@ export function runVolumeGroups(context: ControlContext, signal: AbortSignal): P
   volumes.on({ update: ({ spec }) => enqueue(spec.claimRef?.namespace) });
 
   const reconcile = async (namespace: string) => {
-    const own = claims.list(namespace);
+    // The claim of an ephemeral volume is deleted with its pod, and no later pod uses it.
+    const own = claims
+      .list(namespace)
+      .filter(({ metadata }) => !metadata.ownerReferences?.some(({ kind }) => kind === "Pod"));
     const items = takeInventory({
       pods: pods.list(namespace).filter(isWitness),
       claims: own,

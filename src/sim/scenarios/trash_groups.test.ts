@@ -448,3 +448,51 @@ test.each([
     await sees("saved");
   }),
 );
+
+test("retained claims of a deleted workload come back together, and without its pod's ephemeral volume", () =>
+  simulate(1, async (sim) => {
+    const { wherry, install, apply, sees, volumes, now, clock } = await boot(sim, 1);
+    const retained = { ...pool, provisioner: "rancher.io/local-path", reclaimPolicy: "Retain" };
+    const names = ["data", "wal"];
+    const scratch = { name: "scratch", ephemeral: { volumeClaimTemplate: { spec: claimSpec("local-path") } } };
+    const named = names.map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
+    const db = workload(names, { spec: { volumes: [...named, scratch] } });
+    await install("old", retained, claim("data", "pool"), claim("wal", "pool"), db);
+    await clock.advance(5000);
+    await wherry("delete deployment/db pvc/data pvc/wal");
+    await clock.advance(40_000);
+    expect(await wherry("undelete pvc data")).toContain("wal comes back too");
+    expect((await now(volumes())).map(({ spec }) => spec.claimRef?.name).sort()).toEqual(names);
+    await apply(db);
+    await sees("old");
+  }));
+
+test.each(["configmaps", "persistentvolumes"])("a restored cluster starts before its webhook for %s", (plural) =>
+  simulate(1, async (sim) => {
+    const { nodes, start, wherry, install, apply, sees, now, clock } = await boot(sim, 1);
+    const [node] = nodes as [SimulatedNode];
+    await install("saved", claim("data"), workload(["data", "srv"], { labels: compose }));
+    await clock.advance(5000);
+    await wherry("backup now --to /mnt/backups --volumes");
+    const webhook = {
+      ...{ name: "policy.example.com", admissionReviewVersions: ["v1"], sideEffects: "None", failurePolicy: "Fail" },
+      clientConfig: { service: { namespace: "default", name: "policy" } },
+      rules: [{ apiGroups: [""], apiVersions: ["v1"], operations: ["*"], resources: [plural] }],
+    };
+    const type = { apiVersion: "admissionregistration.k8s.io/v1", kind: "ValidatingWebhookConfiguration" };
+    await apply({ ...type, metadata: { name: "policy" }, webhooks: [webhook] });
+    await wherry("backup now --to /mnt/backups --no-volumes");
+    await now(node.stop());
+    node.engine.restart();
+    for (const name of ["store", "pki", "cluster-uid"])
+      await now(node.disk.rename(`/var/lib/wherry/${name}`, `/var/lib/wherry/old-${name}`));
+    // Without a running server no timer is pending, and the clock would skip to its limit while a module is loaded.
+    void (async () => {
+      while (!sim.signal.aborted) await sleep(clock, 100, sim.signal);
+    })();
+    await wherry("restore /mnt/backups");
+    await start(node);
+    await wherry("delete validatingwebhookconfiguration policy");
+    await sees("saved");
+  }),
+);

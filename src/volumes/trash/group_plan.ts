@@ -109,7 +109,9 @@ export function planGroup(
   const trashed = deletions
     .filter(({ kind }) => kind !== "path")
     .flatMap((deletion) =>
-      volumesIn(deletion).map(({ volume }): Trashed => ({ deletion, name: volume.spec.claimRef?.name ?? "", volume })),
+      [...volumesIn(deletion).map(({ volume }) => volume), ...retainedVolumes(deletion, input)].map(
+        (volume): Trashed => ({ deletion, name: volume.spec.claimRef?.name ?? "", volume }),
+      ),
     )
     .filter(({ name }) => name !== "" && !states.some(({ claim }) => claim.metadata.name === name));
   const membersUsedBy = (users: readonly Workload[]) => {
@@ -193,6 +195,16 @@ export function planGroup(
     lost: [...lost],
     unrelated: [...unrelated].sort(),
   };
+}
+
+/** The data of these volumes has stayed in place, so the trash has only their claims. */
+function retainedVolumes({ kept }: Deletion, { volumes = [] }: InventoryInput): Volume[] {
+  return volumes.filter(
+    ({ spec: { claimRef, persistentVolumeReclaimPolicy }, status }) =>
+      persistentVolumeReclaimPolicy === "Retain" &&
+      status.phase === "Released" &&
+      kept?.claims.some(({ uid }) => uid === claimRef?.uid),
+  );
 }
 
 function isFromTemplate(claimName: string, { statefulSets = [] }: InventoryInput): boolean {
