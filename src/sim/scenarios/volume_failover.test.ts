@@ -6,6 +6,7 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { podKind } from "../../kinds/core/pod.ts";
+import { editable } from "../../kinds/kind.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { nodeOperationPath } from "../../kinds/storage/node_operations.ts";
 import { copyAgeMs, type ReplicaRecord } from "../../kinds/storage/replicated.ts";
@@ -120,6 +121,23 @@ function cutOff(node: SimulatedNode): void {
     nodes.filter((other) => other !== node).map(({ name }) => name),
   );
 }
+
+test.each(["Succeeded", "Failed"])(
+  "a pod that is terminating in phase %s when its node dies is replaced after the failover",
+  (phase) =>
+    run(automatic, async ({ holder, standby, third, evict, until, writesOn }) => {
+      powerOff(holder);
+      await until("deleted", () =>
+        evict().then(
+          () => true,
+          () => false,
+        ),
+      );
+      const pod = await third.client.get(podKind, { namespace: ledgerNamespace, name: "ledger-0" });
+      await third.client.updateStatus(podKind, { ...editable(pod), status: { phase } });
+      await writesOn(standby);
+    }),
+);
 
 test("an idle volume writes nothing, and the age of its copy is known after the holder has died", () =>
   run(byHand, async ({ ledger, holder, standby, wait, volume, cluster, record, until, sim }) => {

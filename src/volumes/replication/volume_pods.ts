@@ -3,9 +3,13 @@ import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 
-/** The claims of a pod that has not finished, as "NAMESPACE/NAME". */
+/**
+ * The claims of a pod, as "NAMESPACE/NAME". A finished pod counts only while it is terminating: if its node is lost
+ * then, the pod stays, and a StatefulSet cannot replace it.
+ */
 export function claimKeysOf({ metadata, spec, status }: Observed<Pod>): string[] {
-  if (status.phase === "Succeeded" || status.phase === "Failed") return [];
+  const hasFinished = status.phase === "Succeeded" || status.phase === "Failed";
+  if (hasFinished && metadata.deletionTimestamp === undefined) return [];
   const names = (spec.volumes ?? []).flatMap(
     ({ name, persistentVolumeClaim, ephemeral }) =>
       persistentVolumeClaim?.claimName ?? (ephemeral === undefined ? [] : `${metadata.name}-${name}`),
