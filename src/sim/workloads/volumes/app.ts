@@ -33,7 +33,8 @@ export class App {
   #changes: Change[] = [];
   /** A change that was acknowledged, and that no process has seen yet. */
   #required: Change | undefined;
-  #mayFailOver = false;
+  /** The time of the first fault that may still cause a failover. */
+  #faultAtMs: number | undefined;
   #acceptsAnything = false;
 
   constructor(cluster: SequenceCluster, setup: Setup, violations: Violations) {
@@ -60,7 +61,7 @@ export class App {
   }
 
   allowFailover(): void {
-    this.#mayFailOver = this.#setup.storage === "failover";
+    if (this.#setup.storage === "failover") this.#faultAtMs ??= this.#cluster.nowMs();
   }
 
   /** The user was warned that the volumes are inconsistent. */
@@ -71,7 +72,7 @@ export class App {
   /** No command or fault is pending, so the data must not change by itself any more. */
   settle(): void {
     this.#changes = [];
-    this.#mayFailOver = false;
+    this.#faultAtMs = undefined;
     this.#acceptsAnything = false;
   }
 
@@ -117,11 +118,19 @@ export class App {
       if (this.#required?.versions.includes(version) === false)
         violations.report("change-not-applied", `${sees}, not at ${this.#required.versions.join(" or ")}`);
     } else if (isNew && this.#changes.some(({ versions }) => versions.includes(version))) return;
-    else if (isNew && this.#mayFailOver && version !== noData) {
+    else if (isNew && this.#mayFailOverTo(version)) {
       const lostMs = this.history.changedAtMs - (this.history.outdatedAtMs(version) ?? 0);
       if (lostMs > this.#setup.maxLossSeconds * 1000 + leaseMs)
         violations.report("failover-loses-too-much", `${sees}: ${Math.round(lostMs / 1000)} s of writes are missing`);
     } else violations.report("unexpected-data", `${sees}, but the last write was ${current}`);
+  }
+
+  /** The first copy of a new volume is empty, and it may be promoted while all writes are within `maxLoss`. */
+  #mayFailOverTo(version: Version): boolean {
+    if (this.#faultAtMs === undefined) return false;
+    if (version !== noData) return true;
+    const { firstWriteAtMs } = this.history;
+    return firstWriteAtMs !== undefined && this.#faultAtMs - firstWriteAtMs <= this.#setup.maxLossSeconds * 1000;
   }
 
   #continueFrom(version: Version): void {

@@ -23,6 +23,14 @@ export interface UserSnapshot {
   readonly versions: readonly Version[];
 }
 
+interface ReportedCopy {
+  readonly volume: VolumeName;
+  /** Of the PersistentVolume. */
+  readonly name: string;
+  readonly node: string;
+  readonly holder: string | undefined;
+}
+
 interface Parts {
   readonly cluster: SequenceCluster;
   readonly setup: Setup;
@@ -134,25 +142,36 @@ export class Copies {
     const { setup, user, cluster } = this.#parts;
     const replicated = setup.volumes.flatMap((volume) => {
       const row = rows.find(({ claim }) => claim === claimOf(volume));
-      return row?.replication?.standby === undefined ? [] : [{ volume, name: row.name, ...row.replication }];
+      return row?.replication?.standby === undefined
+        ? []
+        : [{ volume, name: row.name, holder: row.node, ...row.replication }];
     });
-    for (const { volume, name, standby = "", copyAgeSeconds } of replicated)
+    for (const { volume, name, holder, standby = "", copyAgeSeconds } of replicated)
       if (copyAgeSeconds !== undefined)
-        await this.#checkAge("volume list", { volume, name, node: standby }, requestedMs - copyAgeSeconds * 1000);
-    for (const { volume, name } of replicated.slice(-1)) {
+        await this.#checkAge(
+          "volume list",
+          { volume, name, holder, node: standby },
+          requestedMs - copyAgeSeconds * 1000,
+        );
+    for (const { volume, name, holder } of replicated.slice(-1)) {
       const startedMs = cluster.nowMs();
       for (const { kind, node, ageMs } of (await user.copies(claimOf(volume))) ?? [])
         if (kind === "copy" && ageMs !== undefined)
-          await this.#checkAge("volume copies", { volume, name, node }, startedMs - ageMs);
+          await this.#checkAge("volume copies", { volume, name, holder, node }, startedMs - ageMs);
     }
   }
 
   /** The report says that the node has every write up to `completeUntilMs`. */
-  async #checkAge(report: string, copy: { volume: VolumeName; name: string; node: string }, completeUntilMs: number) {
+  async #checkAge(report: string, copy: ReportedCopy, completeUntilMs: number) {
     const { app, violations } = this.#parts;
-    const stored = (await this.stored()).filter(({ node, path }) => node === copy.node && path.includes(copy.name));
-    const versions = versionsOf(copy.volume, stored);
-    const possible = app.versionsSince(completeUntilMs - roundingMs);
+    const stored = (await this.stored()).filter(({ path }) => path.includes(copy.name));
+    const onNode = stored.filter(({ node }) => node === copy.node);
+    const versions = versionsOf(copy.volume, onNode);
+    // The history learns of a promotion only when a pod starts on the new holder.
+    const promoted = stored.filter(
+      ({ node, path }) => node === copy.holder && node !== app.node && path.includes(`/volumes/${copy.name}/data/`),
+    );
+    const possible = [...app.versionsSince(completeUntilMs - roundingMs), ...versionsOf(copy.volume, promoted)];
     if ((versions.length === 0 ? [noData] : versions).some((version) => possible.includes(version))) return;
     const newest = Math.max(noData, ...versions);
     const errorSeconds = ((completeUntilMs - (app.history.outdatedAtMs(newest) ?? 0)) / 1000).toFixed(1);

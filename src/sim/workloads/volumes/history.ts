@@ -1,10 +1,16 @@
 /** Every write of the application, as a tree, and the version that the application had at each time. */
 import { noData, type Version } from "./shop.ts";
 
+interface Entry {
+  readonly version: Version;
+  readonly fromMs: number;
+  readonly isWrite?: boolean;
+}
+
 export class History {
   /** By version. */
   readonly #parents: Version[] = [noData];
-  readonly #timeline: { readonly version: Version; readonly fromMs: number }[] = [{ version: noData, fromMs: 0 }];
+  readonly #timeline: Entry[] = [{ version: noData, fromMs: 0 }];
 
   get current(): Version {
     return this.#timeline.at(-1)?.version ?? noData;
@@ -22,7 +28,7 @@ export class History {
   write(nowMs: number): void {
     const version = this.next;
     this.#parents.push(this.current);
-    this.continueFrom(version, nowMs);
+    this.#timeline.push({ version, fromMs: nowMs, isWrite: true });
   }
 
   continueFrom(version: Version, nowMs: number): void {
@@ -41,6 +47,14 @@ export class History {
     let at = version;
     while (this.#parents[at]) at = this.#parents[at] ?? noData;
     return at;
+  }
+
+  /** When the application first wrote to its empty volumes. Undefined if its data came from anywhere else. */
+  get firstWriteAtMs(): number | undefined {
+    const at = this.#timeline.findLastIndex(({ version }) => version === noData) + 1;
+    const entries = this.#timeline.slice(at);
+    const areWrites = entries.every(({ isWrite }) => isWrite);
+    return areWrites ? entries[0]?.fromMs : undefined;
   }
 
   /** The versions that the application has had since `fromMs`. */
