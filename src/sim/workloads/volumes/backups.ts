@@ -21,6 +21,10 @@ export interface Backup {
   readonly versions: readonly Version[];
   /** The items that `backup verify` called intact and consistent, and that have not expired. */
   readonly good: Set<Item>;
+  /** True if it has a key file and no manifest. `backup verify` rejects it, but its finished groups can be restored. */
+  readonly isInterrupted: boolean;
+  /** The volumes of an interrupted backup that a report has called good. */
+  readonly reportedGood: Set<VolumeName>;
   /** The items that retention may delete. */
   readonly released: Set<Item>;
   /** What restores of its items have returned. */
@@ -103,10 +107,12 @@ export class Backups {
       this.#ignored.add(name);
       const path = `${cluster.destination}/${name}`;
       const timeMs = Date.parse(name.replace(archivePattern, "$1-$2-$3T$4:$5:$6Z"));
+      const beside = files.filter((file) => file !== name && file.startsWith(name.replace(/tar\.gz\.age$/, "")));
       added.push({
         ...{ path, timeMs, endedMs: cluster.nowMs(), versions: app.versionsSince(timeMs) },
         schedule: archivePattern.exec(name)?.[7] === undefined ? undefined : this.#schedule,
-        ...{ good: await this.#verify(path), released: new Set(), restored: new Map() },
+        isInterrupted: beside.length > 0 && !beside.some((file) => file.endsWith(".manifest")),
+        ...{ good: await this.#verify(path), reportedGood: new Set(), released: new Set(), restored: new Map() },
         ...{ isPinned: false, hasSeenPruning: false, exists: true },
       });
     }
@@ -122,6 +128,8 @@ export class Backups {
     for (const backup of this.all) {
       for (const item of backup.good)
         if (!backup.restored.has(item) || (again && backup.hasSeenPruning)) await this.#probe(backup, item);
+      for (const volume of backup.reportedGood)
+        if (backup.exists && !backup.restored.has(volume)) await this.#probe(backup, volume);
       const versions = new Set(setup.volumes.flatMap((volume) => backup.restored.get(volume) ?? []));
       if (versions.size > 1)
         violations.report("mixed-instants", `${backup.path} has its volumes at writes ${[...versions].join(" and ")}`);
@@ -132,7 +140,12 @@ export class Backups {
     for (const volume of this.#parts.setup.volumes) {
       const reported = rows.find(({ claim }) => claim === claimOf(volume))?.lastGoodBackup;
       const last = this.all.findLast(({ good }) => good.has(volume));
-      if (reported !== undefined && Date.parse(reported) > (last?.endedMs ?? 0))
+      const reportedMs = Date.parse(reported ?? "");
+      if (reported === undefined || reportedMs <= (last?.endedMs ?? 0)) continue;
+      const named = this.all.findLast(({ timeMs, endedMs }) => timeMs <= reportedMs && reportedMs <= endedMs);
+      // `probe` then checks that the volume can be restored from it.
+      if (named?.exists && named.isInterrupted) named.reportedGood.add(volume);
+      else
         this.#parts.violations.report(
           "backup-age-too-low",
           `volume list dates the last good backup of ${volume} ${reported}, but it is ${last?.path ?? "missing"}`,
