@@ -13,6 +13,10 @@ import { Violations } from "./violations.ts";
 /** Long enough for an automatic failover, and for the kubelet's retries. */
 const startLimitMs = 100_000;
 
+/** The command that Wherry advises if the holder has returned with a pool that lacks the volume. */
+const lostDataAdvice = ({ replication }: VolumeRow) =>
+  /has lost the data; .*"wherry ([^"]+)"/.exec(replication?.reason ?? "")?.[1];
+
 export class Model {
   readonly cluster: SequenceCluster;
   readonly setup: Setup;
@@ -49,7 +53,9 @@ export class Model {
 
   /** Whether a volume waits for a command. */
   get needsUser(): boolean {
-    return this.rows.some(({ hold, replication }) => hold !== undefined || replication?.state === "Conflict");
+    return this.rows.some(
+      (row) => row.hold !== undefined || row.replication?.state === "Conflict" || lostDataAdvice(row) !== undefined,
+    );
   }
 
   /** Whether nothing excuses a command that fails. */
@@ -197,6 +203,12 @@ export class Model {
   async #followAdvice(round: number): Promise<boolean> {
     const advice = this.rows.flatMap(({ hold }) => /wherry ((?:'[^']*'|[^"\n])+)/.exec(hold?.message ?? "")?.[1] ?? []);
     for (const line of new Set(advice)) await this.user.act(line);
+    const [promotion] = this.rows.flatMap((row) => lostDataAdvice(row) ?? []);
+    if (promotion !== undefined) {
+      this.app.expect(await this.copies.storedVersions());
+      await this.user.act(`${promotion} --yes`);
+      return true;
+    }
     const conflict = this.rows.find(({ replication }) => replication?.state === "Conflict");
     if (conflict?.claim === undefined) return advice.length > 0;
     // The guide says to compare the copies and to choose one. Any choice is allowed.
