@@ -128,7 +128,10 @@ async function quick(): Promise<void> {
 function simulate(): Promise<void> {
   const idle = { idle: true };
   const fleets = [fleetTask("heavy", "8..10", idle), fleetTask("light", "1..7", idle)];
-  return runTasks([...batchTasks("sim", 6, idle), ...fleets, volumesTask("1..35", idle)], 2);
+  return runTasks(
+    [...batchTasks("sim", 6, idle), ...fleets, volumesTask("1..35,197,244,316,416,422,604,816", idle)],
+    2,
+  );
 }
 
 async function endToEnd(): Promise<void> {
