@@ -1,0 +1,52 @@
+/** What a service mounts, as the conversion reports it and a deployment's record stores it. */
+import * as z from "zod/mini";
+
+/** Data, as Docker identifies it. It does not depend on generated names, or on the host where a command runs. */
+export const DataIdentity = z.union([
+  /** `name` is Docker's: PROJECT_KEY, unless the volume has a `name` or is external. */
+  z.object({ type: z.literal("volume"), name: z.string() }),
+  /** A bind mount. `source` is "./data" for a path that the file gives relative to the project, or else absolute. */
+  z.object({ type: z.literal("path"), source: z.string() }),
+  /** An anonymous volume, or a VOLUME of the image. */
+  z.object({ type: z.literal("anonymous"), service: z.string(), path: z.string() }),
+]);
+export type DataIdentity = z.infer<typeof DataIdentity>;
+
+/** Where the cluster keeps the data. */
+export const Backing = z.union([
+  z.object({ type: z.literal("claim"), name: z.string(), isExternal: z.optional(z.boolean()) }),
+  z.object({ type: z.literal("hostPath"), path: z.string(), node: z.optional(z.string()) }),
+  z.object({ type: z.literal("nfs"), server: z.string(), path: z.string() }),
+  /** A Docker volume for each replica, which the node creates (node/image_volumes). */
+  z.object({ type: z.literal("imageVolume") }),
+  /** Files that are copied into a ConfigMap or a Secret. The service cannot write to them. */
+  z.object({ type: z.literal("copy") }),
+  /** A file that is too large to copy, and is therefore not mounted. */
+  z.object({ type: z.literal("none") }),
+]);
+export type Backing = z.infer<typeof Backing>;
+
+export const Mount = z.object({
+  /** In the container, without a trailing slash. */
+  path: z.string(),
+  subPath: z.optional(z.string()),
+  isWritable: z.boolean(),
+  /** Undefined only in a record that was derived from running objects, if those do not reveal it. */
+  identity: z.optional(DataIdentity),
+  backing: Backing,
+  /** The source has files that the backing does not get, because they are too large to copy. */
+  omitsFiles: z.optional(z.boolean()),
+});
+export type Mount = z.infer<typeof Mount>;
+
+/** What the objects of a converted project do not reveal about one of its services. */
+export interface ServiceInfo {
+  /** The name of its container. */
+  readonly name: string;
+  /** The Deployment, DaemonSet or Job that runs it. */
+  readonly workload: string;
+  /** Everything except tmpfs mounts, devices and system paths such as /etc/localtime. */
+  readonly mounts: readonly Mount[];
+  /** The variables that its definition interpolates, and whether each one has a value that is not empty. */
+  readonly variables: Readonly<Record<string, boolean>>;
+}

@@ -1,0 +1,89 @@
+/** What the planner takes and returns. See "The plan" in ../DESIGN.md. */
+import type { AnyObject } from "../../client/rest/object.ts";
+import type { Manifest, ObjectRef, Target } from "../manifest.ts";
+import type { DeploymentRecord } from "../record/record.ts";
+import type { Hazard } from "./hazard.ts";
+
+/** `object` has its `apiVersion` and `kind`. */
+export interface LiveObject extends Target {
+  readonly object: AnyObject;
+}
+
+/** What the cluster has, as far as the caller may read it. */
+export interface Observed {
+  /** Stored, or derived from the objects of an earlier release. Undefined for a new or unnamed deployment. */
+  readonly record: DeploymentRecord | undefined;
+  /** The records of other deployments. */
+  readonly others: readonly DeploymentRecord[];
+  /**
+   * Every object that the files or the record name, and in their namespaces all workloads, pods, claims, Services,
+   * Ingresses and NetworkPolicies, and the Secrets and ConfigMaps that have the project's label.
+   */
+  readonly objects: readonly LiveObject[];
+  /** The lists that were forbidden. An object is not deleted if one of them could hold a user of it. */
+  readonly unreadable: readonly Pick<Target, "kind" | "namespace">[];
+}
+
+/** Every step can be repeated. */
+export type Step =
+  /** Gets the workload's images onto its node while the old version still runs. A failure ends the deploy. */
+  | { readonly type: "pull"; readonly manifest: Manifest }
+  /**
+   * Creates or patches an object. A workload first waits for its `depends_on`, and until no pod of a deleted workload
+   * is left on its data. An object that cannot be patched, such as a Job, is replaced.
+   */
+  | { readonly type: "apply"; readonly manifest: Manifest }
+  /**
+   * Deletes the object with this UID, and waits until it is gone, for a workload with its pods. With `after`, the step
+   * is skipped unless every step for those objects has succeeded.
+   */
+  | { readonly type: "delete"; readonly target: LiveObject; readonly after?: readonly ObjectRef[] | undefined }
+  /** Removes a claim's references to these owners, so that it outlives them. */
+  | { readonly type: "release"; readonly target: LiveObject; readonly ownerUids: readonly string[] };
+
+export interface KeptObject {
+  readonly object: ObjectRef;
+  /** Completes "it is kept, because ...". */
+  readonly reason: string;
+}
+
+export interface Plan {
+  /** In order. */
+  readonly steps: readonly Step[];
+  /** Including the confirmed ones. */
+  readonly hazards: readonly Hazard[];
+  /** No confirmation overrides these. */
+  readonly problems: readonly string[];
+  readonly notes: readonly string[];
+  /** Objects that left the files, or that were to be removed, and that stay. */
+  readonly kept: readonly KeptObject[];
+  /** The record after all steps have succeeded. The executor adds the UIDs. Undefined if there is to be none. */
+  readonly record: DeploymentRecord | undefined;
+}
+
+export interface PlanOptions {
+  /** Selects the objects to apply (default: all). The others are not changed, and not waited for. */
+  readonly only?: ((manifest: Manifest) => boolean) | undefined;
+  /** Also removes what has left the files, except volumes: `--remove-orphans`, or a source's `prune`. */
+  readonly prunes?: boolean | undefined;
+  /** The IDs of the hazards that the user has confirmed. */
+  readonly allow?: readonly string[] | undefined;
+}
+
+/** What to remove, as JSON: `down`, `delete -f` and the console's deletes. */
+export interface RemovalRequest {
+  readonly namespace: string;
+  /** The Compose project's exact name. Without it, `workloads` are apps of any origin. */
+  readonly project?: string | undefined;
+  /** Default: all of the project's. */
+  readonly workloads?: readonly ObjectRef[] | undefined;
+  /** Also deletes the claims that only these workloads use. */
+  readonly volumes?: boolean | undefined;
+  /** If the caller has the files: the claims that they declare and that are not external. Other named claims stay. */
+  readonly declaredClaims?: readonly string[] | undefined;
+  /** Keeps a claim whose data would be deleted at once instead of going to the trash. */
+  readonly onlyToTrash?: boolean | undefined;
+  /** Also deletes the saved files and variables, and the record. */
+  readonly forgets?: boolean | undefined;
+  readonly allow?: readonly string[] | undefined;
+}
