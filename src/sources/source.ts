@@ -57,21 +57,32 @@ export type Credentials = z.infer<typeof Credentials>;
 
 const variableName = z.string().regex(/^[A-Za-z_][A-Za-z0-9_.-]*$/, "is not a variable name");
 
+export const SourceType = z.enum(["compose", "manifests"]);
+export type SourceType = z.infer<typeof SourceType>;
+
+const hazardIds = z.array(z.string().min(1).max(1000)).max(500);
+
 /** The body of a PATCH. A credential or variable that is not listed is kept, and null removes a variable. */
 export const SourceChange = z
   .strictObject({
-    ...settings,
+    ...SourceSpec.shape,
     credentials: Credentials,
+    /** If `url` names another server: whether the stored credentials are sent to that server, or deleted. */
+    keepCredentials: z.boolean(),
     variables: z.record(variableName, z.string().nullable()),
     /** Confirms that another user's source is to run with the caller's rights. */
     takeOver: z.boolean(),
+    /** The IDs of the hazards that are confirmed, for the newest commit only. */
+    allow: hazardIds,
   })
   .partial();
 export type SourceChange = z.infer<typeof SourceChange>;
 
 /** The body of a POST. */
-export const NewSource = SourceChange.omit({ takeOver: true }).extend({
+export const NewSource = SourceChange.omit({ takeOver: true, keepCredentials: true }).extend({
   url: SourceSpec.shape.url,
+  /** The default is what the path has now. It cannot be changed later. */
+  type: SourceType.optional(),
   /** The default is the name of the repository. */
   name: dnsLabel.optional(),
   /** The default is the project's namespace for a Compose file, and `defaultNamespace` for manifests. */
@@ -79,6 +90,15 @@ export const NewSource = SourceChange.omit({ takeOver: true }).extend({
   defaultNamespace: dnsLabel.optional(),
 });
 export type NewSource = z.infer<typeof NewSource>;
+
+/** The body of a POST to NAME/approve. */
+export const Approval = z.strictObject({
+  commit: z.string().regex(/^[0-9a-f]{7,64}$/, "must be at least the first 7 characters of a commit's ID"),
+  /** The IDs that the user has seen. The request is rejected if the commit has any other hazard. */
+  hazards: hazardIds.optional(),
+  takeOver: z.boolean().optional(),
+});
+export type Approval = z.infer<typeof Approval>;
 
 const Commit = z.object({ id: z.string(), subject: z.string(), author: z.string(), time: z.string() });
 
@@ -90,13 +110,32 @@ export const SourceObject = z.object({
 });
 export type SourceObject = z.infer<typeof SourceObject>;
 
+export const SourceHazard = z.object({ id: z.string(), kind: z.string(), message: z.string(), remedy: z.string() });
+export type SourceHazard = z.infer<typeof SourceHazard>;
+
 const Failure = z.object({
   reason: z.enum(failureReasons).catch("ApplyFailed"),
   message: z.string(),
   /** The commit that was rejected or failed. */
   commit: Commit.optional(),
+  /** With the reason "NeedsApproval": what the commit would lose. */
+  hazards: z.array(SourceHazard).optional(),
 });
 export type Failure = z.infer<typeof Failure>;
+
+/** Only the names of fields are recorded, because the status has readers who may not read the objects. */
+const Drift = z.object({
+  object: SourceObject,
+  isMissing: z.boolean(),
+  fields: z.array(z.string()),
+  /** Set if the change outranks Git, so that no commit or sync reverts it. `command` does. */
+  override: z.object({ message: z.string(), command: z.string() }).optional(),
+});
+export type Drift = z.infer<typeof Drift>;
+
+/** A workload of the applied commit that does not run that commit, or not yet. */
+const Rollout = z.object({ object: SourceObject, isFailing: z.boolean(), message: z.string() });
+export type Rollout = z.infer<typeof Rollout>;
 
 export const SourceStatus = z.object({
   /** The revision of the source that was last handled. */
@@ -108,8 +147,12 @@ export const SourceStatus = z.object({
   /** The last apply. If it failed, it is not repeated until the commit or the revision changes. */
   applied: z.object({ commit: Commit, revision: z.string(), at: z.string(), error: Failure.optional() }).optional(),
   error: Failure.optional(),
-  /** Only the names of fields are recorded, because the status has readers who may not read the objects. */
-  drift: z.array(z.object({ object: SourceObject, isMissing: z.boolean(), fields: z.array(z.string()) })).default([]),
+  /** The last applies, newest first. */
+  history: z.array(z.object({ commit: Commit, at: z.string(), isOk: z.boolean() })).optional(),
+  /** Identifies the source's record. It is set at the first poll. */
+  deployment: z.object({ type: SourceType, name: z.string(), namespace: z.string() }).optional(),
+  rollouts: z.array(Rollout).optional(),
+  drift: z.array(Drift).default([]),
   /** Objects that are no longer in the repository, but still exist. */
   removed: z.array(SourceObject).default([]),
   /** The objects of the applied commit, and the removed ones. `uid` is set if this source created the object. */
@@ -118,6 +161,7 @@ export const SourceStatus = z.object({
 });
 export type SourceStatus = z.infer<typeof SourceStatus>;
 
+/** Earlier clients reject any other value. `stateText` in source_text.ts is more exact. */
 export const SourceState = z.enum(["Syncing", "Synced", "Drifted", "Failed", "Paused"]);
 export type SourceState = z.infer<typeof SourceState>;
 
@@ -127,6 +171,7 @@ export const Source = z.object({
   namespace: z.string(),
   /** The Compose project, if the source had a Compose file when it was added or changed. */
   project: z.string().optional(),
+  type: SourceType.optional(),
   /** The user whose rights the source has. */
   user: z.string(),
   spec: SourceSpec,

@@ -8,6 +8,10 @@ export const failureReasons = [
   "Invalid",
   "Forbidden",
   "ApplyFailed",
+  /** The commit has hazards, and nothing was changed. */
+  "NeedsApproval",
+  /** The commit was applied, but one of its workloads does not run it. */
+  "Degraded",
 ] as const;
 
 export type FailureReason = (typeof failureReasons)[number];

@@ -1,7 +1,17 @@
 /** Text that the CLI and the console both show. This file has no runtime imports, to keep the console small. */
-import type { SourceObject } from "./source.ts";
+import type { Source, SourceObject, SourceState } from "./source.ts";
 
 export const shortCommit = ({ id }: { readonly id: string }): string => id.slice(0, 7);
+
+export type StateText = SourceState | "Waiting" | "Progressing" | "Degraded";
+
+/** The state as users see it. It tells apart the causes of "Syncing" and "Failed". */
+export function stateText({ state, revision, status }: Pick<Source, "state" | "revision" | "status">): StateText {
+  if (state === "Syncing") return status.revision === revision && !status.applying ? "Progressing" : state;
+  if (state !== "Failed") return state;
+  const reason = status.error?.reason;
+  return reason === "NeedsApproval" ? "Waiting" : reason === "Degraded" ? reason : state;
+}
 
 /** "deployment/web", followed by the object's namespace if that is not the source's. */
 export function objectText({ kind, name, namespace }: SourceObject, sourceNamespace: string): string {
