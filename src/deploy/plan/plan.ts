@@ -1,5 +1,6 @@
 /** What the planner takes and returns. See "The plan" in ../DESIGN.md. */
 import type { AnyObject } from "../../client/rest/object.ts";
+import type { Mount } from "../../compose/mounts.ts";
 import type { Manifest, ObjectRef, Target } from "../manifest.ts";
 import type { DeploymentRecord } from "../record/record.ts";
 import type { Hazard } from "./hazard.ts";
@@ -79,8 +80,8 @@ export interface RemovalRequest {
   readonly workloads?: readonly ObjectRef[] | undefined;
   /** Also deletes the claims that only these workloads use. */
   readonly volumes?: boolean | undefined;
-  /** If the caller has the files: the claims that they declare and that are not external. Other named claims stay. */
-  readonly declaredClaims?: readonly string[] | undefined;
+  /** If the caller has the files: the mounts of the services to remove. Claims that are not among them stay. */
+  readonly declaredMounts?: readonly Mount[] | undefined;
   /** Keeps a claim whose data would be deleted at once instead of going to the trash. */
   readonly onlyToTrash?: boolean | undefined;
   /** Also deletes the saved files and variables, and the record. */
