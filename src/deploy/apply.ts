@@ -8,8 +8,11 @@ import { failureTexts } from "./failure_text.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
 import { type Applied, applyObject, createObject, deleteObject } from "./objects.ts";
 import { type Preview, type PreviewOptions, preview } from "./preview.ts";
+import type { DeploymentRecord } from "./record/record.ts";
 
 export interface ApplyBundleOptions extends PreviewOptions {
+  /** Called after the first checks have passed, before anything is written. `mustRecreate` is called again after it. */
+  readonly onPreviewed?: ((preview: Preview) => Promise<void>) | undefined;
   /** Called after all checks have passed and the namespaces exist, before the first other object is applied. */
   readonly onChecked?: ((preview: Preview) => Promise<void>) | undefined;
 }
@@ -20,6 +23,8 @@ export interface ApplyResult {
   /** They were also reported as events. */
   readonly errors: readonly string[];
   readonly preview: Preview;
+  /** With the UIDs, and after a failure with what is still there. Undefined for unnamed manifests. */
+  readonly record: DeploymentRecord | undefined;
 }
 
 /**
@@ -67,7 +72,7 @@ export async function applyBundle(
     await steps.removeUnused();
     await steps.reportOutcomes();
   }
-  return { isOk: errors.length === 0, errors, preview: checked };
+  return { isOk: errors.length === 0, errors, preview: checked, record: undefined };
 }
 
 /** A patch can be empty after the server has normalised it, for example for `stringData` or `cpu: 0.5`. */

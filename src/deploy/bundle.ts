@@ -15,6 +15,7 @@ import { definedResources } from "./definitions.ts";
 import { locationOf } from "./location.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
 import type { DeployInput, Reader, ReadObject, ReadResult } from "./read/input.ts";
+import type { Owner } from "./record/record.ts";
 
 export interface Bundle {
   /** Of the objects that name none. */
@@ -23,6 +24,10 @@ export interface Bundle {
   readonly manifests: readonly Manifest[];
   /** The value of the project label. Undefined unless the objects are a Compose project. */
   readonly project?: string | undefined;
+  /** Of a set of manifests. Without it, they have no record. */
+  readonly name?: string | undefined;
+  /** Default: a user. */
+  readonly owner?: Owner | undefined;
   /** The project's exact name (default: `project`). */
   readonly projectName?: string | undefined;
   readonly notes: readonly string[];

@@ -1,6 +1,7 @@
 import type { RestClient } from "../client/rest/api_connection.ts";
 import type { Clock } from "../env/clock.ts";
 import type { ObjectRef } from "./manifest.ts";
+import type { Hazard } from "./plan/hazard.ts";
 
 /** All effects of the engine. It has the rights of `api` and no others. */
 export interface DeployContext {
@@ -24,4 +25,15 @@ export type DeployEvent =
 /** The input is invalid or a check failed, and nothing was changed. */
 export class DeployError extends Error {
   override readonly name = "DeployError";
+}
+
+/** The plan has hazards that the caller has not confirmed. The message also lists any other problems. */
+export class HazardError extends DeployError {
+  /** Only the unconfirmed ones. */
+  readonly hazards: readonly Hazard[];
+
+  constructor(message: string, hazards: readonly Hazard[]) {
+    super(message);
+    this.hazards = hazards;
+  }
 }

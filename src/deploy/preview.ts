@@ -19,7 +19,6 @@ import {
   isChangedJob,
   isStaleJob,
   ProjectApply,
-  type ProjectOptions,
   withSelectedWorkloads,
 } from "./compose/project_apply.ts";
 import { orphansOf, type ProjectManifests } from "./compose/project_objects.ts";
@@ -31,6 +30,9 @@ import { type FieldChange, fieldChanges } from "./field_diff.ts";
 import { keyOf, type Manifest, type ObjectRef, refOf, type Target } from "./manifest.ts";
 import { applyObject, createObject, deleteObject } from "./objects.ts";
 import { lastApplied } from "./patch/last_applied.ts";
+import type { Hazard } from "./plan/hazard.ts";
+import type { KeptObject, PlanOptions } from "./plan/plan.ts";
+import type { RecordedObject } from "./record/record.ts";
 
 export interface Change {
   readonly object: ObjectRef;
@@ -45,13 +47,24 @@ export interface Preview {
   /** An object with a problem may be missing. */
   readonly changes: readonly Change[];
   readonly notes: readonly string[];
-  /** Missing rights and invalid objects. The bundle is applied only if there are none. */
+  /** Missing rights, invalid objects and unconfirmed hazards. The bundle is applied only if there are none. */
   readonly problems: readonly string[];
+  /** Including the confirmed ones. */
+  readonly hazards: readonly Hazard[];
+  readonly kept: readonly KeptObject[];
+  /** Changes with the files and with the live objects that would be written, but not with their status. */
+  readonly digest: string;
 }
 
-export interface PreviewOptions extends ProjectOptions {
+export interface PreviewOptions extends PlanOptions {
+  /** Of an earlier preview. An apply is rejected if its own differs. */
+  readonly digest?: string | undefined;
+  /** Whether a workload's pods must be re-created even if it is unchanged, for example after its image was rebuilt. */
+  readonly mustRecreate?: ((manifest: Manifest) => boolean | Promise<boolean>) | undefined;
+  /** Shortens the time that the containers of deleted workloads get to exit. */
+  readonly graceSeconds?: number | undefined;
   /** The objects of the version that was applied before. A Compose project finds them by its label instead. */
-  readonly previous?: readonly ObjectRef[] | undefined;
+  readonly previous?: readonly RecordedObject[] | undefined;
 }
 
 /** Rejects only if the cluster fails to respond. It reports no events. */
@@ -91,7 +104,7 @@ class PreviewRun {
     if (project === undefined) await this.#previewOrphans();
     else await this.#checking(undefined, () => this.#previewProject({ namespace, project, manifests }, selected));
     const [changes, notes, problems] = [[...this.#changes.values()], [...this.#notes], [...this.#problems]];
-    return { namespace, project, changes, notes, problems };
+    return { namespace, project, changes, notes, problems, hazards: [], kept: [], digest: "" };
   }
 
   /** Records a rejection as a problem. */

@@ -1,8 +1,9 @@
 /**
- * The messages of POST /wherry/v1/deploy/{inspect,preview,apply}. The console imports this file, so it has only types
- * and constants.
+ * The messages of POST /wherry/v1/deploy/{inspect,preview,apply,preview-removal,remove,stop,start}. The console imports
+ * this file, so it has only types and constants.
  */
 import type { DeployEvent } from "../context.ts";
+import type { RemovalRequest } from "../plan/plan.ts";
 import type { Preview } from "../preview.ts";
 import type { Variable } from "../read/input.ts";
 
@@ -31,6 +32,25 @@ export interface DeployRequest {
   /** Overrides the name of a Compose project. Manifests are saved only if they have a name. */
   readonly name?: string | undefined;
   readonly namespace?: string | undefined;
+  /** The IDs of the confirmed hazards. This and the following fields are not saved. */
+  readonly allow?: readonly string[] | undefined;
+  /** Of the preview that the user saw. */
+  readonly digest?: string | undefined;
+  /** Also removes what has left the files, except volumes. */
+  readonly prune?: boolean | undefined;
+  /** Replaces the pods even if nothing has changed. */
+  readonly recreate?: boolean | undefined;
+}
+
+/** The body of `preview-removal`, which responds with a Preview, and of `remove`, which responds as `apply` does. */
+export interface RemoveRequest extends RemovalRequest {
+  readonly digest?: string | undefined;
+}
+
+/** The body of `stop` and `start`, which respond as `apply` does. They need no files. */
+export interface ProjectRequest {
+  readonly namespace: string;
+  readonly project: string;
 }
 
 /** The response to `inspect`, which only reads the files. */
