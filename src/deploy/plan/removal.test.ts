@@ -1,0 +1,229 @@
+import { describe, expect, test } from "bun:test";
+import { allKinds } from "../../kinds/all.ts";
+import { KindRegistry } from "../../kinds/registry.ts";
+import { planRemoval } from "./removal.ts";
+import { removalSteps } from "./removal_steps.ts";
+
+const kinds = new KindRegistry(allKinds);
+const shop = { "compose.wherry.io/project": "shop" };
+
+function live(kindName, name, { metadata = {}, labels = shop, ...fields } = {}) {
+  const kind = kinds.byWord(kindName);
+  const object = {
+    apiVersion: kind.apiVersion,
+    kind: kind.kind,
+    metadata: { name, namespace: "shop", uid: `${kindName}-${name}`, labels, ...metadata },
+    ...fields,
+  };
+  return { kind, namespace: "shop", name, object };
+}
+
+const podSpec = ({ claims = [], secrets = [] }) => ({
+  containers: [{ name: "main", envFrom: secrets.map((name) => ({ secretRef: { name } })) }],
+  volumes: claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } })),
+});
+const workload = (name, { kind = "Deployment", labels = shop, spec = {}, needs, ...used } = {}) =>
+  live(kind, name, {
+    labels,
+    metadata: needs ? { annotations: { "compose.wherry.io/depends-on": `{"${needs}":"service_started"}` } } : {},
+    spec: { ...spec, template: { metadata: { labels: { app: name } }, spec: podSpec(used) } },
+  });
+const podOf = (name, used) =>
+  live("Pod", `${name}-abc-1`, {
+    labels: { app: name, "pod-template-hash": "abc" },
+    metadata: { ownerReferences: [{ kind: "ReplicaSet", name: `${name}-abc`, uid: "set" }] },
+    spec: podSpec(used),
+  });
+const service = (name, app, type, labels = shop) =>
+  live("Service", name, { labels, spec: { type, selector: { app } } });
+const policy = (app, labels = shop) =>
+  live("NetworkPolicy", `${app}-networks`, { labels, spec: { podSelector: { matchLabels: { app } } } });
+const ingress = (name, backends, labels = shop) =>
+  live("Ingress", name, {
+    labels,
+    spec: { rules: [{ http: { paths: backends.map((one) => ({ backend: { service: { name: one } } })) } }] },
+  });
+const claim = (name, fields) => live("PersistentVolumeClaim", name, fields);
+const mount = (volume, name, isExternal = false) => ({
+  path: "/data",
+  isWritable: true,
+  identity: { type: "volume", name: volume },
+  backing: { type: "claim", name, isExternal },
+});
+const ref = ({ object: { apiVersion, kind }, name }) => ({ apiVersion, kind, namespace: "shop", name });
+
+const db = workload("db", { claims: ["data"], secrets: ["password"] });
+const web = workload("web", { needs: "db", secrets: ["password"] });
+const project = [
+  db,
+  podOf("db", { claims: ["data"], secrets: ["password"] }),
+  web,
+  policy("db"),
+  policy("web"),
+  claim("data"),
+  live("Secret", "password"),
+  service("db", "db"),
+  service("web", "web"),
+  service("web-published", "web", "LoadBalancer"),
+  ingress("web-routes", ["web"]),
+];
+
+const recordOf = (objects, fields = {}) => ({
+  version: 1,
+  id: { type: "compose", name: "shop", namespace: "shop" },
+  owner: { type: "user" },
+  objects: objects.filter(({ kind }) => kind.kind !== "Pod").map(ref),
+  services: [{ name: "db", workload: "db", mounts: [mount("shop_data", "data")], ports: ["5432"], routes: [] }],
+  ...fields,
+});
+const observed = (objects, fields = {}) => ({
+  record: recordOf(objects),
+  others: [],
+  unreadable: [],
+  objects,
+  ...fields,
+});
+const title = ({ kind, name }) => `${kind.kind ?? kind} ${name}`;
+const deletedBy = ({ steps }) => steps.filter(({ type }) => type === "delete").map(({ target }) => title(target));
+const keptBy = ({ kept }) => Object.fromEntries(kept.map(({ object, reason }) => [title(object), reason]));
+const afterOf = ({ steps }, name) => steps.find(({ target }) => title(target) === name).after?.map(title) ?? [];
+const down = (objects, request = {}, fields = {}) =>
+  planRemoval(observed(objects, fields), { namespace: "shop", project: "shop", ...request });
+
+describe("removing a project", () => {
+  test("closes routes first, stops dependents before their dependencies, and removes policies last", () => {
+    const plan = down(project);
+    expect(deletedBy(plan)).toEqual([
+      "Service web-published",
+      "Ingress web-routes",
+      "Deployment web",
+      "Deployment db",
+      "Secret password",
+      "Service db",
+      "Service web",
+      "NetworkPolicy db-networks",
+      "NetworkPolicy web-networks",
+    ]);
+    expect(afterOf(plan, "Deployment db")).toEqual(["Deployment web"]);
+    expect(afterOf(plan, "Secret password")).toEqual(["Deployment web", "Deployment db"]);
+    expect(afterOf(plan, "NetworkPolicy db-networks")).toContain("Deployment db");
+  });
+
+  test("keeps the record for as long as data remains", () => {
+    expect(down(project).record).toMatchObject({
+      objects: [{ name: "data" }],
+      services: [{ name: "db", ports: [], mounts: [{ identity: { name: "shop_data" } }] }],
+    });
+    expect(down(project, { volumes: true }).record).toBeUndefined();
+  });
+
+  test("one service takes only what no other service needs", () => {
+    const plan = down(project, { workloads: [ref(db)] });
+    expect(deletedBy(plan)).toEqual(["Deployment db", "Service db", "NetworkPolicy db-networks"]);
+    expect(keptBy(plan)).toEqual({ "Secret password": "the Deployment web uses it" });
+  });
+
+  test("deletes the saved files and a user's route only if the project is deleted for good", () => {
+    const saved = live("Secret", "wherry-deploy-shop", { labels: { "wherry.io/deployed-files": "shop" } });
+    const objects = [...project, saved, ingress("own", ["web"], {})];
+    const extra = deletedBy(down(objects, { forgets: true })).filter((one) => !deletedBy(down(objects)).includes(one));
+    expect(extra.sort()).toEqual(["Ingress own", "Secret wherry-deploy-shop"]);
+  });
+
+  test("a source's project is a hazard, and a project with a similar name is a problem", () => {
+    const owned = recordOf(project, { owner: { type: "source", name: "prod" } });
+    expect(down(project, {}, { record: owned }).hazards).toMatchObject([{ id: "owner:source:prod" }]);
+    const similar = recordOf(project, { id: { type: "compose", name: "shop_", namespace: "shop" } });
+    expect(down(project, {}, { record: undefined, others: [similar] }).problems).toEqual([
+      expect.stringContaining("belong to the project shop_"),
+    ]);
+  });
+});
+
+describe.each([
+  ["the whole project", {}],
+  ["its service", { workloads: [ref(db)] }],
+  ["the app", { project: undefined, workloads: [ref(db)] }],
+])("deleting the volumes of %s", (_, scope) => {
+  const replaced = (objects, other) => objects.map((one) => (title(one) === title(other) ? other : one));
+  const markedExternal = recordOf(project);
+  markedExternal.services[0].mounts = [mount("data", "data", true)];
+  test.each([
+    ["its own", project, {}, {}, undefined],
+    ["one whose key was renamed", project, { declaredMounts: [mount("shop_data", "pgdata")] }, {}, undefined],
+    ["one that another app uses", [...project, workload("report", { labels: {}, claims: ["data"] })], {}, {}, /report/],
+    ["one that a user created", replaced(project, claim("data", { labels: {} })), {}, {}, /external/],
+    [
+      "one that the file now calls external",
+      project,
+      { declaredMounts: [mount("data", "data", true)] },
+      {},
+      /external/,
+    ],
+    ["one that the record calls external", project, {}, { record: markedExternal }, /external/],
+    ["one that left the file", project, { declaredMounts: [] }, {}, /not in the Compose file/],
+    ["one of another provisioner", project, { onlyToTrash: true }, {}, /trash/],
+    [
+      "one whose users are unknown",
+      project,
+      {},
+      { unreadable: [{ kind: project[1].kind, namespace: "shop" }] },
+      /list/,
+    ],
+  ])("%s", (_, objects, request, fields, reason) => {
+    const plan = down(objects, { ...scope, volumes: true, ...request }, fields);
+    expect(deletedBy(plan).includes("PersistentVolumeClaim data")).toBe(reason === undefined);
+    if (reason === undefined) expect(afterOf(plan, "PersistentVolumeClaim data")).toEqual(["Deployment db"]);
+    else expect(keptBy(plan)["PersistentVolumeClaim data"]).toMatch(reason);
+  });
+});
+
+describe("a StatefulSet that deletes its claims", () => {
+  const spec = {
+    persistentVolumeClaimRetentionPolicy: { whenDeleted: "Delete" },
+    volumeClaimTemplates: [{ metadata: { name: "data" } }],
+  };
+  const set = workload("db", { kind: "StatefulSet", labels: {}, spec, secrets: ["password"] });
+  const around = [live("Secret", "password", { labels: {} }), policy("db", {}), service("db", "db", undefined, {})];
+  const objects = [set, ...around, claim("data-db-0", { labels: {} })];
+
+  test("is not pruned, and keeps everything that it uses or is selected by", () => {
+    const plan = removalSteps(observed(objects), [...around, set]);
+    expect(plan.steps).toEqual([]);
+    expect(Object.keys(keptBy(plan))).toHaveLength(4);
+  });
+
+  test("releases its claims first if the user keeps the volumes", () => {
+    const plan = down(objects, { project: undefined, workloads: [ref(set)] });
+    expect(plan.steps[0]).toMatchObject({ type: "release", target: { name: "data-db-0" } });
+    expect(deletedBy(plan)).toEqual(["StatefulSet db", "Service db"]);
+  });
+});
+
+describe("pruning beside an update", () => {
+  const secret = live("Secret", "password");
+  const next = workload("db", { claims: ["data"] });
+
+  test("keeps a Secret until the old pods are gone", () => {
+    expect(keptBy(removalSteps(observed(project.filter((one) => one !== web)), [secret], [next]))).toEqual({
+      "Secret password": "the Pod db-abc-1 uses it",
+    });
+    expect(deletedBy(removalSteps(observed([next, secret]), [secret], [next]))).toEqual(["Secret password"]);
+  });
+
+  test("removes an updated workload's policy only after the update", () => {
+    const plan = removalSteps(observed(project), [policy("db"), policy("web")], [db]);
+    expect(deletedBy(plan)).toEqual(["NetworkPolicy db-networks"]);
+    expect(afterOf(plan, "NetworkPolicy db-networks")).toEqual(["Deployment db"]);
+  });
+});
+
+test("deleting an app keeps a Service and an Ingress that another app is behind", () => {
+  const [a, b] = ["a", "b"].map((name) => workload(name, { labels: {} }));
+  const canary = live("Deployment", "canary", { labels: {}, spec: b.object.spec });
+  const routes = [ingress("both", ["a", "b"], {}), ingress("only-a", ["a"], {}), ingress("only-b", ["b"], {})];
+  const objects = [a, b, canary, service("a", "a", undefined, {}), service("b", "b", undefined, {}), ...routes];
+  const plan = down(objects, { project: undefined, workloads: [ref(a), ref(b)] });
+  expect(deletedBy(plan)).toEqual(["Ingress only-a", "Deployment a", "Deployment b", "Service a"]);
+  expect(Object.keys(keptBy(plan))).toEqual(["Ingress both", "Service b"]);
+});
