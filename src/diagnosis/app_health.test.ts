@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { type ClusterObjects, clusterApps } from "./apps.ts";
 import { diagnose } from "./diagnose.ts";
 import type { HealthState } from "./diagnosis.ts";
-import { healthFindings, unreachableFindings } from "./health_findings.ts";
+import { healthFindings, readyAppFindings } from "./health_findings.ts";
 import type { RouteChecks } from "./reachability.ts";
 
 const nowMs = Date.parse("2026-11-23T03:00:00Z");
@@ -90,8 +90,45 @@ function cluster(given: object) {
   return { objects, apps, findings: healthFindings(apps, objects, nowMs) };
 }
 
+/** The old pod is ready, and no new pod is. */
+const rolling = (condition: object, spec: object = {}) => ({
+  deployments: [
+    {
+      metadata: meta("web", { generation: 2 }),
+      spec: { replicas: 1, template, ...spec },
+      status: { observedGeneration: 2, replicas: 1, conditions: [condition] },
+    },
+  ],
+});
+const rejected = (minutesAgo: number) => ({
+  type: "ReplicaFailure",
+  status: "True",
+  lastTransitionTime: at(minutesAgo),
+  message: 'pods "web-2-" is forbidden: serviceaccount "missing" not found',
+});
+const overdue = { type: "Progressing", status: "False", reason: "ProgressDeadlineExceeded" };
+const rollingDaemonSet = (type: string, minutesAgo: number) => ({
+  deployments: [],
+  replicaSets: [],
+  pods: [pod({}, ownedBy("DaemonSet", "web"))],
+  daemonSets: [
+    {
+      metadata: meta("web", { generation: 2, managedFields: [{ time: at(minutesAgo) }] }),
+      spec: { template, updateStrategy: { type } },
+      status: { observedGeneration: 2, desiredNumberScheduled: 1, currentNumberScheduled: 1 },
+    },
+  ],
+});
+
 const cases: readonly (readonly [name: string, given: object, state: HealthState, cause?: string])[] = [
   ["ready pods behind a Service", {}, "healthy"],
+  ["a rollout whose pods are rejected", rolling(rejected(1)), "degraded", "RolloutStalled"],
+  ["a rollout whose pods were rejected a moment ago", rolling(rejected(0)), "healthy"],
+  ["a rollout past its deadline", rolling(overdue), "degraded", "RolloutStalled"],
+  ["a paused rollout", rolling(overdue, { paused: true }), "healthy"],
+  ["a DaemonSet that keeps its old pod", rollingDaemonSet("RollingUpdate", 5), "degraded", "RolloutStalled"],
+  ["a DaemonSet that was just changed", rollingDaemonSet("RollingUpdate", 1), "healthy"],
+  ["a DaemonSet that is updated by hand", rollingDaemonSet("OnDelete", 5), "healthy"],
   ["no replicas", { deployments: deployment(0), pods: [] }, "stopped"],
   ["a one-shot service that has finished", { pods: [ended({ phase: "Succeeded" })] }, "completed"],
   ["a pod that was shut down", { pods: [ended({ phase: "Succeeded", reason: "Terminated" })] }, "down", "Unknown"],
@@ -190,7 +227,7 @@ describe("the findings and the diagnosis agree about an app with", () => {
         ...app,
         nowMs,
         subject: app,
-        workload: { ...app, revisions: [] },
+        workload: { ...app, revisions: [], rollout: app.status.rollout },
         events: objects.events ?? [],
         closedPorts: objects.closedPorts ?? [],
         tlsSecrets: objects.tlsSecrets,
@@ -200,7 +237,7 @@ describe("the findings and the diagnosis agree about an app with", () => {
 });
 
 test("an app alerts as unreachable only if its pods are ready, because other alerts cover the rest", () => {
-  const alerts = (given: object) => unreachableFindings(cluster(given).apps).map(({ id, severity }) => [id, severity]);
+  const alerts = (given: object) => readyAppFindings(cluster(given).apps).map(({ id, severity }) => [id, severity]);
   const wrongPort = { ingresses: [ingress({}, 81)] };
   const failedRenewal = { ingresses: withTls, events: [event("CertificateFailed", 1)], tlsSecrets: issued };
   expect(alerts({})).toEqual([]);
@@ -209,6 +246,13 @@ test("an app alerts as unreachable only if its pods are ready, because other ale
   expect(alerts(failedRenewal)).toEqual([["AppUnreachable", "medium"]]);
   expect(alerts({ ...wrongPort, pods: [crashing] })).toEqual([]);
   expect(alerts({ ...wrongPort, deployments: deployment(0), pods: [] })).toEqual([]);
+});
+
+test("a new version that does not start alerts, although the old pods are ready", () => {
+  const alerts = (given: object) => readyAppFindings(cluster(given).apps).map(({ finding }) => finding);
+  expect(alerts(rolling(rejected(1)))).toEqual([expect.stringContaining('serviceaccount "missing" not found')]);
+  expect(alerts({ ...rolling({}), pods: [pod(), crashing] })).toEqual([expect.stringContaining("CrashLoopBackOff")]);
+  expect(alerts(rolling({}))).toEqual([]);
 });
 
 test("a Service with an app's name that selects another app is not held against it", () => {

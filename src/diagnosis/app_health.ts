@@ -21,6 +21,7 @@ import {
   watchfulMs,
 } from "./pod_view.ts";
 import type { Problem, Reachability } from "./reachability.ts";
+import type { RolloutStatus } from "./rollout.ts";
 import { serviceProblems } from "./service_causes.ts";
 
 export interface HealthInput extends Reachability {
@@ -31,6 +32,7 @@ export interface HealthInput extends Reachability {
   readonly replicas: number | undefined;
   /** The app itself if it is a Job, or the Jobs of a CronJob. */
   readonly jobs?: readonly Observed<Job>[] | undefined;
+  readonly rollout?: RolloutStatus | undefined;
 }
 
 export interface Health {
@@ -45,13 +47,15 @@ export interface Health {
   readonly failingPods: readonly Observed<Pod>[];
   /** What keeps clients from reaching the pods. */
   readonly unreachable: readonly Cause[];
+  /** Undefined if all pods have the current template. */
+  readonly rollout?: RolloutStatus | undefined;
 }
 
 export const hasProblem = (state: HealthState): state is "degraded" | "down" | "failed" =>
   state === "degraded" || state === "down" || state === "failed";
 
 export function appHealth(input: HealthInput): Health {
-  const { kind, nowMs, replicas } = input;
+  const { kind, nowMs, replicas, rollout } = input;
   const isBatch = kind === "Job" || kind === "CronJob" || (kind === "Pod" && input.pods.some(runsOnce));
   const job = lastEndedJob(input.jobs ?? []);
   const active = input.pods.filter((pod) => !isDone(pod) && !hasFailed(pod));
@@ -78,10 +82,13 @@ export function appHealth(input: HealthInput): Health {
     pods,
     failingPods,
     unreachable,
+    rollout,
   });
 
   const worst = failingPods.find((pod) => !hasFailed(pod)) ?? failingPods[0];
-  const podsReason = `${ready} of ${wanted} pods ready${worst === undefined ? "" : `: ${podProblem(worst)}`}`;
+  const stall = rollout?.state === "stalled" ? rollout.reason : undefined;
+  const cause = worst === undefined ? stall : podProblem(worst);
+  const podsReason = `${ready} of ${wanted} pods ready${cause === undefined ? "" : `: ${cause}`}`;
   if (job?.failure !== undefined) return result("failed", job.failure);
   if (isBatch && worst !== undefined)
     return result(kind === "Pod" && hasFailed(worst) ? "failed" : "degraded", podProblem(worst));
@@ -91,7 +98,7 @@ export function appHealth(input: HealthInput): Health {
   const awaitsPods =
     isWithinGrace(input.createdAt, nowMs) ||
     input.pods.some(({ metadata }) => isWithinGrace(metadata.deletionTimestamp, nowMs));
-  const hasPodProblem = worst !== undefined || (active.length < wanted && !awaitsPods && unwell.length === 0);
+  const hasPodProblem = cause !== undefined || (active.length < wanted && !awaitsPods && unwell.length === 0);
   // An operator's pod is one of several, and whether the others serve is unknown.
   const isPart = kind === "Pod" && input.pods.some(({ metadata }) => metadata.ownerReferences?.some(isController));
   const isRunning = ({ status }: Observed<Pod>) => status.containerStatuses?.every(({ state }) => state?.running);

@@ -5,6 +5,7 @@ import type { Job } from "../kinds/batch/job.ts";
 import { podSummary } from "../kinds/core/pod/columns.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { imagePullLabel } from "../kinds/meta/compose_label.ts";
 import { timeMs } from "../kinds/meta/timestamp.ts";
 import { command } from "./command_text.ts";
 import type { Finding } from "./finding.ts";
@@ -91,7 +92,7 @@ function carries({ metadata }: Observed<Pod>, labels: Running["labels"]): boolea
 function unmanagedPodFindings(pod: Observed<Pod>): Finding[] {
   const { namespace = "default", name, ownerReferences = [] } = pod.metadata;
   const isOwned = ownerReferences.some(({ controller, kind }) => controller === true && kind !== "Node");
-  if (isOwned || isDone(pod) || isReady(pod)) return [];
+  if (isOwned || isDone(pod) || isReady(pod) || pod.metadata.labels?.[imagePullLabel] !== undefined) return [];
   return [
     {
       id: "PodDown",

@@ -9,11 +9,13 @@ import type { PodSpec } from "../kinds/core/pod/spec.ts";
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
+import { imagePullLabel } from "../kinds/meta/compose_label.ts";
 import type { ObjectMeta } from "../kinds/meta/meta.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { appHealth, type Health } from "./app_health.ts";
 import type { RouteChecks } from "./reachability.ts";
+import { rolloutOf } from "./rollout.ts";
 import { ingressesTo, servicesOfApp } from "./routing.ts";
 
 export interface ClusterObjects {
@@ -60,6 +62,8 @@ interface Workload {
   readonly replicas?: number | undefined;
   /** The number of nodes that should run a DaemonSet's pod. */
   readonly nodes?: number | undefined;
+  /** Set for the kinds that have a rollout. */
+  readonly object?: object | undefined;
 }
 
 const workloadKinds = new Set(["Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "CronJob"]);
@@ -89,7 +93,7 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, checks: Rout
   const ingressesIn = byNamespace(objects.ingresses);
   return workloads
     .filter((workload) => appOf(workload) === workload.metadata.uid)
-    .map(({ kind, metadata, template, replicas, nodes }): ClusterApp => {
+    .map(({ kind, metadata, template, replicas, nodes, object }): ClusterApp => {
       const { namespace = "default", name = "", creationTimestamp: createdAt = "" } = metadata;
       const labels = template.metadata?.labels ?? {};
       const pods = podsOf.get(metadata.uid ?? "") ?? objects.pods.filter((pod) => pod.metadata === metadata);
@@ -106,6 +110,7 @@ export function clusterApps(objects: ClusterObjects, nowMs: number, checks: Rout
         ...own,
         nowMs,
         replicas: metadata.deletionTimestamp === undefined ? (replicas ?? nodes) : 0,
+        rollout: object && rolloutOf(kind, object, pods, nowMs),
         workload: { name, labels },
         closedPorts: checks.closedPorts?.filter((port) => port.namespace === namespace),
         closedRoutes: checks.closedRoutes?.filter(
@@ -136,21 +141,23 @@ function workloadsOf(objects: ClusterObjects): Workload[] {
     kind: string,
     all: readonly (Observed<Deployment> | Observed<StatefulSet> | Observed<ReplicaSet>)[],
   ) =>
-    all.map(({ metadata, spec }) => ({
+    all.map((object) => ({
       kind,
-      metadata,
-      template: spec?.template ?? {},
-      replicas: Number(spec?.replicas ?? 1),
+      object,
+      metadata: object.metadata,
+      template: object.spec?.template ?? {},
+      replicas: Number(object.spec?.replicas ?? 1),
     }));
   return [
     ...scaled("Deployment", objects.deployments),
     ...scaled("StatefulSet", objects.statefulSets),
     ...scaled("ReplicaSet", objects.replicaSets),
-    ...objects.daemonSets.map(({ metadata, spec, status }) => ({
+    ...objects.daemonSets.map((object) => ({
       kind: "DaemonSet",
-      metadata,
-      template: spec.template,
-      nodes: status.desiredNumberScheduled,
+      object,
+      metadata: object.metadata,
+      template: object.spec.template,
+      nodes: object.status.desiredNumberScheduled,
     })),
     ...objects.cronJobs.map(({ metadata, spec }) => ({
       kind: "CronJob",
@@ -159,7 +166,10 @@ function workloadsOf(objects: ClusterObjects): Workload[] {
       replicas: 0,
     })),
     ...objects.jobs.map(({ metadata, spec }) => ({ kind: "Job", metadata, template: spec.template })),
-    ...objects.pods.map(({ metadata, spec }) => ({ kind: "Pod", metadata, template: { metadata, spec } })),
+    // A deploy reports the failure of a pod that pulls its images.
+    ...objects.pods
+      .filter(({ metadata }) => metadata.labels?.[imagePullLabel] === undefined)
+      .map(({ metadata, spec }) => ({ kind: "Pod", metadata, template: { metadata, spec } })),
   ];
 }
 

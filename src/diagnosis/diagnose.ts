@@ -9,7 +9,9 @@ import { pastLogLines } from "./event_history.ts";
 import { nodeCauses } from "./node_causes.ts";
 import type { Observation } from "./observation.ts";
 import { isDone, isPodFailing, isReady } from "./pod_view.ts";
+import { rolloutCauses } from "./rollout.ts";
 import { creationCauses, schedulingCauses } from "./scheduling_causes.ts";
+import { sourceCauses } from "./source_findings.ts";
 import { heldVolumeCauses } from "./storage/held_volumes.ts";
 import { replicaCauses } from "./storage/replica_problems.ts";
 import { volumeCauses } from "./storage/volume_problems.ts";
@@ -35,6 +37,7 @@ export function diagnose(given: Observation): Diagnosis {
   // If the replacement exists and fails, its own problem comes first.
   const isBlocking = waited.length < Math.max(1, wanted);
   const isStranded = volumes.some(({ id }) => id !== "VolumeDirectoryMissing");
+  const creation = creationCauses(observation);
   const found =
     subject.kind === "Node"
       ? // What is on a node that is lost fails because of it.
@@ -43,23 +46,25 @@ export function diagnose(given: Observation): Diagnosis {
           ...volumes,
           ...(isBlocking ? stuck : []),
           ...nodeCauses(observation),
-          ...creationCauses(observation),
+          ...creation,
           // The scheduler only reports a node affinity conflict, which no change to the workload can fix.
           ...(isStranded ? [] : schedulingCauses(observation)),
           ...containerCauses(observation),
           ...(isBlocking ? [] : stuck),
+          ...(creation.length > 0 ? [] : rolloutCauses(health?.rollout, workload)),
           ...(health?.unreachable ?? []),
         ];
   const words = lastLogLines.filter(({ pod }) => pod === worst?.metadata.name);
   const isWell = health === undefined ? ready >= wanted : !hasProblem(health.state) && health.state !== "starting";
-  const healthy = found.length === 0 && worst === undefined && isWell;
+  const runsWell = found.length === 0 && worst === undefined && isWell;
+  const ofSource = sourceCauses(observation.sources ?? [], workload ?? subject);
   return {
     subject: `${subject.word}/${subject.name}`,
     namespace: subject.namespace,
-    state: health === undefined ? nodeState(observation, ready, waited) : appState(health),
-    healthy,
+    state: health === undefined ? nodeState(observation, ready, waited) : appState(health, subject.kind),
+    healthy: runsWell && ofSource.length === 0,
     health: health?.state,
-    causes: healthy || found.length > 0 ? found : [unknown(observation, worst, health)],
+    causes: [...(runsWell || found.length > 0 ? found : [unknown(observation, worst, health)]), ...ofSource],
     timeline: timelineOf(given),
     containers:
       worst === undefined || subject.kind === "Node" || isUnheard(observation, worst)
@@ -73,10 +78,12 @@ function healthOf(observation: Observation): Health | undefined {
   const { subject, workload } = observation;
   if (subject.kind === "Node") return undefined;
   const own = subject.kind === "Pod" ? undefined : workload;
-  return appHealth({ ...observation, kind: (own ?? subject).kind, createdAt: own?.createdAt, replicas: own?.replicas });
+  const { createdAt, replicas, rollout } = own ?? {};
+  return appHealth({ ...observation, kind: (own ?? subject).kind, createdAt, replicas, rollout });
 }
 
-function appState({ state, ready, wanted }: Health): string {
+function appState({ state, ready, wanted }: Health, kind: string): string {
+  if (state === "stopped" && kind !== "CronJob") return "0 of 0 pods ready (stopped)";
   const hasNoPods = wanted === 0 && (state === "completed" || state === "failed");
   return hasNoPods ? state : `${ready} of ${wanted} pods ready`;
 }

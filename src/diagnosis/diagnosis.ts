@@ -52,6 +52,10 @@ export type CauseId =
   | "PodRejected"
   | "JobFailed"
   | "RouteClosed"
+  | "RolloutStalled"
+  | "SourceFails"
+  | "SourceWaits"
+  | "SourceOverridden"
   | "FailingPods"
   | "Gone"
   | "Unknown";

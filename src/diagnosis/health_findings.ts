@@ -14,12 +14,17 @@ export function healthFindings(
   return [...apps.flatMap(appFindings), ...strayServiceFindings(apps, objects, nowMs)];
 }
 
-/** For alerts, which count ready pods separately: the apps that clients cannot reach although all pods are ready. */
-export function unreachableFindings(apps: readonly ClusterApp[]): Finding[] {
-  return apps
-    .filter(({ status: { ready, wanted, unreachable } }) => wanted > 0 && ready >= wanted && unreachable.length > 0)
-    .flatMap(appFindings)
-    .map((finding) => ({ ...finding, id: "AppUnreachable" }));
+/**
+ * For alerts, which count ready pods separately: the apps that have enough ready pods, but that clients cannot reach,
+ * or whose new version does not start.
+ */
+export function readyAppFindings(apps: readonly ClusterApp[]): Finding[] {
+  return apps.flatMap((app) => {
+    const { ready, wanted, unreachable, rollout } = app.status;
+    if (wanted === 0 || ready < wanted) return [];
+    if (unreachable.length > 0) return appFindings(app).map((finding) => ({ ...finding, id: "AppUnreachable" }));
+    return rollout === undefined || rollout.state === "held" ? [] : appFindings(app);
+  });
 }
 
 /** A finding about single pods, which the finding about their app repeats. */

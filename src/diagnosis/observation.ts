@@ -11,6 +11,8 @@ import type { ClosedRoute } from "../kinds/networking/closed_route.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import type { StorageClass } from "../kinds/storage/storage_class.ts";
+import type { Source } from "../sources/source.ts";
+import type { RolloutStatus } from "./rollout.ts";
 
 /** The input of a diagnosis, as read from the API. A list is empty if the user may not read it. */
 export interface Observation {
@@ -44,6 +46,8 @@ export interface Observation {
   readonly closedPorts: readonly PodPort[];
   /** What containers use at this moment. */
   readonly usage: readonly ContainerUsage[];
+  /** All Git sources. Those of other apps are ignored. */
+  readonly sources?: readonly Source[] | undefined;
 }
 
 export interface Subject {
@@ -67,6 +71,7 @@ export interface WorkloadView extends Subject {
   readonly parts: readonly string[];
   /** How its pods were described before, oldest first, the present one last; empty where nobody keeps that. */
   readonly revisions: readonly Revision[];
+  readonly rollout?: RolloutStatus | undefined;
 }
 
 export interface Revision {

@@ -24,6 +24,9 @@ export async function listSources(cli: Cli): Promise<Source[]> {
   return SourceList.parse(response).items;
 }
 
+/** For diagnoses, which also work with a server that has no sources. */
+export const visibleSources = (cli: Cli): Promise<Source[]> => listSources(cli).catch(() => []);
+
 export async function requestSource(
   cli: Cli,
   method: "GET" | "POST" | "PATCH" | "DELETE",

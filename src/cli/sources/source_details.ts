@@ -3,7 +3,7 @@ import { durationText } from "../../kinds/meta/timestamp.ts";
 import { ageOf } from "../../lib/duration.ts";
 import type { Commit } from "../../sources/git/git.ts";
 import type { Source } from "../../sources/source.ts";
-import { objectText, shortCommit } from "../../sources/source_text.ts";
+import { objectText, shortCommit, stateText } from "../../sources/source_text.ts";
 import { alignTabs, describeStops, tableStops } from "../output/tab_writer.ts";
 import { printable } from "../output/table.ts";
 
@@ -14,6 +14,10 @@ export const removedText = ({ status, namespace }: Source): string =>
   status.removed.map((object) => objectText(object, namespace)).join(", ");
 
 const ago = (time: string | undefined, nowMs: number) => (time === undefined ? "<never>" : `${ageOf(time, nowMs)} ago`);
+
+/** "1 waiting, 3 synced". */
+export const sourceCounts = (sources: readonly Source[]): string =>
+  Array.from(Map.groupBy(sources, stateText), ([state, some]) => `${some.length} ${state.toLowerCase()}`).join(", ");
 
 export function sourceTable(sources: readonly Source[], nowMs: number): string {
   const rows = sources.map(({ name, namespace, state, status: { applied }, checkedAt, spec }) => [

@@ -28,6 +28,7 @@ import type { Cli, Session } from "../cli.ts";
 import { readEventHistory } from "../client/event_history.ts";
 import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { selectorOf } from "../objects/pod_owner.ts";
+import { visibleSources } from "../sources/source_api.ts";
 import { readMetrics } from "../top/metrics.ts";
 import { findClosedPorts, readCertificateChecks } from "./route_checks.ts";
 import type { DiagnosisTarget } from "./target.ts";
@@ -77,13 +78,14 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
   const jobs = (allJobs as readonly unknown[] as readonly Observed<Job>[]).filter(({ metadata }) =>
     [metadata, ...owners.above(metadata)].some(({ uid }) => uid === object.metadata?.uid),
   );
-  const [settings, lastLogLines, closedPorts, metrics, closedRoutes, { tlsSecrets }] = await Promise.all([
+  const [settings, lastLogLines, closedPorts, metrics, closedRoutes, { tlsSecrets }, sources] = await Promise.all([
     isNode ? [] : settingsOf(session, pods),
     wordsOf(session, pods.filter((pod) => isPodFailing(pod, cli.env.clock.now())).slice(0, 3)),
     findClosedPorts(cli, { pods, services: concerned, ingresses }),
     readMetrics(cli, { plural: "pods", namespace }).catch(() => []),
     concerned.length === 0 ? [] : readClosedRoutes(cli, namespace),
     readCertificateChecks(api, ingresses, namespace),
+    isNode ? [] : visibleSources(cli),
   ]);
   return {
     nowMs: cli.env.clock.now(),
@@ -108,6 +110,7 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
     settings,
     lastLogLines,
     closedPorts,
+    sources,
     usage: metrics.flatMap(({ metadata, containers = [] }) =>
       containers.map((container) => ({
         pod: metadata.name,
@@ -158,7 +161,7 @@ async function theWorkload(
   owners: ReturnType<typeof ownersOf>,
 ): Promise<WorkloadView | undefined> {
   if (kind === nodeKind) return undefined;
-  if (kind !== podKind && kind !== serviceKind) return workloadView(cli, kind, object, owners);
+  if (kind !== podKind && kind !== serviceKind) return workloadView(cli, kind, object, owners, pods);
   const pod =
     kind === podKind
       ? pods.find(({ metadata }) => metadata.name === object.metadata?.name)
@@ -171,7 +174,7 @@ async function theWorkload(
   if (top === undefined || topKind === undefined) return undefined;
   const { api, namespace } = await cli.session();
   const owner = await findObject(api, resourcePath(topKind, namespace, top.name)).catch(() => undefined);
-  return owner && workloadView(cli, topKind, owner, owners);
+  return owner && workloadView(cli, topKind, owner, owners, pods);
 }
 
 const metadataOnly = "application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io,application/json";

@@ -1,9 +1,11 @@
 import type { AnyObject } from "../../client/rest/object.ts";
 import type { Revision, WorkloadView } from "../../diagnosis/observation.ts";
+import { rolloutOf } from "../../diagnosis/rollout.ts";
 import type { DaemonSet } from "../../kinds/apps/daemon_set.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
 import type { StatefulSet } from "../../kinds/apps/stateful_set.ts";
 import type { PodTemplateSpec } from "../../kinds/core/pod/spec.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
 import type { AnyKind, Observed } from "../../kinds/kind.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
@@ -45,6 +47,7 @@ export async function workloadView(
   kind: AnyKind,
   object: AnyObject,
   owners: ReturnType<typeof ownersOf>,
+  pods: readonly Observed<Pod>[],
 ): Promise<WorkloadView | undefined> {
   const spec = isRecord(object.spec) ? object.spec : {};
   const inner = isRecord(spec.jobTemplate) && isRecord(spec.jobTemplate.spec) ? spec.jobTemplate.spec : spec;
@@ -71,7 +74,9 @@ export async function workloadView(
   }
   const nodes = isRecord(object.status) ? object.status.desiredNumberScheduled : undefined;
   const replicas = type === "CronJob" ? 0 : (spec.replicas ?? nodes);
+  const own = pods.filter(({ metadata }) => owners.above(metadata).some((owner) => owner.uid === uid));
   return {
+    rollout: rolloutOf(type, object, own, cli.env.clock.now()),
     kind: type,
     word: kind.singular,
     name: object.metadata?.name ?? "",

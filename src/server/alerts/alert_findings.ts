@@ -31,7 +31,7 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import { sourceFindings } from "../../sources/findings.ts";
+import { sourceFindings } from "../../diagnosis/source_findings.ts";
 import { readBackupObjects } from "../../volumes/backup/read_protection.ts";
 import { readNodeHealth } from "../../volumes/health/node_health.ts";
 import type { NodeCaller } from "../../volumes/operations/operation.ts";

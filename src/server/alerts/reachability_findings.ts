@@ -3,7 +3,7 @@ import type { Client } from "../../client/client.ts";
 import type { Applications } from "../../diagnosis/application_findings.ts";
 import { clusterApps } from "../../diagnosis/apps.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
-import { unreachableFindings } from "../../diagnosis/health_findings.ts";
+import { readyAppFindings } from "../../diagnosis/health_findings.ts";
 import { ingressEventSelector, tlsSecretSelector } from "../../diagnosis/ingress_causes.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { eventKind } from "../../kinds/core/event.ts";
@@ -21,5 +21,5 @@ export async function reachabilityFindings(client: Client, workloads: Applicatio
   ]);
   const routes = { services: services.items, ingresses: ingresses.items };
   const objects = { ...workloads, ...routes, replicaSets: replicaSets.items, cronJobs: [] };
-  return unreachableFindings(clusterApps(objects, nowMs, { events: events.items, tlsSecrets: tlsSecrets.items }));
+  return readyAppFindings(clusterApps(objects, nowMs, { events: events.items, tlsSecrets: tlsSecrets.items }));
 }

@@ -6,7 +6,7 @@ import { isPodFinding } from "../../../diagnosis/health_findings.ts";
 import { beforeInstallFindings, hostFindings } from "../../../diagnosis/host_findings.ts";
 import type { HostDiagnostics } from "../../../env/host_inspector.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { sourceFindings } from "../../../sources/findings.ts";
+import { sourceFindings } from "../../../diagnosis/source_findings.ts";
 import type { Cli } from "../../cli.ts";
 import { localAgentFindings } from "../../doctor/agent_findings.ts";
 import { applyFixes } from "../../doctor/auto_fix.ts";
@@ -17,7 +17,7 @@ import { writeBundle } from "../../doctor/write_bundle.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { textWidth, wrapText } from "../../output/word_wrap.ts";
 import { absolutePath } from "../../path.ts";
-import { listSources } from "../../sources/source_api.ts";
+import { visibleSources } from "../../sources/source_api.ts";
 import { agentWithoutKubeconfig } from "../../status/agents.ts";
 import { readApps, readDiskFindings } from "../../status/apps.ts";
 
@@ -50,7 +50,7 @@ export function define(cli: Cli) {
       const [report, disks] = canList
         ? await Promise.all([readApps(cli, { ...cluster, closedRoutes }), readDiskFindings(cli)])
         : [undefined, []];
-      const sources = canList ? await listSources(cli).catch(() => []) : [];
+      const sources = canList ? await visibleSources(cli) : [];
       const apps = report instanceof StatusError ? undefined : report;
       const failingPods = apps?.apps.flatMap(({ status }) => status.failingPods);
       const snapshot = typeof cluster === "string" ? cluster : { ...cluster, failingPods };

@@ -2,6 +2,7 @@ import { Command, Option } from "@commander-js/extra-typings";
 import { backupProblem } from "../../../backup/backup_problem.ts";
 import { readList } from "../../../client/rest/object.ts";
 import type { ProbeCache } from "../../../diagnosis/closed_ports.ts";
+import { sourceFindings } from "../../../diagnosis/source_findings.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
@@ -20,6 +21,8 @@ import { readClosedRoutes } from "../../doctor/closed_routes.ts";
 import { readLastKnownVolumes, readNodeStorage } from "../../doctor/volume_info.ts";
 import { ExitError } from "../../errors.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";
+import { visibleSources } from "../../sources/source_api.ts";
+import { sourceCounts } from "../../sources/source_details.ts";
 import { agentsText, agentWithoutKubeconfig, localAgentLines, readAgents } from "../../status/agents.ts";
 import { alertsLine } from "../../status/alerts.ts";
 import { appCounts, appStatus, findingLines, readApps, readDiskFindings } from "../../status/apps.ts";
@@ -33,7 +36,7 @@ export function define(cli: Cli) {
 
 function statusCommand(cli: Cli, probes: ProbeCache) {
   return new Command()
-    .description("Show the health of the cluster: API, quorum, nodes, apps, disks, backups, volumes and alerts")
+    .description("Show the health of the cluster: API, quorum, nodes, apps, sources, disks, backups, volumes and alerts")
     .option("-w, --watch", "Show a live view that also lists failing pods and recent warnings; press q to quit")
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]).conflicts("watch"))
     .addHelpText(
@@ -172,9 +175,10 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         `Pods:\t${ready} ready, ${ended} completed, ${pods.length - ready - ended} not ready`,
         `Workloads:\t${counted(deployments.length, "deployment")}, ${counted(services.length, "service")}`,
       );
-      const [apps, disks] = await Promise.all([
+      const [apps, disks, sources] = await Promise.all([
         readClosedRoutes(cli).then((closedRoutes) => readApps(cli, { pods, services, closedRoutes }, probes)),
         readDiskFindings(cli),
+        visibleSources(cli),
       ]);
       if (apps instanceof StatusError) {
         lines.push(`Apps:\tcannot be checked: ${apps.message}`);
@@ -185,6 +189,11 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         report.apps = apps.apps.map(appStatus);
         report.appProblems = apps.findings;
         areAppsUp = !apps.findings.some(({ severity }) => severity === "high");
+      }
+      if (sources.length > 0) {
+        const findings = sourceFindings(sources);
+        lines.push(`Git sources:\t${sourceCounts(sources)}`, ...findingLines(findings));
+        report.sourceProblems = findings;
       }
       lines.push(...findingLines(disks));
       report.diskProblems = disks;

@@ -32,6 +32,7 @@ export function subjectOf(app: App): Pick<Observation, "subject" | "workload"> {
     labels,
     parts,
     revisions: [],
+    rollout: app.status.rollout,
   };
   return { subject, workload: word === "pod" ? undefined : workload };
 }

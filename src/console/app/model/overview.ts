@@ -6,7 +6,7 @@ import { type Finding, severities } from "../../../diagnosis/finding.ts";
 import { healthFindings, isPodFinding } from "../../../diagnosis/health_findings.ts";
 import type { ClosedRoute } from "../../../diagnosis/observation.ts";
 import type { Forecast } from "../../../kinds/metrics/forecast.ts";
-import { sourceFindings } from "../../../sources/findings.ts";
+import { sourceFindings } from "../../../diagnosis/source_findings.ts";
 import type { Source } from "../../../sources/source.ts";
 import { forecastFindings } from "./forecast.ts";
 

@@ -1,0 +1,94 @@
+/** What is wrong with Git sources: findings for `doctor`, `status`, alerts and the console, and causes for `why`. */
+import type { Source, SourceObject } from "../sources/source.ts";
+import { objectText, shortCommit } from "../sources/source_text.ts";
+import type { Cause } from "./diagnosis.ts";
+import type { Finding } from "./finding.ts";
+import type { Subject } from "./observation.ts";
+
+/** `hasGit` describes the server that runs the check. It is undefined elsewhere. */
+export function sourceFindings(sources: readonly Source[], hasGit?: boolean): Finding[] {
+  const missingGit: Finding = {
+    id: "GitMissing",
+    severity: "medium",
+    finding: "git is not installed on this server, but the cluster has Git sources",
+    risk: "no commit is deployed while this server is the leader",
+    command: "apt-get install -y git",
+    autoFixable: false,
+  };
+  const findings = sources.flatMap((source) =>
+    problemsOf(source, () => true).map((problem) => ({ ...problem, about: source.name, autoFixable: false })),
+  );
+  return [...(hasGit === false && sources.length > 0 ? [missingGit] : []), ...findings];
+}
+
+const remedies = {
+  SourceFails: "Read the source's error",
+  SourceWaits: "Review what the commit would lose",
+  SourceOverridden: "To run what Git says again",
+} as const;
+
+/** Why an app does not run what its source's repository says. */
+export function sourceCauses(sources: readonly Source[], app: Subject): Cause[] {
+  const isApp = ({ kind, namespace, name }: SourceObject) =>
+    kind === app.kind && namespace === app.namespace && name === app.name;
+  return sources
+    .filter(({ status }) => status.objects.some(isApp))
+    .flatMap((source) => problemsOf(source, isApp))
+    .flatMap(({ id, finding, command }) =>
+      // A degraded app has its own causes, and other drift is harmless.
+      id === "SourceDegraded" || id === "SourceDrifted"
+        ? []
+        : [{ id, summary: finding, remedy: { text: remedies[id], command } }],
+    );
+}
+
+interface Problem extends Omit<Finding, "about" | "autoFixable"> {
+  readonly id: keyof typeof remedies | "SourceDegraded" | "SourceDrifted";
+}
+
+function problemsOf(source: Source, isWanted: (object: SourceObject) => boolean): Problem[] {
+  const { name, namespace, state, status } = source;
+  if (state === "Paused") return [];
+  const show = `wherry source show ${name}`;
+  const problems = status.error === undefined ? [] : [errorProblem(name, status.error, show)];
+  const overrides = status.drift.flatMap(({ object, override }) =>
+    override && isWanted(object) ? [{ ...override, what: objectText(object, namespace) }] : [],
+  );
+  const [first] = overrides;
+  if (first !== undefined) {
+    const more = overrides.length === 1 ? "" : ` (and ${overrides.length - 1} more)`;
+    problems.push({
+      id: "SourceOverridden",
+      severity: "medium",
+      finding: `${namespace}: ${first.what} does not run what the Git source ${name} says: ${first.message}${more}`,
+      risk: "commits may have no effect on the app",
+      command: overrides.length === 1 ? first.command : show,
+    });
+  }
+  const drifted = status.drift.filter(({ override }) => override === undefined).length;
+  if (drifted > 0 && status.error === undefined)
+    problems.push({
+      id: "SourceDrifted",
+      severity: "low",
+      finding: `${drifted === 1 ? "1 object differs" : `${drifted} objects differ`} from the Git source ${name}`,
+      risk: "the next commit or sync reverts the changes that were made in the cluster",
+      command: show,
+    });
+  return problems;
+}
+
+function errorProblem(name: string, error: NonNullable<Source["status"]["error"]>, command: string): Problem {
+  const commit = error.commit && `the commit ${shortCommit(error.commit)}`;
+  const problem = (id: Problem["id"], what: string, risk: string): Problem => ({
+    id,
+    severity: "medium",
+    finding: `the Git source ${name} ${what}: ${error.hazards?.[0]?.message ?? error.message.split("\n")[0]}`,
+    risk,
+    command,
+  });
+  if (error.reason === "NeedsApproval")
+    return problem("SourceWaits", `waits for approval of ${commit}`, "changes in Git are not deployed until then");
+  if (error.reason === "Degraded")
+    return problem("SourceDegraded", `applied ${commit}, but it does not run`, "an earlier version runs, or none");
+  return problem("SourceFails", commit ? `cannot deploy ${commit}` : "fails", "changes in Git are not deployed");
+}
