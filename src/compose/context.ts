@@ -44,6 +44,8 @@ export interface Context {
   /** What each claim, Secret and ConfigMap was named after, by "KIND/NAME". */
   readonly origins: Map<string, string>;
   readonly note: (text: string) => void;
+  /** For a difference from Compose that nearly every project has. */
+  readonly generalNote: (text: string) => void;
   /** Reports a difference that would lose data or remove a protection, so the project must not be applied. */
   readonly reject: (text: string) => void;
 }

@@ -8,6 +8,7 @@ export interface EnvFileOptions {
   /** Variables of the files that were read before this one. */
   readonly earlier?: Values;
   readonly unset?: Variables["unset"];
+  readonly used?: Variables["used"];
 }
 
 const blank = "[^\\S\\n]*";
@@ -24,7 +25,7 @@ export function parseEnvFile(
   written: string,
   path: string,
   outer: Values,
-  { earlier = {}, unset = () => undefined }: EnvFileOptions = {},
+  { earlier = {}, unset = () => undefined, used }: EnvFileOptions = {},
 ): Record<string, string> {
   const text = normalized(written, path);
   const values = new Map<string, string>();
@@ -37,7 +38,7 @@ export function parseEnvFile(
   };
   const line = () => text.slice(0, at).split("\n").length;
   const substituted = (value: string) =>
-    interpolate(value, { values: { ...earlier, ...Object.fromEntries(values), ...outer }, unset }, path);
+    interpolate(value, { values: { ...earlier, ...Object.fromEntries(values), ...outer }, unset, used }, path);
   const takeValue = (name: string): string => {
     if (text[at] !== "'" && text[at] !== '"') {
       const [value = ""] = take(restOfLine)?.[0].split(" #") ?? [];

@@ -2,9 +2,10 @@
 import { scrypt } from "node:crypto";
 import { ComposeError } from "./compose_error.ts";
 import { type Context, environmentLabel } from "./context.ts";
+import { generatorOf } from "./coolify.ts";
 import { parseEnvFile, parseRawEnvFile } from "./env_file.ts";
-import { lookUp } from "./interpolation.ts";
-import type { ProjectFiles } from "./project.ts";
+import { lookUp, Uses } from "./interpolation.ts";
+import { credentialName, type ProjectFiles } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -31,6 +32,7 @@ export class Environment {
   readonly #context: Context;
   readonly #service: string;
   readonly #values = new Map<string, { readonly value: string; readonly isSecret: boolean }>();
+  readonly #uses = new Uses();
   #hiddenCount = 0;
 
   private constructor(context: Context, service: string) {
@@ -45,14 +47,24 @@ export class Environment {
     );
     const outer = { ...Object.fromEntries(own.filter(([, value]) => value !== undefined)), ...project.environment };
     const unset = (variable: string) => note(`the variable ${variable} is not set, so an empty string is used`);
+    const environment = new Environment(context, service);
+    const uses = environment.#uses;
+    uses.addAll(project.uses?.get(`services.${service}`));
+    for (const { source } of spec.configs ?? []) uses.addAll(project.uses?.get(`configs.${source}`));
+    const passedOn = [
+      ...own.flatMap(([name]) => (typeof spec.environment?.[name] === "string" ? [] : name)),
+      ...(spec.configs ?? []).map(({ source }) => project.configs[source]?.environment),
+      ...(spec.secrets ?? []).map(({ source }) => project.secrets[source]?.environment),
+    ];
+    for (const name of passedOn)
+      if (typeof name === "string") uses.add(name, lookUp(project.environment, name) ? "value" : "blank");
     let earlier: Record<string, string> = {};
     for (const { path, required, format } of spec.env_file ?? []) {
       const text = await files.readText(path);
       if (text === undefined && required) throw new ComposeError(`env_file ${path} does not exist`);
       const parse = format === "raw" ? parseRawEnvFile : parseEnvFile;
-      earlier = { ...earlier, ...parse(text ?? "", path, outer, { earlier, unset }) };
+      earlier = { ...earlier, ...parse(text ?? "", path, outer, { earlier, unset, used: uses.add }) };
     }
-    const environment = new Environment(context, service);
     // A name that has no value in `environment` or in the shell is unset, even if an env_file has it.
     for (const [name, value] of Object.entries({ ...earlier, ...Object.fromEntries(own) })) {
       if (value === undefined) continue;
@@ -60,7 +72,21 @@ export class Environment {
       const isSubstituted = project.substituted?.has(value) || project.substituted?.has(`${name}=${value}`);
       environment.#values.set(name, { value, isSecret: !isInFile || isSubstituted === true });
     }
+    for (const [name, use] of uses)
+      if (use === "blank" && generatorOf(name)?.type === "secret")
+        context.reject(
+          `the variable ${name} has no value, so a password or key would be empty. Set it, or deploy with wherry compose up, the console or a Git source, which generate it`,
+        );
     return environment;
+  }
+
+  /** For `ServiceInfo.variables`. */
+  get variables(): Record<string, boolean> {
+    return Object.fromEntries(
+      [...this.#uses]
+        .filter(([name]) => name !== "COMPOSE_PROJECT_NAME" && name !== "PWD")
+        .map(([name, use]) => [name, use === "value" || (use === "default" && !credentialName.test(name))]),
+    );
   }
 
   /** The values, which may refer to the ports of other services. */

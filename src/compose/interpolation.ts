@@ -1,10 +1,27 @@
 import { ComposeError } from "./compose_error.ts";
 import { YamlNumber } from "./yaml_scalars.ts";
 
+/** What a reference to a variable yields: its value, a default from the file, or nothing. */
+export type Use = "value" | "default" | "blank";
+const byStrength: readonly Use[] = ["blank", "default", "value"];
+
+/** The weakest use of each variable. */
+export class Uses extends Map<string, Use> {
+  readonly add = (name: string, use: Use): void => {
+    if (byStrength.indexOf(use) <= byStrength.indexOf(this.get(name) ?? "value")) this.set(name, use);
+  };
+
+  addAll(other: ReadonlyMap<string, Use> | undefined): void {
+    for (const [name, use] of other ?? []) this.add(name, use);
+  }
+}
+
 export interface Variables {
   readonly values: Readonly<Record<string, string | undefined>>;
   /** Called for each variable that is not set and has no default. Its value is then the empty string. */
   readonly unset: (name: string) => void;
+  /** Called for each reference that is evaluated. */
+  readonly used?: ((name: string, use: Use) => void) | undefined;
   /** Called with each string of a file that contains the value of a variable, and with the names of those variables. */
   readonly substituted?: (text: string, names: readonly string[]) => void;
   /** Called if a setting's unquoted number does not reach the container as it was written. */
@@ -57,8 +74,9 @@ function closing(text: string, from: number): number {
   return last < from ? -1 : last;
 }
 
-function valueNamed(variable: string, { values, unset }: Variables): string {
+function valueNamed(variable: string, { values, unset, used }: Variables): string {
   const value = lookUp(values, variable);
+  used?.(variable, value ? "value" : "blank");
   if (value === undefined) unset(variable);
   return value ?? "";
 }
@@ -74,12 +92,17 @@ function braced(inner: string, variables: Variables, where: string): string {
   const value = lookUp(variables.values, variable);
   const isSet = value !== undefined && !(colon === ":" && value === "");
   switch (operator) {
-    case "-":
-      return isSet ? value : interpolate(word, variables, where);
+    case "-": {
+      if (isSet) return valueNamed(variable, variables);
+      const fallback = interpolate(word, variables, where);
+      variables.used?.(variable, fallback === "" ? "blank" : "default");
+      return fallback;
+    }
     case "+":
+      variables.used?.(variable, value ? "value" : "default");
       return isSet ? interpolate(word, variables, where) : "";
     case "?":
-      if (isSet) return value;
+      if (isSet) return valueNamed(variable, variables);
       throw new ComposeError(`${where}: the variable ${variable} is not set${word === "" ? "" : `: ${word}`}`);
     default:
       return valueNamed(variable, variables);

@@ -45,8 +45,13 @@ export interface ServiceInfo {
   readonly name: string;
   /** The Deployment, DaemonSet or Job that runs it. */
   readonly workload: string;
+  /** The number of its pods; 1 for a global service. */
+  readonly replicas?: number | undefined;
   /** Everything except tmpfs mounts, devices and system paths such as /etc/localtime. */
   readonly mounts: readonly Mount[];
-  /** The variables that its definition interpolates, and whether each one has a value that is not empty. */
+  /**
+   * The variables that its definition interpolates or passes on, and whether each one has a value that is not empty. A
+   * default counts as a value, except for a credential.
+   */
   readonly variables: Readonly<Record<string, boolean>>;
 }

@@ -2,7 +2,9 @@ import { isRecord } from "../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
 import { imageOf } from "./container.ts";
 import { type ComposedObject, type Context, type LocalDirectories, projectLabel } from "./context.ts";
+import { withCoolifyExtensions } from "./coolify.ts";
 import { parseEnvFile } from "./env_file.ts";
+import type { ServiceInfo } from "./mounts.ts";
 import { objectName, objectNames } from "./names.ts";
 import { projectNamespace } from "./namespace.ts";
 import { ownerOf } from "./pod_groups.ts";
@@ -18,8 +20,13 @@ export interface Composed {
   readonly ownNamespace: string;
   /** In the order in which to apply them: a service's dependencies come before it. */
   readonly objects: readonly ComposedObject[];
-  /** What has no meaning here, and why; what to know besides. */
+  readonly services: readonly ServiceInfo[];
+  /** The object names of all services of the files, including those of inactive profiles. */
+  readonly declared: readonly string[];
+  /** How this project differs from Compose. */
   readonly notes: readonly string[];
+  /** Differences that nearly every project has. They are shown only at the first deploy. */
+  readonly generalNotes: readonly string[];
   /** Images that are to be built first. */
   readonly builds: readonly { readonly image: string; readonly build: NonNullable<ServiceSpec["build"]> }[];
 }
@@ -29,10 +36,12 @@ export interface Composed {
  * protection that the file asks for. `isLenient` allows that, for callers that do not apply the objects.
  */
 export async function composedObjects(
-  project: Project,
+  given: Project,
   effects: { readonly files: ProjectFiles; readonly directories: LocalDirectories },
   { isLenient = false }: { readonly isLenient?: boolean | undefined } = {},
 ): Promise<Composed> {
+  const project = withCoolifyExtensions(given);
+  const generalNotes = new Set<string>();
   const notes = new Set([...project.notes, ...ignoredProjectKeyNotes(project)]);
   const note = (text: string) => void notes.add(text);
   const specs = new Map(Object.entries(project.services).map(([name, one]) => [name, readService(name, one, note)]));
@@ -53,6 +62,7 @@ export async function composedObjects(
     add: (object) => void beside.set(`${object.kind}/${object.metadata.name}`, object),
     origins: new Map(),
     note,
+    generalNote: (text) => void generalNotes.add(text),
     reject: (text) => void rejections.add(text),
   };
   const workloads: [string, ServiceSpec, Workload][] = [];
@@ -68,7 +78,10 @@ export async function composedObjects(
     project: objectName(project.name),
     ownNamespace: projectNamespace(project.name),
     objects: [...beside.values(), ...network, ...workloads.map(([, , { object }]) => object)],
+    services: workloads.flatMap(([, , { services }]) => services),
+    declared: [...names.values(), ...Object.keys(project.inactive ?? {}).map(objectName)],
     notes: grouped([...notes]),
+    generalNotes: grouped([...generalNotes]),
     builds: [...specs].flatMap(([service, spec]) =>
       spec.build === undefined ? [] : [{ image: imageOf(context, service, spec), build: spec.build }],
     ),

@@ -1,7 +1,8 @@
 import { isRecord } from "../lib/record.ts";
 import { ComposeError } from "./compose_error.ts";
+import { derivedDomains, isCoolifyTemplate } from "./coolify.ts";
 import { parseEnvFile } from "./env_file.ts";
-import { interpolate, interpolateAll, type Variables } from "./interpolation.ts";
+import { interpolate, interpolateAll, Uses, type Variables } from "./interpolation.ts";
 import { type Directive, merged } from "./merge.ts";
 import { longForm, type Tree } from "./short_syntax.ts";
 import { type YamlNumber, yamlNumber } from "./yaml_scalars.ts";
@@ -36,6 +37,10 @@ export interface Project {
   /** The folder of the first file. */
   readonly directory: string;
   readonly services: Readonly<Record<string, Tree>>;
+  /** The names of all services, in the order of the files. */
+  readonly order?: readonly string[];
+  /** The services of inactive profiles. */
+  readonly inactive?: Readonly<Record<string, Tree>>;
   readonly volumes: Readonly<Record<string, Tree>>;
   readonly configs: Readonly<Record<string, Tree>>;
   readonly secrets: Readonly<Record<string, Tree>>;
@@ -48,10 +53,16 @@ export interface Project {
   readonly substituted?: ReadonlySet<string>;
   /** The values of the substituted variables whose names suggest a password or a key. */
   readonly credentials?: readonly string[];
+  /** The variables of each service and config, by a key such as "services.web". */
+  readonly uses?: ReadonlyMap<string, Uses>;
+  /** The resolved paths that the files give relative to a directory. */
+  readonly relativePaths?: ReadonlySet<string>;
+  /** The files use Coolify's variables, so Coolify's other extensions apply too. */
+  readonly isCoolify?: boolean;
   readonly notes: readonly string[];
 }
 
-const credentialName = /PASS|SECRET|TOKEN|KEY|AUTH|CREDENTIAL|_PWD?$|DSN|(DATABASE|DB|REDIS)_UR[LI]/i;
+export const credentialName = /PASS|SECRET|TOKEN|KEY|AUTH|CREDENTIAL|_PWD?$|DSN|(DATABASE|DB|REDIS)_UR[LI]/i;
 const parts = ["services", "volumes", "configs", "secrets", "networks"] as const;
 
 /** Reads and merges the files that were given with -f. Rejects with ComposeError. */
@@ -74,7 +85,9 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   const given = { ...dotEnv, ...shell };
   const nameInFile = await nameIn(sources, { values: given, unset });
   const name = given.COMPOSE_PROJECT_NAME || nameInFile || directory.slice(directory.lastIndexOf("/") + 1);
-  const environment: Readonly<Record<string, string>> = { ...given, COMPOSE_PROJECT_NAME: name };
+  const allText = sources.map(({ text }) => text).join("\n");
+  const domains = derivedDomains(allText, given);
+  const environment: Readonly<Record<string, string>> = { ...given, ...domains, COMPOSE_PROJECT_NAME: name };
   const texts = new Set<string>();
   const credentials = new Set<string>();
   const substituted = (text: string, variables: readonly string[]) => {
@@ -84,7 +97,8 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
       if (credentialName.test(variable) && value.length >= 4) credentials.add(value);
     }
   };
-  const reader = new Reader(options.files, { values: environment, unset, rewritten, substituted });
+  const found: Findings = { uses: new Map(), relativePaths: new Set() };
+  const reader = new Reader(options.files, { values: environment, unset, rewritten, substituted }, found);
   let whole: Tree = {};
   for (const source of sources) {
     const { tree, directives } = await reader.read(source, directory);
@@ -97,19 +111,41 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   >;
   // Earlier releases had no --env-file, and read COMPOSE_PROJECT_NAME only from the shell.
   const isNamedByDotEnv = !shell.COMPOSE_PROJECT_NAME && !options.envFiles?.length;
+  const services = active(sections.services, profiles);
   return {
     ...sections,
+    ...found,
     name,
     formerName: isNamedByDotEnv && nameInFile !== name ? nameInFile || undefined : undefined,
     otherKeys: Object.keys(whole).filter(
       (key) => !key.startsWith("x-") && ![...parts, "name", "version"].includes(key),
     ),
     directory,
-    services: active(sections.services, profiles),
+    services,
+    order: Object.keys(sections.services),
+    inactive: Object.fromEntries(Object.entries(sections.services).filter(([service]) => !(service in services))),
+    isCoolify: isCoolifyTemplate(allText),
     environment,
     substituted: texts,
     credentials: [...credentials],
     notes: [...notes],
+  };
+}
+
+/**
+ * Also enables these services of inactive profiles, but not their dependencies. A running service that shares another's
+ * pod needs this, or the pod would be replaced without it.
+ */
+export function withServices(project: Project, names: readonly string[]): Project {
+  const entries = Object.entries(project.inactive ?? {});
+  const all = { ...project.services, ...Object.fromEntries(entries.filter(([name]) => names.includes(name))) };
+  return {
+    ...project,
+    // In the order of the files, which is the order of a pod's containers.
+    services: Object.fromEntries(
+      Object.entries(all).toSorted(([a], [b]) => (project.order?.indexOf(a) ?? 0) - (project.order?.indexOf(b) ?? 0)),
+    ),
+    inactive: Object.fromEntries(entries.filter(([name]) => !names.includes(name))),
   };
 }
 
@@ -178,9 +214,27 @@ export function resolvePath(directory: string, path: string, home: string | unde
   return `/${out.join("/")}`;
 }
 
+/** The `device` of a volume with bind options may be relative. */
+function withResolvedDevices(volumes: Tree, resolve: (path: string) => string): Tree {
+  return Object.fromEntries(
+    Object.entries(volumes).map(([name, entry]) => {
+      if (!isRecord(entry) || !isRecord(entry.driver_opts)) return [name, entry];
+      const { o, device } = entry.driver_opts;
+      if (!String(o).split(",").includes("bind") || typeof device !== "string" || /^(\/|$)/.test(device))
+        return [name, entry];
+      return [name, { ...entry, driver_opts: { ...entry.driver_opts, device: resolve(device) } }];
+    }),
+  );
+}
+
 interface Read {
   readonly tree: Tree;
   readonly directives: readonly Directive[];
+}
+
+interface Findings {
+  readonly uses: Map<string, Uses>;
+  readonly relativePaths: Set<string>;
 }
 
 /** Reads files with those that they include and extend. */
@@ -189,8 +243,12 @@ class Reader {
   readonly #variables: Variables;
   readonly #home: string | undefined;
   readonly #open: string[];
+  readonly #found: Findings;
+  /** The variables of each service and config, by its tree after interpolation. */
+  readonly #usesOf = new Map<unknown, Uses>();
 
-  constructor(files: ProjectFiles, variables: Variables, open: string[] = []) {
+  constructor(files: ProjectFiles, variables: Variables, found: Findings, open: string[] = []) {
+    this.#found = found;
     this.#open = open;
     this.#files = files;
     this.#variables = variables;
@@ -202,20 +260,24 @@ class Reader {
       throw new ComposeError(`${path} includes itself: ${[...this.#open, path].join(", ")}`);
     this.#open.push(path);
     const { value, directives } = await parse(path, text);
-    const filled = interpolateAll(value, this.#variables, "");
+    const filled = this.#interpolated(value);
     if (!isRecord(filled) || !isRecord(filled.services ?? {}))
       throw new ComposeError(`${path} is not a map with services`);
-    const resolve = (name: string) => resolvePath(directory, name, this.#home);
+    const resolve = (name: string) => this.#resolve(directory, name);
     const services: Record<string, unknown> = {};
     for (const [name, service] of Object.entries(isRecord(filled.services) ? filled.services : {})) {
       if (service !== null && !isRecord(service)) throw new ComposeError(`${path}: services.${name} must be a map`);
+      const uses = this.#usesIn(`services.${name}`, service);
       services[name] = await this.#extended(
         longForm(service ?? {}, `services.${name}`, resolve),
         name,
         filled,
         directory,
+        uses,
       );
     }
+    for (const [name, config] of Object.entries(isRecord(filled.configs) ? filled.configs : {}))
+      this.#usesIn(`configs.${name}`, config);
     const files = (part: string) =>
       Object.fromEntries(
         Object.entries(isRecord(filled[part]) ? filled[part] : {}).map(([name, entry]) => [
@@ -223,12 +285,43 @@ class Reader {
           isRecord(entry) && typeof entry.file === "string" ? { ...entry, file: resolve(entry.file) } : entry,
         ]),
       );
-    const { include, ...own } = { ...filled, services, configs: files("configs"), secrets: files("secrets") } as Tree;
+    const resolved = { services, configs: files("configs"), secrets: files("secrets") };
+    const volumes = isRecord(filled.volumes) ? { volumes: withResolvedDevices(filled.volumes, resolve) } : {};
+    const { include, ...own } = { ...filled, ...resolved, ...volumes } as Tree;
     let tree: Tree = {};
     for (const one of include === undefined ? [] : [include].flat())
       tree = merged(tree, await this.#included(one, directory));
     this.#open.pop();
     return { tree: merged(tree, own), directives };
+  }
+
+  #resolve(directory: string, path: string): string {
+    const resolved = resolvePath(directory, path, this.#home);
+    if (!/^[/~]/.test(path)) this.#found.relativePaths.add(resolved);
+    return resolved;
+  }
+
+  #interpolated(file: unknown): unknown {
+    const filled = interpolateAll(file, this.#variables, "");
+    if (!isRecord(file) || !isRecord(filled)) return filled;
+    for (const part of ["services", "configs"]) {
+      const [before, after] = [file[part], filled[part]];
+      if (!isRecord(before) || !isRecord(after)) continue;
+      for (const [name, entry] of Object.entries(before)) {
+        const uses = new Uses();
+        interpolateAll(entry, { values: this.#variables.values, unset: () => undefined, used: uses.add }, "");
+        this.#usesOf.set(after[name], uses);
+      }
+    }
+    return filled;
+  }
+
+  /** Adds the variables of `entry` to those that other files have given to `key`. */
+  #usesIn(key: string, entry: unknown): Uses {
+    const uses = this.#found.uses.get(key) ?? new Uses();
+    this.#found.uses.set(key, uses);
+    uses.addAll(this.#usesOf.get(entry));
+    return uses;
   }
 
   async #source(path: string, why: string): Promise<Source> {
@@ -252,7 +345,8 @@ class Reader {
           : (await this.#source(file, "referenced by include")).text;
       Object.assign(own, parseEnvFile(text ?? "", file, outer, { earlier: own, unset: this.#variables.unset }));
     }
-    const reader = new Reader(this.#files, { ...this.#variables, values: { ...own, ...outer } }, this.#open);
+    const variables = { ...this.#variables, values: { ...own, ...outer } };
+    const reader = new Reader(this.#files, variables, this.#found, this.#open);
     let tree: Tree = {};
     for (const one of paths) {
       const read = await reader.read(await this.#source(one, "referenced by include"), base);
@@ -262,7 +356,7 @@ class Reader {
   }
 
   /** What a service takes over from another one lies below what it says itself. */
-  async #extended(service: Tree, name: string, file: Tree, directory: string): Promise<Tree> {
+  async #extended(service: Tree, name: string, file: Tree, directory: string, uses: Uses): Promise<Tree> {
     const { extends: from, ...own } = service;
     if (from === undefined) return service;
     const { file: other, service: base = name } = isRecord(from) ? from : { file: undefined, service: from };
@@ -272,13 +366,14 @@ class Reader {
     if (typeof other === "string") {
       const source = await this.#source(resolvePath(directory, other, this.#home), `referenced by ${where}`);
       origin = directoryOf(source.path);
-      tree = interpolateAll((await parse(source.path, source.text)).value, this.#variables, "") as Tree;
+      tree = this.#interpolated((await parse(source.path, source.text)).value) as Tree;
     } else if (base === name) throw new ComposeError(`${where}: it extends itself`);
     const found = isRecord(tree.services) ? tree.services[String(base)] : undefined;
     if (!isRecord(found)) throw new ComposeError(`${where}: there is no service ${String(base)}`);
-    const resolve = (path: string) => resolvePath(origin, path, this.#home);
+    uses.addAll(this.#usesOf.get(found));
+    const resolve = (path: string) => this.#resolve(origin, path);
     const long = longForm(found, `services.${String(base)}`, resolve);
-    return merged(await this.#extended(long, String(base), tree, origin), own);
+    return merged(await this.#extended(long, String(base), tree, origin, uses), own);
   }
 }
 

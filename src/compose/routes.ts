@@ -1,6 +1,7 @@
-/** Turns the routing labels of Traefik and caddy-docker-proxy into Ingresses. */
+/** Turns the routing labels of Traefik and caddy-docker-proxy, and Coolify's domain variables, into Ingresses. */
 import { type TlsMode, tlsAnnotation } from "../kinds/networking/tls_annotation.ts";
 import type { ComposedObject, Context } from "./context.ts";
+import { declaredDomain, domainOf } from "./coolify.ts";
 import { objectName } from "./names.ts";
 import { ownerOf } from "./pod_groups.ts";
 import type { ServiceSpec } from "./service_spec.ts";
@@ -96,10 +97,27 @@ function caddyRoutes(labels: Labels): Route[] {
   });
 }
 
+function coolifyRoutes({ project, note }: Context, service: string, { environment = {} }: ServiceSpec): Route[] {
+  return Object.entries(environment).flatMap(([name, value]): Route[] => {
+    const declared = declaredDomain(service, name, value, project.isCoolify === true);
+    if (declared === undefined) return [];
+    const domain = domainOf(name, project.environment);
+    if (domain === undefined) {
+      note(`services.${service}.environment: ${name} has no value, so the service gets no domain. Set it to a hostname`);
+      return [];
+    }
+    const { hosts, isPlain } = domain;
+    const path = `${domain.path}${declared.path}`.replace(/\/+$/, "") || "/";
+    const obstacle = hosts.every(isHost) && /^[\w./~-]+$/.test(path) ? undefined : `${name} is not a hostname or a URL`;
+    return [{ hosts, path, port: declared.port, tls: isPlain ? undefined : "auto", obstacle }];
+  });
+}
+
 /** The service's routes that become Ingresses. A note reports each of the others. */
-export function routesOf({ specs, names, note }: Context, service: string, spec: ServiceSpec): Route[] {
+export function routesOf(context: Context, service: string, spec: ServiceSpec): Route[] {
+  const { specs, names, note } = context;
   const labels = labelsOf(spec);
-  const all = [...traefikRoutes(labels, [...specs.values()].map(labelsOf)), ...caddyRoutes(labels)];
+  const all = [...traefikRoutes(labels, [...specs.values()].map(labelsOf)), ...caddyRoutes(labels), ...coolifyRoutes(context, service, spec)];
   const [proxy] =
     [...specs].find(([, { ports }]) => ports?.some(({ published }) => published === 80 || published === 443)) ?? [];
   const declared = new Set([

@@ -27,6 +27,8 @@ export const VolumeSpec = z.object({
   read_only: truth.optional(),
   volume: z.object({ subpath: z.string().optional(), nocopy: truth.optional() }).optional(),
   bind: z.object({ propagation: z.string().optional(), create_host_path: truth.optional() }).optional(),
+  /** Coolify's extension: the text of the file, if `source` does not exist. */
+  content: z.string().optional(),
   tmpfs: z.object({ size: text.optional(), mode: number.optional() }).optional(),
 });
 export type VolumeSpec = z.infer<typeof VolumeSpec>;

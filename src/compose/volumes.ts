@@ -7,7 +7,9 @@ import type { Context } from "./context.ts";
 import { slowDigest } from "./environment.ts";
 import { type FileVolume, filesToKind, filesToObject } from "./files_as_objects.ts";
 import { isCdiDevice } from "./host_access.ts";
+import type { Backing, DataIdentity, Mount } from "./mounts.ts";
 import { objectName } from "./names.ts";
+import { resolvePath } from "./project.ts";
 import type { FileSpec, ServiceSpec, VolumeSpec } from "./service_spec.ts";
 import type { Tree } from "./short_syntax.ts";
 import { storageClassOf } from "./storage_class.ts";
@@ -20,6 +22,8 @@ const hostPaths =
   /^\/(?:dev|proc|run|sys|var\/run|lib\/modules|usr\/src|etc\/(?:localtime|timezone|machine-id))(?:\/|$)|^\/$/;
 /** Claims of folders take what they need; another storage class wants a size. */
 const claimSize = "10Gi";
+
+export const cleanPath = (path: string) => resolvePath("/", path, "~");
 
 /** The volumes of one pod, which all of its containers add to. */
 export class PodVolumes {
@@ -35,11 +39,14 @@ export class PodVolumes {
 class Collected {
   readonly pod: PodVolumes;
   readonly mounts: Fields[] = [];
+  readonly data: Mount[] = [];
   readonly fill: string[] = [];
   readonly tmpfs: Record<string, string[]> = {};
   readonly devices: Record<string, string> = {};
   /** The service is meant to run on more than one node, so a mere file must not tie it to this one. */
   isMobile = false;
+  /** The file chooses its nodes. */
+  isPlaced = false;
 
   constructor(pod: PodVolumes) {
     this.pod = pod;
@@ -56,6 +63,17 @@ class Collected {
     this.mounts.push({ name, ...mountOf });
   }
 
+  report({ target, read_only: readOnly, volume }: VolumeSpec, identity: DataIdentity, backing: Backing, omitsFiles = false): void {
+    this.data.push({
+      path: cleanPath(target),
+      ...(volume?.subpath === undefined || identity.type !== "volume" ? {} : { subPath: volume.subpath }),
+      isWritable: readOnly !== true && backing.type !== "copy" && backing.type !== "none",
+      identity,
+      backing,
+      ...(omitsFiles ? { omitsFiles } : {}),
+    });
+  }
+
   async addCopy({ volume, subPath, digest }: FileVolume, mountPath: string): Promise<void> {
     this.pod.volumes.push(volume);
     this.mounts.push({ name: volume.name, mountPath, ...(subPath === undefined ? {} : { subPath }), readOnly: true });
@@ -69,7 +87,7 @@ export async function mountsOf(
   pod: PodVolumes,
   service: string,
   spec: ServiceSpec,
-): Promise<{ readonly mounts: readonly Fields[]; readonly settings: ContainerSettings }> {
+): Promise<{ readonly mounts: readonly Fields[]; readonly settings: ContainerSettings; readonly data: readonly Mount[] }> {
   const found = new Collected(pod);
   const volumes = volumesOf(context, service, []);
   const hasClass = ({ source = "" }: VolumeSpec) => {
@@ -77,9 +95,9 @@ export async function mountsOf(
     return isRecord(options) && options.class !== undefined;
   };
   const { deploy, scale } = spec;
+  found.isPlaced = deploy?.mode === "global" || deploy?.placement !== undefined;
   found.isMobile =
-    deploy?.mode === "global" ||
-    deploy?.placement !== undefined ||
+    found.isPlaced ||
     (deploy?.replicas ?? scale ?? 1) > 1 ||
     volumes.some(({ volume }) => hasClass(volume));
   for (const { from, volume } of volumes)
@@ -103,13 +121,13 @@ export async function mountsOf(
     const type = isDirectory ? "Directory" : isBlock ? "BlockDevice" : "CharDevice";
     found.add({ hostPath: { path: source, type } }, { mountPath: target });
     found.devices[target] = permissions;
-    pod.node ??= deploy?.mode === "global" || deploy?.placement ? undefined : await context.directories.node();
+    pod.node ??= found.isPlaced ? undefined : await context.directories.node();
   }
   for (const kind of ["configs", "secrets"] as const)
     for (const file of spec[kind] ?? []) await mountFile(context, found, { service, kind }, file);
-  const { mounts, fill, tmpfs, devices } = found;
+  const { mounts, data, fill, tmpfs, devices } = found;
   const settings = Object.entries({ fill, tmpfs, devices }).filter(([, value]) => Object.keys(value).length > 0);
-  return { mounts, settings: Object.fromEntries(settings) };
+  return { mounts, data, settings: Object.fromEntries(settings) };
 }
 
 /** The service's volumes and those of its `volumes_from`, each with the service that declares it. */
@@ -183,6 +201,7 @@ async function mount(
     const claim = nameFor(context, "volume", `${serviceNames.name}${target}`, `${target} of ${service}`);
     claimOf(context, claim);
     const { deploy, scale } = context.specs.get(service) ?? {};
+    found.report(volume, anonymous(serviceNames, target), { type: "claim", name: claim });
     if ((deploy?.replicas ?? scale ?? 1) > 1)
       context.note(`services.${service}.volumes: unlike in Docker, all replicas share the volume at ${target}`);
     found.pod.isSingle = true;
@@ -194,8 +213,15 @@ async function mount(
       `services.${serviceNames.service}.volumes: the volume ${source} is not declared in the top-level volumes`,
     );
   const options = isRecord(described.driver_opts) ? described.driver_opts : {};
-  const direct = ofDriver(options);
-  if (direct !== undefined) return found.add(direct, { ...mountOf, ...subPath });
+  const dockerName = givenName(described, isExternal(described) ? source : `${context.project.name}_${source}`);
+  const identity = { type: "volume", name: dockerName } as const;
+  const direct = await ofDriver(context, found, source, options);
+  if (direct !== undefined) {
+    // Replicas on several nodes are what an NFS share is for.
+    found.pod.isSingle ||= readOnly !== true && (direct.backing.type === "hostPath" || !found.isMobile);
+    found.report(volume, identity, direct.backing);
+    return found.add(direct.source, { ...mountOf, ...subPath });
+  }
   const unread = Object.keys(options).filter((key) => !["size", "class", "failover"].includes(key));
   const instead = "the service would get an empty local volume instead";
   if (unread.length > 0)
@@ -209,7 +235,24 @@ async function mount(
   const claim = nameFor(context, "volume", givenName(described, source));
   if (!isExternal(described)) claimOf(context, claim, options.size, storageClassOf(source, options));
   found.pod.isSingle = true;
+  found.report(volume, identity, { type: "claim", name: claim, ...(isExternal(described) ? { isExternal: true } : {}) });
   found.add({ persistentVolumeClaim: { claimName: claim } }, { ...mountOf, ...subPath });
+}
+
+const anonymous = ({ name }: ServiceNames, target: string): DataIdentity => ({
+  type: "anonymous",
+  service: name,
+  path: cleanPath(target),
+});
+
+/** A path of the project is identified relative to it, so that it is the same in every checkout. */
+function pathIdentity({ project: { directory, relativePaths } }: Context, path: string): DataIdentity {
+  if (relativePaths?.has(path) !== true && !`${path}/`.startsWith(`${directory}/`)) return { type: "path", source: path };
+  const [from = [], to = []] = [directory, path].map((one) => one.split("/").filter(Boolean));
+  const differs = from.findIndex((part, at) => part !== to[at]);
+  const common = differs < 0 ? from.length : differs;
+  const up = from.slice(common).map(() => "..");
+  return { type: "path", source: [...(up.length === 0 ? ["."] : up), ...to.slice(common)].join("/") };
 }
 
 const isExternal = ({ external }: Tree) => isRecord(external) || String(external) === "true";
@@ -243,16 +286,38 @@ function propagationOf({ specs, note }: Context, service: string, { bind, target
   return { mountPropagation: "HostToContainer" };
 }
 
-/** The options of Docker's own driver are those of mount: a share, or a folder of the machine. */
-function ofDriver({ type, o, device }: Tree): Fields | undefined {
+/** The options of Docker's local driver are those of mount(8): an NFS share, or a directory of the host. */
+async function ofDriver(
+  { directories, project, reject }: Context,
+  found: Collected,
+  volume: string,
+  { type, o, device }: Tree,
+): Promise<{ readonly source: Fields; readonly backing: Backing } | undefined> {
   const options = String(o ?? "").split(",");
   const server = options.find((one) => one.startsWith("addr="))?.slice("addr=".length);
-  if (/^nfs/.test(String(type)) && server !== undefined)
-    return {
-      nfs: { server, path: String(device).replace(/^:/, ""), ...(options.includes("ro") ? { readOnly: true } : {}) },
-    };
-  if (options.includes("bind")) return { hostPath: { path: String(device), type: "DirectoryOrCreate" } };
-  return undefined;
+  if (/^nfs/.test(String(type)) && server !== undefined) {
+    const share = { server, path: String(device).replace(/^:/, "") };
+    const nfs = { ...share, ...(options.includes("ro") ? { readOnly: true } : {}) };
+    return { source: { nfs }, backing: { type: "nfs", ...share } };
+  }
+  if (!options.includes("bind")) return undefined;
+  const path = String(device ?? "");
+  const where = `volumes.${volume}.driver_opts.device`;
+  const here = await directories.node();
+  const node = found.isPlaced ? undefined : here;
+  // The directory may belong to another user. If it cannot be read, the node checks it.
+  const isMissing = async () => (await directories.read(path).catch(() => null)) === undefined;
+  if (!path.startsWith("/")) reject(`${where} is "${path}", but bind options need a directory. Set it to a path`);
+  else if (here === undefined && project.relativePaths?.has(path) === true)
+    reject(`${where} is relative, but the file is not applied on a node. Give the absolute path on the node`);
+  else if (node !== undefined && (await isMissing()))
+    reject(
+      `${where}: ${path} does not exist on ${node}. Mount its disk or create it. If it is on another node, apply the file there`,
+    );
+  found.pod.node ??= node;
+  // Unlike a bind mount, the directory is never created: its disk may not be mounted.
+  const backing = { type: "hostPath", path: cleanPath(path), ...(node === undefined ? {} : { node }) } as const;
+  return { source: { hostPath: { path, type: "Directory" } }, backing };
 }
 
 function claimOf({ add, labels }: Context, name: string, size?: unknown, storageClassName?: string): void {
@@ -276,10 +341,13 @@ function claimOf({ add, labels }: Context, name: string, size?: unknown, storage
 async function bind(
   context: Context,
   found: Collected,
-  { service, name }: ServiceNames,
-  { source = "", target, read_only: readOnly, bind: options }: VolumeSpec,
+  names: ServiceNames,
+  volume: VolumeSpec,
   mountOf: Fields,
 ): Promise<void> {
+  const { service } = names;
+  const { source = "", target, read_only: readOnly, bind: options, content: inline } = volume;
+  const identity = pathIdentity(context, source);
   const where = `services.${service}.volumes: ${source}`;
   if (source.endsWith("/docker.sock"))
     context.note(
@@ -288,6 +356,12 @@ async function bind(
   if (hostPaths.test(source)) return found.add({ hostPath: { path: source } }, mountOf);
   const node = await context.directories.node();
   const local = await context.directories.read(source);
+  if (local === undefined && inline !== undefined) {
+    const file = { path: "", mode: inline.startsWith("#!") ? 0o700 : 0o600, bytes: Buffer.from(inline) };
+    found.report(volume, identity, { type: "copy" });
+    // The text may contain variables' values, so the mode selects a Secret.
+    return found.addCopy(filesToObject(context, copiedName(context, source), found.next(), [file]), target);
+  }
   const files = local?.files === "large" ? undefined : local?.files;
   for (const file of files ?? []) noteDockerDns(context, where, file.bytes);
   const isFile = local?.kind === "file";
@@ -304,6 +378,7 @@ async function bind(
     const content = isFile && readOnly === true ? files?.[0]?.bytes : undefined;
     if (content !== undefined) found.pod.digests.push(await slowDigest(content, target));
     const type = isSpecial ? {} : { type: isFile ? "File" : "DirectoryOrCreate" };
+    found.report(volume, identity, { type: "hostPath", path: source, node });
     return found.add({ hostPath: { path: source, ...type } }, mountOf);
   }
   if (files !== undefined && files.length > 0) {
@@ -313,29 +388,49 @@ async function bind(
       context.note(
         `${where} is copied to the cluster, so it is owned by root and readable by all users of the container`,
       );
+    found.report(volume, identity, { type: "copy" });
     return found.addCopy(filesToObject(context, copiedName(context, source), found.next(), files), target);
   }
-  if (local?.kind === "file")
+  if (local?.kind === "file") {
+    found.report(volume, identity, { type: "none" }, true);
     return context.note(`${where} is too large to copy to the cluster, and is not mounted: add it to the image`);
+  }
   if (local?.files === "large")
     context.note(`${where} is too large to copy to the cluster, so its volume starts empty: fill it with wherry cp`);
   else
     context.note(
       `${where} is not mounted from the server, because the file is not applied there: a volume that starts empty replaces it`,
     );
-  const overlaps = (path = "") => `${path}/`.startsWith(`${source}/`) || source.startsWith(`${path}/`);
-  for (const [other, { volumes = [] }] of context.specs)
-    if (
-      other !== service &&
-      volumes.some((one) => one.type === "bind" && !hostPaths.test(one.source ?? "") && overlaps(one.source))
-    )
-      context.reject(
-        `${where} is shared with ${other}, but each service would get a separate volume. Use a named volume, or apply the file on the server`,
-      );
-  const claim = nameFor(context, "volume", `${name}${target}`, `${target} of ${service}`);
-  claimOf(context, claim);
+  const claim = claimForSource(context, names, volume);
+  claimOf(context, claim.name);
   found.pod.isSingle = true;
-  found.add({ persistentVolumeClaim: { claimName: claim } }, mountOf);
+  const backing = { type: "claim", name: claim.name } as const;
+  found.report(volume, claim.isSeparate ? anonymous(names, target) : identity, backing, local?.files === "large");
+  found.add({ persistentVolumeClaim: { claimName: claim.name } }, mountOf);
+}
+
+/** The claim that replaces a directory. Services that mount the same directory share it. It is named after the first. */
+function claimForSource(context: Context, { service }: ServiceNames, { source = "", target }: VolumeSpec) {
+  const where = `services.${service}.volumes: ${source}`;
+  const binds = [...context.specs].flatMap(([owner, { volumes = [] }]) =>
+    volumes
+      .filter((one) => one.type === "bind" && !hostPaths.test(one.source ?? ""))
+      .map((one) => ({ owner, path: one.source ?? "", target: one.target })),
+  );
+  for (const { owner, path } of binds)
+    if (owner !== service && (path.startsWith(`${source}/`) || source.startsWith(`${path}/`)))
+      context.reject(
+        `${where} is shared with ${owner}, which mounts ${path}, but each service would get a separate volume. Use a named volume, or apply the file on the server`,
+      );
+  const same = binds.filter(({ path }) => path === source);
+  const [first = { owner: service, target }] = same;
+  // Stored projects have one claim for each path at which a single service mounts the directory.
+  const isSeparate = first.target !== target && same.every(({ owner }) => owner === service);
+  if (isSeparate)
+    context.note(`${where} is mounted at ${first.target} and ${target}, which get separate volumes: use a named volume`);
+  const path = isSeparate ? target : first.target;
+  const name = nameFor(context, "volume", `${context.names.get(first.owner)}${path}`, `${path} of ${first.owner}`);
+  return { name, isSeparate };
 }
 
 /** After where it lies in the project: services that have the same files share one object. */
@@ -375,6 +470,8 @@ async function mountFile(
     const volume = { type: "bind", source: file, target: mountPath, read_only: true } as const;
     return bind(context, found, names, volume, { mountPath, readOnly: true });
   }
+  if (typeof file === "string")
+    found.report({ type: "bind", target: mountPath }, pathIdentity(context, file), { type: "copy" });
   if (local?.files === "large") throw new ComposeError(`${where}: ${String(file)} is too large to copy to the cluster`);
   const content = only?.bytes ?? inlineContent(context, described, where);
   noteDockerDns(context, where, content);

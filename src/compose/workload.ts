@@ -8,6 +8,7 @@ import { containerOf, fieldIfSet, settingsOf } from "./container.ts";
 import { type ComposedObject, type Context, dependsOnAnnotation, filesAnnotation, selectorOf } from "./context.ts";
 import { Environment, hasCredential } from "./environment.ts";
 import { hostAccessVolume } from "./host_access.ts";
+import type { ServiceInfo } from "./mounts.ts";
 import { networkLabels } from "./networks.ts";
 import { membersOf, ownerOf } from "./pod_groups.ts";
 import { podSettings } from "./pod_settings.ts";
@@ -22,6 +23,7 @@ export interface Workload {
   readonly object: ComposedObject;
   /** The text in which its services may refer to the ports of others. */
   readonly words: string;
+  readonly services: readonly ServiceInfo[];
 }
 
 /**
@@ -44,10 +46,14 @@ export async function workloadOf(
   const containers: Fields[] = [];
   const settings: ComposeSettings["containers"] = {};
   const words: string[] = [];
+  const services: ServiceInfo[] = [];
+  const replicas = spec.deploy?.replicas ?? spec.scale ?? 1;
   for (const [member, own] of members) {
     const isOwner = member === service;
     const environment = await Environment.read(context, files, member, own);
-    const { mounts, settings: ofMounts } = await mountsOf(context, volumes, member, own);
+    const { mounts, settings: ofMounts, data } = await mountsOf(context, volumes, member, own);
+    const { variables } = environment;
+    services.push({ name: context.names.get(member) ?? member, workload: name, replicas, mounts: data, variables });
     const parts = { environment, mounts, hostPorts: isOwner ? onHost : [], gatesStart: isOwner && isSidecar };
     containers.push(await containerOf(context, member, own, parts));
     settings[context.names.get(member) ?? member] = {
@@ -102,8 +108,8 @@ export async function workloadOf(
   const workload = (apiVersion: string, kind: string, own: Fields): Workload => ({
     object: { apiVersion, kind, metadata, spec: { ...own, template } },
     words: words.join("\n"),
+    services,
   });
-  const replicas = spec.deploy?.replicas ?? spec.scale ?? 1;
   if (isJob) {
     const tries = /^on-failure(?::(\d+))?$/.exec(spec.restart ?? "");
     const copies = replicas === 1 ? {} : { completions: replicas, parallelism: replicas };
@@ -143,15 +149,15 @@ function dependenciesOf(context: Context, owner: string, members: readonly [stri
   return needs;
 }
 
-function noteRestarts({ note }: Context, service: string, spec: ServiceSpec, isJob: boolean): void {
+function noteRestarts({ note, generalNote }: Context, service: string, spec: ServiceSpec, isJob: boolean): void {
   const where = `services.${service}`;
   if (isJob)
-    note(
+    generalNote(
       `${where}.restart: unlike with Compose, a service that has completed runs again only if it changes, or after: wherry delete job NAME`,
     );
   if (isJob && spec.restart === "on-failure") note(`${where}.restart: the service is retried at most 6 times`);
   if (!isJob && spec.read_only !== true)
-    note(
+    generalNote(
       `${where}.volumes: unlike in Docker, files outside volumes are also lost when the container or the node restarts`,
     );
 }
@@ -168,7 +174,7 @@ function exitPolicy(context: Context, service: string, spec: ServiceSpec): Pick<
     return {};
   }
   if (!policy)
-    context.note(`${where} is not set: unlike with Compose, the service is restarted if it fails or the node reboots`);
+    context.generalNote(`${where} is not set: unlike with Compose, the service is restarted if it fails or the node reboots`);
   else if (policy.includes(":"))
     context.note(`${where}: the service is restarted after every failure, without a limit`);
   return { staysExited: "on-success" };

@@ -1,5 +1,8 @@
 /** What the reader takes and returns. The result is JSON, because a server reads in a child process. */
 import type { AnyObject } from "../../client/rest/object.ts";
+import type { ServiceInfo } from "../../compose/mounts.ts";
+
+export type InputType = "compose" | "manifests";
 
 export interface TreeFile {
   readonly bytes: Uint8Array;
@@ -13,6 +16,8 @@ export interface DeployInput {
   readonly files: FileTree;
   /** Files or directories (default: the root). A directory means its Compose file, or else all manifests below it. */
   readonly paths?: readonly string[] | undefined;
+  /** Reads only files of this type (default: Compose if there is a Compose file). */
+  readonly type?: InputType | undefined;
   /** In place of the shell's environment. They override .env. */
   readonly variables?: Readonly<Record<string, string>> | undefined;
   readonly profiles?: readonly string[] | undefined;
@@ -37,6 +42,8 @@ export interface Variable {
   /** The file has no default for it. */
   readonly isNeeded: boolean;
   readonly isInEnvFile: boolean;
+  /** One of Coolify's variables, which gets a value from `generatedValues` if it has none. */
+  readonly generate?: "secret" | "user" | "domain" | undefined;
 }
 
 export interface ReadResult {
@@ -45,6 +52,12 @@ export interface ReadResult {
   readonly objects: readonly ReadObject[];
   /** The exact name of the Compose project. */
   readonly project?: string | undefined;
+  /** Undefined if no files could be selected. */
+  readonly type?: InputType | undefined;
+  /** These three are as in `Composed`, and undefined for manifests. */
+  readonly services?: readonly ServiceInfo[] | undefined;
+  readonly declared?: readonly string[] | undefined;
+  readonly generalNotes?: readonly string[] | undefined;
   readonly notes: readonly string[];
   readonly variables: readonly Variable[];
   /** Paths that the project refers to and that are not in the tree. */

@@ -10,10 +10,10 @@ export async function readInput(input: DeployInput): Promise<ReadResult> {
   try {
     const problem = treeProblem(input.files);
     if (problem !== undefined) return unreadable(problem);
-    const { type, paths, notes } = selectFiles(input.files, input.paths);
+    const { type, paths, notes } = selectFiles(input.files, input.paths, input.type);
     const result = type === "compose" ? await readCompose(input, paths) : await readAllManifests(input, paths);
     checkSize(result.objects);
-    return { ...result, notes: [...notes, ...result.notes].slice(0, limits.objects) };
+    return { ...result, type, notes: [...notes, ...result.notes].slice(0, limits.objects) };
   } catch (error) {
     if (error instanceof DeployError) return unreadable(error.message);
     if (error instanceof RangeError)

@@ -1,10 +1,10 @@
 /** Decides which files of a tree are deployed. */
 import { DeployError } from "../context.ts";
-import type { FileTree } from "./input.ts";
+import type { FileTree, InputType } from "./input.ts";
 import { looksComposed } from "./text.ts";
 
 export interface Selection {
-  readonly type: "compose" | "manifests";
+  readonly type: InputType;
   readonly paths: readonly string[];
   readonly notes: readonly string[];
 }
@@ -16,20 +16,27 @@ const overrideNames = ["compose", "docker-compose"].flatMap((name) => [
   `${name}.override.yaml`,
 ]);
 
+const typeTexts = { compose: "is a Compose project", manifests: "consists of manifests" };
+
 const looseText = (files: FileTree, path: string) => new TextDecoder().decode(files.get(path)?.bytes);
 const looksLikeManifest = (text: string) => /\bapiVersion\b|^["']?kind["']?\s*:/m.test(text) || text.includes("\0");
 /** Also accepts JSON, and YAML that is indented as a whole. */
 const isCompose = (text: string) =>
   looksComposed(text) || (/(^|[{,])[ \t]*["']?services["']?[ \t]*:/m.test(text) && !looksLikeManifest(text));
 
-export function selectFiles(files: FileTree, paths: readonly string[] = []): Selection {
+export function selectFiles(files: FileTree, paths: readonly string[] = [], only?: InputType): Selection {
   const parts = (paths.length === 0 ? [""] : paths).map((given): Selection => {
     const segments = given.split("/").filter((part) => part !== "" && part !== ".");
     if (given.startsWith("/") || segments.includes(".."))
       throw new DeployError(`the path ${given} is outside the project's files: use a relative path without ".."`);
     const path = segments.join("/");
-    if (!files.has(path)) return selectDirectory(files, path);
-    return { type: isCompose(looseText(files, path)) ? "compose" : "manifests", paths: [path], notes: [] };
+    if (!files.has(path)) return selectDirectory(files, path, only);
+    const type = isCompose(looseText(files, path)) ? "compose" : "manifests";
+    if (only !== undefined && type !== only)
+      throw new DeployError(
+        `${path} is ${type === "compose" ? "a Compose file" : "not a Compose file"}, but this deployment ${typeTexts[only]}. Restore the file, or deploy it separately`,
+      );
+    return { type, paths: [path], notes: [] };
   });
   const [compose, manifests] = ["compose", "manifests"].map((type) => parts.find((part) => part.type === type));
   if (compose !== undefined && manifests !== undefined)
@@ -43,32 +50,38 @@ export function selectFiles(files: FileTree, paths: readonly string[] = []): Sel
   };
 }
 
-function selectDirectory(files: FileTree, directory: string): Selection {
+function selectDirectory(files: FileTree, directory: string, only: InputType | undefined): Selection {
   const prefix = directory === "" ? "" : `${directory}/`;
   const present = (names: readonly string[]) => names.map((name) => prefix + name).filter((path) => files.has(path));
   const [main] = present(composeNames);
-  if (main !== undefined) return { type: "compose", paths: [main, ...present(overrideNames).slice(0, 1)], notes: [] };
+  if (main !== undefined && only !== "manifests") return { type: "compose", paths: [main, ...present(overrideNames).slice(0, 1)], notes: [] };
   const below = [...files.keys()].filter((path) => path.startsWith(prefix)).sort();
   if (below.length === 0 && directory !== "") throw new DeployError(`the path ${directory} does not exist`);
   const candidates = below.filter(
     (path) => /\.(ya?ml|json)$/i.test(path) && !/(^|\/)\./.test(path.slice(prefix.length)),
   );
   const template = candidates.find((path) => /(^|\/)(kustomization\.ya?ml|Chart\.yaml)$/.test(path));
-  if (template !== undefined)
+  if (template !== undefined && only !== "compose")
     throw new DeployError(
       `${template} needs ${template.endsWith("Chart.yaml") ? "Helm" : "Kustomize"}, which Wherry does not run: deploy the rendered manifests instead`,
     );
-  const manifests = candidates.filter((path) => looksLikeManifest(looseText(files, path)));
+  const composeFiles = main === undefined ? [] : present([...composeNames, ...overrideNames]);
+  const manifests = candidates.filter((path) => !composeFiles.includes(path) && looksLikeManifest(looseText(files, path)));
   const skipped = candidates.filter((path) => !manifests.includes(path));
-  if (manifests.length > 0) {
-    const notes = skipped.slice(0, 20).map((path) => `${path} is skipped, because it has no apiVersion and no kind`);
+  if (manifests.length > 0 && only !== "compose") {
+    const notes = skipped.slice(0, 20).map((path) => `${path} is skipped, because ${composeFiles.includes(path) ? `this deployment ${typeTexts.manifests}` : "it has no apiVersion and no kind"}`);
     return { type: "manifests", paths: manifests, notes };
   }
   const composed = skipped.filter((path) => isCompose(looseText(files, path)));
+  const place = directory === "" ? "the files" : directory;
+  if (only === "manifests" || (only === "compose" && composed.length === 0))
+    throw new DeployError(
+      `there is no ${only === "compose" ? "Compose file" : "manifest"} in ${place}, but this deployment ${typeTexts[only]}. Restore its files, or deploy the new ones separately`,
+    );
   if (composed.length === 1) return { type: "compose", paths: composed, notes: [] };
   throw new DeployError(
     composed.length > 1
       ? `there are several Compose files (${composed.slice(0, 5).join(", ")}): name the one to deploy`
-      : `there is no Compose file and no manifest in ${directory === "" ? "the files" : directory}`,
+      : `there is no Compose file and no manifest in ${place}`,
   );
 }

@@ -178,9 +178,11 @@ export class ImageVolumes {
     const service = pod?.metadata.uid === config.pod.uid ? composeServiceOf(pod) : undefined;
     if (pod === undefined || service === undefined) return [];
     const isGuest = service.service !== config.name;
-    if (isGuest && composeSettingsOf(pod)?.containers[config.name] === undefined) return [];
+    const settings = composeSettingsOf(pod)?.containers[config.name];
+    if (isGuest && settings === undefined) return [];
+    const declared = [...(await docker.declaredBy(config.image)), ...(settings?.volumes ?? [])];
     const mounted = new Set(config.mounts.map(({ containerPath }) => cleanPath(containerPath)));
-    const paths = [...new Set((await docker.declaredBy(config.image)).map(cleanPath))].filter(
+    const paths = [...new Set(declared.map(cleanPath))].filter(
       (path) => !mounted.has(path),
     );
     if (paths.length === 0) return [];
