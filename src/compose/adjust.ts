@@ -2,6 +2,7 @@
 import { composeSettingsAnnotation, composeSettingsOf } from "../kinds/core/pod/compose_settings.ts";
 import { goJson } from "../lib/json/go_json.ts";
 import { isRecord } from "../lib/record.ts";
+import type { Mount } from "./mounts.ts";
 import { cleanPath } from "./volumes.ts";
 
 interface Container {
@@ -61,9 +62,9 @@ export function asImageVolume<T extends object>(workload: T, container: string, 
 /**
  * For a workload that mounts a volume with bind options. It stays on its node if the files are applied from another host.
  * A template that was applied with DirectoryOrCreate and without a node is kept until something else in it changes, so
- * that an unchanged project does not restart.
+ * that an unchanged project does not restart. `mounts` are those of its services.
  */
-export function withRunningTemplate<T extends object>(workload: T, live: object | undefined): T {
+export function withRunningTemplate<T extends object>(workload: T, live: object | undefined, mounts: readonly Mount[]): T {
   const next = templateOf(workload);
   const mustExist = (template: Template) =>
     template.spec.volumes?.flatMap(({ hostPath }) =>
@@ -77,9 +78,8 @@ export function withRunningTemplate<T extends object>(workload: T, live: object 
   if (node !== undefined && mustExist(next).some(isMounted)) next.spec.nodeSelector ??= { [hostname]: node };
   const relaxed = structuredClone(next);
   for (const hostPath of mustExist(relaxed)) hostPath.type = "DirectoryOrCreate";
-  // A service that runs elsewhere than a new placement asks for must move.
-  const isUnpinned = running.spec.nodeSelector === undefined && Object.keys(relaxed.spec.nodeSelector ?? {}).join() === hostname;
-  if (isUnpinned) delete relaxed.spec.nodeSelector;
+  const isPinnedByMount = mounts.some(({ backing }) => backing.type === "hostPath" && backing.node !== undefined);
+  if (isPinnedByMount && running.spec.nodeSelector === undefined) delete relaxed.spec.nodeSelector;
   return withTemplate(workload, goJson(relaxed) === goJson(running) ? relaxed : next);
 }
 

@@ -3,6 +3,7 @@ import type { RestClient } from "../client/rest/api_connection.ts";
 import { customKinds } from "../client/rest/custom_kinds.ts";
 import { type DiscoveredGroup, discover } from "../client/rest/discovery.ts";
 import type { AnyObject } from "../client/rest/object.ts";
+import type { ServiceInfo } from "../compose/mounts.ts";
 import { objectName } from "../compose/names.ts";
 import { projectNamespace, projectNamespaceObject } from "../compose/namespace.ts";
 import type { Composed } from "../compose/objects.ts";
@@ -30,6 +31,10 @@ export interface Bundle {
   readonly owner?: Owner | undefined;
   /** The project's exact name (default: `project`). */
   readonly projectName?: string | undefined;
+  /** These three are as in `Composed`, and empty for manifests. */
+  readonly services: readonly ServiceInfo[];
+  readonly declared: readonly string[];
+  readonly generalNotes?: readonly string[] | undefined;
   readonly notes: readonly string[];
   /** The relative paths that the project mounts and that were not among its files. */
   readonly missingFiles?: readonly string[] | undefined;
@@ -93,7 +98,9 @@ export async function resolveBundle(
       throw new DeployError(`${locationOf(manifest)}: ${what} is already defined in ${locationOf(first)}`);
     seen.set(keyOf(refOf(manifest)), manifest);
   }
-  if (project === undefined) return { namespace, manifests: manifests.toSorted(byPrerequisites), notes: read.notes };
+  const { services = [], declared = [], generalNotes } = read;
+  if (project === undefined)
+    return { namespace, manifests: manifests.toSorted(byPrerequisites), services, declared, notes: read.notes };
   const isElsewhere = !chosen && namespace !== projectNamespace(project);
   const notes = isElsewhere
     ? [`the project ${project} already runs in the namespace ${namespace}, and stays there`]
@@ -103,17 +110,24 @@ export async function resolveBundle(
     manifests,
     project: objectName(project),
     projectName: project,
+    services,
+    declared,
+    generalNotes,
     missingFiles: read.missingFiles,
     notes: [...notes, ...read.notes],
   };
 }
 
 /** The bundle of a project that the caller has read and converted. */
-export function composeBundle({ project, objects, notes }: Composed, namespace: string, source: string): Bundle {
+export function composeBundle(composed: Composed, namespace: string, source: string): Bundle {
+  const { project, objects, notes, services, declared, generalNotes } = composed;
   const kinds = new KindRegistry(allKinds);
   return {
     namespace,
     project,
+    services,
+    declared,
+    generalNotes,
     notes,
     manifests: objects.map((object) => identify(kinds, { source, object }, namespace)),
   };

@@ -63,3 +63,13 @@ export function isClaimed({ metadata, spec, status }: Observed<PersistentVolume>
   if (metadata.deletionTimestamp !== undefined || spec.claimRef === undefined) return false;
   return !spec.claimRef.uid || (status.phase !== "Released" && status.phase !== "Failed");
 }
+
+/** The slot that each pod has used last, by the pod's UID. */
+export function slotsByPod(volumes: readonly Observed<PersistentVolume>[]): Map<string, string> {
+  return new Map(
+    volumes.flatMap((volume) => {
+      const [slot, pod] = [imageVolumeOf(volume)?.slot, volume.metadata.annotations?.[lastPodAnnotation]];
+      return slot === undefined || pod === undefined || !isClaimed(volume) ? [] : [[pod, slot] as const];
+    }),
+  );
+}

@@ -23,6 +23,8 @@ export interface ReplicaSetView {
   readonly pods: readonly ObservedPod[];
   /** Pods on each node that belong to the same owner (a Deployment's other ReplicaSets too). */
   relatedOnNode(): ReadonlyMap<string, number>;
+  /** The slot of each pod that has image volumes, by the pod's UID. Slots sort by their age. */
+  slots?(): ReadonlyMap<string, string>;
 }
 
 export interface ReplicaSetPlan {
@@ -34,6 +36,9 @@ export interface ReplicaSetPlan {
 const isDone = (pod: ObservedPod) => pod.metadata.deletionTimestamp === undefined && hasCompleted(pod);
 const isReplica = (pod: ObservedPod) => isPodActive(pod) || isDone(pod);
 
+/** Sorts after every slot. */
+const noSlot = "~";
+
 export function planReplicaSet(view: ReplicaSetView): ReplicaSetPlan {
   const { replicaSet, pods } = view;
   if (replicaSet.metadata.deletionTimestamp !== undefined) return { create: 0, remove: [] };
@@ -41,7 +46,11 @@ export function planReplicaSet(view: ReplicaSetView): ReplicaSetPlan {
   const missing = (replicaSet.spec.replicas ?? 1) - active.length;
   if (missing >= 0) return { create: Math.min(missing, burstReplicas), remove: [] };
   const relatedOnNode = view.relatedOnNode();
-  const ranked = [...active].sort((a, b) => deletionOrder(a, b, relatedOnNode));
+  const slots = view.slots?.();
+  // As in Compose, the replica that was added last is removed first, even if an older one is unhealthy or has restarted.
+  const slotOf = (pod: ObservedPod) => slots?.get(pod.metadata.uid) ?? noSlot;
+  const bySlot = (a: string, b: string) => (a === b ? 0 : a > b ? -1 : 1);
+  const ranked = [...active].sort((a, b) => bySlot(slotOf(a), slotOf(b)) || deletionOrder(a, b, relatedOnNode));
   return { create: 0, remove: ranked.slice(0, Math.min(-missing, burstReplicas)) };
 }
 

@@ -4,9 +4,11 @@ import { anyObserved, splitKey } from "../../../client/object.ts";
 import { WorkQueue } from "../../../client/workqueue.ts";
 import { describeError } from "../../../env/log.ts";
 import type { ReplicaSet, ReplicaSetStatus } from "../../../kinds/apps/replica_set.ts";
+import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { Kind, KubeObject, Observed } from "../../../kinds/kind.ts";
 import { matchesSelector } from "../../../kinds/meta/label_selector.ts";
+import { slotsByPod } from "../../../kinds/storage/image_volumes.ts";
 import { type ControlContext, eventRecorder } from "../../context.ts";
 import { Expectations } from "../../expectations.ts";
 import { enqueueOwners } from "../../owner_events.ts";
@@ -38,6 +40,7 @@ export function reconcileReplicas<T extends KubeObject>(
   const { client, informers, clock } = context;
   const owners: Informer<T> = informers.of(of.kind);
   const pods = informers.of(podKind);
+  const volumes = informers.of(persistentVolumeKind);
   owners.addIndex(byControllerUid, (owner) => controllerUids(anyObserved<T>(owner)));
   pods.addIndex(byControllerUid, controllerUids);
   const podsFor = claimable(pods);
@@ -73,6 +76,7 @@ export function reconcileReplicas<T extends KubeObject>(
         replicaSet,
         pods: claims.owned.filter(({ metadata }) => !pending.isBeingDeleted(metadata.uid)),
         relatedOnNode: () => relatedOnNode(replicaSet),
+        slots: () => slotsByPod(volumes.list()),
       });
       try {
         failure = { reason: "FailedCreate", message: "" };
@@ -112,7 +116,7 @@ export function reconcileReplicas<T extends KubeObject>(
     return counts;
   };
 
-  const synced = [owners.synced, pods.synced];
+  const synced = [owners.synced, pods.synced, volumes.synced];
   return runController({ ...context, name: of.component, queue, synced, workers: 5, reconcile }, signal);
 }
 
