@@ -32,7 +32,7 @@ async function composed(text: string, { files = {}, node, mode = 0o644 }: Given 
     const found = inside.map(([name, content]) => of(name.slice(path.length + 1), content));
     return found.length === 0 ? undefined : { kind: "directory" as const, files: found };
   };
-  const { objects, notes } = await composedObjects(project, {
+  const { objects, notes, generalNotes } = await composedObjects(project, {
     files: reader,
     directories: { node: async () => node, read },
   });
@@ -53,7 +53,7 @@ async function composed(text: string, { files = {}, node, mode = 0o644 }: Given 
     const { template } = find("Deployment", name).spec as { readonly template: object };
     return composeSettingsOf(template)?.containers[name];
   };
-  return { objects, notes, find, pod, container, settings };
+  return { objects, notes, generalNotes, find, pod, container, settings };
 }
 
 const fails = (text: string) =>
@@ -229,16 +229,18 @@ services:
 });
 
 test("each key without a meaning here is named with the reason; a key that the specification has not is refused", async () => {
-  const { notes } = await composed(`
+  const { notes, generalNotes } = await composed(`
 services:
   my_web: {image: a, logging: {driver: syslog}, cpuset: '0', ports: ["127.0.0.1:80:80"], x-own: 1}
 `);
   expect(notes).toEqual([
     "services.my_web.logging is not supported and is ignored: the node stores container logs; read them with wherry logs",
     "services.my_web.cpuset is not supported and is ignored: containers cannot be pinned to CPUs",
+    expect.stringContaining("a port with a host IP is published on the node that runs the pod"),
+  ]);
+  expect(generalNotes).toEqual([
     expect.stringContaining("services.my_web.restart is not set"),
     expect.stringContaining("files outside volumes are also lost"),
-    expect.stringContaining("a port with a host IP is published on the node that runs the pod"),
   ]);
   expect(await fails("services: {web: {image: a, prots: []}}")).toContain(
     "services.web.prots: the Compose specification has no",
@@ -367,7 +369,6 @@ networks: {back: {driver: bridge, ipam: {}}}
     "services.web.networks.back.ipv4_address",
     "services.web.ports: 9000",
     "services.web.ports: a port with a host IP",
-    "services.web.volumes: unlike in Docker, files outside volumes",
     "volume",
     "volumes.share.driver",
   ]);

@@ -355,7 +355,7 @@ async function bind(
     );
   if (hostPaths.test(source)) return found.add({ hostPath: { path: source } }, mountOf);
   const node = await context.directories.node();
-  const local = await context.directories.read(source);
+  const local = inline !== undefined && node === undefined ? undefined : await context.directories.read(source);
   if (local === undefined && inline !== undefined) {
     const file = { path: "", mode: inline.startsWith("#!") ? 0o700 : 0o600, bytes: Buffer.from(inline) };
     found.report(volume, identity, { type: "copy" });

@@ -109,3 +109,13 @@ test.each<[Readonly<Record<string, string | Uint8Array>>, string]>([
 ])("bad input %# gives its cause, and no objects", async (files, cause) => {
   expect(await read(files)).toMatchObject({ problem: expect.stringContaining(cause), objects: [] });
 });
+
+test("a fixed type is not replaced by files of the other type", async () => {
+  const manifests = { "k8s/a.yaml": configMap("a") };
+  const both = await read({ ...web(""), ...manifests }, { type: "manifests" });
+  expect(both).toMatchObject({ type: "manifests", objects: [{ source: "k8s/a.yaml" }] });
+  expect(both.notes).toEqual(["compose.yaml is skipped, because this deployment consists of manifests"]);
+  expect((await read(web(""), { type: "manifests" })).problem).toContain("there is no manifest");
+  expect((await read(manifests, { type: "compose" })).problem).toContain("there is no Compose file");
+  expect((await read(web(""), { type: "manifests", paths: ["compose.yaml"] })).problem).toContain("is a Compose file");
+});

@@ -43,6 +43,8 @@ interface Existing {
 }
 
 const retryMs = 5000;
+/** Slots that were released within this time count as released together. */
+const togetherMs = 5000;
 
 /** As Docker compares mount points. */
 const cleanPath = (path: string) =>
@@ -249,15 +251,16 @@ export class ImageVolumes {
         .filter(isActive)
         .map(({ metadata }) => metadata.uid),
     );
-    const byUse = records.toSorted((a, b) => b.lastUsedMs - a.lastUsedMs || (a.slot < b.slot ? -1 : 1));
-    for (const slot of new Set(byUse.map((record) => record.slot))) {
-      const volumes = records.filter((record) => record.slot === slot);
-      if (volumes.some(({ lastPod = "" }) => active.has(lastPod))) continue;
-      const users = await Promise.all(volumes.map(({ dockerVolume }) => docker.usersOf(dockerVolume)));
-      if (!users.flat().some(({ state }) => state === "running" || state === "paused")) return slot;
-      throw new RuntimeError("Unknown", "waiting for the previous pod to release the image's volumes");
-    }
-    return undefined;
+    const taken = new Set(records.flatMap(({ slot, lastPod = "" }) => (active.has(lastPod) ? slot : [])));
+    const unused = records.filter(({ slot }) => !taken.has(slot));
+    const lastUsedMs = Math.max(...unused.map((record) => record.lastUsedMs));
+    // If several replicas stopped together and fewer start, the oldest slots are the ones to keep.
+    const [slot] = unused.flatMap((record) => (lastUsedMs - record.lastUsedMs <= togetherMs ? record.slot : [])).sort();
+    if (slot === undefined) return undefined;
+    const volumes = unused.filter((record) => record.slot === slot);
+    const users = await Promise.all(volumes.map(({ dockerVolume }) => docker.usersOf(dockerVolume)));
+    if (!users.flat().some(({ state }) => state === "running" || state === "paused")) return slot;
+    throw new RuntimeError("Unknown", "waiting for the previous pod to release the image's volumes");
   }
 
   #newSlot(): string {

@@ -3,6 +3,7 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { type Deployment, deploymentKind } from "../../kinds/apps/deployment.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { composeSettingsAnnotation } from "../../kinds/core/pod/compose_settings.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { editable } from "../../kinds/kind.ts";
 import { composeProjectLabel, composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
@@ -193,5 +194,43 @@ test("a service keeps its volume at a restart, although an older one is unused",
     expect(await mounted()).toEqual(running);
     await now(client.deleteCollection(podKind, { namespace }));
     expect(await mounted()).toEqual(running);
+  });
+});
+
+test("scaling down keeps the oldest volumes, whichever pods are newest", async () => {
+  await simulate(1, async (sim) => {
+    const { client, now, mounted } = await boot(sim);
+    const scale = (replicas: number, template = {}) =>
+      now(client.patch(deploymentKind, db, mergePatch, { spec: { replicas, template } }));
+    await now(client.create(deploymentKind, deployment()));
+    const one = await mounted();
+    await scale(2);
+    const two = await mounted();
+    const older = (await now(client.list(podKind, { namespace }))).items;
+    await scale(4);
+    await mounted();
+    for (const { metadata } of older) await now(client.delete(podKind, metadata));
+    await mounted();
+    await scale(2);
+    expect(await mounted()).toEqual(two);
+    await scale(4);
+    await mounted();
+    await scale(0);
+    await mounted();
+    await scale(1, { metadata: { annotations: { change: "1" } } });
+    expect(await mounted()).toEqual(one);
+  });
+});
+
+test("a path in the settings gets a volume although the image has none for it", async () => {
+  await simulate(1, async (sim) => {
+    const { client, now, mounted } = await boot(sim);
+    await now(client.create(deploymentKind, deployment()));
+    const original = await mounted();
+    const settings = JSON.stringify({ containers: { db: { volumes: ["/data", "/logs"] } } });
+    const template = { metadata: { annotations: { [composeSettingsAnnotation]: settings } } };
+    await now(client.patch(deploymentKind, db, mergePatch, { spec: { template } }));
+    const both = await mounted();
+    expect([both.length, both.filter((name) => original.includes(name))]).toEqual([2, original]);
   });
 });

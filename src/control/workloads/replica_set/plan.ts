@@ -49,8 +49,9 @@ export function planReplicaSet(view: ReplicaSetView): ReplicaSetPlan {
   const slots = view.slots?.();
   // As in Compose, the replica that was added last is removed first, even if an older one is unhealthy or has restarted.
   const slotOf = (pod: ObservedPod) => slots?.get(pod.metadata.uid) ?? noSlot;
-  const bySlot = (a: string, b: string) => (a === b ? 0 : a > b ? -1 : 1);
-  const ranked = [...active].sort((a, b) => bySlot(slotOf(a), slotOf(b)) || deletionOrder(a, b, relatedOnNode));
+  const bySlot = (a: ObservedPod, b: ObservedPod) =>
+    slotOf(a) === slotOf(b) ? 0 : deletionCost(a) - deletionCost(b) || (slotOf(a) > slotOf(b) ? -1 : 1);
+  const ranked = [...active].sort((a, b) => bySlot(a, b) || deletionOrder(a, b, relatedOnNode));
   return { create: 0, remove: ranked.slice(0, Math.min(-missing, burstReplicas)) };
 }
 

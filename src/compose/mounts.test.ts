@@ -1,0 +1,148 @@
+import { expect, test } from "bun:test";
+import { asImageVolume, withRunningTemplate } from "./adjust.ts";
+import { composedObjects } from "./objects.ts";
+import { type Project, readProject, withServices } from "./project.ts";
+
+interface Host {
+  readonly directory?: string;
+  readonly node?: string;
+  readonly texts?: Readonly<Record<string, string>>;
+  readonly large?: Readonly<Record<string, "file" | "directory">>;
+  readonly environment?: Readonly<Record<string, string>>;
+  readonly profiles?: readonly string[];
+  readonly change?: (project: Project) => Project;
+}
+
+async function convert(text: string, host: Host = {}) {
+  const { directory = "/srv/shop", node, texts = {}, large = {}, environment = {}, profiles = [], change } = host;
+  const files = { readText: async (path: string) => texts[path] };
+  const read = async (path: string) => {
+    const [content, kind] = [texts[path], large[path]];
+    if (kind !== undefined) return { kind, files: "large" as const };
+    if (content === undefined) return undefined;
+    return { kind: "file" as const, files: [{ path: "", mode: 0o644, bytes: Buffer.from(content) }] };
+  };
+  const project = await readProject([{ path: `${directory}/compose.yaml`, text }], { environment, profiles, files });
+  const directories = { node: async () => node, read };
+  const composed = await composedObjects(change?.(project) ?? project, { files, directories });
+  const workload = composed.objects.find(({ kind }) => kind === "Deployment") ?? {};
+  return { ...composed, workload, mounts: composed.services.flatMap(({ mounts }) => mounts) };
+}
+
+const db = (volumes: string, rest = "") => `{services: {db: {image: a, volumes: [${volumes}]}}, ${rest}}`;
+const withPod = (spec: object) => ({ spec: { template: { spec } } });
+
+test("a volume has Docker's name, whatever its key and claim are", async () => {
+  const volumes = "volumes: {a: {}, b: {name: shop_c}, c_d: {external: true}, e: {external: {name: old}}}";
+  const { mounts } = await convert(db("'a:/a/', 'b:/b:ro', 'c_d:/c', 'e:/e', /f/, /dev/x:/x", volumes));
+  expect(mounts).toMatchObject([
+    { path: "/a", isWritable: true, identity: { name: "shop_a" }, backing: { type: "claim", name: "a" } },
+    { isWritable: false, identity: { name: "shop_c" }, backing: { name: "shop-c" } },
+    { identity: { name: "c_d" }, backing: { name: "c-d", isExternal: true } },
+    { identity: { name: "old" } },
+    { identity: { type: "anonymous", service: "db", path: "/f" }, backing: { name: "db-f" } },
+  ]);
+});
+
+test("a path has the same identity on a node and in any checkout", async () => {
+  const file = db("./data/:/a, ../shared:/b, .:/c, /mnt/disk:/d");
+  const [onNode, onLaptop] = [await convert(file, { node: "n1" }), await convert(file, { directory: "/home/me/x" })];
+  for (const { mounts } of [onNode, onLaptop])
+    expect(mounts.map(({ identity }) => identity)).toEqual(
+      ["./data", "../shared", ".", "/mnt/disk"].map((source) => ({ type: "path", source })),
+    );
+  expect(onNode.mounts[0]?.backing).toEqual({ type: "hostPath", path: "/srv/shop/data", node: "n1" });
+  expect(onLaptop.mounts[0]?.backing).toEqual({ type: "claim", name: "db-a" });
+});
+
+test("copies and files that are left out are reported", async () => {
+  const large = { "/srv/shop/html": "directory", "/srv/shop/big": "file" } as const;
+  const { mounts } = await convert(db("./conf:/a, ./html:/b, ./big:/c"), { texts: { "/srv/shop/conf": "x" }, large });
+  expect(mounts.map(({ backing, omitsFiles, isWritable }) => [backing.type, omitsFiles, isWritable])).toEqual([
+    ["copy", undefined, false],
+    ["claim", true, true],
+    ["none", true, false],
+  ]);
+});
+
+test("services that mount one directory share its claim", async () => {
+  const shared = await convert("services: {a: {image: a, volumes: [./d:/x]}, b: {image: b, volumes: ['./d:/y:ro']}}");
+  expect(shared.mounts.map(({ backing }) => backing)).toEqual(Array(2).fill({ type: "claim", name: "a-x" }));
+  const twice = await convert(db("./d:/x, ./d:/y"));
+  expect(twice.mounts).toMatchObject([
+    { identity: { type: "path" }, backing: { name: "db-x" } },
+    { identity: { type: "anonymous" }, backing: { name: "db-y" } },
+  ]);
+});
+
+const bound = (device: string, service = "") =>
+  `{services: {db: {image: a, scale: 2, volumes: ['d:/d'], ${service}}}, volumes: {d: {driver_opts: {o: bind, device: ${device}}}}}`;
+const server = { node: "n1", large: { "/srv/shop/disk": "directory" } } as const;
+const pinned = { nodeSelector: { "kubernetes.io/hostname": "n1" } };
+
+test("a volume with bind options needs its directory, stays on its node and has one writer", async () => {
+  const { workload } = await convert(bound("./disk"), server);
+  const volumes = [{ hostPath: { path: "/srv/shop/disk", type: "Directory" } }];
+  expect(workload).toMatchObject({ spec: { strategy: { type: "Recreate" }, template: { spec: { ...pinned, volumes } } } });
+  await expect(convert(bound("/mnt/gone"), server)).rejects.toThrow("/mnt/gone does not exist on n1");
+  await expect(convert(bound("./disk"))).rejects.toThrow("is relative");
+});
+
+test("a running template with bind options is kept until it changes, and keeps its node", async () => {
+  const live = (text: string) => ({
+    metadata: { annotations: { "kubectl.kubernetes.io/last-applied-configuration": text } },
+  });
+  const adjusted = async (text: string, host: Host, applied: string) => {
+    const { workload, mounts } = await convert(text, host);
+    return withRunningTemplate(workload, live(applied), mounts);
+  };
+  const file = bound("/srv/shop/disk");
+  const earlier = JSON.stringify((await convert(file)).workload).replace('"Directory"', '"DirectoryOrCreate"');
+  expect(await adjusted(file, server, earlier)).toEqual(JSON.parse(earlier));
+  expect(await adjusted(bound("/srv/shop/disk", "tty: true"), server, earlier)).toMatchObject(
+    withPod({ ...pinned, volumes: [{ hostPath: { type: "Directory" } }] }),
+  );
+  const placed = bound("/srv/shop/disk", "deploy: {placement: {constraints: [node.hostname==n1]}}");
+  expect(await adjusted(placed, server, earlier)).toMatchObject(withPod(pinned));
+  const current = (await convert(file, server)).workload;
+  expect(await adjusted(file, {}, JSON.stringify(current))).toEqual(current);
+});
+
+test("a listed path can stay an image volume", async () => {
+  const { workload } = await convert(db("/data/, /logs"));
+  const adjusted = asImageVolume(workload, "db", "/data");
+  expect(adjusted).toMatchObject(
+    withPod({ containers: [{ volumeMounts: [{ mountPath: "/logs" }] }], volumes: [{ name: "v1" }] }),
+  );
+  expect(JSON.stringify(adjusted)).toContain(String.raw`\"volumes\":[\"/data\"]`);
+});
+
+test("a service reports the variables of everything that defines it", async () => {
+  const text = `
+x-common: &common {environment: {A: $A, PASSED: null}}
+services:
+  base: {image: 'a:$\{TAG:-1}'}
+  web:
+    <<: *common
+    extends: base
+    command: ['$\{DB_PASSWORD:-secret}', $$NOT, $EMPTY]
+    env_file: web.env
+    secrets: [s]
+    configs: [c]
+secrets: {s: {environment: S}}
+configs: {c: {content: $C}}`;
+  const environment = { A: "1", EMPTY: "", S: "1", E: "1" };
+  const { services } = await convert(text, { environment, texts: { "/srv/shop/web.env": "X=$E" } });
+  expect(services.map(({ variables }) => variables)).toEqual([
+    { TAG: true },
+    { TAG: true, A: true, PASSED: false, DB_PASSWORD: false, EMPTY: false, S: true, C: false, E: true },
+  ]);
+});
+
+test("a guest of an inactive profile is declared, and can be enabled without changing its pod", async () => {
+  const guest = (name: string, more = "") => `${name}: {image: b, network_mode: 'service:app', ${more}}`;
+  const text = `services: {${guest("my_debug", "profiles: [x]")}, app: {image: a}, ${guest("log")}}`;
+  expect((await convert(text)).declared).toEqual(["app", "log", "my-debug"]);
+  const kept = await convert(text, { change: (project) => withServices(project, ["my_debug"]) });
+  expect(kept.objects).toEqual((await convert(text, { profiles: ["x"] })).objects);
+});
