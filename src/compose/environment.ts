@@ -75,7 +75,7 @@ export class Environment {
     for (const [name, use] of uses)
       if (use === "blank" && generatorOf(name)?.type === "secret")
         context.reject(
-          `the variable ${name} has no value, so a password or key would be empty. Set it, or deploy with wherry compose up, the console or a Git source, which generate it`,
+          `the variable ${name} has no value, so a password or key would be empty. Set it. It is generated only if the project has never had a value for it`,
         );
     return environment;
   }

@@ -45,6 +45,7 @@ test("a template is rejected until its secrets are generated, and they stay the 
   });
   expect(generatedValues(variables, random, { stored, address: "192.0.2.2" })).toEqual(stored);
   expect(generatedValues([], random, { stored })).toEqual(stored);
+  expect(generatedValues(variables, random, { inUse: Object.keys(stored) })).toEqual({});
   const host = stored.SERVICE_URL_SHOP_3000?.slice("http://".length) ?? "";
   const backend = { service: { port: { number: 3000 } } };
   expect(await routes(withGenerated({ SERVICE_PASSWORD_64_KEY: "" }, stored))).toMatchObject([

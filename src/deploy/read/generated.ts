@@ -10,6 +10,8 @@ export interface GenerateOptions {
   readonly given?: Values | undefined;
   /** The result of the previous deploy. */
   readonly stored?: Readonly<Record<string, string>> | undefined;
+  /** The variables that have a value in the deployment's record. A new password would lock the app out of its data. */
+  readonly inUse?: readonly string[] | undefined;
   /** An IPv4 address of the cluster's ingress proxy. Without it, no domain is generated. */
   readonly address?: string | undefined;
 }
@@ -21,7 +23,7 @@ export interface GenerateOptions {
 export function generatedValues(
   variables: readonly Variable[],
   random: Random,
-  { given = {}, stored = {}, address }: GenerateOptions = {},
+  { given = {}, stored = {}, inUse = [], address }: GenerateOptions = {},
 ): Record<string, string> {
   const chosen = new Set([
     ...Object.keys(given).flatMap((name) => (given[name] ? domainId(name) : [])),
@@ -34,6 +36,7 @@ export function generatedValues(
   for (const { name, generate } of variables) {
     if (generate === undefined || chosen.has(domainId(name)) || values[name]) continue;
     const generator = generatorOf(name);
+    if (generator !== undefined && inUse.includes(name)) continue;
     if (generator !== undefined) values[name] = randomValue(generator, random);
     else if (/^\d+(\.\d+){3}$/.test(address ?? "") && !storedDomains.includes(domainId(name))) {
       const label = name.replace(/^SERVICE_[A-Z]+_|_\d+$/g, "").toLowerCase();
