@@ -1,15 +1,16 @@
 #!/bin/sh
-# Runs this checkout's volume sequences against the product code of another commit, to show what they would have found.
-#   scripts/simulate_commit.sh 8bff029 --seeds 1..200 --brief
+# Runs this checkout's generated sequences against the product code of another commit, to show what they would have found.
+#   scripts/simulate_commit.sh 8bff029 --deploys --seeds 1..200 --brief
 set -eu
-[ $# -ge 2 ] || { echo "Usage: $0 COMMIT (--seed N | --seeds A..B) [--shrink] [--brief] [--trace]" >&2; exit 2; }
+[ $# -ge 2 ] || { echo "Usage: $0 COMMIT [--volumes | --deploys] (--seed N | --seeds A..B) [--shrink] [--brief] [--trace]" >&2; exit 2; }
 cd "$(dirname "$0")/.."
 commit=$1
 shift
+case " $* " in *" --volumes "* | *" --deploys "*) ;; *) set -- --volumes "$@" ;; esac
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 git archive "$commit" src package.json tsconfig.json | tar -x -C "$scratch"
 # The simulated pool implements an interface of the product, so it stays that commit's.
-tar -c --exclude=src/sim/devices/pool.ts src/sim scripts/simulate.ts scripts/simulate_volumes.ts | tar -x -C "$scratch"
+tar -c --exclude=src/sim/devices/pool.ts src/sim scripts/simulate.ts scripts/simulate_sequences.ts | tar -x -C "$scratch"
 ln -s "$PWD/node_modules" "$scratch/node_modules"
-"$PWD/node_modules/.bin/bun" "$scratch/scripts/simulate.ts" --volumes "$@"
+"$PWD/node_modules/.bin/bun" "$scratch/scripts/simulate.ts" "$@"

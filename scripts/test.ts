@@ -104,9 +104,9 @@ function fleetTask(load: keyof typeof fleetLoads, seeds: string, options: { idle
   return () => step(`simulated fleet, ${load} seeds ${seeds}`, command, options);
 }
 
-function volumesTask(seeds: string, options: { idle?: boolean } = {}) {
-  const command = [...retainPages, bun, "scripts/simulate.ts", "--volumes", "--seeds", seeds];
-  return () => step(`simulated volume sequences, seeds ${seeds}`, command, options);
+function sequencesTask(kind: "volume" | "deploy", seeds: string, options: { idle?: boolean } = {}) {
+  const command = [...retainPages, bun, "scripts/simulate.ts", `--${kind}s`, "--seeds", seeds];
+  return () => step(`simulated ${kind} sequences, seeds ${seeds}`, command, options);
 }
 
 const soak = () => runTasks(batchTasks("soak", 1), 1);
@@ -118,7 +118,8 @@ async function quick(): Promise<void> {
     ...batchTasks("sim", 6, { quick: true }),
     ...batchTasks("unit", filesPerBatch, { quick: true }),
     fleetTask("light", "1..2"),
-    volumesTask("1..4"),
+    sequencesTask("volume", "1..4"),
+    sequencesTask("deploy", "1..4"),
   ];
   // One process more than cores, because many unit tests wait for sockets and timers.
   await Promise.all([runTasks(tasks, isSerial ? 1 : cores + 1), soak()]);
@@ -128,10 +129,8 @@ async function quick(): Promise<void> {
 function simulate(): Promise<void> {
   const idle = { idle: true };
   const fleets = [fleetTask("heavy", "8..10", idle), fleetTask("light", "1..7", idle)];
-  return runTasks(
-    [...batchTasks("sim", 6, idle), ...fleets, volumesTask("1..35,197,244,316,416,422,604,816", idle)],
-    2,
-  );
+  const sequences = [sequencesTask("volume", "1..35", idle), sequencesTask("deploy", "1..25", idle)];
+  return runTasks([...batchTasks("sim", 6, idle), ...fleets, ...sequences], 2);
 }
 
 async function endToEnd(): Promise<void> {
@@ -205,7 +204,8 @@ if (parts.has("unit") || parts.has("e2e"))
 await Promise.all(background);
 if (parts.has("long")) {
   const fleets = [fleetTask("light", "11..105"), fleetTask("light", "106..200")];
-  await runTasks([...fleets, volumesTask("36..1000"), volumesTask("1001..2000")], 2);
+  const volumes = [sequencesTask("volume", "36..1000"), sequencesTask("volume", "1001..2000")];
+  await runTasks([...fleets, ...volumes, sequencesTask("deploy", "26..500")], 2);
 }
 
 const outcome = total(outcomes);

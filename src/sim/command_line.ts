@@ -5,6 +5,8 @@ import type { Disk } from "../env/disk.ts";
 import type { HttpClient } from "../env/http.ts";
 import type { Terminal } from "../env/terminal.ts";
 import { version } from "../server/version.ts";
+import type { SimPodFiles } from "./devices/host.ts";
+import { simLocalFiles, withUserFiles } from "./devices/local_files.ts";
 import { SimulatedPki } from "./devices/pki.ts";
 import type { SimulatedNode } from "./node.ts";
 import { ProcessLifetime } from "./process_lifetime.ts";
@@ -23,6 +25,12 @@ export interface CommandOptions {
   readonly environment?: Readonly<Record<string, string>>;
   /** Sends SIGKILL after this time. */
   readonly killAfterMs?: number | undefined;
+}
+
+export interface WorkingDirectory {
+  readonly path: string;
+  /** The files of the command's host: the node's own, or those of another host such as a laptop. */
+  readonly files: SimPodFiles;
 }
 
 const unavailable = (): never => {
@@ -46,12 +54,50 @@ function withKubeconfig({ hostDisk, config, token }: SimulatedNode): Disk {
   };
 }
 
+/** A host's effects. A command that uses one that is left out fails. */
+export type HostEffects = Pick<CliEnv, "clock" | "disk" | "random" | "pki" | "httpClient" | "environment"> &
+  Partial<Omit<CliEnv, "terminal">>;
+
 /** The caller must advance the clock. */
 export async function runWherry(
   sim: Simulation,
   node: SimulatedNode,
   argv: readonly string[],
-  { input = "", environment = {}, killAfterMs }: CommandOptions = {},
+  { environment = {}, directory, ...options }: CommandOptions & { readonly directory?: WorkingDirectory } = {},
+): Promise<CommandResult> {
+  const disk = withKubeconfig(node);
+  const effects: HostEffects = {
+    clock: sim.clock,
+    disk,
+    random: sim.random.fork(),
+    pki: new SimulatedPki(sim.clock),
+    httpClient: node.http.client(),
+    restic: node.restic,
+    restoreFiles: node.restoreFiles,
+    environment: {
+      KUBECONFIG: kubeconfigPath,
+      WHERRY_DATA_DIR: node.config.dataDir,
+      WHERRY_BACKUP_PASSPHRASE: "simulated passphrase",
+      ...environment,
+    },
+    ...(directory && {
+      workingDirectory: directory.path,
+      disk: withUserFiles(disk, directory.files),
+      files: simLocalFiles(directory.files),
+      runningNode: async () => (directory.files === node.files ? node.config.dataDir : undefined),
+    }),
+  };
+  sim.trace.note(`${node.name}$ wherry ${argv.join(" ")}`);
+  const result = await runInProcess(argv, effects, options);
+  sim.trace.note(`exit code ${result.code}: ${result.stderr}${result.stdout.slice(0, 2000)}`.trimEnd());
+  return result;
+}
+
+/** Runs a command like a separate process that can be killed. The effects may also be real ones. */
+export async function runInProcess(
+  argv: readonly string[],
+  effects: HostEffects,
+  { input = "", killAfterMs }: Omit<CommandOptions, "environment">,
 ): Promise<CommandResult> {
   const lifetime = new ProcessLifetime();
   const exited = new AbortController();
@@ -71,26 +117,12 @@ export async function runWherry(
     onResize: () => () => undefined,
     setRaw: () => undefined,
   };
-  const http = node.http.client();
+  const { httpClient: http, clock } = effects;
   const httpClient = lifetime.bind<HttpClient>({
     fetch: (url, init = {}) =>
       http.fetch(url, { ...init, signal: AbortSignal.any([exited.signal, ...(init.signal ? [init.signal] : [])]) }),
   });
   const env: CliEnv = {
-    clock: lifetime.clock(sim.clock),
-    disk: lifetime.bind(withKubeconfig(node)),
-    random: sim.random.fork(),
-    pki: new SimulatedPki(sim.clock),
-    terminal,
-    httpClient,
-    restic: node.restic,
-    restoreFiles: node.restoreFiles,
-    environment: {
-      KUBECONFIG: kubeconfigPath,
-      WHERRY_DATA_DIR: node.config.dataDir,
-      WHERRY_BACKUP_PASSPHRASE: "simulated passphrase",
-      ...environment,
-    },
     workingDirectory: "/root",
     version,
     runningNode: async () => undefined,
@@ -104,13 +136,16 @@ export async function runWherry(
     machine: { inspect: async () => unavailable(), run: unavailable },
     programs: { start: unavailable },
     uninstall: { survey: unavailable, remove: unavailable },
+    ...effects,
+    clock: lifetime.clock(clock),
+    disk: lifetime.bind(effects.disk),
+    terminal,
+    httpClient,
   };
-  sim.trace.note(`${node.name}$ wherry ${argv.join(" ")}`);
-  const timer = killAfterMs === undefined ? undefined : sim.clock.schedule(killAfterMs, () => lifetime.end());
+  const timer = killAfterMs === undefined ? undefined : clock.schedule(killAfterMs, () => lifetime.end());
   const code = await Promise.race([runCommandLine(argv, env), lifetime.ended.then(() => 137)]);
   timer?.cancel();
   lifetime.end();
   exited.abort();
-  sim.trace.note(`exit code ${code}: ${output.stderr}${output.stdout.slice(0, 2000)}`.trimEnd());
   return { code, ...output };
 }

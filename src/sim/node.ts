@@ -13,6 +13,7 @@ import { startAgent } from "../server/agent/agent.ts";
 import { type Config, readConfig } from "../server/process/config.ts";
 import { type Server, startServer } from "../server/server.ts";
 import { version } from "../server/version.ts";
+import type { Git } from "../sources/git/git.ts";
 import type { Restic } from "../volumes/backup/restic.ts";
 import type { RestoreFiles } from "../volumes/restore/files.ts";
 import { simDirectoryCopies } from "./devices/directory_copies.ts";
@@ -98,6 +99,8 @@ export class SimulatedNode {
   isPowered = true;
   /** The simulated engine has no volumes. A test that needs them sets this before `start`. */
   dockerVolumes: DockerVolumes | undefined;
+  /** A test that needs Git sources sets this before `start`. */
+  git: Git | undefined;
   readonly backups: BackupShare;
   /** What processes see: `disk`, the directories in `files`, and `backups`. */
   readonly hostDisk: Disk;
@@ -225,7 +228,7 @@ export class SimulatedNode {
       throw new Error(`The node ${this.name} was killed while it started`);
     });
     killed.catch(() => undefined);
-    const { dockerVolumes } = this;
+    const { dockerVolumes, git } = this;
     const { restic, restoreFiles } = this.restoring ?? this;
     let server: Server;
     try {
@@ -247,6 +250,7 @@ export class SimulatedNode {
         pki: lifetime.bind(this.#pki),
         containerRuntime: (clusterUid) => lifetime.bind(this.engine.forCluster(clusterUid)),
         ...(dockerVolumes === undefined ? {} : { dockerVolumes: () => lifetime.bind(dockerVolumes) }),
+        ...(git === undefined ? {} : { git: async () => lifetime.bind(git) }),
         podNetwork: lifetime.bind(this.network),
         guard: lifetime.bind(this.guard),
         addressLink: lifetime.bind(this.addresses),

@@ -4,7 +4,9 @@
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { drawPlan, type PlanLimits } from "../../src/sim/workloads/volumes/plan.ts";
-import { describeResult, runSequence } from "../../src/sim/workloads/volumes/sequence.ts";
+import { describeResult } from "../../src/sim/workloads/sequences.ts";
+import { runSequence } from "../../src/sim/workloads/volumes/sequence.ts";
+import { seedsFromEnvironment } from "./support/seeds.ts";
 import { RealCluster } from "./support/sequence_cluster.ts";
 
 setDefaultTimeout(1_800_000);
@@ -16,12 +18,7 @@ const short = {
 } as const;
 
 function chosenRuns(): { readonly seed: number; readonly limits: PlanLimits }[] {
-  const text = process.env.WHERRY_TEST_SEQUENCES;
-  if (text === undefined) return [short];
-  const [first, last] = /^(\d+)\.\.(\d+)$/.exec(text)?.slice(1).map(Number) ?? [];
-  if (first === undefined || last === undefined || last < first)
-    throw new Error(`WHERRY_TEST_SEQUENCES is "${text}": use a range of seeds, such as 1..10`);
-  return Array.from({ length: last - first + 1 }, (_, index) => ({ seed: first + index, limits: {} }));
+  return seedsFromEnvironment("WHERRY_TEST_SEQUENCES")?.map((seed) => ({ seed, limits: {} })) ?? [short];
 }
 
 for (const { seed, limits } of chosenRuns())

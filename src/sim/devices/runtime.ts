@@ -97,6 +97,8 @@ export class SimDocker {
   readonly frozenPods = new Set<string>();
   /** Programs for `exec`, by name. Each returns the script to run in a container with this configuration. */
   readonly programs = new Map<string, (container: ContainerConfig) => readonly string[]>();
+  /** Called at the instant when a container has started. */
+  onStart: (containerId: string) => void = () => undefined;
   readonly #listeners = new Set<(event: RuntimeEvent | "cut") => void>();
   handlers: readonly RuntimeHandler[] = ["", "runc"].map((name) => ({ name, recursiveReadOnly: true }));
   /** Of every image. */
@@ -262,6 +264,7 @@ export class SimDocker {
     });
     container.process = process;
     if (!container.config.stdin) process.endStdin();
+    this.onStart(container.id);
     this.tell({ type: "started", podUid: container.config.pod.uid });
     process.ended.then((code) => this.#ended(container, code));
   }

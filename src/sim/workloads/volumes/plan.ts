@@ -285,11 +285,3 @@ class Draw {
     return { interrupt: { by: random.pick(["kill", "kill", "power"]), afterMs } };
   }
 }
-
-/** "restore pick=0 interrupt=kill,120". */
-export function describeFields(fields: object): string {
-  const text = (value: unknown) => (typeof value === "object" && value ? Object.values(value).join(",") : value);
-  return Object.entries(fields)
-    .map(([key, value]) => (key === "type" ? value : `${key}=${text(value)}`))
-    .join(" ");
-}

@@ -1,18 +1,12 @@
 /** Runs a plan on a cluster, and checks the invariants after each step. */
+import { describeFields, type SequenceResult } from "../sequences.ts";
 import { backUp, backUpOtherCluster, changeSchedule, passDays, restore, turnScheduleOff } from "./backup_operations.ts";
 import type { SequenceCluster } from "./cluster.ts";
 import { Model } from "./model.ts";
-import { describeFields, type Operation, type Plan } from "./plan.ts";
+import type { Operation, Plan } from "./plan.ts";
 import { drain, move, promote, putOlderDiskBack, rollBack, snapshot } from "./replica_operations.ts";
 import { claimOf } from "./shop.ts";
 import { deleteApp, recreate, undelete } from "./trash_operations.ts";
-import type { FoundViolation } from "./violations.ts";
-
-export interface SequenceResult {
-  readonly violations: readonly FoundViolation[];
-  /** The operations that ran, each with its commands and their output. */
-  readonly transcript: readonly string[];
-}
 
 export async function runSequence(cluster: SequenceCluster, { setup, operations }: Plan): Promise<SequenceResult> {
   const model = new Model(cluster, setup);
@@ -37,14 +31,6 @@ export async function runSequence(cluster: SequenceCluster, { setup, operations 
   };
   await model.whileAppRuns(steps());
   return { violations: violations.found, transcript: user.transcript };
-}
-
-/** The transcript, followed by the violations. */
-export function describeResult({ transcript, violations }: SequenceResult): string {
-  return [
-    ...transcript,
-    ...violations.map(({ name, message, step }) => `${name} in step ${step + 1}: ${message}`),
-  ].join("\n");
 }
 
 /** Most faults are of interest only if there is a copy with data. */

@@ -1,7 +1,8 @@
 /** Runs a plan in the simulator, and shortens one that fails. */
 import { type SimulationResult, simulate } from "../../simulation.ts";
 import type { Plan } from "./plan.ts";
-import { runSequence, type SequenceResult } from "./sequence.ts";
+import { type SequenceResult, shrink } from "../sequences.ts";
+import { runSequence } from "./sequence.ts";
 import { SimCluster } from "./sim_cluster.ts";
 import type { ViolationName } from "./violations.ts";
 
@@ -16,13 +17,6 @@ export function simulatePlan(seed: number, plan: Plan, sabotage?: Sabotage): Pro
   });
 }
 
-/** Removes operations for as long as the plan still violates the invariant `name`. */
-export async function shrinkPlan(seed: number, plan: Plan, name: ViolationName, sabotage?: Sabotage): Promise<Plan> {
-  let shortest = plan;
-  for (let index = plan.operations.length - 1; index >= 0; index--) {
-    const shorter = { ...shortest, operations: shortest.operations.toSpliced(index, 1) };
-    const { violations } = (await simulatePlan(seed, shorter, sabotage)).value;
-    if (violations.some((each) => each.name === name)) shortest = shorter;
-  }
-  return shortest;
+export function shrinkPlan(seed: number, plan: Plan, name: ViolationName, sabotage?: Sabotage): Promise<Plan> {
+  return shrink(plan, name, (shorter) => simulatePlan(seed, shorter, sabotage));
 }

@@ -1,3 +1,5 @@
+import { ViolationList } from "../sequences.ts";
+
 /** The invariants of the volume sequences. Scripts and tests depend on these names. */
 export const invariants = {
   "mixed-instants": "A running pod sees all of its volumes at one instant",
@@ -32,13 +34,6 @@ export const invariants = {
 
 export type ViolationName = keyof typeof invariants;
 
-export interface FoundViolation {
-  readonly name: ViolationName;
-  readonly message: string;
-  /** The index of the operation. The final checks have the number of operations. */
-  readonly step: number;
-}
-
 /** After a violation of one of these, the model still matches the cluster, so the sequence continues. */
 const reportsOnly: readonly ViolationName[] = [
   "backup-age-too-low",
@@ -50,25 +45,8 @@ const reportsOnly: readonly ViolationName[] = [
   "undelete-refused",
 ];
 
-export class Violations {
-  step = 0;
-  #found: FoundViolation[] = [];
-
-  get found(): readonly FoundViolation[] {
-    return this.#found;
-  }
-
-  get isFatal(): boolean {
-    return this.#found.some(({ name }) => !reportsOnly.includes(name));
-  }
-
-  /** Only the first violation of each invariant is kept. */
-  report(name: ViolationName, message: string): void {
-    if (!this.#found.some((each) => each.name === name)) this.#found.push({ name, message, step: this.step });
-  }
-
-  /** Withdraws violations of the current step, because the command's output turned out to warn of them. */
-  withdraw(names: readonly ViolationName[]): void {
-    this.#found = this.#found.filter(({ name, step }) => step !== this.step || !names.includes(name));
+export class Violations extends ViolationList<ViolationName> {
+  constructor() {
+    super(reportsOnly);
   }
 }

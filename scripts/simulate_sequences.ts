@@ -1,11 +1,21 @@
-/** The `--volumes` mode of scripts/simulate.ts: generated sequences of operations on volumes and backups. */
+/** The `--volumes` and `--deploys` modes of scripts/simulate.ts: generated sequences of a user's operations. */
 import { loadLazyModules } from "../src/sim/lazy_modules.test_support.ts";
-import { SimulationFailure } from "../src/sim/simulation.ts";
-import { describeFields, drawPlan } from "../src/sim/workloads/volumes/plan.ts";
-import { describeResult } from "../src/sim/workloads/volumes/sequence.ts";
-import { shrinkPlan, simulatePlan } from "../src/sim/workloads/volumes/simulate_plan.ts";
+import { SimulationFailure, type SimulationResult } from "../src/sim/simulation.ts";
+import {
+  describeFields,
+  describeResult,
+  type SequencePlan,
+  type SequenceResult,
+  shrink,
+} from "../src/sim/workloads/sequences.ts";
 
-export interface VolumeOptions {
+export interface SequenceWorkload<Plan extends SequencePlan> {
+  readonly flag: string;
+  drawPlan(seed: number): Plan;
+  simulatePlan(seed: number, plan: Plan): Promise<SimulationResult<SequenceResult>>;
+}
+
+export interface SequenceOptions {
   readonly trace: boolean;
   readonly shrink: boolean;
   /** Print one line for each seed that fails, and none for the others. */
@@ -13,12 +23,12 @@ export interface VolumeOptions {
 }
 
 /** Returns the exit code. */
-export async function simulateVolumes(seeds: readonly number[], options: VolumeOptions): Promise<number> {
+export async function simulateSequences<Plan extends SequencePlan>({ flag, drawPlan, simulatePlan }: SequenceWorkload<Plan>, seeds: readonly number[], options: SequenceOptions): Promise<number> {
   await loadLazyModules();
   const seedsByFailure = new Map<string, number[]>();
   const fail = (name: string, seed: number) => seedsByFailure.set(name, [...(seedsByFailure.get(name) ?? []), seed]);
   for (const seed of seeds) {
-    const replay = `replay: bun run simulate --volumes --seed ${seed}`;
+    const replay = `replay: bun run simulate ${flag} --seed ${seed}`;
     let plan = drawPlan(seed);
     const startedMs = performance.now();
     try {
@@ -27,13 +37,13 @@ export async function simulateVolumes(seeds: readonly number[], options: VolumeO
       const lastName = names.at(-1);
       for (const name of names) fail(name, seed);
       if (options.shrink && lastName !== undefined) {
-        plan = await shrinkPlan(seed, plan, lastName);
+        plan = await shrink(plan, lastName, (shorter) => simulatePlan(seed, shorter));
         ({ value, hash, lines } = await simulatePlan(seed, plan));
       }
       if (options.trace) console.log(lines.join("\n"));
       if (!options.brief && (seeds.length === 1 || names.length > 0)) console.log(describeResult(value));
       const took = `${Math.round(performance.now() - startedMs)} ms`;
-      const counts = `servers=${plan.setup.servers} operations=${plan.operations.length}`;
+      const counts = `operations=${plan.operations.length}`;
       if (names.length > 0) console.log(`seed ${seed}: ${names.join(", ")}${options.brief ? "" : `\n${replay}`}`);
       else if (!options.brief) console.log(`seed ${seed}: ok trace=${hash.slice(0, 16)} ${counts} (${took})`);
     } catch (error) {

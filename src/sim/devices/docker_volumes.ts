@@ -1,0 +1,67 @@
+/** The Docker volumes of a simulated engine. Their contents are in the host's files. */
+import type { DockerVolumes, MountedVolume } from "../../node/image_volumes/docker_volumes.ts";
+import type { SimPodFiles } from "./host.ts";
+import type { SimDocker } from "./runtime.ts";
+
+export const volumeDirectory = (volume: string) => `/var/lib/docker/volumes/${volume}/_data`;
+
+export class SimDockerVolumes implements DockerVolumes {
+  /** The volumes that were created by name. */
+  readonly names = new Set<string>();
+  /** The anonymous volumes that were to outlive their containers. */
+  readonly spared: string[] = [];
+  readonly #engine: SimDocker;
+  readonly #files: SimPodFiles;
+  readonly #volumeOf: (image: string) => string | undefined;
+
+  /** `volumeOf` returns the path of an image's VOLUME instruction. */
+  constructor(engine: SimDocker, files: SimPodFiles, volumeOf: (image: string) => string | undefined) {
+    this.#engine = engine;
+    this.#files = files;
+    this.#volumeOf = volumeOf;
+  }
+
+  /** Docker gives a container an anonymous volume at its image's VOLUME, unless it mounts something there. */
+  containers() {
+    return [...this.#engine.containers].map(([id, { config, state }]) => {
+      const { image, mounts, namedVolumes = [] } = config;
+      const path = this.#volumeOf(image)?.replace(/\/$/, "");
+      const isMounted = [...mounts, ...namedVolumes].some(({ containerPath }) => containerPath === path);
+      const anonymous = path === undefined || isMounted ? [] : [{ name: `anonymous-${id}`, containerPath: path }];
+      const volumes: readonly MountedVolume[] = [...namedVolumes, ...anonymous];
+      return { id, config, state, volumes };
+    });
+  }
+
+  async declaredBy(image: string): Promise<string[]> {
+    const path = this.#volumeOf(image);
+    return path === undefined ? [] : [path];
+  }
+
+  async newestContainer(podUid: string, name: string) {
+    return this.containers().findLast(({ config }) => config.pod.uid === podUid && config.name === name);
+  }
+
+  async usersOf(volume: string) {
+    return this.containers().filter(({ volumes }) => volumes.some(({ name }) => name === volume));
+  }
+
+  async exists(volume: string): Promise<boolean> {
+    return this.names.has(volume);
+  }
+
+  async ensure(volume: string): Promise<string> {
+    this.names.add(volume);
+    await this.#files.makeDirectory(volumeDirectory(volume), 0o755);
+    return volumeDirectory(volume);
+  }
+
+  async remove(volume: string): Promise<void> {
+    this.names.delete(volume);
+    await this.#files.removeTree(volumeDirectory(volume));
+  }
+
+  async removeContainerOnly(id: string): Promise<void> {
+    this.spared.push(`anonymous-${id}`);
+  }
+}

@@ -1,0 +1,49 @@
+/** A Git server in memory. Each repository has one branch. */
+import { createHash } from "node:crypto";
+import { type Clock, rfc3339, sleep } from "../../env/clock.ts";
+import type { Commit, FetchedCommit, Git, Remote, RemoteRef } from "../../sources/git/git.ts";
+import { SourceError } from "../../sources/source_error.ts";
+
+type Files = Readonly<Record<string, string>>;
+
+const latencyMs = 20;
+
+export class SimGit implements Git {
+  readonly #clock: Clock;
+  readonly #heads = new Map<string, { readonly commit: Commit; readonly files: Files }>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Commits these files in place of all earlier ones. */
+  push(url: string, files: Files): void {
+    const parent = this.#heads.get(url)?.commit.id;
+    const id = createHash("sha1").update(JSON.stringify([parent, files])).digest("hex");
+    const commit = { id, subject: "Update", author: "Ada Skipper", time: rfc3339(this.#clock.now()) };
+    this.#heads.set(url, { commit, files });
+  }
+
+  async resolve(remote: Remote): Promise<RemoteRef> {
+    return { name: "refs/heads/main", commitId: (await this.#head(remote)).commit.id };
+  }
+
+  async fetch<T>(remote: Remote, _ref: RemoteRef, _signal: AbortSignal, use: (fetched: FetchedCommit) => Promise<T>) {
+    const { commit, files } = await this.#head(remote);
+    const bytesOf = (path: string) => Buffer.from(files[path] ?? "");
+    // A blob's ID is its path.
+    const entryOf = (id: string) => ({ type: "file", id, size: bytesOf(id).length, isExecutable: false }) as const;
+    return use({
+      commit,
+      entries: new Map(Object.keys(files).map((path) => [path, entryOf(path)])),
+      readBlobs: async (blobs) => new Map(blobs.map(({ id }) => [id, bytesOf(id)])),
+    });
+  }
+
+  async #head({ url }: Remote) {
+    await sleep(this.#clock, latencyMs);
+    const head = this.#heads.get(url);
+    if (head === undefined) throw new SourceError("NotFound", `there is no repository ${url}`);
+    return head;
+  }
+}

@@ -1,0 +1,38 @@
+/** A user's files on a simulated host, as the command line reads them. */
+import type { Disk } from "../../env/disk.ts";
+import type { LocalEntry, LocalFiles } from "../../env/local_files.ts";
+import { readTree } from "./file_trees.ts";
+import type { SimPodFiles } from "./host.ts";
+
+export function withUserFiles(disk: Disk, { files }: SimPodFiles): Disk {
+  return {
+    ...disk,
+    exists: async (path) => files.has(path) || disk.exists(path),
+    readFile: async (path) => files.get(path)?.content ?? disk.readFile(path),
+  };
+}
+
+export function simLocalFiles(host: SimPodFiles): LocalFiles {
+  const entryOf = (root: string, path: string): LocalEntry => {
+    const file = host.files.get(path === "" ? root : `${root}/${path}`);
+    return {
+      path,
+      type: file === undefined ? "directory" : "file",
+      mode: file?.mode ?? 0o755,
+      size: file?.content.length ?? 0,
+      async *read() {
+        if (file !== undefined) yield file.content;
+      },
+    };
+  };
+  return {
+    kindOf: async (path) => (host.files.has(path) ? "file" : host.directories.has(path) ? "directory" : undefined),
+    async *walk(root) {
+      for (const path of ["", ...Object.keys(readTree(host, root))]) yield entryOf(root, path);
+    },
+    async write(path, content, mode) {
+      await host.writeFile(path, Buffer.concat(await Array.fromAsync(content)), mode);
+    },
+    makeDirectory: (path) => host.makeDirectory(path, 0o755),
+  };
+}

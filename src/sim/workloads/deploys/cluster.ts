@@ -1,0 +1,59 @@
+/** What a sequence needs from a cluster. `sim_cluster.ts` simulates one, and an end-to-end test drives a real one. */
+import type { CommandResult } from "../../command_line.ts";
+import type { Site } from "./project.ts";
+
+export type Files = Readonly<Record<string, string>>;
+
+/** A project's working directory on one of the two hosts. */
+export interface Checkout {
+  readonly host: "node" | "laptop";
+  readonly project: string;
+}
+
+/** A running container. Paths are absolute, inside the container. */
+export interface Container {
+  readonly id: string;
+  readonly image: string;
+  readonly environment: Readonly<Record<string, string | undefined>>;
+  /** Identifies the directory behind each path that the container can write to. */
+  readonly writable: ReadonlyMap<string, string>;
+  read(path: string): Promise<string | undefined>;
+  write(path: string, text: string): Promise<void>;
+}
+
+/** A port on the node's address or on its loopback address, or a hostname on its port 80. */
+export type Endpoint = { readonly port: number; readonly address: "node" | "loopback" } | { readonly host: string };
+
+export interface DeployCluster {
+  /** How long a change may take to show after the command has reported it. */
+  readonly settleMs: number;
+  nowMs(): number;
+  sleep(ms: number): Promise<void>;
+
+  /** Writes these files, and deletes the others that an earlier call wrote. */
+  checkOut(checkout: Checkout, files: Files): Promise<void>;
+  wherry(checkout: Checkout, argv: readonly string[], killAfterMs: number): Promise<CommandResult>;
+  /** Sends JSON to the API as the administrator, and resolves to the response's body. */
+  post(path: string, body: object): Promise<string>;
+  /** Commits these files in place of the earlier ones. Resolves to the repository's URL. */
+  push(repository: string, files: Files): Promise<string>;
+
+  /** Those whose variable PROJECT has this value. */
+  containers(project: string): Promise<Container[]>;
+  /** "PROJECT/SERVICE" of the container that responds. */
+  respondent(endpoint: Endpoint): Promise<string | undefined>;
+
+  /** Absent on a real cluster. */
+  readonly simulated?: {
+    /** Calls the listener at the instant when a container starts, with all that run. */
+    onStart(listener: (started: Container, running: readonly Container[]) => void): void;
+    /** Kills the server, and resolves when it serves again. */
+    restartServer(): Promise<void>;
+  };
+}
+
+/** Docker Compose, which runs a copy of the project on the same host. */
+export interface Reference {
+  readonly site: Site;
+  run(argv: readonly string[]): Promise<CommandResult>;
+}

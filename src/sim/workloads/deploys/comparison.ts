@@ -1,0 +1,72 @@
+/** Repeats each successful command with Docker Compose, on a copy of the project, and compares the results. */
+import type { Reference } from "./cluster.ts";
+import { markerFile, readAll, replicasOf } from "./markers.ts";
+import type { Model } from "./model.ts";
+import { type Published, reachable } from "./observations.ts";
+import { dataOf, type Project, workingFilesOf } from "./project.ts";
+
+export class Comparison {
+  readonly #model: Model;
+  readonly #reference: Reference;
+
+  constructor(model: Model, reference: Reference) {
+    this.#model = model;
+    this.#reference = reference;
+  }
+
+  /** Resolves to whether Compose succeeded. It fails where Wherry does more, as when an orphan holds a port. */
+  async run(project: Project, argv: readonly string[]): Promise<boolean> {
+    const { cluster, user } = this.#model;
+    const { site } = this.#reference;
+    await cluster.checkOut({ host: "node", project: site.project }, workingFilesOf(project, site));
+    const { code, stderr } = await this.#reference.run(argv);
+    const lastLine = code === 0 ? "" : `: ${stderr.trim().split("\n").at(-1)}`;
+    user.transcript.push(`    $ docker compose ${argv.join(" ")} (exit code ${code})${lastLine}`);
+    return code === 0;
+  }
+
+  /** Wherry may keep more data than Compose, such as an image's volume after `down`. */
+  async compareMarkers(project: Project, isExcused: (path: string) => boolean): Promise<void> {
+    for (const { name, path, ours, theirs } of await this.#paths(project)) {
+      const file = `${path}/${markerFile}`;
+      const [kept, [marker]] = await Promise.all([readAll(ours, file), readAll(theirs, file)]);
+      if (marker && !kept.includes(marker) && !isExcused(path))
+        this.#report(`${name} has ${marker} at ${path} under Compose, and [${kept}] under Wherry`);
+    }
+  }
+
+  /** Gives the copy the same markers, so that a confirmed difference is not reported again. */
+  async copyMarkers(project: Project): Promise<void> {
+    for (const { path, ours, theirs } of await this.#paths(project)) {
+      const file = `${path}/${markerFile}`;
+      const [marker = ""] = await readAll(ours, file);
+      for (const container of theirs) await container.write(file, marker);
+    }
+  }
+
+  /** The ports of orphans are left out, because only Wherry may have got orphans from an interrupted deploy. */
+  comparePorts(project: Project): Promise<void> {
+    const { cluster } = this.#model;
+    const names = project.services.map(({ name }) => name);
+    const text = (found: Published) => [...found].filter(([key, name]) => /port/.test(key) && names.includes(name)).join("; ");
+    return this.#model.eventually("differs-from-compose", async () => {
+      const ours = text(await this.#model.published());
+      const theirs = text(await reachable(cluster, this.#reference.site, []));
+      return ours === theirs ? undefined : `Compose publishes [${theirs}], and Wherry [${ours}]`;
+    });
+  }
+
+  async #paths(project: Project) {
+    const ours = await this.#model.containers();
+    const theirs = await this.#model.cluster.containers(this.#reference.site.project);
+    return project.services.flatMap((service) => {
+      const { name } = service;
+      const replicas = { ours: replicasOf(ours, name), theirs: replicasOf(theirs, name) };
+      return [...dataOf(project, service).keys()].map((path) => ({ name, path, ...replicas }));
+    });
+  }
+
+  #report(message: string): void {
+    this.#model.violations.report("differs-from-compose", message);
+  }
+}

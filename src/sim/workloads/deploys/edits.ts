@@ -1,0 +1,185 @@
+/** The edits that a user makes to a project. An edit that does not fit the project changes nothing. Pure. */
+import {
+  imageVolumePath,
+  type MountSource,
+  type Project,
+  portCount,
+  type Service,
+  sharedKey,
+  type Volume,
+} from "./project.ts";
+
+/** Changes `project` and `service` in place. `choice` selects among the variants. */
+type Change = (project: Project, service: Service, choice: number) => unknown;
+
+const pick = <T>(items: readonly T[], choice: number): T | undefined => items[choice % items.length];
+
+export const storageKinds = ["volume", "named-volume", "bind", "anonymous"] as const;
+export type StorageKind = (typeof storageKinds)[number];
+
+export function newSource(project: Project, kind: StorageKind = "volume"): MountSource {
+  const key = `data${project.serial++}`;
+  if (kind === "anonymous") return { type: kind };
+  if (kind === "bind") return { type: kind, directory: key };
+  project.volumes[key] = { firstKey: key, hasOwnName: kind === "named-volume", isExternal: false };
+  return { type: "volume", key };
+}
+
+export function newService(role: number, name: string): Service {
+  return { role, name, image: "plain:1", replicas: 1, mounts: {}, ports: [], usesPassword: false };
+}
+
+const freePath = ({ mounts }: Service) => ["/data", "/uploads", "/cache"].find((path) => !(path in mounts));
+const allSources = ({ services }: Project) => services.flatMap(({ mounts }) => Object.values(mounts));
+const otherThan = ({ services }: Project, service: Service) => services.filter((other) => other !== service);
+/** Each replica would need the port. */
+const canPublish = ({ replicas }: Service) => replicas === 1;
+
+function addMount(service: Service, source: () => MountSource | undefined): void {
+  const path = freePath(service);
+  const added = path && source();
+  if (path && added) service.mounts[path] = added;
+}
+
+function freePort({ services }: Project, choice: number): number | undefined {
+  const used = services.flatMap(({ ports }) => ports.map(({ number }) => number));
+  const all = Array.from({ length: portCount }, (_, number) => number);
+  return pick(
+    all.filter((number) => !used.includes(number)),
+    choice,
+  );
+}
+
+function ownVolume({ volumes }: Project, choice: number): [string, Volume] | undefined {
+  return pick(
+    Object.entries(volumes).filter(([key]) => key !== sharedKey),
+    choice,
+  );
+}
+
+const release =
+  (outcome: NonNullable<Project["migration"]>["outcome"]): Change =>
+  (project) => {
+    project.migration = { release: ++project.serial, outcome };
+  };
+
+const changes = {
+  "rename-service"(_, service) {
+    service.name = service.name.startsWith("new-") ? service.name.slice("new-".length) : `new-${service.name}`;
+  },
+  "add-service"(project, _, choice) {
+    if (project.services.length >= 3) return;
+    const role = 2 + project.serial++;
+    const added = newService(role, `worker${role}`);
+    if (choice % 2 === 0) addMount(added, () => newSource(project));
+    project.services.push(added);
+  },
+  "remove-service"(project, service) {
+    if (project.services.length > 1) project.services = otherThan(project, service);
+  },
+  "add-mount": (project, service, choice) => addMount(service, () => newSource(project, pick(storageKinds, choice))),
+  /** Another service's volume, or one that is no longer mounted. */
+  "mount-existing"(project, service, choice) {
+    const own = Object.values(service.mounts);
+    const keys = Object.keys(project.volumes).filter((key) => !own.some((one) => "key" in one && one.key === key));
+    const key = pick(keys, choice);
+    addMount(service, () => (key === undefined ? undefined : { type: "volume", key }));
+  },
+  /** The neighbouring project has a volume with this name. */
+  "mount-shared"(project, service, choice) {
+    if (sharedKey in project.volumes) return;
+    project.volumes[sharedKey] = { firstKey: sharedKey, hasOwnName: true, isExternal: choice % 2 === 0 };
+    addMount(service, () => ({ type: "volume", key: sharedKey }));
+  },
+  "remove-mount": (_, { mounts }, choice) => delete mounts[pick(Object.keys(mounts), choice) ?? ""],
+  "replace-mount"(project, { mounts }, choice) {
+    const path = pick(Object.keys(mounts), choice);
+    if (path !== undefined) mounts[path] = newSource(project, pick(storageKinds, choice >> 2));
+  },
+  "rename-volume-key"(project, _, choice) {
+    const [key, volume] = ownVolume(project, choice) ?? [];
+    if (key === undefined || volume === undefined) return;
+    const newKey = `disk${project.serial++}`;
+    delete project.volumes[key];
+    project.volumes[newKey] = volume;
+    for (const { mounts } of project.services)
+      for (const [path, source] of Object.entries(mounts))
+        if (source.type === "volume" && source.key === key) mounts[path] = { type: "volume", key: newKey };
+  },
+  "mark-external"(project, _, choice) {
+    const [, volume] = ownVolume(project, choice) ?? [];
+    if (volume !== undefined) volume.isExternal = true;
+  },
+  "list-image-volume"({ services }) {
+    const mounts = services.find(({ image }) => image.startsWith("store"))?.mounts ?? {};
+    if (mounts[imageVolumePath]?.type === "anonymous") delete mounts[imageVolumePath];
+    else mounts[imageVolumePath] ??= { type: "anonymous" };
+  },
+  "add-file"(project, _, choice) {
+    const directories = allSources(project).flatMap((source) => (source.type === "bind" ? [source.directory] : []));
+    const directory = pick(directories, choice);
+    if (directory !== undefined) project.directories[directory] = directory in project.directories ? "large" : "small";
+  },
+  "add-port"(project, service, choice) {
+    const number = freePort(project, choice);
+    if (number !== undefined && canPublish(service)) service.ports.push({ number, isLoopback: choice % 5 === 0 });
+  },
+  "remove-port": ({ services }) => services.find(({ ports }) => ports.length > 0)?.ports.pop(),
+  "change-port"(project, _, choice) {
+    const ports = project.services.flatMap(({ ports }) => ports);
+    const port = pick(ports, choice);
+    if (port === undefined) return;
+    if (choice % 3 > 0) port.isLoopback = !port.isLoopback;
+    if (choice % 3 < 2) port.number = freePort(project, choice) ?? port.number;
+  },
+  "move-port"(project, service) {
+    const from = otherThan(project, service).find(({ ports }) => ports.length > 0);
+    if (from !== undefined && canPublish(service)) service.ports.push(...from.ports.splice(0, 1));
+  },
+  route(_, service) {
+    service.route = service.route ? undefined : { host: `site${service.role}`, hasLogin: false };
+  },
+  login({ services }) {
+    const route = services.find((service) => service.route)?.route;
+    if (route !== undefined) route.hasLogin = !route.hasLogin;
+  },
+  variable(project, service, choice) {
+    service.level = service.level !== undefined && choice % 2 === 0 ? undefined : `level${project.serial++}`;
+  },
+  "change-password"(project) {
+    project.password = `secret-${project.serial++}`;
+  },
+  "unset-password"(project) {
+    project.password = undefined;
+  },
+  image(_, service) {
+    const next = { "plain:1": "plain:2", "plain:2": "plain:1", "store:1": "store:2", "store:2": "store:1" } as const;
+    if (service.image !== "missing:1") service.image = next[service.image];
+  },
+  "mistype-image"(_, service) {
+    service.image = "missing:1";
+  },
+  scale(_, service, choice) {
+    if (service.ports.length === 0) service.replicas = 1 + ((service.replicas + (choice % 2)) % 3);
+  },
+  release: release("succeeds"),
+  "slow-release": release("slow"),
+  "failing-release": release("fails"),
+} satisfies Record<string, Change>;
+
+export type EditName = keyof typeof changes;
+
+export interface Edit {
+  readonly type: "edit";
+  readonly change: EditName;
+  readonly service: number;
+  readonly choice: number;
+}
+
+export function edited(project: Project, { change, service, choice }: Edit): Project {
+  const copy = structuredClone(project);
+  const chosen = pick(copy.services, service);
+  const apply: Change = changes[change];
+  if (chosen !== undefined) apply(copy, chosen, choice);
+  return copy;
+}

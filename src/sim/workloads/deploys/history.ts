@@ -1,0 +1,137 @@
+/** The versions of a project that may be in the cluster, and what a new version could lose. Pure. */
+import type { EntryPoint } from "./plan.ts";
+import { dataOf, type Project, type Service, sharedKey } from "./project.ts";
+
+export interface Version {
+  readonly project: Project;
+  readonly entry: EntryPoint;
+}
+
+interface ServiceVersion extends Version {
+  readonly service: Service;
+  /** False once it is known to be removed. Its data may remain. */
+  mayRun: boolean;
+}
+
+/** Only on the node is a bind mount the directory itself. */
+const isOnNode = (entry: EntryPoint) => entry === "up" || entry === "apply";
+const isApply = (entry: EntryPoint) => entry.endsWith("apply");
+
+export class History {
+  /** Every deploy that may have changed something. */
+  readonly attempts: Version[] = [];
+  /** For each name, the last version that was deployed successfully, and the attempts since. */
+  #services: ServiceVersion[] = [];
+
+  noteAttempt(version: Version): void {
+    this.attempts.push(version);
+    this.#services.push(...version.project.services.map((service) => ({ ...version, service, mayRun: true })));
+  }
+
+  /** The returned function forgets the attempts that were noted in the meantime. */
+  checkpoint(): () => void {
+    const [attempts, services] = [this.attempts.length, this.#services.length];
+    return () => {
+      this.attempts.splice(attempts);
+      this.#services.splice(services);
+    };
+  }
+
+  noteSuccess(version: Version, hasPruned: boolean): void {
+    this.#services = this.#others(version.project);
+    if (hasPruned) this.noteRemoval();
+    this.noteAttempt(version);
+  }
+
+  noteRemoval(): void {
+    for (const each of this.#services) each.mayRun = false;
+  }
+
+  /** The services that are not in `project`, and may still run. */
+  orphansOf(project: Project): Service[] {
+    return this.#others(project).flatMap(({ service, mayRun }) => (mayRun ? [service] : []));
+  }
+
+  /** Whether a file has let these two services, or two replicas of one, write to the data at these paths. */
+  mayShare(one: { name: string; path: string }, other: { name: string; path: string }): boolean {
+    const roleOf = (name: string) => this.#services.find(({ service }) => service.name === name)?.service.role;
+    return this.attempts.some(({ project }) => {
+      const [first, second] = [one, other].map(({ name, path }) => {
+        const service = project.services.find(({ role }) => role === roleOf(name));
+        return service && { service, data: dataOf(project, service).get(path) };
+      });
+      if (first?.data === undefined || first.data !== second?.data || first.data.startsWith("anonymous")) return false;
+      return first.service !== second.service || (one.name === other.name && first.service.replicas > 1);
+    });
+  }
+
+  wasScaled(name: string): boolean {
+    return this.attempts.some(({ project }) => project.services.some((one) => one.name === name && one.replicas > 1));
+  }
+
+  /** Why the deploy might rightly be stopped. If in doubt, it lists a risk. Without any, the deploy must succeed. */
+  risksOf(next: Version, prunes: boolean): string[] {
+    const { project, entry } = next;
+    const risks = project.services.flatMap((service) => [
+      ...ownRisks(next, service),
+      ...this.#services.flatMap((old) => risksSince(old, next, service, prunes && !isApply(entry))),
+    ]);
+    // `apply` has another default namespace than the other entry points.
+    if (this.attempts.some((earlier) => isApply(earlier.entry) !== isApply(entry))) risks.push("another namespace");
+    if (this.attempts.some((earlier) => (earlier.entry === "git") !== (entry === "git"))) risks.push("another owner");
+    return [...new Set(risks)];
+  }
+
+  #others({ services }: Project): ServiceVersion[] {
+    return this.#services.filter(({ service }) => !services.some(({ name }) => name === service.name));
+  }
+}
+
+function ownRisks({ project, entry }: Version, service: Service): string[] {
+  const data = [...dataOf(project, service).values()];
+  const isLarge = (one: string) => project.directories[one.replace("bind:", "")] === "large" && one.startsWith("bind");
+  const risks = {
+    "replicas with a mount": service.replicas > 1 && Object.keys(service.mounts).length > 0,
+    "a directory that is too large to copy": !isOnNode(entry) && data.some(isLarge),
+    "another project's volume": data.includes(`volume:${sharedKey}`),
+  };
+  return namesOf(risks);
+}
+
+function risksSince(old: ServiceVersion, next: Version, service: Service, prunes: boolean): string[] {
+  const [before, after] = [dataOf(old.project, old.service), dataOf(next.project, service)];
+  const common = [...before.values()].filter((data) => [...after.values()].includes(data));
+  const isSame = old.service.role === service.role;
+  const hasLeft = !next.project.services.some(({ name }) => name === old.service.name);
+  const isOrphan = hasLeft && old.mayRun && !prunes;
+  const changesPath = ([path, data]: [string, string]) => after.get(path) !== data;
+  const changesBacking = (data: string) => {
+    const [was, is] = [old, next].map(({ project, entry }) =>
+      isOnNode(entry) ? "itself" : project.directories[data.replace("bind:", "")],
+    );
+    return data.startsWith("bind:") && was !== is;
+  };
+  const sharedPorts = service.ports.flatMap((port) =>
+    old.service.ports.filter(({ number }) => number === port.number).map((was) => ({ was, port })),
+  );
+  const listed = (one: Service) => Object.keys(one.mounts);
+  const risks = {
+    "other data": isSame && [...before].some(changesPath),
+    // Wherry does not see roles, so a new service with the same path may be the old one under another name.
+    "a possible rename": hasLeft && [...before].some((mount) => after.has(mount[0]) && changesPath(mount)),
+    // Wherry may not know whether an image has a VOLUME.
+    "a mount over the image's files": isSame && listed(service).some((path) => before.has(path) && !listed(old.service).includes(path)),
+    "a removed mount": isSame && listed(old.service).some((path) => !listed(service).includes(path)),
+    "another backing": common.some(changesBacking),
+    "fewer replicas with data": isSame && before.size > 0 && service.replicas < old.service.replicas,
+    "an orphan's data": isOrphan && common.length > 0,
+    "an orphan's port": isOrphan && sharedPorts.length > 0,
+    "an orphan's route": isOrphan && service.route !== undefined && service.route.host === old.service.route?.host,
+    "a blank value": service.usesPassword && old.project.password !== undefined && next.project.password === undefined,
+    "a removed login": isSame && old.service.route?.hasLogin === true && service.route?.hasLogin === false,
+    "a port that was on loopback": sharedPorts.some(({ was, port }) => was.isLoopback && !port.isLoopback),
+  };
+  return namesOf(risks);
+}
+
+const namesOf = (flags: Readonly<Record<string, boolean>>) => Object.keys(flags).filter((name) => flags[name]);

@@ -1,0 +1,119 @@
+/** Writes a marker to each volume, and checks that it stays visible. */
+import type { Container } from "./cluster.ts";
+import { dataOf, type Project, readme, type Service } from "./project.ts";
+import type { Violations } from "./violations.ts";
+
+export const markerFile = "marker";
+
+/** What a service saw at a path after a successful deploy. */
+interface Sighting {
+  readonly name: string;
+  readonly role: number;
+  readonly path: string;
+  readonly data: string;
+  /** Undefined if the path was read-only. */
+  readonly marker: string | undefined;
+  readonly hasReadme: boolean;
+  /** The service lists the path. Otherwise it is a VOLUME of the image. */
+  readonly isListed: boolean;
+}
+
+export const replicasOf = (containers: readonly Container[], name: string) =>
+  containers.filter(({ environment }) => environment.SERVICE === name);
+
+export async function readAll(containers: readonly Container[], path: string): Promise<string[]> {
+  return (await Promise.all(containers.map((container) => container.read(path)))).flatMap((text) => text ?? []);
+}
+
+export class Markers {
+  readonly #violations: Violations;
+  /** The newest is last. */
+  #sightings: Sighting[] = [];
+  /** By the identity of named volumes and directories, which may be unmounted for a while. */
+  readonly #byData = new Map<string, string>();
+  #written = 0;
+
+  constructor(violations: Violations) {
+    this.#violations = violations;
+  }
+
+  has(data: string): boolean {
+    return this.#byData.has(data);
+  }
+
+  expect(data: string, marker: string): void {
+    this.#byData.set(data, marker);
+  }
+
+  /** For data that a command was asked to delete. */
+  forget(isGone: (data: string, isListed: boolean) => boolean): void {
+    this.#sightings = this.#sightings.filter(({ data, isListed }) => !isGone(data, isListed));
+    for (const data of this.#byData.keys()) if (isGone(data, true)) this.#byData.delete(data);
+  }
+
+  /** At any time, a service sees what it saw before, unless a confirmed hazard names the path. */
+  async checkUnchanged(list: () => Promise<Container[]>, isExcused: (name: string, path: string) => boolean) {
+    const containers = await list();
+    for (const { name, role, path, marker, data } of this.#sightings) {
+      const replicas = replicasOf(containers, name);
+      if (marker === undefined || replicas.length === 0 || isExcused(name, path)) continue;
+      const accepted = [marker, this.#sightings.findLast((one) => one.role === role && one.path === path)?.marker];
+      const found = await readAll(replicas, `${path}/${markerFile}`);
+      if (found.some((text) => accepted.includes(text))) continue;
+      // A real container may have stopped before the file was read.
+      if ((await list()).some(({ id }) => id === replicas[0]?.id)) this.#lost(name, path, `${marker} of ${data}`, found);
+    }
+  }
+
+  /** After a successful deploy: checks every path, and then marks those that have no marker. */
+  async checkAndMark(project: Project, containers: readonly Container[], isNamed: (path: string) => boolean) {
+    const sightings: Sighting[] = [];
+    for (const service of project.services)
+      await this.#check(project, service, replicasOf(containers, service.name), isNamed);
+    for (const service of project.services)
+      for (const [path, data] of dataOf(project, service))
+        sightings.push(await this.#mark(service, replicasOf(containers, service.name), path, data));
+    // An orphan may still run, and keeps what it saw. A path that its successor has dropped is no longer followed.
+    const isCurrent = ({ name, role, path }: Sighting) =>
+      project.services.some(
+        (service) => service.name === name || (service.role === role && !dataOf(project, service).has(path)),
+      );
+    this.#sightings = [...this.#sightings.filter((sighting) => !isCurrent(sighting)), ...sightings];
+  }
+
+  async #check(project: Project, service: Service, replicas: Container[], isNamed: (path: string) => boolean) {
+    const { name, role } = service;
+    const mounts = dataOf(project, service);
+    const own = this.#sightings.filter((sighting) => sighting.role === role);
+    for (const path of new Set([...own.map((sighting) => sighting.path), ...mounts.keys()])) {
+      if (isNamed(path)) continue;
+      const here = own.filter((sighting) => sighting.path === path);
+      const [last, data] = [here.at(-1), mounts.get(path)];
+      // A service that gets an earlier name back may also get that name's data back.
+      const earlier = [last, here.find((sighting) => sighting.name === name)];
+      const expected = last?.marker ?? this.#byData.get(data ?? "");
+      const found = await readAll(replicas, `${path}/${markerFile}`);
+      const isFound = found.some((text) => text === expected || earlier.some((one) => one?.marker === text));
+      if (expected !== undefined && !isFound) this.#lost(name, path, `${expected} of ${last?.data ?? data}`, found);
+      if (last?.hasReadme && last.data === data && (await readAll(replicas, `${path}/${readme}`)).length === 0)
+        this.#lost(name, path, `the ${readme} of ${data}`, []);
+    }
+  }
+
+  async #mark({ name, role, mounts }: Service, replicas: Container[], path: string, data: string): Promise<Sighting> {
+    const writers = replicas.filter(({ writable }) => writable.has(path));
+    let [marker] = await readAll(replicas, `${path}/${markerFile}`);
+    if (marker === undefined && writers.length > 0) {
+      marker = `marker-${++this.#written}`;
+      for (const writer of writers) await writer.write(`${path}/${markerFile}`, marker);
+    }
+    if (marker === undefined) this.#byData.delete(data);
+    else if (!data.startsWith("anonymous")) this.#byData.set(data, marker);
+    const hasReadme = (await readAll(replicas, `${path}/${readme}`)).length > 0;
+    return { name, role, path, data, marker, hasReadme, isListed: path in mounts };
+  }
+
+  #lost(name: string, path: string, what: string, found: readonly string[]): void {
+    this.#violations.report("marker-lost", `${name} has ${found.join(", ") || "nothing"} at ${path}, not ${what}`);
+  }
+}

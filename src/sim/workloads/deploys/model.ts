@@ -1,0 +1,150 @@
+/** What the user may expect of a project after the commands so far, and the checks of that. */
+import type { Container, DeployCluster } from "./cluster.ts";
+import { History, type Version } from "./history.ts";
+import { Markers, markerFile, replicasOf } from "./markers.ts";
+import { idsOf, notRunning, type Published, reachable, unlisted, unreachable } from "./observations.ts";
+import { migrationService, type Project, type Site } from "./project.ts";
+import { type Outcome, User } from "./user.ts";
+import { type ViolationName, Violations } from "./violations.ts";
+
+export class Model {
+  readonly cluster: DeployCluster;
+  readonly site: Site;
+  readonly violations = new Violations();
+  readonly user: User;
+  readonly history = new History();
+  readonly markers = new Markers(this.violations);
+  /** The user's files, with the edits that are not deployed yet. */
+  project: Project;
+  /** What the user goes back to if edits are rejected. */
+  accepted: Project;
+  /** The version that runs, if the last command left nothing in progress. */
+  running: Version | undefined;
+  /** The version that a command is deploying right now. */
+  deploying: Project | undefined;
+  neighbour: { readonly project: string; readonly ids: string; readonly marker: string } | undefined;
+  /** Since the last successful deploy, with the messages that named them. */
+  #confirmed: { readonly id: string; readonly output: string }[] = [];
+  /** A confirmed second writer stays for as long as the orphan runs. */
+  #hasConfirmedWriter = false;
+  readonly #rolesWithPassword = new Set<string>();
+  readonly #startedReleases = new Set<string>();
+
+  constructor(cluster: DeployCluster, site: Site, project: Project) {
+    this.cluster = cluster;
+    this.site = site;
+    this.project = project;
+    this.accepted = project;
+    this.user = new User(cluster, site, this.violations, []);
+    cluster.simulated?.onStart((started, running) => {
+      const isOwn = ({ environment }: Container) => environment.PROJECT === site.project;
+      if (!isOwn(started)) return;
+      this.#checkInstant(running.filter(isOwn));
+      const { SERVICE: name, RELEASE: release } = started.environment;
+      if (name === migrationService && this.deploying && release !== String(this.deploying.migration?.release))
+        this.violations.report("stale-job", `the migration of release ${release} has started`);
+    });
+  }
+
+  confirm({ hazards, output }: Outcome): void {
+    this.#confirmed.push(...hazards.map((id) => ({ id, output })));
+    this.#hasConfirmedWriter ||= this.hasConfirmed("writer");
+  }
+
+  hasConfirmed(kind: string, subject = ""): boolean {
+    return this.#confirmed.some(({ id, output }) => id.startsWith(`${kind}:`) && `${id} ${output}`.includes(subject));
+  }
+
+  /** The project's containers, except its job. */
+  async containers(): Promise<Container[]> {
+    const all = await this.cluster.containers(this.site.project);
+    return all.filter(({ environment }) => environment.SERVICE !== migrationService);
+  }
+
+  published(): Promise<Published> {
+    const services = this.history.attempts.flatMap(({ project }) => project.services);
+    return reachable(this.cluster, this.site, new Set(services.flatMap(({ route }) => route?.host ?? [])));
+  }
+
+  /** Reports the problem if it lasts. */
+  async eventually(name: ViolationName, problem: () => Promise<string | undefined>): Promise<void> {
+    const deadlineMs = this.cluster.nowMs() + this.cluster.settleMs;
+    for (let pauseMs = 50; !this.violations.isFatal; pauseMs = Math.min(2 * pauseMs, 1000)) {
+      const found = await problem();
+      if (found === undefined) return;
+      if (this.cluster.nowMs() >= deadlineMs) return this.violations.report(name, found);
+      await this.cluster.sleep(pauseMs);
+    }
+  }
+
+  /** The invariants that hold whatever the last command did. */
+  async checkSafety(): Promise<void> {
+    this.#checkInstant(await this.cluster.containers(this.site.project));
+    // While replicas are replaced, the one that has the marker may be missing.
+    const isExcused = (name: string, path: string) => this.hasConfirmed("data", path) || this.history.wasScaled(name);
+    await this.markers.checkUnchanged(() => this.containers(), isExcused);
+    if (this.neighbour === undefined) return;
+    const { project, ids, marker } = this.neighbour;
+    const theirs = await this.cluster.containers(project);
+    if (idsOf(theirs) !== ids || (await theirs[0]?.read(`/data/${markerFile}`)) !== marker)
+      this.violations.report("neighbour-changed", `${project} has [${idsOf(theirs)}], and had [${ids}] with ${marker}`);
+  }
+
+  /** After a command has reported that `project` runs. */
+  async checkRunning(project: Project): Promise<void> {
+    const orphans = this.history.orphansOf(project);
+    const services = [...project.services, ...orphans];
+    await this.eventually("not-running", async () => notRunning(project, this.site, await this.containers()));
+    await this.checkOnlyRunning(services.map(({ name }) => name));
+    await this.eventually("not-running", async () => unreachable(project, await this.published()));
+    await this.eventually("still-published", async () => unlisted(services, await this.published()));
+    if (this.violations.isFatal) return;
+    const containers = await this.containers();
+    await this.markers.checkAndMark(project, containers, (path) => this.hasConfirmed("data", path));
+    await this.checkSafety();
+    this.#rolesWithPassword.clear();
+    for (const { role, usesPassword } of project.services)
+      if (usesPassword && project.password !== undefined) this.#rolesWithPassword.add(String(role));
+    this.#confirmed = [];
+  }
+
+  checkOnlyRunning(names: readonly string[]): Promise<void> {
+    return this.eventually("still-running", async () => {
+      const others = (await this.containers()).filter(({ environment }) => !names.includes(environment.SERVICE ?? ""));
+      return others.length === 0 ? undefined : `${idsOf(others)} still runs`;
+    });
+  }
+
+  /** A value belongs to a running service, and is gone with it. */
+  forgetValues(): void {
+    this.#rolesWithPassword.clear();
+  }
+
+  #checkInstant(containers: readonly Container[]): void {
+    this.#checkWriters(containers);
+    const migrations = replicasOf(containers, migrationService);
+    for (const { environment } of containers.filter((container) => !migrations.includes(container))) {
+      const { SERVICE: name, ROLE: role = "", PASSWORD: password, RELEASE: release } = environment;
+      const isCurrent = (this.deploying ?? this.project).services.some((service) => service.name === name);
+      if (isCurrent && password === "" && this.#rolesWithPassword.has(role) && !this.hasConfirmed("blank"))
+        this.violations.report("value-blanked", `${name} runs with an empty PASSWORD`);
+      if (release === undefined || this.#startedReleases.has(release)) continue;
+      this.#startedReleases.add(release);
+      const { migration } = this.deploying ?? this.project;
+      const hasFailed = String(migration?.release) === release && migration?.outcome === "fails";
+      if (hasFailed || migrations.some((job) => job.environment.RELEASE === release))
+        this.violations.report("dependency-unmet", `${name} runs release ${release} before its migration has succeeded`);
+    }
+  }
+
+  #checkWriters(containers: readonly Container[]): void {
+    if (this.#hasConfirmedWriter) return;
+    const writers = containers.flatMap(({ id, environment: { SERVICE: name = "" }, writable }) =>
+      [...writable].map(([path, directory]) => ({ id, name, path, directory })),
+    );
+    for (const [index, one] of writers.entries())
+      for (const other of writers.slice(0, index))
+        if (one.id !== other.id && one.directory === other.directory && !this.history.mayShare(one, other))
+          this.violations.report("two-writers", `${other.name} and ${one.name} both write to ${one.directory}`);
+  }
+}

@@ -1,0 +1,62 @@
+/** Compares what runs and what is reachable with a project's file. Each difference is returned as text. */
+import type { Container, DeployCluster } from "./cluster.ts";
+import { replicasOf } from "./markers.ts";
+import { environmentOf, hostName, imageName, type Project, portCount, type Service, type Site } from "./project.ts";
+
+/** The service behind each of "port 1", "loopback port 1" and "route site0". */
+export type Published = ReadonlyMap<string, string>;
+
+export function publishedBy(services: readonly Service[]): Published {
+  return new Map(
+    services.flatMap(({ name, ports, route }) => [
+      ...ports.map(({ number, isLoopback }) => [`${isLoopback ? "loopback " : ""}port ${number}`, name] as const),
+      ...(route === undefined || route.hasLogin ? [] : [[`route ${route.host}`, name] as const]),
+    ]),
+  );
+}
+
+export async function reachable(cluster: DeployCluster, site: Site, hosts: Iterable<string>): Promise<Published> {
+  const found = new Map<string, string>();
+  const note = (key: string, respondent: string | undefined) =>
+    respondent !== undefined && found.set(key, respondent.replace(`${site.project}/`, ""));
+  for (let number = 0; number < portCount; number++) {
+    const port = site.firstPort + number;
+    if (!note(`port ${number}`, await cluster.respondent({ port, address: "node" })))
+      note(`loopback port ${number}`, await cluster.respondent({ port, address: "loopback" }));
+  }
+  for (const host of hosts) note(`route ${host}`, await cluster.respondent({ host: hostName(site, host) }));
+  return found;
+}
+
+export function unreachable(project: Project, found: Published): string | undefined {
+  for (const [key, name] of publishedBy(project.services))
+    if (found.get(key) !== name) return `${key} reaches ${found.get(key) ?? "nothing"}, not ${name}`;
+  return undefined;
+}
+
+export function unlisted(services: readonly Service[], found: Published): string | undefined {
+  const listed = publishedBy(services);
+  for (const [key, name] of found) if (!listed.has(key)) return `${key} still reaches ${name}`;
+  return undefined;
+}
+
+export function notRunning(project: Project, site: Site, containers: readonly Container[]): string | undefined {
+  for (const service of project.services) {
+    const { name } = service;
+    const replicas = replicasOf(containers, name);
+    if (replicas.length !== service.replicas) return `${name} has ${replicas.length} of ${service.replicas} containers`;
+    const wanted = environmentOf(project, site, service);
+    for (const { image, environment } of replicas) {
+      if (image !== imageName(service.image)) return `${name} runs ${image}`;
+      const variable = ["LEVEL", "PASSWORD", "RELEASE"].find((key) => environment[key] !== wanted[key]);
+      if (variable !== undefined) return `${name} has ${variable}=${environment[variable]}`;
+    }
+  }
+  return undefined;
+}
+
+export const idsOf = (containers: readonly Container[]) =>
+  containers
+    .map(({ id, environment }) => `${environment.SERVICE}:${id.slice(0, 12)}`)
+    .sort()
+    .join(" ");

@@ -1,0 +1,125 @@
+/** Draws a project and a sequence of edits and commands from a seed. Pure. */
+import { SeededRandom } from "../../random.ts";
+import { type Edit, type EditName, newService, newSource, type StorageKind, storageKinds } from "./edits.ts";
+import { type Project, sharedKey } from "./project.ts";
+
+/** "route" is the console's. */
+export const entryPoints = ["up", "laptop-up", "apply", "laptop-apply", "route", "git"] as const;
+export type EntryPoint = (typeof entryPoints)[number];
+
+export interface Setup {
+  /** What the service db has at /data. */
+  readonly storage: StorageKind | "none";
+  readonly hasImageVolume: boolean;
+  /** Which service has a published port. */
+  readonly port: "db" | "web" | "none";
+  readonly hasRoute: boolean;
+  /** Another project that is deployed first. A similar name differs only in "_" and "-". */
+  readonly neighbour: "none" | "up" | "apply" | "similar-up" | "similar-apply";
+}
+
+export interface Deploy {
+  readonly type: "deploy";
+  readonly entry: EntryPoint;
+  readonly prunes: boolean;
+  /** Whether the user confirms hazards, or else reverts the edits. */
+  readonly confirms: boolean;
+  /** The command is killed, or the server if it does the work. */
+  readonly killAfterMs?: number;
+  /** Whether the user repeats an interrupted deploy. */
+  readonly repeats?: boolean;
+}
+
+export interface Removal {
+  readonly type: "down" | "delete";
+  readonly volumes: boolean;
+  readonly confirms: boolean;
+  /** The next command follows at once, even if containers are still stopping. */
+  readonly isHasty: boolean;
+  readonly killAfterMs?: number;
+}
+
+export type Operation = Edit | Deploy | Removal | { readonly type: "stop" | "restart" | "remove-source" };
+
+export interface Plan {
+  readonly setup: Setup;
+  readonly operations: readonly Operation[];
+}
+
+export interface PlanLimits {
+  /** The number of deploys after the first. */
+  readonly deploys?: number;
+  /** Leaves out what takes minutes, and the neighbour, because a real cluster runs several sequences at once. */
+  readonly isReal?: boolean;
+}
+
+const weights: Readonly<Record<EditName, number>> = {
+  ...{ "rename-service": 4, "add-service": 1, "remove-service": 1, image: 1, "mistype-image": 1, scale: 2 },
+  ...{ "add-mount": 2, "mount-existing": 1, "mount-shared": 1, "remove-mount": 1, "replace-mount": 2 },
+  ...{ "rename-volume-key": 2, "mark-external": 1, "list-image-volume": 2, "add-file": 3 },
+  ...{ "add-port": 1, "remove-port": 1, "change-port": 2, "move-port": 1, route: 1, login: 2 },
+  ...{ variable: 1, "change-password": 1, "unset-password": 1, release: 1, "slow-release": 1, "failing-release": 2 },
+};
+
+export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits = {}): Plan {
+  const random = new SeededRandom(seed ^ 0x646570);
+  const hasNeighbour = random.chance(0.25) && !isReal;
+  const setup: Setup = {
+    storage: random.pick(["none", "volume", "bind", ...storageKinds]),
+    hasImageVolume: random.chance(0.4),
+    port: random.pick(["db", "web", "web", "none"]),
+    hasRoute: random.chance(0.5),
+    neighbour: hasNeighbour ? random.pick(["up", "up", "apply", "similar-up", "similar-apply"]) : "none",
+  };
+  const isPossible = (name: string) => (name === "mount-shared" ? hasNeighbour : !(isReal && name === "slow-release"));
+  // Each seed uses a subset of the edits, so that a few of them meet often.
+  const [first = "rename-service", ...rest] = (Object.keys(weights) as EditName[])
+    .filter((name) => isPossible(name) && random.chance(0.4))
+    .flatMap((name) => Array<EditName>(weights[name]).fill(name));
+  const edit = (): Edit => {
+    const change = random.pick([first, ...rest]);
+    return { type: "edit", change, service: random.pick([0, 0, 1, 2]), choice: random.below(60) };
+  };
+  const usual = random.pick(["up", "git", ...entryPoints]);
+  const other = random.chance(0.5) ? usual : random.pick(entryPoints);
+  const interruption = () => (random.chance(0.2) ? { killAfterMs: Math.round(4 * 1000 ** random.fraction()) } : {});
+  const deploy = (entry: EntryPoint): Deploy => {
+    const kill = interruption();
+    const choices = { prunes: random.chance(0.5), confirms: random.chance(0.6) };
+    return { type: "deploy", entry, ...choices, ...kill, ...(kill.killAfterMs ? { repeats: random.chance(0.6) } : {}) };
+  };
+  const command = (): Operation => {
+    const type = random.pick(["down", "down", "delete", "delete", "stop", "restart"] as const);
+    if (usual === "git" && random.chance(0.6)) return { type: "remove-source" };
+    if (type === "stop" || type === "restart") return { type };
+    const choices = { volumes: random.chance(0.3), confirms: random.chance(0.6), isHasty: random.chance(0.5) };
+    return { type, ...choices, ...interruption() };
+  };
+  const operations: Operation[] = [{ type: "deploy", entry: usual, prunes: random.chance(0.5), confirms: true }];
+  for (let left = deploys ?? random.between(3, 6); left > 0; left--) {
+    if (random.chance(0.3)) operations.push(command());
+    operations.push(...Array.from({ length: random.pick([0, 1, 1, 1, 2, 2, 3]) }, edit));
+    operations.push(deploy(random.chance(0.35) ? other : usual));
+  }
+  return { setup, operations };
+}
+
+const emptyProject = (): Project => ({ services: [], volumes: {}, directories: {}, password: "secret", serial: 0 });
+
+export function firstProject({ storage, hasImageVolume, port, hasRoute }: Setup): Project {
+  const project = emptyProject();
+  const [db, web] = [newService(0, "db"), newService(1, "web")];
+  db.usesPassword = true;
+  if (storage !== "none") db.mounts["/data"] = newSource(project, storage);
+  if (hasImageVolume) db.image = "store:1";
+  if (port !== "none") ({ db, web })[port].ports.push({ number: 0, isLoopback: false });
+  if (hasRoute) web.route = { host: "site1", hasLogin: false };
+  return { ...project, services: [db, web] };
+}
+
+export function neighbourProject(): Project {
+  const service = newService(0, "blog");
+  service.mounts["/data"] = { type: "volume", key: sharedKey };
+  const volumes = { [sharedKey]: { firstKey: sharedKey, hasOwnName: true, isExternal: false } };
+  return { ...emptyProject(), services: [service], volumes };
+}

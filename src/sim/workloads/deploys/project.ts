@@ -1,0 +1,160 @@
+/** A small Compose project, its files, and its data as Docker identifies it. Pure. */
+
+export type MountSource =
+  | { readonly type: "volume"; readonly key: string }
+  | { readonly type: "bind"; readonly directory: string }
+  | { readonly type: "anonymous" };
+
+export interface Port {
+  /** The published port is this much above the site's first port. */
+  number: number;
+  isLoopback: boolean;
+}
+
+/** The "store" images declare a VOLUME at `imageVolumePath`. No registry has "missing:1". */
+export const images = ["plain:1", "plain:2", "store:1", "store:2"] as const;
+export type Image = (typeof images)[number] | "missing:1";
+export const imageVolumePath = "/store";
+
+export interface Service {
+  /** A rename keeps it. No two roles ever have the same name. */
+  readonly role: number;
+  name: string;
+  image: Image;
+  replicas: number;
+  /** By path in the container. */
+  mounts: Record<string, MountSource>;
+  ports: Port[];
+  /** Wherry cannot enforce a login, so it must not publish a route that has one. */
+  route?: { readonly host: string; hasLogin: boolean } | undefined;
+  level?: string | undefined;
+  usesPassword: boolean;
+}
+
+export interface Volume {
+  /** The key that it was created with. A later key refers to the same volume through `name`. */
+  readonly firstKey: string;
+  readonly hasOwnName: boolean;
+  isExternal: boolean;
+}
+
+export interface Project {
+  services: Service[];
+  volumes: Record<string, Volume>;
+  /** The bind-mounted directories that have files. "large" is too much to copy from another host. */
+  directories: Record<string, "small" | "large">;
+  password: string | undefined;
+  /** A job that must complete before the service with role 0 starts the same release. */
+  migration?: { readonly release: number; readonly outcome: "succeeds" | "slow" | "fails" } | undefined;
+  /** Counts the names that were generated. */
+  serial: number;
+}
+
+/** Where and under which names a project runs. Projects on one real cluster differ in all of these. */
+export interface Site {
+  readonly project: string;
+  /** Appended to the names of services, volumes and hosts. */
+  readonly suffix: string;
+  readonly firstPort: number;
+  /** The fields of a service that make it serve HTTP on port 80, or run as a job. */
+  program(behaviour: "serves" | "succeeds" | "slow" | "fails"): object;
+}
+
+export const portCount = 6;
+export const migrationService = "migrate";
+/** The key of a volume that has the same Docker name in every project. */
+export const sharedKey = "shared";
+export const readme = "README";
+
+/** On a real host nothing listens there, so a pull fails at once. */
+export const imageName = (image: Image) => `127.0.0.1:5000/${image}`;
+export const hostName = (site: Site, host: string) => `${host}${site.suffix}.example.com`;
+
+/** The data at each path of a service: "volume:KEY", "bind:DIRECTORY" or "anonymous:SERVICE:PATH". */
+export function dataOf({ volumes }: Project, { name, image, mounts }: Service): Map<string, string> {
+  const ofImage = image.startsWith("store") ? { [imageVolumePath]: { type: "anonymous" } as const } : {};
+  const identify = (path: string, source: MountSource) => {
+    if (source.type === "anonymous") return `anonymous:${name}:${path}`;
+    return source.type === "bind" ? `bind:${source.directory}` : `volume:${volumes[source.key]?.firstKey}`;
+  };
+  const all: Record<string, MountSource> = { ...ofImage, ...mounts };
+  return new Map(Object.entries(all).map(([path, source]) => [path, identify(path, source)]));
+}
+
+/** A container's variables also identify it to the model. */
+export function environmentOf(project: Project, site: Site, service: Service): Record<string, string> {
+  return {
+    PROJECT: site.project,
+    SERVICE: service.name,
+    ROLE: String(service.role),
+    ...(service.level === undefined ? {} : { LEVEL: service.level }),
+    ...(service.usesPassword ? { PASSWORD: project.password ?? "" } : {}),
+    ...(service.role === 0 && project.migration ? { RELEASE: String(project.migration.release) } : {}),
+  };
+}
+
+function serviceFields(project: Project, site: Site, service: Service): object {
+  const { name, image, replicas, mounts, ports, route, usesPassword } = service;
+  const mountText = ([path, source]: [string, MountSource]) => {
+    if (source.type === "anonymous") return path;
+    return source.type === "bind" ? `./${source.directory}:${path}` : `${source.key}${site.suffix}:${path}`;
+  };
+  const portText = ({ number, isLoopback }: Port) => `${isLoopback ? "127.0.0.1:" : ""}${site.firstPort + number}:80`;
+  const labels = route && {
+    [`traefik.http.routers.${name}.rule`]: `Host(\`${hostName(site, route.host)}\`)`,
+    ...(route.hasLogin ? { [`traefik.http.routers.${name}.middlewares`]: "login" } : {}),
+  };
+  const needs = { [migrationService + site.suffix]: { condition: "service_completed_successfully" } };
+  return {
+    image: imageName(image),
+    environment: { ...environmentOf(project, site, service), ...(usesPassword ? { PASSWORD: `\${PASSWORD}` } : {}) },
+    ...(Object.keys(mounts).length > 0 ? { volumes: Object.entries(mounts).map(mountText) } : {}),
+    ...(ports.length > 0 ? { ports: ports.map(portText) } : {}),
+    ...(labels ? { expose: ["80"], labels } : {}),
+    ...(replicas > 1 ? { deploy: { replicas } } : {}),
+    ...(service.role === 0 && project.migration ? { depends_on: needs } : {}),
+    ...site.program("serves"),
+  };
+}
+
+function volumeFields({ project, suffix }: Site, key: string, { firstKey, hasOwnName, isExternal }: Volume): object {
+  if (firstKey === sharedKey) return { name: sharedKey + suffix, ...(isExternal ? { external: true } : {}) };
+  const name = `${project}${hasOwnName ? "-own-" : "_"}${firstKey}${suffix}`;
+  return { ...(hasOwnName || isExternal || key !== firstKey ? { name } : {}), ...(isExternal ? { external: true } : {}) };
+}
+
+export function composeFile(project: Project, site: Site): string {
+  const { services, volumes, migration } = project;
+  const line = (name: string, fields: object) => `  ${name}${site.suffix}: ${JSON.stringify(fields)}`;
+  const job = migration && {
+    image: imageName("plain:1"),
+    environment: { PROJECT: site.project, SERVICE: migrationService, RELEASE: String(migration.release) },
+    restart: "no",
+    ...site.program(migration.outcome),
+  };
+  const volumeLines = Object.entries(volumes).map(([key, volume]) => line(key, volumeFields(site, key, volume)));
+  return [
+    `name: ${site.project}`,
+    "services:",
+    ...services.map((service) => line(service.name, serviceFields(project, site, service))),
+    ...(job ? [line(migrationService, job)] : []),
+    ...(volumeLines.length > 0 ? ["volumes:", ...volumeLines] : []),
+    "",
+  ].join("\n");
+}
+
+/** Everything except the variables, by path. */
+export function filesOf(project: Project, site: Site): Record<string, string> {
+  const files: Record<string, string> = { "compose.yaml": composeFile(project, site) };
+  for (const [directory, size] of Object.entries(project.directories)) {
+    files[`${directory}/${readme}`] = readme;
+    if (size === "large") files[`${directory}/picture`] = "x".repeat(200_000);
+  }
+  return files;
+}
+
+/** The files of a working directory. */
+export function workingFilesOf(project: Project, site: Site): Record<string, string> {
+  const variables = project.password === undefined ? "" : `PASSWORD=${project.password}\n`;
+  return { ...filesOf(project, site), ".env": variables };
+}

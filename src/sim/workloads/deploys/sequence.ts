@@ -1,0 +1,260 @@
+/** Runs a plan on a cluster, and checks the invariants after each command. */
+import { describeFields, type SequenceResult } from "../sequences.ts";
+import type { DeployCluster, Reference } from "./cluster.ts";
+import { Comparison } from "./comparison.ts";
+import { edited } from "./edits.ts";
+import { markerFile } from "./markers.ts";
+import { Model } from "./model.ts";
+import { idsOf, unlisted } from "./observations.ts";
+import { type Deploy, firstProject, neighbourProject, type Operation, type Plan, type Removal } from "./plan.ts";
+import { composeFile, dataOf, type Project, type Site, sharedKey } from "./project.ts";
+import { type Attempt, type Outcome, User } from "./user.ts";
+
+export async function runSequence(
+  cluster: DeployCluster,
+  site: Site,
+  plan: Plan,
+  reference?: Reference,
+): Promise<SequenceResult> {
+  const model = new Model(cluster, site, firstProject(plan.setup));
+  const { violations, user } = model;
+  const sequence = new Sequence(model, plan, reference && new Comparison(model, reference));
+  user.transcript.push(describeFields(plan.setup));
+  await sequence.deployNeighbour();
+  for (const [step, operation] of plan.operations.entries()) {
+    if (violations.isFatal) break;
+    violations.step = step;
+    user.transcript.push(`${step + 1}. ${describeFields(operation)}`);
+    await sequence.perform(operation);
+  }
+  return { violations: violations.found, transcript: user.transcript };
+}
+
+/** Confirming one hazard may reveal another. */
+const maxConfirmations = 3;
+
+class Sequence {
+  readonly #model: Model;
+  readonly #neighbour: Plan["setup"]["neighbour"];
+  readonly #compose: Comparison | undefined;
+
+  constructor(model: Model, { setup }: Plan, compose: Comparison | undefined) {
+    this.#model = model;
+    this.#neighbour = setup.neighbour;
+    this.#compose = compose;
+  }
+
+  /** Then every command may be rejected, and the user confirms nothing, because that would change the neighbour. */
+  get #hasNameConflict(): boolean {
+    return this.#neighbour.startsWith("similar");
+  }
+
+  async deployNeighbour(): Promise<void> {
+    if (this.#neighbour === "none") return;
+    const { cluster, site, violations, user, markers } = this.#model;
+    const project = this.#hasNameConflict ? site.project.replace("-", "_") : "blog";
+    const owner = new User(cluster, { ...site, project }, violations, user.transcript);
+    await owner.deploy(neighbourProject(), this.#neighbour.endsWith("up") ? "up" : "apply", false, { allow: [] });
+    const containers = await cluster.containers(project);
+    const marker = "marker-of-neighbour";
+    await containers[0]?.write(`/data/${markerFile}`, marker);
+    markers.expect(`volume:${sharedKey}`, marker);
+    this.#model.neighbour = { project, ids: idsOf(containers), marker };
+  }
+
+  async perform(operation: Operation): Promise<void> {
+    const model = this.#model;
+    switch (operation.type) {
+      case "edit":
+        model.project = edited(model.project, operation);
+        return;
+      case "deploy":
+        await this.#deploy(operation);
+        break;
+      case "down":
+      case "delete":
+        await this.#remove(operation);
+        break;
+      case "stop":
+      case "restart":
+        await this.#stopOrRestart(operation.type);
+        break;
+      case "remove-source":
+        await model.user.removeSource();
+    }
+    await model.checkSafety();
+  }
+
+  /** Runs a command, confirms its hazards if the user wants to, and repeats it after an interruption. */
+  async #attempt(
+    { confirms, killAfterMs, repeats }: Pick<Deploy, "confirms" | "killAfterMs" | "repeats">,
+    run: (attempt: Attempt) => Promise<Outcome>,
+  ): Promise<Outcome & { readonly wasKilled: boolean; readonly allow: readonly string[] }> {
+    const model = this.#model;
+    const allow: string[] = [];
+    let wasKilled = false;
+    for (let confirmations = 0; ; ) {
+      const before = idsOf(await model.containers());
+      const outcome = await run({ allow, killAfterMs: wasKilled ? undefined : killAfterMs });
+      await model.checkSafety();
+      if (outcome.status === "killed" && !wasKilled) {
+        wasKilled = true;
+        model.running = undefined;
+        if (repeats) continue;
+      }
+      if (outcome.hazards.length === 0) return { ...outcome, wasKilled, allow };
+      const after = idsOf(await model.containers());
+      if (model.running !== undefined && after !== before)
+        model.violations.report("changed-despite-hazard", `the containers were [${before}], and are [${after}]`);
+      if (!confirms || this.#hasNameConflict) return { ...outcome, wasKilled, allow };
+      if (confirmations++ === maxConfirmations) {
+        model.violations.report("confirmation-ignored", outcome.output);
+        return { ...outcome, wasKilled, allow };
+      }
+      allow.push(...outcome.hazards.filter((id) => !allow.includes(id)));
+      model.confirm(outcome);
+    }
+  }
+
+  async #deploy(operation: Deploy): Promise<void> {
+    const model = this.#model;
+    const { project, user, history, violations, running } = model;
+    const { entry, prunes } = operation;
+    const version = { project, entry };
+    const risks = [...history.risksOf(version, prunes), ...(this.#hasNameConflict ? ["a similar name"] : [])];
+    const defects = this.#defectsOf(project);
+    const lines = composeFile(project, model.site).trim().split("\n");
+    user.transcript.push(...lines.slice(1).map((line) => `    | ${line}`), `    risks: ${risks.join(", ") || "none"}`);
+    const before = await model.containers();
+    const belongsToSource = user.source !== undefined && entry !== "git" && running?.entry === "git";
+    const rollBackHistory = history.checkpoint();
+    history.noteAttempt(version);
+    model.deploying = project;
+    // A source continues by itself after its server has restarted, so the user waits for the result.
+    const options = { ...operation, repeats: operation.repeats === true || entry === "git" };
+    const outcome = await this.#attempt(options, (attempt) => user.deploy(project, entry, prunes, attempt));
+    model.deploying = undefined;
+    const isStopped = outcome.hazards.length > 0 && !outcome.wasKilled;
+    if (isStopped) rollBackHistory();
+    else model.running = undefined;
+    if (entry !== "git" && model.hasConfirmed("owner")) await user.removeSource();
+
+    if (outcome.status === "succeeded") {
+      if (belongsToSource && !model.hasConfirmed("owner"))
+        return violations.report("source-overwritten", `${entry} has changed the project without a question`);
+      if (risks.length + defects.length === 0 && outcome.allow.length > 0 && !outcome.wasKilled)
+        violations.report("safe-edit-rejected", `it needed ${outcome.allow.join(", ")}`);
+      history.noteSuccess(version, outcome.prunes === true);
+      model.accepted = project;
+      await this.#checkRunning(project, ["up", "-d", ...(outcome.prunes ? ["--remove-orphans"] : [])]);
+      model.running = version;
+      const isUnchanged = running?.entry === entry && JSON.stringify(running.project) === JSON.stringify(project);
+      const kept = idsOf(await model.containers()).split(" ");
+      const isListed = (name = "") => project.services.some((service) => service.name === name);
+      const replaced = before.filter((one) => isListed(one.environment.SERVICE) && !kept.includes(idsOf([one])));
+      if (isUnchanged && replaced.length > 0) violations.report("needless-restart", idsOf(replaced));
+      return;
+    }
+    // The files of a deploy that may be partly applied stay, unless they cannot work.
+    const isKept = outcome.status === "killed" && defects.length === 0;
+    if (isKept) model.accepted = project;
+    model.project = { ...model.accepted, serial: project.serial };
+    if (outcome.status === "killed") return;
+    if (risks.length + defects.length === 0) violations.report("safe-edit-rejected", outcome.output);
+    else if (risks.length === 0 && !isStopped && running !== undefined) await this.#checkFailure(project, running.project);
+  }
+
+  /** Why Compose would fail too, or would wait for longer than Wherry has to. */
+  #defectsOf(project: Project): string[] {
+    const { markers } = this.#model;
+    const isMissing = Object.values(project.volumes).some(
+      ({ firstKey, isExternal }) => isExternal && !markers.has(`volume:${firstKey}`),
+    );
+    return [
+      ...(project.services.some(({ image }) => image === "missing:1") ? ["image"] : []),
+      ...(isMissing ? ["external volume"] : []),
+      ...(project.migration && project.migration.outcome !== "succeeds" ? [project.migration.outcome] : []),
+    ];
+  }
+
+  async #checkFailure(project: Project, previous: Project): Promise<void> {
+    const model = this.#model;
+    const defects = this.#defectsOf(project).join();
+    if (defects === "image") {
+      const names = (await model.containers()).map(({ environment }) => environment.SERVICE);
+      const isKept = (name: string) => project.services.some((service) => service.name === name);
+      const down = previous.services.find(({ name }) => isKept(name) && !names.includes(name));
+      if (down !== undefined) model.violations.report("taken-down", `${down.name} no longer runs`);
+    }
+    if (defects !== "fails") return;
+    const services = [...project.services, ...model.history.orphansOf(project)];
+    // A port on the loopback address belongs to the pod, which keeps running until its dependency is met.
+    const fromOutside = async () => new Map([...(await model.published())].filter(([key]) => !/^loopback/.test(key)));
+    await model.eventually("still-published", async () => unlisted(services, await fromOutside()));
+  }
+
+  async #checkRunning(project: Project, composeArgv: readonly string[]): Promise<void> {
+    const model = this.#model;
+    const compose = this.#compose;
+    const paths = project.services.flatMap((service) => [...dataOf(project, service).keys()]);
+    const excused = paths.filter((path) => model.hasConfirmed("data", path));
+    const [isComparable] = await Promise.all([compose?.run(project, composeArgv), model.checkRunning(project)]);
+    if (model.violations.isFatal) return;
+    if (isComparable) {
+      await compose?.compareMarkers(project, (path) => excused.includes(path));
+      await compose?.comparePorts(project);
+    }
+    await compose?.copyMarkers(project);
+  }
+
+  async #remove(operation: Removal): Promise<void> {
+    const model = this.#model;
+    const { user, markers, running, accepted: project } = model;
+    const isExpectedToWork = running !== undefined && running.entry !== "git" && !this.#hasNameConflict;
+    const isExternal = (data: string) =>
+      Object.values(project.volumes).some((volume) => volume.isExternal && data === `volume:${volume.firstKey}`);
+    // From another host, a directory is a volume.
+    const isOnNode = model.history.attempts.every(({ entry }) => entry === "up" || entry === "apply");
+    const isKept = (data: string) =>
+      isExternal(data) || data === `volume:${sharedKey}` || (isOnNode && data.startsWith("bind"));
+    const isGone = (data: string, isListed: boolean) =>
+      operation.volumes ? !isKept(data) : data.startsWith("anonymous") && isListed;
+    const outcome = await this.#attempt(operation, async (attempt) => {
+      const result = await user.remove(project, operation, attempt);
+      if (result.hazards.length === 0) markers.forget(isGone);
+      return result;
+    });
+    if (outcome.hazards.length === 0) {
+      model.running = undefined;
+      model.forgetValues();
+    }
+    if (outcome.status === "failed" && isExpectedToWork && outcome.hazards.length === 0)
+      model.violations.report("command-fails", outcome.output);
+    if (outcome.status === "killed" || outcome.status === "succeeded")
+      await this.#compose?.run(project, ["down", "--remove-orphans", ...(operation.volumes ? ["--volumes"] : [])]);
+    if (outcome.status !== "succeeded") return;
+    // Otherwise it would deploy the project again when the server restarts.
+    await user.removeSource();
+    model.history.noteRemoval();
+    if (!operation.isHasty) await model.checkOnlyRunning([]);
+  }
+
+  async #stopOrRestart(command: "stop" | "restart"): Promise<void> {
+    const model = this.#model;
+    const { running, accepted: project } = model;
+    // It would run the migration again.
+    if (command === "restart" && project.migration?.outcome === "slow") return;
+    const { status, output } = await model.user.run(project, ["compose", command]);
+    model.running = undefined;
+    if (running === undefined) return;
+    if (status !== "succeeded") {
+      if (running.entry !== "git" && !this.#hasNameConflict) model.violations.report("command-fails", output);
+    } else if (command === "restart") {
+      await this.#checkRunning(project, [command]);
+      model.running = running;
+    } else {
+      await this.#compose?.run(project, [command]);
+      await model.checkOnlyRunning(model.history.orphansOf(project).map(({ name }) => name));
+    }
+  }
+}

@@ -1,0 +1,154 @@
+/** A simulated server, a laptop and a Git server for a deploy sequence. */
+import { sleep } from "../../../env/clock.ts";
+import type { EndpointAddress, Listener } from "../../../proxy/state.ts";
+import { type CommandResult, runWherry } from "../../command_line.ts";
+import { SimDockerVolumes, volumeDirectory } from "../../devices/docker_volumes.ts";
+import { SimGit } from "../../devices/git.ts";
+import { SimPodFiles } from "../../devices/host.ts";
+import { SimulatedNode } from "../../node.ts";
+import type { Simulation } from "../../simulation.ts";
+import type { Checkout, Container, DeployCluster, Endpoint, Files } from "./cluster.ts";
+import { imageName, images, imageVolumePath, type Site } from "./project.ts";
+
+const scripts = {
+  // It takes its whole grace period to stop, as a database does.
+  serves: "deaf",
+  succeeds: "sleep 1000 exit 0",
+  slow: "sleep 330000 exit 0",
+  fails: "sleep 1000 exit 1",
+};
+
+export const simSite: Site = {
+  project: "my-shop",
+  suffix: "",
+  firstPort: 8080,
+  program: (behaviour) => ({ command: `sim ${scripts[behaviour]}`, stop_grace_period: "2s" }),
+};
+
+export class SimCluster implements DeployCluster {
+  readonly settleMs = 20_000;
+  readonly simulated = this;
+  readonly node: SimulatedNode;
+  readonly #sim: Simulation;
+  readonly #laptop = new SimPodFiles();
+  readonly #git: SimGit;
+  readonly #volumes: SimDockerVolumes;
+  /** The paths that were last written to each checkout. */
+  readonly #written = new Map<string, string[]>();
+
+  constructor(sim: Simulation) {
+    this.#sim = sim;
+    const node = new SimulatedNode(sim, { images: [], registry: images.map(imageName), flags: ["--disable", "dns"] });
+    const isStore = (image: string) => node.engine.images().some(({ id, tags }) => [id, ...tags].includes(image) && /store/.test(tags.join()));
+    this.#volumes = new SimDockerVolumes(node.engine, node.files, (image) => (isStore(image) ? imageVolumePath : undefined));
+    this.#git = new SimGit(sim.clock);
+    node.dockerVolumes = this.#volumes;
+    node.git = this.#git;
+    this.node = node;
+  }
+
+  async start(): Promise<void> {
+    await this.node.start();
+    await this.node.server.ready;
+  }
+
+  restartServer(): Promise<void> {
+    this.node.kill();
+    return this.start();
+  }
+
+  nowMs(): number {
+    return this.#sim.clock.now();
+  }
+
+  async sleep(ms: number): Promise<void> {
+    await sleep(this.#sim.clock, ms);
+  }
+
+  async checkOut(checkout: Checkout, texts: Files): Promise<void> {
+    const { path: directory, files } = this.#directoryOf(checkout);
+    for (const path of this.#written.get(directory) ?? []) files.files.delete(`${directory}/${path}`);
+    for (const [path, text] of Object.entries(texts)) void files.writeFile(`${directory}/${path}`, Buffer.from(text), 0o644);
+    this.#written.set(directory, Object.keys(texts));
+  }
+
+  wherry(checkout: Checkout, argv: readonly string[], killAfterMs: number): Promise<CommandResult> {
+    return runWherry(this.#sim, this.node, argv, { directory: this.#directoryOf(checkout), killAfterMs });
+  }
+
+  async post(path: string, body: object): Promise<string> {
+    const { http, config, token } = this.node;
+    const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
+    const url = `https://127.0.0.1:${config.httpsListenPort}${path}`;
+    return (await http.client().fetch(url, { method: "POST", headers, body: JSON.stringify(body) })).text();
+  }
+
+  async push(repository: string, files: Files): Promise<string> {
+    const url = `https://git.example.com/${repository}.git`;
+    this.#git.push(url, files);
+    return url;
+  }
+
+  async containers(project: string): Promise<Container[]> {
+    return this.#running().filter(({ environment }) => environment.PROJECT === project);
+  }
+
+  async respondent(endpoint: Endpoint): Promise<string | undefined> {
+    const pods = [...this.node.network.wired()];
+    for (const { address } of this.#backendsOf(endpoint)) {
+      const [uid] = pods.find(([, cidr]) => cidr.startsWith(`${address}/`)) ?? [];
+      const environment = this.#running().find(({ podUid }) => podUid === uid)?.environment;
+      if (environment !== undefined) return `${environment.PROJECT}/${environment.SERVICE}`;
+    }
+    return undefined;
+  }
+
+  onStart(listener: (started: Container, running: readonly Container[]) => void): void {
+    this.node.engine.onStart = (id) => {
+      const running = this.#running();
+      for (const started of running.filter((container) => container.id === id)) listener(started, running);
+    };
+  }
+
+  #directoryOf({ host, project }: Checkout) {
+    if (host === "node") return { path: `/srv/${project}`, files: this.node.files };
+    return { path: `/home/ada/${project}`, files: this.#laptop };
+  }
+
+  #backendsOf(endpoint: Endpoint): readonly EndpointAddress[] {
+    const { listeners = [], http } = this.node.proxy.state ?? {};
+    if ("host" in endpoint) {
+      const hosts = (http?.listeners ?? []).flatMap((listener) => listener.hosts);
+      const route = hosts.find(({ name }) => name === endpoint.host)?.routes[0];
+      return route?.backends.flatMap(({ endpoints }) => endpoints) ?? [];
+    }
+    const address = endpoint.address === "node" ? this.node.address : "127.0.0.1";
+    const matches = ({ frontend }: Listener) =>
+      frontend.port === endpoint.port && (frontend.type === "nodePort" || frontend.address === address);
+    return listeners.filter(matches).flatMap(({ endpoints }) => endpoints);
+  }
+
+  #running(): (Container & { readonly podUid: string })[] {
+    const { files } = this.node;
+    const running = this.#volumes.containers().filter(({ state }) => state === "running");
+    return running.map(({ id, config, volumes }) => {
+      const mounts = [
+        ...config.mounts.filter(({ containerPath }) => !/^\/(etc|dev)\//.test(containerPath)),
+        ...volumes.map(({ name, containerPath }) => ({ containerPath, hostPath: volumeDirectory(name), readOnly: false })),
+      ];
+      const onHost = (path: string) => {
+        const mount = mounts.find(({ containerPath }) => path.startsWith(`${containerPath}/`));
+        return mount ? `${mount.hostPath}${path.slice(mount.containerPath.length)}` : `/containers/${id}${path}`;
+      };
+      return {
+        id,
+        podUid: config.pod.uid,
+        image: config.image,
+        environment: Object.fromEntries(config.env.map(({ name, value }) => [name, value])),
+        writable: new Map(mounts.flatMap((mount) => (mount.readOnly ? [] : [[mount.containerPath, mount.hostPath]]))),
+        read: async (path) => files.text(onHost(path)),
+        write: (path, text) => files.writeFile(onHost(path), Buffer.from(text), 0o644),
+      };
+    });
+  }
+}

@@ -1,0 +1,184 @@
+/** Deploys and removes a project through each entry point, and reads the result as a user does. */
+import { z } from "zod";
+import { deployPath } from "../../../deploy/route/protocol.ts";
+import type { Checkout, DeployCluster } from "./cluster.ts";
+import type { EntryPoint, Removal } from "./plan.ts";
+import { filesOf, type Project, type Site, workingFilesOf } from "./project.ts";
+import type { Violations } from "./violations.ts";
+
+const commandLimitMs = 15 * 60_000;
+
+export interface Outcome {
+  readonly status: "succeeded" | "failed" | "killed";
+  readonly output: string;
+  /** The IDs of the hazards that stopped the command. */
+  readonly hazards: readonly string[];
+  /** Whether the command was asked to remove orphans, and supports that. */
+  readonly prunes?: boolean;
+}
+
+export interface Attempt {
+  /** The confirmed hazards. */
+  readonly allow: readonly string[];
+  readonly killAfterMs?: number | undefined;
+}
+
+/** Earlier releases have no digest and no hazards. */
+const PreviewResponse = z.object({
+  problem: z.string().optional(),
+  message: z.string().optional(),
+  preview: z
+    .object({
+      problems: z.array(z.string()),
+      digest: z.string().optional(),
+      hazards: z.array(z.object({ id: z.string() })).default([]),
+    })
+    .optional(),
+});
+
+const WaitingSource = z.object({
+  status: z.object({
+    error: z.object({ commit: z.object({ id: z.string() }), hazards: z.array(z.object({ id: z.string() })) }),
+  }),
+});
+
+const allowFlags = (ids: readonly string[]) => ids.flatMap((id) => ["--allow", id]);
+
+export class User {
+  readonly transcript: string[];
+  /** The settings of the project's Git source. Undefined if it has none. */
+  source: { readonly settings: string; waitingCommit?: string | undefined } | undefined;
+  readonly #cluster: DeployCluster;
+  readonly #site: Site;
+  readonly #violations: Violations;
+  /** Commands other than deploys run where the last deploy ran. */
+  #host: Checkout["host"] = "node";
+
+  constructor(cluster: DeployCluster, site: Site, violations: Violations, transcript: string[]) {
+    this.#cluster = cluster;
+    this.#site = site;
+    this.#violations = violations;
+    this.transcript = transcript;
+  }
+
+  async deploy(project: Project, entry: EntryPoint, prunes: boolean, attempt: Attempt): Promise<Outcome> {
+    this.#host = entry === "up" || entry === "apply" ? "node" : "laptop";
+    if (entry === "route") return this.#throughRoute(project, prunes, attempt);
+    if (entry === "git") return { ...(await this.#throughGit(project, prunes, attempt)), prunes };
+    if (entry.endsWith("apply")) return this.run(project, ["apply", "-f", "compose.yaml"], attempt);
+    const argv = ["compose", "up", "-d", ...(prunes ? ["--remove-orphans"] : [])];
+    return { ...(await this.run(project, argv, attempt)), prunes };
+  }
+
+  async remove(project: Project, { type, volumes }: Pick<Removal, "type" | "volumes">, attempt: Attempt) {
+    const command = type === "down" ? ["compose", "down", "--remove-orphans"] : ["delete", "-f", "compose.yaml"];
+    const argv = [...command, ...(volumes ? ["--volumes"] : [])];
+    const outcome = await this.run(project, argv, attempt);
+    const namespace = outcome.status === "failed" ? /add -n ([\w-]+)/.exec(outcome.output)?.[1] : undefined;
+    return namespace === undefined ? outcome : this.run(project, [...argv, "-n", namespace], attempt);
+  }
+
+  async removeSource(): Promise<void> {
+    if (this.source === undefined) return;
+    const { status, output } = await this.#wherry(["source", "remove", this.#sourceName]);
+    if (status !== "succeeded") this.#violations.report("command-fails", output);
+    this.source = undefined;
+  }
+
+  /** Runs a command in a directory with the project's files. */
+  async run(project: Project, argv: readonly string[], { allow, killAfterMs }: Attempt = { allow: [] }) {
+    await this.#cluster.checkOut(this.#checkout, workingFilesOf(project, this.#site));
+    return this.#wherry([...argv, ...allowFlags(allow)], killAfterMs);
+  }
+
+  get #checkout(): Checkout {
+    return { host: this.#host, project: this.#site.project };
+  }
+
+  get #sourceName(): string {
+    return this.#site.project.replaceAll("_", "-");
+  }
+
+  async #wherry(argv: readonly string[], killAfterMs?: number): Promise<Outcome> {
+    const { code, stdout, stderr } = await this.#cluster.wherry(this.#checkout, argv, killAfterMs ?? commandLimitMs);
+    const output = `${stdout}${stderr}`.trim();
+    this.#note(`${this.#host}$ wherry ${argv.join(" ")} (exit code ${code})`, output);
+    if (code === 137 && killAfterMs === undefined) this.#violations.report("command-hangs", argv.join(" "));
+    const status = code === 0 ? "succeeded" : code === 137 ? "killed" : "failed";
+    const hazards = [...output.matchAll(/--allow[ =]([a-z-]+:[^\s"]*[^\s".,;)])/g)].map(([, id = ""]) => id);
+    return { status, output, hazards: status === "failed" ? [...new Set(hazards)] : [] };
+  }
+
+  #note(title: string, output: string): void {
+    const lines = output.split("\n").filter(Boolean);
+    this.transcript.push(`    ${title}`, ...lines.map((line) => `      ${line}`));
+  }
+
+  /** The server does the work, so the interruption kills the server. A real one is shared, and is not killed. */
+  async #withServerKill(killAfterMs: number | undefined, work: () => Promise<Outcome>): Promise<Outcome> {
+    const { simulated } = this.#cluster;
+    if (killAfterMs === undefined || simulated === undefined) return work();
+    const working = work().catch((error): Outcome => ({ status: "failed", output: String(error), hazards: [] }));
+    const outcome = await Promise.race([working, this.#cluster.sleep(killAfterMs)]);
+    if (outcome !== undefined) return outcome;
+    this.transcript.push("    the server is killed, and starts again");
+    await simulated.restartServer();
+    return { ...(await working), status: "killed", hazards: [] };
+  }
+
+  async #throughRoute(project: Project, wantsPruning: boolean, { allow, killAfterMs }: Attempt): Promise<Outcome> {
+    const files = Object.entries(filesOf(project, this.#site)).map(([path, text]) => ({ path, text }));
+    const variables = project.password === undefined ? {} : { PASSWORD: project.password };
+    let request: object = { files, variables, ...(allow.length > 0 ? { allow } : {}) };
+    const requestPreview = async () =>
+      PreviewResponse.parse(JSON.parse(await this.#cluster.post(`${deployPath}/preview`, request)));
+    let { preview, problem, message } = await requestPreview();
+    const prunes = wantsPruning && preview?.digest !== undefined;
+    if (prunes) {
+      request = { ...request, prune: true };
+      ({ preview, problem, message } = await requestPreview());
+    }
+    const title = `POST ${deployPath}`;
+    if (preview === undefined || preview.problems.length > 0) {
+      const output = preview?.problems.join("\n") ?? problem ?? message ?? "";
+      const hazards = (preview?.hazards ?? []).map(({ id }) => id).filter((id) => !allow.includes(id));
+      this.#note(`${title}/preview ${hazards.join(" ")}`, output);
+      return { status: "failed", output, hazards };
+    }
+    const body = { ...request, digest: preview.digest };
+    return this.#withServerKill(killAfterMs, async () => {
+      const output = await this.#cluster.post(`${deployPath}/apply`, body);
+      this.#note(`${title}/apply prune=${prunes} ${allow.join(" ")}`, output);
+      return { status: output.includes('"isOk":true') ? "succeeded" : "failed", output, hazards: [], prunes };
+    });
+  }
+
+  async #throughGit(project: Project, prunes: boolean, { allow, killAfterMs }: Attempt): Promise<Outcome> {
+    const name = this.#sourceName;
+    const variable = project.password === undefined ? "PASSWORD-" : `PASSWORD=${project.password}`;
+    const flags = [prunes ? "--prune" : "--no-prune", "-e", variable];
+    const settings = flags.join(" ");
+    const { source } = this;
+    const commit = source?.waitingCommit;
+    const approves = commit !== undefined && allow.length > 0 && source?.settings === settings;
+    const url = approves ? "" : await this.#cluster.push(name, filesOf(project, this.#site));
+    let argv = ["source", "sync", name];
+    if (approves) argv = ["source", "approve", name, commit];
+    // The long interval leaves it to the sequence when a commit is applied.
+    else if (source === undefined) argv = ["source", "add", url, "--interval", "24h", ...flags, ...allowFlags(allow)];
+    else if (source.settings !== settings) argv = ["source", "set", name, ...flags, ...allowFlags(allow)];
+    const outcome = await this.#withServerKill(killAfterMs, () => this.#wherry(argv));
+    if (outcome.status === "succeeded") {
+      this.source = { settings };
+      return outcome;
+    }
+    const shown = await this.#cluster.wherry(this.#checkout, ["source", "show", name, "-o", "json"], commandLimitMs);
+    if (shown.stdout.trim() === "") return outcome;
+    const waiting = WaitingSource.safeParse(JSON.parse(shown.stdout)).data?.status.error;
+    // It is unknown whether a `set` that failed has stored its settings, so the next deploy sets them again.
+    const isSet = argv[1] !== "set" || outcome.output.includes("source approve");
+    this.source = { settings: isSet ? settings : "", waitingCommit: waiting?.commit.id };
+    if (outcome.status === "killed" || outcome.hazards.length > 0) return outcome;
+    return { ...outcome, hazards: waiting?.hazards.map(({ id }) => id) ?? [] };
+  }
+}

@@ -1,0 +1,32 @@
+/** The invariants of the deploy sequences. Scripts and tests depend on these names. */
+import { ViolationList } from "../sequences.ts";
+
+export const invariants = {
+  "marker-lost": "A marker is still visible at its path, unless a confirmed hazard named that path",
+  "two-writers": "Only services and replicas that a file lets share data write to it at the same time",
+  "value-blanked": "A variable that had a value is empty only after a confirmed hazard",
+  "still-published": "Only what the file or an orphan publishes is reachable, even after a failed job",
+  "neighbour-changed": "Another project keeps its containers and its data",
+  "source-overwritten": "A command changes the project of a Git source only after a confirmed hazard",
+  "not-running": "After a success, the file's services run as it describes them, and are reachable",
+  "still-running": "After a success, the services that were stopped or removed do not run",
+  "dependency-unmet": "A release starts only after its migration has succeeded",
+  "stale-job": "A deploy does not run an earlier version of a job",
+  "taken-down": "An image that cannot be pulled stops no service",
+  "safe-edit-rejected": "A deploy that cannot lose anything succeeds without a question",
+  "confirmation-ignored": "A deploy succeeds once its hazards are confirmed",
+  "changed-despite-hazard": "A hazard stops a command before any change",
+  "needless-restart": "A deploy without changes restarts nothing",
+  "command-fails": "A project that runs can be stopped, restarted and removed",
+  "command-hangs": "Every command ends within its time limit",
+  "differs-from-compose": "The markers and ports that Docker Compose keeps are kept, and no other port is published",
+} as const;
+
+export type ViolationName = keyof typeof invariants;
+
+/** Lets a sequence go on after violations that leave the model in step with the cluster. */
+export class Violations extends ViolationList<ViolationName> {
+  constructor() {
+    super(["needless-restart", "stale-job", "dependency-unmet", "taken-down", "value-blanked"]);
+  }
+}

@@ -1,0 +1,79 @@
+/** What the generated sequences of volumes/ and deploys/ have in common. */
+
+export interface SequencePlan {
+  readonly setup: object;
+  readonly operations: readonly object[];
+}
+
+export interface FoundViolation<Name extends string = string> {
+  readonly name: Name;
+  readonly message: string;
+  /** The index of the operation. The final checks have the number of operations. */
+  readonly step: number;
+}
+
+export interface SequenceResult {
+  readonly violations: readonly FoundViolation[];
+  /** The operations that ran, each with its commands and their output. */
+  readonly transcript: readonly string[];
+}
+
+export class ViolationList<Name extends string> {
+  step = 0;
+  readonly #reportsOnly: readonly Name[];
+  #found: FoundViolation<Name>[] = [];
+
+  /** A sequence continues after a violation of one of `reportsOnly`. */
+  constructor(reportsOnly: readonly Name[]) {
+    this.#reportsOnly = reportsOnly;
+  }
+
+  get found(): readonly FoundViolation<Name>[] {
+    return this.#found;
+  }
+
+  get isFatal(): boolean {
+    return this.#found.some(({ name }) => !this.#reportsOnly.includes(name));
+  }
+
+  /** Only the first violation of each invariant is kept. */
+  report(name: Name, message: string): void {
+    if (!this.#found.some((each) => each.name === name)) this.#found.push({ name, message, step: this.step });
+  }
+
+  /** Withdraws violations of the current step, because the command's output turned out to warn of them. */
+  withdraw(names: readonly Name[]): void {
+    this.#found = this.#found.filter(({ name, step }) => step !== this.step || !names.includes(name));
+  }
+}
+
+/** Removes operations for as long as the plan still violates the invariant `name`. */
+export async function shrink<Plan extends SequencePlan>(
+  plan: Plan,
+  name: string,
+  run: (plan: Plan) => Promise<{ readonly value: SequenceResult }>,
+): Promise<Plan> {
+  let shortest = plan;
+  for (let index = plan.operations.length - 1; index >= 0; index--) {
+    const shorter = { ...shortest, operations: shortest.operations.toSpliced(index, 1) };
+    const { violations } = (await run(shorter)).value;
+    if (violations.some((each) => each.name === name)) shortest = shorter;
+  }
+  return shortest;
+}
+
+/** "restore pick=0 interrupt=kill,120". */
+export function describeFields(fields: object): string {
+  const text = (value: unknown) => (typeof value === "object" && value ? Object.values(value).join(",") : value);
+  return Object.entries(fields)
+    .map(([key, value]) => (key === "type" ? value : `${key}=${text(value)}`))
+    .join(" ");
+}
+
+/** The transcript, followed by the violations. */
+export function describeResult({ transcript, violations }: SequenceResult): string {
+  return [
+    ...transcript,
+    ...violations.map(({ name, message, step }) => `${name} in step ${step + 1}: ${message}`),
+  ].join("\n");
+}
