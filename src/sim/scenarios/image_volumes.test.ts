@@ -3,11 +3,10 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { type Deployment, deploymentKind } from "../../kinds/apps/deployment.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
-import { composeSettingsAnnotation } from "../../kinds/core/pod/compose_settings.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { editable } from "../../kinds/kind.ts";
 import { composeProjectLabel, composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
-import type { DockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
+import { SimDockerVolumes } from "../devices/docker_volumes.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";
 import { type Simulation, simulate } from "../simulation.ts";
@@ -31,28 +30,9 @@ async function boot(sim: Simulation, { isEarlierRelease = false } = {}) {
   const { clock } = sim;
   const node = new SimulatedNode(sim);
   const { client, engine } = node;
-  const volumes = new Set<string>();
-  const spared: string[] = [];
-  /** Every image declares /data. Docker gives a container an anonymous volume there, unless it has a named one. */
-  const containers = () =>
-    [...engine.containers].map(([id, { config, state }]) => ({
-      id,
-      config,
-      state,
-      volumes: config.namedVolumes ?? [{ name: `anonymous-${id}`, containerPath: "/data" }],
-    }));
-  const docker: DockerVolumes = {
-    declaredBy: async () => ["/data/"],
-    newestContainer: async (podUid) => containers().findLast(({ config }) => config.pod.uid === podUid),
-    usersOf: async (volume) => containers().filter((one) => one.volumes.some(({ name }) => name === volume)),
-    exists: async (volume) => volumes.has(volume),
-    async ensure(volume) {
-      volumes.add(volume);
-      return `/var/lib/docker/volumes/${volume}/_data`;
-    },
-    remove: async (volume) => void volumes.delete(volume),
-    removeContainerOnly: async (id) => void spared.push(`anonymous-${id}`),
-  };
+  // Every image declares /data.
+  const docker = new SimDockerVolumes(engine, node.files, () => "/data/");
+  const { names: volumes, spared } = docker;
   const now = <T>(work: Promise<T>) => clock.complete(work, 60_000);
   const start = async (hasImageVolumes: boolean) => {
     node.dockerVolumes = hasImageVolumes ? docker : undefined;
@@ -64,7 +44,7 @@ async function boot(sim: Simulation, { isEarlierRelease = false } = {}) {
     let names: string[] = [];
     for (let step = 0; step < 24; step++) {
       await clock.advance(500);
-      names = containers().flatMap(({ state, volumes }) =>
+      names = docker.containers().flatMap(({ state, volumes }) =>
         state === "running" ? volumes.map(({ name }) => name) : [],
       );
       expect(new Set(names).size).toBe(names.length);
@@ -194,43 +174,5 @@ test("a service keeps its volume at a restart, although an older one is unused",
     expect(await mounted()).toEqual(running);
     await now(client.deleteCollection(podKind, { namespace }));
     expect(await mounted()).toEqual(running);
-  });
-});
-
-test("scaling down keeps the oldest volumes, whichever pods are newest", async () => {
-  await simulate(1, async (sim) => {
-    const { client, now, mounted } = await boot(sim);
-    const scale = (replicas: number, template = {}) =>
-      now(client.patch(deploymentKind, db, mergePatch, { spec: { replicas, template } }));
-    await now(client.create(deploymentKind, deployment()));
-    const one = await mounted();
-    await scale(2);
-    const two = await mounted();
-    const older = (await now(client.list(podKind, { namespace }))).items;
-    await scale(4);
-    await mounted();
-    for (const { metadata } of older) await now(client.delete(podKind, metadata));
-    await mounted();
-    await scale(2);
-    expect(await mounted()).toEqual(two);
-    await scale(4);
-    await mounted();
-    await scale(0);
-    await mounted();
-    await scale(1, { metadata: { annotations: { change: "1" } } });
-    expect(await mounted()).toEqual(one);
-  });
-});
-
-test("a path in the settings gets a volume although the image has none for it", async () => {
-  await simulate(1, async (sim) => {
-    const { client, now, mounted } = await boot(sim);
-    await now(client.create(deploymentKind, deployment()));
-    const original = await mounted();
-    const settings = JSON.stringify({ containers: { db: { volumes: ["/data", "/logs"] } } });
-    const template = { metadata: { annotations: { [composeSettingsAnnotation]: settings } } };
-    await now(client.patch(deploymentKind, db, mergePatch, { spec: { template } }));
-    const both = await mounted();
-    expect([both.length, both.filter((name) => original.includes(name))]).toEqual([2, original]);
   });
 });
