@@ -12,5 +12,7 @@ trap 'rm -rf "$scratch"' EXIT
 git archive "$commit" src package.json tsconfig.json | tar -x -C "$scratch"
 # The simulated pool implements an interface of the product, so it stays that commit's.
 tar -c --exclude=src/sim/devices/pool.ts src/sim scripts/simulate.ts scripts/simulate_sequences.ts | tar -x -C "$scratch"
+# Seeds replay only if the simulator can replace scrypt, which early commits import by name.
+sed -i 's/^import { scrypt } from/import crypto from/; s/^    scrypt(/    crypto.scrypt(/' "$scratch/src/compose/environment.ts"
 ln -s "$PWD/node_modules" "$scratch/node_modules"
 "$PWD/node_modules/.bin/bun" "$scratch/scripts/simulate.ts" "$@"

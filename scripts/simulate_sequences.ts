@@ -23,7 +23,11 @@ export interface SequenceOptions {
 }
 
 /** Returns the exit code. */
-export async function simulateSequences<Plan extends SequencePlan>({ flag, drawPlan, simulatePlan }: SequenceWorkload<Plan>, seeds: readonly number[], options: SequenceOptions): Promise<number> {
+export async function simulateSequences<Plan extends SequencePlan>(
+  { flag, drawPlan, simulatePlan }: SequenceWorkload<Plan>,
+  seeds: readonly number[],
+  options: SequenceOptions,
+): Promise<number> {
   await loadLazyModules();
   const seedsByFailure = new Map<string, number[]>();
   const fail = (name: string, seed: number) => seedsByFailure.set(name, [...(seedsByFailure.get(name) ?? []), seed]);

@@ -1,5 +1,6 @@
 /** A service's environment. Values from `.env`, `env_file` and the shell go into a Secret, not into the workload. */
-import { scrypt } from "node:crypto";
+// The simulator replaces scrypt, which is possible only on the default export.
+import crypto from "node:crypto";
 import { ComposeError } from "./compose_error.ts";
 import { type Context, environmentLabel } from "./context.ts";
 import { generatorOf } from "./coolify.ts";
@@ -22,7 +23,7 @@ export const hasCredential = ({ project }: Context, text: string) =>
  */
 export function slowDigest(input: string | Uint8Array, salt: string): Promise<string> {
   return new Promise((resolve, reject) => {
-    scrypt(input, salt, 5, { N: 2 ** 12 }, (error, digest) =>
+    crypto.scrypt(input, salt, 5, { N: 2 ** 12 }, (error, digest) =>
       error ? reject(error) : resolve(digest.toString("hex")),
     );
   });

@@ -1,3 +1,4 @@
+import nodeCrypto from "node:crypto";
 import type { Log } from "../env/log.ts";
 import { VirtualClock } from "./clock.ts";
 import { simulateAge } from "./devices/age.ts";
@@ -32,6 +33,8 @@ export class SimulationFailure extends Error {
     this.lines = lines;
   }
 }
+
+type ScryptCallback = (error: null, key: Buffer) => void;
 
 let active = false;
 
@@ -118,6 +121,10 @@ function forbidEffects(): () => void {
   );
   replace(crypto, "subtle", subtle);
   simulateAge(replace);
+  // Virtual time would run on while another thread computes the real one.
+  replace(nodeCrypto, "scrypt", (input: string, salt: string, bytes: number, _: object, done: ScryptCallback) =>
+    done(null, nodeCrypto.createHash("sha512").update(salt).update(input).digest().subarray(0, bytes)),
+  );
   return () => {
     for (const step of undo.reverse()) step();
   };

@@ -3,8 +3,8 @@
  * on one server. WHERRY_TEST_SEQUENCES=A..B runs those seeds instead, on one or three servers, in minutes for each.
  */
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { drawPlan, type PlanLimits } from "../../src/sim/workloads/volumes/plan.ts";
 import { describeResult } from "../../src/sim/workloads/sequences.ts";
+import { drawPlan, type PlanLimits } from "../../src/sim/workloads/volumes/plan.ts";
 import { runSequence } from "../../src/sim/workloads/volumes/sequence.ts";
 import { seedsFromEnvironment } from "./support/seeds.ts";
 import { RealCluster } from "./support/sequence_cluster.ts";

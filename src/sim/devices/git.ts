@@ -19,7 +19,9 @@ export class SimGit implements Git {
   /** Commits these files in place of all earlier ones. */
   push(url: string, files: Files): void {
     const parent = this.#heads.get(url)?.commit.id;
-    const id = createHash("sha1").update(JSON.stringify([parent, files])).digest("hex");
+    const id = createHash("sha1")
+      .update(JSON.stringify([parent, files]))
+      .digest("hex");
     const commit = { id, subject: "Update", author: "Ada Skipper", time: rfc3339(this.#clock.now()) };
     this.#heads.set(url, { commit, files });
   }

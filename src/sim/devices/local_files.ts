@@ -1,5 +1,5 @@
 /** A user's files on a simulated host, as the command line reads them. */
-import type { Disk } from "../../env/disk.ts";
+import { type Disk, DiskError } from "../../env/disk.ts";
 import type { LocalEntry, LocalFiles } from "../../env/local_files.ts";
 import { readTree } from "./file_trees.ts";
 import type { SimPodFiles } from "./host.ts";
@@ -8,6 +8,7 @@ export function withUserFiles(disk: Disk, { files }: SimPodFiles): Disk {
   return {
     ...disk,
     exists: async (path) => files.has(path) || disk.exists(path),
+    list: (path) => (files.has(path) ? Promise.reject(new DiskError("list", path, "ENOTDIR")) : disk.list(path)),
     readFile: async (path) => files.get(path)?.content ?? disk.readFile(path),
   };
 }

@@ -44,9 +44,9 @@ async function boot(sim: Simulation, { isEarlierRelease = false } = {}) {
     let names: string[] = [];
     for (let step = 0; step < 24; step++) {
       await clock.advance(500);
-      names = docker.containers().flatMap(({ state, volumes }) =>
-        state === "running" ? volumes.map(({ name }) => name) : [],
-      );
+      names = docker
+        .containers()
+        .flatMap(({ state, volumes }) => (state === "running" ? volumes.map(({ name }) => name) : []));
       expect(new Set(names).size).toBe(names.length);
     }
     return names.sort();

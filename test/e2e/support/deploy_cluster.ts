@@ -17,7 +17,13 @@ import { readListeningPorts } from "../../../src/env/real/net/listening_ports.ts
 import { realPki } from "../../../src/env/real/pki/pki.ts";
 import { realRandom } from "../../../src/env/real/random.ts";
 import { type CommandResult, type HostEffects, runInProcess } from "../../../src/sim/command_line.ts";
-import type { Checkout, Container, DeployCluster, Endpoint, Files } from "../../../src/sim/workloads/deploys/cluster.ts";
+import type {
+  Checkout,
+  Container,
+  DeployCluster,
+  Endpoint,
+  Files,
+} from "../../../src/sim/workloads/deploys/cluster.ts";
 import { imageName, images, imageVolumePath } from "../../../src/sim/workloads/deploys/project.ts";
 import { GitServer } from "./git_server.ts";
 
@@ -74,7 +80,11 @@ export class RealDeployCluster implements DeployCluster {
 
   wherry(checkout: Checkout, argv: readonly string[], killAfterMs: number): Promise<CommandResult> {
     const dataDir = join(this.#directory, "data");
-    const onNode = { runningNode: async () => dataDir, programs: realCommandRunner, listeningPorts: readListeningPorts };
+    const onNode = {
+      runningNode: async () => dataDir,
+      programs: realCommandRunner,
+      listeningPorts: readListeningPorts,
+    };
     const effects: HostEffects = {
       ...{ clock: realClock, disk: realDisk, files: realLocalFiles, httpClient: realHttpClient },
       ...{ random: realRandom, pki: realPki(realClock, realRandom), workingDirectory: this.directoryOf(checkout) },
@@ -86,7 +96,10 @@ export class RealDeployCluster implements DeployCluster {
 
   async post(path: string, body: object): Promise<string> {
     const read = (name: string) => readFile(join(this.#directory, "data", "pki", name), "utf8");
-    const headers = { authorization: `Bearer ${(await read("admin.token")).trim()}`, "content-type": "application/json" };
+    const headers = {
+      authorization: `Bearer ${(await read("admin.token")).trim()}`,
+      "content-type": "application/json",
+    };
     const init = { method: "POST", headers, body: JSON.stringify(body), tls: { ca: await read("ca.crt") } };
     // All sequences share one user's limit of requests in flight.
     for (const deadlineMs = Date.now() + this.settleMs; ; await Bun.sleep(500)) {

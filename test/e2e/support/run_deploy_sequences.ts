@@ -53,7 +53,14 @@ async function cleanUp({ project }: Site, reference: ReturnType<typeof reference
   const wherry = (...argv: string[]) => cluster.wherry({ host: "laptop", project }, argv, 300_000);
   const removeProject = async () => {
     await wherry("source", "remove", project);
-    await wherry("delete", "deployments,jobs,services,ingresses", "-A", "-l", `${projectLabel}=${project}`, "--no-wait");
+    await wherry(
+      "delete",
+      "deployments,jobs,services,ingresses",
+      "-A",
+      "-l",
+      `${projectLabel}=${project}`,
+      "--no-wait",
+    );
     await wherry("delete", "namespace", project, "--no-wait");
   };
   const removeCopy = () => reference?.run(["down", "--remove-orphans", "--volumes"]).catch(() => undefined);
@@ -90,5 +97,7 @@ try {
   await cluster.close();
 }
 const failures = failed.length > 0 ? `: ${failed.join(", ")}` : "";
-console.log(`${seeds.length - failed.length} passed in ${secondsSince(startedMs)} s, ${failed.length} failed${failures}`);
+console.log(
+  `${seeds.length - failed.length} passed in ${secondsSince(startedMs)} s, ${failed.length} failed${failures}`,
+);
 process.exit(failed.length > 0 ? 1 : 0);

@@ -48,7 +48,8 @@ export class Comparison {
   comparePorts(project: Project): Promise<void> {
     const { cluster } = this.#model;
     const names = project.services.map(({ name }) => name);
-    const text = (found: Published) => [...found].filter(([key, name]) => /port/.test(key) && names.includes(name)).join("; ");
+    const text = (found: Published) =>
+      [...found].filter(([key, name]) => /port/.test(key) && names.includes(name)).join("; ");
     return this.#model.eventually("differs-from-compose", async () => {
       const ours = text(await this.#model.published());
       const theirs = text(await reachable(cluster, this.#reference.site, []));

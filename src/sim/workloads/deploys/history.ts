@@ -120,7 +120,8 @@ function risksSince(old: ServiceVersion, next: Version, service: Service, prunes
     // Wherry does not see roles, so a new service with the same path may be the old one under another name.
     "a possible rename": hasLeft && [...before].some((mount) => after.has(mount[0]) && changesPath(mount)),
     // Wherry may not know whether an image has a VOLUME.
-    "a mount over the image's files": isSame && listed(service).some((path) => before.has(path) && !listed(old.service).includes(path)),
+    "a mount over the image's files":
+      isSame && listed(service).some((path) => before.has(path) && !listed(old.service).includes(path)),
     "a removed mount": isSame && listed(old.service).some((path) => !listed(service).includes(path)),
     "another backing": common.some(changesBacking),
     "fewer replicas with data": isSame && before.size > 0 && service.replicas < old.service.replicas,

@@ -61,7 +61,8 @@ export class Markers {
       const found = await readAll(replicas, `${path}/${markerFile}`);
       if (found.some((text) => accepted.includes(text))) continue;
       // A real container may have stopped before the file was read.
-      if ((await list()).some(({ id }) => id === replicas[0]?.id)) this.#lost(name, path, `${marker} of ${data}`, found);
+      if ((await list()).some(({ id }) => id === replicas[0]?.id))
+        this.#lost(name, path, `${marker} of ${data}`, found);
     }
   }
 

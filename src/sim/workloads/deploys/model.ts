@@ -133,7 +133,10 @@ export class Model {
       const { migration } = this.deploying ?? this.project;
       const hasFailed = String(migration?.release) === release && migration?.outcome === "fails";
       if (hasFailed || migrations.some((job) => job.environment.RELEASE === release))
-        this.violations.report("dependency-unmet", `${name} runs release ${release} before its migration has succeeded`);
+        this.violations.report(
+          "dependency-unmet",
+          `${name} runs release ${release} before its migration has succeeded`,
+        );
     }
   }
 

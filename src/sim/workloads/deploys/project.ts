@@ -120,7 +120,10 @@ function serviceFields(project: Project, site: Site, service: Service): object {
 function volumeFields({ project, suffix }: Site, key: string, { firstKey, hasOwnName, isExternal }: Volume): object {
   if (firstKey === sharedKey) return { name: sharedKey + suffix, ...(isExternal ? { external: true } : {}) };
   const name = `${project}${hasOwnName ? "-own-" : "_"}${firstKey}${suffix}`;
-  return { ...(hasOwnName || isExternal || key !== firstKey ? { name } : {}), ...(isExternal ? { external: true } : {}) };
+  return {
+    ...(hasOwnName || isExternal || key !== firstKey ? { name } : {}),
+    ...(isExternal ? { external: true } : {}),
+  };
 }
 
 export function composeFile(project: Project, site: Site): string {

@@ -161,7 +161,8 @@ class Sequence {
     model.project = { ...model.accepted, serial: project.serial };
     if (outcome.status === "killed") return;
     if (risks.length + defects.length === 0) violations.report("safe-edit-rejected", outcome.output);
-    else if (risks.length === 0 && !isStopped && running !== undefined) await this.#checkFailure(project, running.project);
+    else if (risks.length === 0 && !isStopped && running !== undefined)
+      await this.#checkFailure(project, running.project);
   }
 
   /** Why Compose would fail too, or would wait for longer than Wherry has to. */

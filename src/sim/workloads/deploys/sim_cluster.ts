@@ -39,8 +39,11 @@ export class SimCluster implements DeployCluster {
   constructor(sim: Simulation) {
     this.#sim = sim;
     const node = new SimulatedNode(sim, { images: [], registry: images.map(imageName), flags: ["--disable", "dns"] });
-    const isStore = (image: string) => node.engine.images().some(({ id, tags }) => [id, ...tags].includes(image) && /store/.test(tags.join()));
-    this.#volumes = new SimDockerVolumes(node.engine, node.files, (image) => (isStore(image) ? imageVolumePath : undefined));
+    const isStore = (image: string) =>
+      node.engine.images().some(({ id, tags }) => [id, ...tags].includes(image) && /store/.test(tags.join()));
+    this.#volumes = new SimDockerVolumes(node.engine, node.files, (image) =>
+      isStore(image) ? imageVolumePath : undefined,
+    );
     this.#git = new SimGit(sim.clock);
     node.dockerVolumes = this.#volumes;
     node.git = this.#git;
@@ -68,7 +71,8 @@ export class SimCluster implements DeployCluster {
   async checkOut(checkout: Checkout, texts: Files): Promise<void> {
     const { path: directory, files } = this.#directoryOf(checkout);
     for (const path of this.#written.get(directory) ?? []) files.files.delete(`${directory}/${path}`);
-    for (const [path, text] of Object.entries(texts)) void files.writeFile(`${directory}/${path}`, Buffer.from(text), 0o644);
+    for (const [path, text] of Object.entries(texts))
+      void files.writeFile(`${directory}/${path}`, Buffer.from(text), 0o644);
     this.#written.set(directory, Object.keys(texts));
   }
 
@@ -134,7 +138,11 @@ export class SimCluster implements DeployCluster {
     return running.map(({ id, config, volumes }) => {
       const mounts = [
         ...config.mounts.filter(({ containerPath }) => !/^\/(etc|dev)\//.test(containerPath)),
-        ...volumes.map(({ name, containerPath }) => ({ containerPath, hostPath: volumeDirectory(name), readOnly: false })),
+        ...volumes.map(({ name, containerPath }) => ({
+          containerPath,
+          hostPath: volumeDirectory(name),
+          readOnly: false,
+        })),
       ];
       const onHost = (path: string) => {
         const mount = mounts.find(({ containerPath }) => path.startsWith(`${containerPath}/`));

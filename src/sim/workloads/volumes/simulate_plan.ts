@@ -1,7 +1,7 @@
 /** Runs a plan in the simulator, and shortens one that fails. */
 import { type SimulationResult, simulate } from "../../simulation.ts";
-import type { Plan } from "./plan.ts";
 import { type SequenceResult, shrink } from "../sequences.ts";
+import type { Plan } from "./plan.ts";
 import { runSequence } from "./sequence.ts";
 import { SimCluster } from "./sim_cluster.ts";
 import type { ViolationName } from "./violations.ts";
