@@ -1,5 +1,5 @@
-import { query, type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
-import { findObject, listItems } from "../../client/rest/object.ts";
+import { type RestClient, resourcePath } from "../../client/rest/api_connection.ts";
+import { type AnyObject, findObject, readAnyList } from "../../client/rest/object.ts";
 import { projectLabel } from "../../compose/context.ts";
 import { objectName } from "../../compose/names.ts";
 import { namespaceProject, projectNamespace } from "../../compose/namespace.ts";
@@ -8,12 +8,29 @@ import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
-import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { DeployError } from "../context.ts";
+import { derivedProjectName, isOtherProject } from "../record/project_name.ts";
+import { readRecord, undefinedIfHidden } from "../record/store.ts";
 
-function undefinedIfForbidden(error: unknown): undefined {
-  if (isForbidden(error)) return undefined;
-  throw error;
+/** The workloads and claims with the project's label. */
+async function labelledObjects(api: RestClient, namespace: string | undefined, project: string): Promise<AnyObject[]> {
+  const labelSelector = `${projectLabel}=${objectName(project)}`;
+  const lists = [deploymentKind, daemonSetKind, jobKind, persistentVolumeClaimKind].map((kind) =>
+    readAnyList(api, kind, namespace, { labelSelector }).catch(undefinedIfHidden),
+  );
+  return (await Promise.all(lists)).flatMap((list) => list?.items ?? []);
+}
+
+async function exactName(api: RestClient, namespace: string, name: string, objects: readonly AnyObject[]) {
+  const record = await readRecord(api, { type: "compose", name, namespace });
+  if (record !== undefined) return record.id.name;
+  const present = await findObject(api, resourcePath(namespaceKind, undefined, namespace)).catch(undefinedIfHidden);
+  return derivedProjectName(objectName(name), [...objects, { ...present, kind: "Namespace" }]);
+}
+
+/** The exact name of the project that has the same label as `name` in the namespace. Undefined if it is not known. */
+export async function projectNameIn(api: RestClient, namespace: string, name: string): Promise<string | undefined> {
+  return exactName(api, namespace, name, await labelledObjects(api, namespace, name));
 }
 
 /**
@@ -22,12 +39,12 @@ function undefinedIfForbidden(error: unknown): undefined {
  */
 export async function findProjectNamespace(api: RestClient, project: string): Promise<string> {
   const own = projectNamespace(project);
-  const search = query({ labelSelector: `${projectLabel}=${objectName(project)}` });
+  const labelled = await labelledObjects(api, undefined, project);
   const used = new Set<string>();
-  for (const kind of [deploymentKind, daemonSetKind, jobKind, persistentVolumeClaimKind]) {
-    const request = { method: "GET", path: resourcePath(kind, undefined), query: search } as const;
-    const list = await api.json(request).catch(undefinedIfForbidden);
-    for (const { metadata } of listItems(list ?? {})) used.add(metadata?.namespace ?? "");
+  for (const [namespace, objects] of Map.groupBy(labelled, ({ metadata }) => metadata?.namespace ?? "")) {
+    // my_app and my-app have the same label.
+    const name = await exactName(api, namespace, project, objects);
+    if (name === undefined || !isOtherProject(name, project)) used.add(namespace);
   }
   const [other, another] = used.has(own) ? [] : [...used].sort();
   if (another !== undefined)
@@ -38,7 +55,7 @@ export async function findProjectNamespace(api: RestClient, project: string): Pr
     throw new DeployError(
       `the project ${project} already has objects in the namespace ${other}. To continue there, choose that namespace (-n ${other}). For a separate copy, choose ${own}`,
     );
-  const present = await findObject(api, resourcePath(namespaceKind, undefined, own)).catch(undefinedIfForbidden);
+  const present = await findObject(api, resourcePath(namespaceKind, undefined, own)).catch(undefinedIfHidden);
   const { labels, annotations } = present?.metadata ?? {};
   const owner = namespaceProject({ labels: labels ?? {}, annotations: annotations ?? {} });
   if (owner !== undefined && owner !== project)

@@ -2,7 +2,7 @@
 import type { AnyObject } from "../../client/rest/object.ts";
 import type { Mount } from "../../compose/mounts.ts";
 import type { Manifest, ObjectRef, Target } from "../manifest.ts";
-import type { DeploymentRecord } from "../record/record.ts";
+import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
 import type { Hazard } from "./hazard.ts";
 
 /** `object` has its `apiVersion` and `kind`. */
@@ -21,6 +21,8 @@ export interface Observed {
    * Ingresses and NetworkPolicies, and the Secrets and ConfigMaps that have the project's label.
    */
   readonly objects: readonly LiveObject[];
+  /** The workloads and claims of other namespaces. They are read only if the files add data that could be shared. */
+  readonly elsewhere?: readonly LiveObject[] | undefined;
   /** The lists that were forbidden. An object is not deleted if one of them could hold a user of it. */
   readonly unreadable: readonly Pick<Target, "kind" | "namespace">[];
 }
@@ -69,6 +71,8 @@ export interface PlanOptions {
   readonly prunes?: boolean | undefined;
   /** The IDs of the hazards that the user has confirmed. */
   readonly allow?: readonly string[] | undefined;
+  /** The objects that were applied before, from a list that the caller trusts. Those that it created have a `uid`. */
+  readonly previous?: readonly RecordedObject[] | undefined;
 }
 
 /** What to remove, as JSON: `down`, `delete -f` and the console's deletes. */

@@ -1,6 +1,6 @@
 /** The stored record of a deployment. See "The record" in ../DESIGN.md. */
 import * as z from "zod/mini";
-import { Mount } from "../../compose/mounts.ts";
+import { Backing, DataIdentity, Mount } from "../../compose/mounts.ts";
 
 /** On the ConfigMap that holds a record. Its value is the deployment's type. */
 export const recordLabel = "wherry.io/deployment-record";
@@ -33,15 +33,30 @@ export const RecordedObject = z.object({
   isAdopted: z.optional(z.boolean()),
   /** It is no longer in the files, but still exists. */
   isOrphan: z.optional(z.boolean()),
+  /** How often it has changed owners. If several records list an object, the highest count owns it. */
+  takeovers: z.optional(z.number()),
 });
 export type RecordedObject = z.infer<typeof RecordedObject>;
+
+export const RecordedMount = z.extend(Mount, {
+  /** A single file of the host. */
+  isFile: z.optional(z.boolean()),
+  /** It got the image's files when it was empty, so it is a volume and not a bind mount. */
+  isFilled: z.optional(z.boolean()),
+});
+export type RecordedMount = z.infer<typeof RecordedMount>;
+
+export const RecordedData = z.object({ identity: DataIdentity, backing: Backing });
+export type RecordedData = z.infer<typeof RecordedData>;
 
 /** A service of a Compose project, or a container of a workload in manifests. */
 export const RecordedService = z.object({
   name: z.string(),
   workload: z.string(),
+  /** Of its workload. */
+  namespace: z.optional(z.string()),
   image: z.string(),
-  mounts: z.array(Mount),
+  mounts: z.array(RecordedMount),
   /** Published ports, such as "0.0.0.0:8080/tcp". */
   ports: z.array(z.string()),
   /** Such as "shop.example.com/admin". */
@@ -50,6 +65,8 @@ export const RecordedService = z.object({
   restrictions: z.array(z.string()),
   /** The names of the variables that have a value. The values are never recorded. */
   variables: z.array(z.string()),
+  /** The same for the variables that its definition interpolates. Undefined if the record was derived. */
+  interpolated: z.optional(z.array(z.string())),
 });
 export type RecordedService = z.infer<typeof RecordedService>;
 
@@ -57,8 +74,21 @@ export const DeploymentRecord = z.object({
   version: z.literal(1),
   id: DeploymentId,
   owner: Owner,
+  /** A source applied it last, and was then removed. Another source may continue it. */
+  isReleased: z.optional(z.boolean()),
   objects: z.array(RecordedObject),
   /** A service stays here after it is removed, for as long as its data exists. */
   services: z.array(RecordedService),
+  /** The claims that hold a project's data, including those that no service mounts any more. */
+  data: z.optional(z.array(RecordedData)),
 });
 export type DeploymentRecord = z.infer<typeof DeploymentRecord>;
+
+export const isSameOwner = (a: Owner, b: Owner): boolean =>
+  a.type === "source" ? b.type === "source" && a.name === b.name : b.type === "user";
+
+/** "the project shop", or "the source shop". */
+export function titleOfRecord({ id, owner }: DeploymentRecord): string {
+  if (owner.type === "source") return `the source ${owner.name}`;
+  return `the ${id.type === "compose" ? "project" : "deployment"} ${id.name}`;
+}

@@ -1,0 +1,115 @@
+/** The running version beside the new one, which every hazard and every step is derived from. */
+import type { Bundle } from "../bundle.ts";
+import type { Manifest } from "../manifest.ts";
+import type { DeploymentId, RecordedService } from "../record/record.ts";
+import { dataKey, serviceKey, servicesOf } from "../record/services.ts";
+import { isTopWorkload, projectOf, targetKey } from "../record/workloads.ts";
+import type { Hazard, HazardKind } from "./hazard.ts";
+import type { LiveObject, Observed, PlanOptions } from "./plan.ts";
+
+export interface ServiceChange {
+  readonly manifest: Manifest;
+  readonly next: RecordedService;
+  /** The service that it continues. That one has another name if it was renamed. */
+  readonly before: RecordedService | undefined;
+  readonly isRenamed: boolean;
+}
+
+export interface Comparison {
+  readonly observed: Observed;
+  /** Its manifests mount the claims and directories that hold the data. */
+  readonly bundle: Bundle;
+  readonly options: PlanOptions;
+  /** The manifests to apply. */
+  readonly selected: readonly Manifest[];
+  /** Of all manifests. */
+  readonly services: readonly ServiceChange[];
+  /** Of the selected manifests. */
+  readonly changes: readonly ServiceChange[];
+  readonly liveOf: (manifest: Manifest) => LiveObject | undefined;
+}
+
+/** Undefined for manifests without a name, which have no record. */
+export function deploymentIdOf({ project, projectName = project, name, namespace }: Bundle): DeploymentId | undefined {
+  if (projectName !== undefined) return { type: "compose", name: projectName, namespace };
+  return name === undefined ? undefined : { type: "manifests", name, namespace };
+}
+
+export function hazard(kind: HazardKind, subject: readonly string[], message: string, remedy: string): Hazard {
+  return { id: [kind, ...subject].join(":").replace(/[^\w.:/@%+=-]/g, "_"), kind, message, remedy };
+}
+
+/** "db" for a service, and "web/sidecar" for a container that is not named after its workload. */
+export const titleOfService = ({ project }: Bundle, { name, workload }: RecordedService): string =>
+  project !== undefined || name === workload ? name : `${workload}/${name}`;
+
+/** The services of the files, with the identities that the conversion reports. */
+export function nextServices({ manifests, services = [] }: Bundle, { objects }: Observed) {
+  const keys = new Set(manifests.map(targetKey));
+  const around = [
+    ...manifests,
+    ...objects.filter((one) => !keys.has(targetKey(one)) && /Secret|ConfigMap/.test(one.kind.kind)),
+  ];
+  return manifests.filter(isTopWorkload).flatMap((manifest) =>
+    servicesOf(manifest, around).map((service): { manifest: Manifest; next: RecordedService } => {
+      const info = services.find(({ name, workload }) => name === service.name && workload === service.workload);
+      if (info === undefined) return { manifest, next: service };
+      const mounts = [
+        ...info.mounts.map((mount) => ({ ...service.mounts.find(({ path }) => path === mount.path), ...mount })),
+        ...service.mounts.filter(({ path }) => !info.mounts.some((mount) => mount.path === path)),
+      ];
+      const interpolated = Object.keys(info.variables).filter((name) => info.variables[name]);
+      return { manifest, next: { ...service, mounts, interpolated } };
+    }),
+  );
+}
+
+/** Pairs each service of the files with the one that it continues. */
+export function serviceChanges(observed: Observed, bundle: Bundle): ServiceChange[] {
+  const { record, objects } = observed;
+  const keys = new Set(bundle.manifests.map(targetKey));
+  const recorded = record?.services ?? [];
+  const adopted = objects
+    .filter((one) => keys.has(targetKey(one)) && isTopWorkload(one))
+    .filter((one) => bundle.project === undefined || projectOf(one) !== bundle.project)
+    .flatMap((one) => servicesOf(one, objects))
+    .filter((service) => !recorded.some((one) => serviceKey(one) === serviceKey(service)));
+  const earlier = [...adopted, ...recorded];
+  const all = nextServices(bundle, observed);
+  const isSame = (a: RecordedService, b: RecordedService) =>
+    bundle.project === undefined ? serviceKey(a) === serviceKey(b) : a.name === b.name;
+  const departed = earlier.filter((one) => !all.some(({ next }) => isSame(one, next)) && !isDeclared(bundle, one.name));
+  return all.map(({ manifest, next }) => {
+    const same = earlier.find((one) => isSame(one, next));
+    const before = same ?? renamedFrom(next, departed);
+    return { manifest, next, before, isRenamed: before !== same };
+  });
+}
+
+/** Whether the files have the service, even if its profile is not active. */
+export const isDeclared = ({ declared = [] }: Bundle, name: string): boolean => declared.includes(name);
+
+/** Nothing marks a rename, so the evidence is, in this order: the workload, the data, the image and a mount's path. */
+function renamedFrom(next: RecordedService, departed: readonly RecordedService[]): RecordedService | undefined {
+  // An image that Compose builds is named after its service.
+  const repository = ({ image, name }: RecordedService) =>
+    image
+      .replace(/(:[^/]*)?(@.*)?$/, "")
+      .replaceAll("_", "-")
+      .replace(new RegExp(`-${RegExp.escape(name)}$`), "-");
+  const data = ({ mounts, namespace }: RecordedService) =>
+    mounts
+      .filter(({ isWritable }) => isWritable)
+      .flatMap(({ identity, backing }) => [identity && JSON.stringify(identity), dataKey(backing, namespace)])
+      .filter((key) => key !== undefined);
+  const paths = ({ mounts }: RecordedService) => mounts.filter(({ isWritable }) => isWritable).map(({ path }) => path);
+  const score = (old: RecordedService) =>
+    8 *
+      Number(
+        old.workload === next.workload && old.namespace === next.namespace && repository(old) === repository(next),
+      ) +
+    4 * Number(data(old).some((key) => data(next).includes(key))) +
+    2 * Number(repository(old) === repository(next)) +
+    Number(paths(old).some((path) => paths(next).includes(path))) * (old.workload === next.workload ? 2 : 1);
+  return departed.filter((old) => score(old) >= 2).sort((a, b) => score(b) - score(a))[0];
+}

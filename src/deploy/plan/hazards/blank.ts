@@ -1,0 +1,93 @@
+/** A value would become blank. A variable or a key that is removed from the files is an ordinary edit. */
+
+import { fieldOf } from "../../../lib/record.ts";
+import { keyReferenceOf, valuesIn, variablesOf } from "../../record/variables.ts";
+import { containersOf, isKind, isTopWorkload, listAt } from "../../record/workloads.ts";
+import { type Comparison, hazard, type ServiceChange, titleOfService } from "../comparison.ts";
+import type { Hazard } from "../hazard.ts";
+
+export function blankHazards(comparison: Comparison): Hazard[] {
+  return [...comparison.changes.flatMap((change) => blankVariables(comparison, change)), ...blankKeys(comparison)];
+}
+
+function blankKeys({ selected, liveOf }: Comparison): Hazard[] {
+  return selected
+    .filter((manifest) => isKind(manifest, "Secret"))
+    .flatMap((manifest) => {
+      const present = valuesIn(liveOf(manifest)?.object ?? {});
+      return [...valuesIn(manifest.object)]
+        .filter(([key, value]) => value.trim() === "" && present.get(key)?.trim())
+        .map(([key]) =>
+          hazard(
+            "blank",
+            ["secret", manifest.name, key],
+            `the key ${key} of the Secret ${manifest.name} has a value, and would become empty`,
+            "Set its value",
+          ),
+        );
+    });
+}
+
+/** Whether `text` is what remains of `whole` after one part is cut out. */
+function isCutFrom(text: string, whole: string): boolean {
+  let common = 0;
+  while (common < text.length && text[common] === whole[common]) common++;
+  return text.length < whole.length && whole.endsWith(text.slice(common));
+}
+
+function blankVariables(
+  { observed, bundle, selected }: Comparison,
+  { manifest, next, before }: ServiceChange,
+): Hazard[] {
+  const container = containersOf(manifest.object).find(({ name }) => name === next.name);
+  if (before === undefined || container === undefined) return [];
+  const service = titleOfService(bundle, next);
+  const old = observed.objects
+    .filter((one) => isTopWorkload(one) && one.name === before.workload && one.namespace === before.namespace)
+    .flatMap(({ object }) => containersOf(object))
+    .find(({ name }) => name === before.name);
+  const present = old && variablesOf(old, before.namespace, observed.objects);
+  const values = variablesOf(container, next.namespace, [...selected, ...observed.objects]);
+  const interpolated = bundle.services?.find(({ name }) => name === next.name)?.variables ?? {};
+  const unset = Object.keys(interpolated).filter((name) => !interpolated[name]);
+  // Without a record of the interpolated variables, a passed-through variable or a shortened value shows the loss.
+  const lost = unset.filter(
+    (name) => before.interpolated?.includes(name) ?? (before.variables.includes(name) && !values.has(name)),
+  );
+  const mayBeCut = before.interpolated === undefined && unset.length > 0;
+  const isSameSecret = (name: string) => {
+    const [a, b] = [old, container].map((one) =>
+      keyReferenceOf(listAt(one, "env").find((entry) => fieldOf(entry, "name") === name)),
+    );
+    return a?.kind === "Secret" && JSON.stringify(a) === JSON.stringify(b);
+  };
+  const blank = [...values].flatMap(([name, value]) => {
+    if (value === undefined || !before.variables.includes(name) || isSameSecret(name)) return [];
+    return value === "" || (mayBeCut && isCutFrom(value, present?.get(name) ?? "")) ? [name] : [];
+  });
+  return [
+    ...lost.map((name) =>
+      hazard(
+        "blank",
+        [service, name],
+        `${service} was deployed with a value for the variable ${name}, which is now empty or not set`,
+        `Set ${name} again`,
+      ),
+    ),
+    // One missing variable is one question, whatever it is substituted into.
+    ...blank
+      .filter(
+        (name) =>
+          lost.length === 0 ||
+          keyReferenceOf(listAt(container, "env").find((entry) => fieldOf(entry, "name") === name)) === undefined,
+      )
+      .map((name) =>
+        hazard(
+          "blank",
+          [service, name],
+          `the variable ${name} of ${service} has a value, and would ${values.get(name) === "" ? "become empty" : "lose a part of it"}`,
+          unset.length > 0 ? `Set ${unset.join(", ")}` : "Set its value, or remove the variable",
+        ),
+      ),
+  ];
+}

@@ -1,0 +1,236 @@
+/** A path would get other or empty data. */
+import { objectName } from "../../../compose/names.ts";
+import { type RecordedMount, titleOfRecord } from "../../record/record.ts";
+import { isSameBacking } from "../../record/services.ts";
+import { findIn, isKind, projectOf, replicasOf } from "../../record/workloads.ts";
+import { type Comparison, hazard, type ServiceChange, titleOfService } from "../comparison.ts";
+import type { Hazard } from "../hazard.ts";
+import { describeBacking, isSameIdentity } from "../keep_data.ts";
+import { uses } from "../usage.ts";
+
+const claimKind = "PersistentVolumeClaim";
+
+export function dataHazards(comparison: Comparison): Hazard[] {
+  return comparison.changes.flatMap((change) => [
+    ...change.next.mounts.flatMap((mount) => missingClaim(comparison, change, mount) ?? []),
+    ...(change.before?.mounts ?? []).flatMap((old) => lostMount(comparison, change, old) ?? []),
+    ...change.next.mounts.flatMap(
+      (mount) => sharedVolume(comparison, change, mount) ?? leftClaim(comparison, change, mount) ?? [],
+    ),
+  ]);
+}
+
+const at = ({ bundle }: Comparison, { next }: ServiceChange, path: string, message: string, remedy: string) =>
+  hazard("data", [titleOfService(bundle, next), path], message, remedy);
+
+const claimIn = ({ observed }: Comparison, { next }: ServiceChange, name: string) =>
+  findIn(observed.objects, claimKind, next.namespace, name);
+
+/** Whether the service stops seeing what it sees at `old.path`, and that cannot be had from the files again. */
+function isLost(
+  { manifest, next, before, isRenamed }: ServiceChange,
+  old: RecordedMount,
+  mount: RecordedMount | undefined,
+): boolean {
+  const type = mount?.backing.type;
+  const isEmptyBind = type === "none" || (type === "claim" && mount?.identity?.type === "path");
+  switch (old.backing.type) {
+    case "none":
+      return false;
+    case "copy":
+      return isEmptyBind;
+    case "imageVolume":
+      if (isRenamed || before?.workload !== next.workload) return true;
+      // The claims that nodes create have dots in their names.
+      return (
+        mount !== undefined &&
+        type !== "imageVolume" &&
+        !(mount.backing.type === "claim" && mount.backing.name.startsWith(`${next.workload}.`))
+      );
+    default:
+  }
+  if (mount !== undefined && isSameBacking(old.backing, mount.backing)) {
+    const dropsFiles = old.identity !== undefined && !old.omitsFiles && mount.omitsFiles === true && !mount.isWritable;
+    return old.subPath !== mount.subPath || dropsFiles;
+  }
+  if (old.backing.type === "claim" && old.backing.name.startsWith(`${next.workload}.`) && type === "imageVolume")
+    return false;
+  if (!old.isWritable) {
+    const isVolume =
+      old.backing.type !== "hostPath" && (old.identity ? old.identity.type !== "path" : old.isFilled !== false);
+    return isEmptyBind || (type === "claim" && isVolume);
+  }
+  if (!old.isFile) return true;
+  // A file is often mounted without ":ro", although the service only reads it.
+  if (mount === undefined) return false;
+  if (type === "copy") return replicasOf(manifest.object) < 2 && !isKind(manifest, "DaemonSet");
+  return type !== "hostPath" || old.identity === undefined || isSameIdentity(old.identity, mount.identity);
+}
+
+function lostMount(comparison: Comparison, change: ServiceChange, old: RecordedMount): Hazard | undefined {
+  const { bundle, services } = comparison;
+  const { next, before = next, isRenamed } = change;
+  const mount = next.mounts.find(({ path }) => path === old.path);
+  if (!isLost(change, old, mount)) return undefined;
+  if (old.backing.type === "claim" && isMissing(comparison, change, old.backing.name)) return undefined;
+  // A new service may only resemble a removed one.
+  const isStillMounted = services.some((one) =>
+    one.next.mounts.some(({ backing }) => isSameBacking(backing, old.backing)),
+  );
+  const holdsData = !["imageVolume", "copy"].includes(old.backing.type);
+  if (isRenamed && holdsData && (mount === undefined ? old.identity?.type !== "anonymous" : isStillMounted))
+    return undefined;
+  const name = titleOfService(bundle, next);
+  const subject = isRenamed ? `${name} seems to replace ${titleOfService(bundle, before)}, which` : name;
+  const now = `${describeBacking(old.backing)}${old.subPath ? ` (${old.subPath})` : ""}`;
+  const message = `${subject} uses ${now} at ${old.path}, and ${isRenamed ? `${name} ` : ""}would ${outcome(comparison, change, old, mount)}`;
+  return at(comparison, change, old.path, message, remedy(comparison, change, old, mount));
+}
+
+function isMissing(comparison: Comparison, change: ServiceChange, claim: string): boolean {
+  const isHidden = comparison.observed.unreadable.some(({ kind }) => kind.kind === claimKind);
+  return !isHidden && claimIn(comparison, change, claim) === undefined;
+}
+
+function outcome(
+  comparison: Comparison,
+  change: ServiceChange,
+  old: RecordedMount,
+  mount: RecordedMount | undefined,
+): string {
+  if (mount === undefined)
+    return old.identity?.type === "anonymous" && change.before?.workload !== change.next.workload
+      ? "start with an empty volume there"
+      : "no longer have that data there";
+  const { backing, omitsFiles, subPath } = mount;
+  if (backing.type === "none") return "lose it, because the file is too large to copy to the cluster";
+  if (backing.type === "copy") return "see only a read-only copy of the project's files there";
+  if (omitsFiles) return "start with an empty volume, because the files are too large to copy to the cluster";
+  const isNew =
+    backing.type === "imageVolume" || (backing.type === "claim" && isMissing(comparison, change, backing.name));
+  return isNew
+    ? "start with an empty volume instead"
+    : `use ${describeBacking(backing)}${subPath ? ` (${subPath})` : ""} instead`;
+}
+
+function remedy(
+  { bundle }: Comparison,
+  { next, before }: ServiceChange,
+  old: RecordedMount,
+  mount: RecordedMount | undefined,
+): string {
+  const { backing, identity } = old;
+  if (backing.type === "copy" || mount?.omitsFiles)
+    return "Restore the files or make them smaller, or add them to the image";
+  if (backing.type === "imageVolume")
+    return `To keep the data, undo the change, and copy it from ${before?.name ?? next.name} with wherry cp first`;
+  if (backing.type === "hostPath" && bundle.project !== undefined)
+    return `To keep the data, mount ${backing.path} and deploy on that node, or move the data first`;
+  if (backing.type !== "claim" || bundle.project === undefined)
+    return `To keep the data, mount ${describeBacking(backing)} there`;
+  return `To keep the data, mount a volume with "name: ${identity?.type === "volume" ? identity.name : backing.name}" at ${old.path}`;
+}
+
+/** The pod would not start. Docker refuses a missing external volume, too. */
+function missingClaim(
+  comparison: Comparison,
+  change: ServiceChange,
+  { backing, path }: RecordedMount,
+): Hazard | undefined {
+  if (backing.type !== "claim" || !backing.isExternal || !isMissing(comparison, change, backing.name)) return undefined;
+  const { next, before } = change;
+  const old = before?.mounts.find((one) => one.path === path)?.backing;
+  const missing = `the claim ${backing.name} does not exist`;
+  if (old?.type === "claim" && old.name !== backing.name)
+    return at(
+      comparison,
+      change,
+      path,
+      `${missing}, and ${next.workload} now uses ${old.name}`,
+      `To keep that data, set the volume's name to ${old.name}`,
+    );
+  const message = `${missing} in the namespace ${next.namespace}, so ${next.name} could not start with its external volume at ${path}`;
+  return at(comparison, change, path, message, "Create the claim, or deploy the project in the namespace that has it");
+}
+
+/** In Docker, a volume's name is the same for all projects. A claim cannot be mounted from another namespace. */
+function sharedVolume(
+  comparison: Comparison,
+  change: ServiceChange,
+  { identity, backing, path }: RecordedMount,
+): Hazard | undefined {
+  const { observed, bundle } = comparison;
+  if (identity?.type !== "volume" || backing.type !== "claim") return undefined;
+  const isOnClaim = (one: Pick<RecordedMount, "backing">) => isSameBacking(one.backing, backing);
+  if (observed.record?.services.some(({ mounts }) => mounts.some(isOnClaim)) || observed.record?.data?.some(isOnClaim))
+    return undefined;
+  const isPrivate = identity.name.startsWith(`${bundle.projectName ?? bundle.project}_`);
+  const recorded = observed.others.find(
+    ({ id, data = [] }) =>
+      id.namespace !== bundle.namespace &&
+      !(isPrivate && objectName(id.name) === bundle.project) &&
+      data.some((one) => isSameIdentity(one.identity, identity)),
+  );
+  // Projects without a record show only the claim's name.
+  const unrecorded = observed.elsewhere?.find((one) => {
+    const project = projectOf(one);
+    const hasRecord = observed.others.some(({ id, data }) => id.namespace === one.namespace && data?.length);
+    if (!isKind(one, claimKind) || project === undefined || hasRecord || isPrivate) return false;
+    return [one.name, `${project}-${one.name}`].includes(objectName(identity.name));
+  });
+  const namespace = recorded?.id.namespace ?? unrecorded?.namespace;
+  if (namespace === undefined) return undefined;
+  const other = recorded ? titleOfRecord(recorded) : `the project ${unrecorded && projectOf(unrecorded)}`;
+  const message = `${other} has the volume ${identity.name} in the namespace ${namespace}, and ${change.next.name} would get a separate volume at ${path}`;
+  return at(
+    comparison,
+    change,
+    path,
+    message,
+    `To share the data, deploy this project in ${namespace}. Otherwise give the volume another name`,
+  );
+}
+
+/** After `down` by an earlier release, only the claims are left, and nothing shows where they were mounted. */
+function leftClaim(
+  comparison: Comparison,
+  change: ServiceChange,
+  { backing, path, isWritable }: RecordedMount,
+): Hazard | undefined {
+  const { observed, bundle } = comparison;
+  const { record } = observed;
+  if (bundle.project === undefined || record === undefined || record.services.length + (record.data?.length ?? 0) > 0)
+    return undefined;
+  if (backing.type !== "claim" || !isWritable || !isMissing(comparison, change, backing.name)) return undefined;
+  const unused = observed.objects.filter(
+    (one) =>
+      isKind(one, claimKind) &&
+      projectOf(one) === bundle.project &&
+      !bundle.manifests.some(({ object }) => uses(object, one.object)),
+  );
+  if (unused.length === 0) return undefined;
+  const names = unused.map(({ name }) => name).join(", ");
+  const message = `${change.next.name} would start with an empty volume at ${path}, while no service uses the project's data in ${names}`;
+  return at(comparison, change, path, message, "To keep that data, set the volume's name to the name of its claim");
+}
+
+/** Compose gives a service new anonymous volumes after `down`. */
+export function reusedVolumeNotes({ changes, observed, bundle }: Comparison): string[] {
+  return changes.flatMap(({ next, before, isRenamed }) => {
+    const exists = observed.objects.some(
+      (one) => isKind(one, "Deployment", "DaemonSet", "Job") && one.name === before?.workload,
+    );
+    if (exists || isRenamed) return [];
+    const reused = [
+      ...(before?.mounts ?? []),
+      ...next.mounts.filter(
+        ({ backing }) =>
+          backing.type === "claim" && findIn(observed.objects, claimKind, bundle.namespace, backing.name),
+      ),
+    ];
+    return [...new Set(reused.filter(({ identity }) => identity?.type === "anonymous").map(({ path }) => path))].map(
+      (path) =>
+        `${next.name} gets its earlier anonymous volume at ${path} again. Unlike with Compose, only "down -v" removes it`,
+    );
+  });
+}

@@ -1,0 +1,83 @@
+/** The record of a deployment after its plan has succeeded. */
+import { keyOf, refOf } from "../manifest.ts";
+import type { DeploymentRecord, RecordedData, RecordedObject, RecordedService } from "../record/record.ts";
+import { imageVolumeClaims, isSameBacking, serviceKey, withImageVolumes } from "../record/services.ts";
+import { targetKey } from "../record/workloads.ts";
+import { type Comparison, deploymentIdOf } from "./comparison.ts";
+import { rivalFor } from "./hazards/owner.ts";
+import { isSameIdentity } from "./keep_data.ts";
+import type { LiveObject } from "./plan.ts";
+
+const byKey = <T>(items: readonly T[], key: (item: T) => string): T[] =>
+  items.toSorted((a, b) => (key(a) < key(b) ? -1 : 1));
+
+export function nextRecord(
+  comparison: Comparison,
+  orphans: readonly LiveObject[],
+  deleted: readonly LiveObject[],
+): DeploymentRecord | undefined {
+  const { bundle } = comparison;
+  const id = deploymentIdOf(bundle);
+  if (id === undefined) return undefined;
+  const services = servicesAfter(comparison, deleted);
+  return {
+    version: 1,
+    id,
+    owner: bundle.owner ?? { type: "user" },
+    objects: byKey(objectsAfter(comparison, orphans, deleted), keyOf),
+    services: byKey(services, serviceKey),
+    data: byKey(dataAfter(comparison, services), ({ backing }) => (backing.type === "claim" ? backing.name : "")),
+  };
+}
+
+function objectsAfter(comparison: Comparison, orphans: readonly LiveObject[], deleted: readonly LiveObject[]) {
+  const { observed, bundle, selected, liveOf } = comparison;
+  const recorded = new Map(observed.record?.objects.map((one) => [keyOf(one), one]));
+  const applied = selected.map((manifest): RecordedObject => {
+    const [live, entry] = [liveOf(manifest), recorded.get(targetKey(manifest))];
+    const rival = live && rivalFor(comparison, manifest, live);
+    return {
+      ...refOf(manifest),
+      uid: live?.object.metadata?.uid,
+      isAdopted:
+        (bundle.project === undefined && live !== undefined && (entry === undefined || entry.isAdopted)) || undefined,
+      takeovers: rival === undefined ? entry?.takeovers : rival.takeovers + 1,
+    };
+  });
+  const replaced = new Set([...selected, ...deleted].map(targetKey));
+  const left = new Set(orphans.map(targetKey));
+  const others = [...recorded]
+    .filter(([key]) => !replaced.has(key))
+    .map(([key, entry]): RecordedObject => ({ ...entry, isOrphan: left.has(key) || undefined }));
+  return [...applied, ...others];
+}
+
+function servicesAfter({ observed, bundle, changes }: Comparison, deleted: readonly LiveObject[]): RecordedService[] {
+  const claims = imageVolumeClaims(observed.objects, bundle.namespace, bundle.project);
+  const isDeleted = ({ workload, namespace }: RecordedService) =>
+    deleted.some((one) => one.name === workload && one.namespace === namespace);
+  const others = (observed.record?.services ?? []).filter((service) => {
+    const successor = changes.find(({ before }) => before === service);
+    if (successor !== undefined && !successor.isRenamed) return false;
+    if (
+      bundle.project === undefined &&
+      changes.some(({ next }) => next.workload === service.workload && next.namespace === service.namespace)
+    )
+      return false;
+    return !isDeleted(service) || (successor === undefined && service.mounts.length > 0);
+  });
+  return [...changes.map(({ next }) => withImageVolumes(next, claims)), ...others];
+}
+
+/** An identity has one claim, and a claim has one identity. The applied services come first, and win. */
+function dataAfter({ observed }: Comparison, services: readonly RecordedService[]): RecordedData[] {
+  const mounts = services.flatMap((service) => service.mounts);
+  const data: RecordedData[] = [];
+  for (const { identity, backing } of [...mounts, ...(observed.record?.data ?? [])]) {
+    const isListed = data.some((one) => isSameIdentity(one.identity, identity) || isSameBacking(one.backing, backing));
+    // A directory that was confirmed in place of a claim must not return to the claim.
+    const hasMoved = mounts.find((one) => isSameIdentity(one.identity, identity))?.backing.type === "hostPath";
+    if (identity !== undefined && backing.type === "claim" && !isListed && !hasMoved) data.push({ identity, backing });
+  }
+  return data;
+}

@@ -1,0 +1,135 @@
+/** Brings a stored record up to date with the live objects, or derives one from them. Pure. */
+import { objectName } from "../../compose/names.ts";
+import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
+import { keyOf, refOf } from "../manifest.ts";
+import { lastAppliedAnnotation } from "../patch/last_applied.ts";
+import type { LiveObject } from "../plan/plan.ts";
+import { appliersOf, isGitManager } from "./managers.ts";
+import { derivedProjectName } from "./project_name.ts";
+import type {
+  DeploymentId,
+  DeploymentRecord,
+  Owner,
+  RecordedData,
+  RecordedMount,
+  RecordedObject,
+  RecordedService,
+} from "./record.ts";
+import { imageVolumeClaims, isSameBacking, serviceKey, servicesOf, withImageVolumes } from "./services.ts";
+import { findIn, isKind, isServiceOf, isTopWorkload, projectOf, targetKey } from "./workloads.ts";
+
+export interface RecordSources {
+  readonly id: DeploymentId;
+  readonly stored: DeploymentRecord | undefined;
+  readonly objects: readonly LiveObject[];
+  /** The objects that `owner` applied before, from its own list. */
+  readonly previous?: readonly RecordedObject[] | undefined;
+  readonly owner?: Owner | undefined;
+}
+
+/** Undefined if there is no stored record, and nothing of the deployment exists. */
+export function currentRecord(sources: RecordSources): DeploymentRecord | undefined {
+  const { id, stored, objects, previous = [], owner = { type: "user" } } = sources;
+  const project = id.type === "compose" ? objectName(id.name) : undefined;
+  const recorded = currentObjects(sources, project);
+  if (stored === undefined && recorded.length === 0) return undefined;
+  const keys = new Set(recorded.map(keyOf));
+  const workloads = objects.filter(
+    (one) => keys.has(targetKey(one)) && (project === undefined ? isTopWorkload(one) : isServiceOf(project, one)),
+  );
+  const exists = dataExists(sources, project);
+  const data = (stored?.data ?? []).filter((one) => exists(one.backing, id.namespace));
+  const claims = imageVolumeClaims(objects, id.namespace, project);
+  const running = workloads
+    .flatMap((workload) => servicesOf(workload, objects))
+    .map((service) => withStoredFields(service, stored?.services ?? [], data));
+  const isRunning = (service: RecordedService) =>
+    running.some((one) =>
+      project === undefined ? serviceKey(one) === serviceKey(service) : one.name === service.name,
+    );
+  const stopped = (stored?.services ?? [])
+    .filter((service) => !isRunning(service))
+    .map((service) => ({
+      ...service,
+      mounts: service.mounts.filter(({ backing }) => exists(backing, service.namespace ?? id.namespace)),
+    }));
+  const services = [...running, ...stopped]
+    .map((service) => withImageVolumes(service, claims))
+    .filter((service) => isRunning(service) || service.mounts.length > 0);
+  // If everything is gone, another exact name may use the label.
+  const name = recorded.length + services.length === 0 ? id.name : stored?.id.name;
+  if (stored !== undefined)
+    return { ...stored, id: { ...id, name: name ?? id.name }, objects: recorded, services, data };
+  const named = [...workloads, ...objects.filter((one) => isKind(one, "Namespace") && one.name === id.namespace)];
+  const isFromGit = workloads.length > 0 && workloads.every(({ object }) => appliersOf(object).some(isGitManager));
+  return {
+    version: 1,
+    id: {
+      ...id,
+      name:
+        (project &&
+          derivedProjectName(
+            project,
+            named.map(({ object }) => object),
+          )) ||
+        id.name,
+    },
+    owner: previous.length > 0 ? owner : { type: "user" },
+    ...(previous.length === 0 && isFromGit ? { isReleased: true } : {}),
+    objects: recorded,
+    services,
+    data,
+  };
+}
+
+/** A project has the objects with its label, except those that a node or `wherry expose` has created. */
+function currentObjects({ id, stored, objects, previous = [] }: RecordSources, project: string | undefined) {
+  const listed = new Map<string, RecordedObject>([
+    ...previous.map(({ apiVersion, kind, namespace, name, uid }): [string, RecordedObject] => {
+      const object = { apiVersion, kind, namespace, name, uid, isAdopted: uid === undefined || undefined };
+      return [keyOf(object), object];
+    }),
+    ...(stored?.objects ?? []).map((one): [string, RecordedObject] => [keyOf(one), one]),
+  ]);
+  return objects.flatMap((one): RecordedObject[] => {
+    const entry = listed.get(targetKey(one));
+    const { uid, annotations } = one.object.metadata ?? {};
+    if (project === undefined) {
+      // An object with another UID was re-created, or restored from a backup.
+      const isAdopted = entry?.isAdopted || (entry?.uid !== undefined && entry.uid !== uid) || undefined;
+      return entry === undefined ? [] : [{ ...entry, uid, isAdopted }];
+    }
+    if (projectOf(one) !== project || one.namespace !== id.namespace || imageVolumeOf(one.object)) return [];
+    const isApplied = annotations?.[lastAppliedAnnotation] !== undefined && !isKind(one, "ReplicaSet", "Pod");
+    const isOurs = entry || isApplied || isServiceOf(project, one) || isKind(one, "PersistentVolumeClaim");
+    return isOurs ? [{ ...refOf(one), ...entry, uid }] : [];
+  });
+}
+
+/** A claim that was deleted, and then created by someone else, holds other data. A restored one has the label. */
+function dataExists({ objects, stored }: RecordSources, project: string | undefined) {
+  return (backing: RecordedMount["backing"], namespace: string): boolean => {
+    if (backing.type !== "claim") return backing.type !== "imageVolume" && project !== undefined;
+    const claim = findIn(objects, "PersistentVolumeClaim", namespace, backing.name);
+    if (claim === undefined || claim.object.metadata?.deletionTimestamp) return false;
+    const uid = stored?.objects.find((one) => keyOf(one) === targetKey(claim))?.uid;
+    return uid === undefined || uid === claim.object.metadata?.uid || projectOf(claim) === project;
+  };
+}
+
+function withStoredFields(
+  live: RecordedService,
+  services: readonly RecordedService[],
+  data: readonly RecordedData[],
+): RecordedService {
+  const stored = services.find((one) => serviceKey(one) === serviceKey(live));
+  const mounts = live.mounts.map((mount): RecordedMount => {
+    const same = stored?.mounts.find((one) => one.path === mount.path && isSameBacking(one.backing, mount.backing));
+    if (same !== undefined) return { ...same, ...mount, backing: same.backing };
+    return { ...mount, ...data.find(({ backing }) => isSameBacking(backing, mount.backing)) };
+  });
+  const omitted = stored?.mounts.filter(
+    ({ backing, path }) => backing.type === "none" && !mounts.some((one) => one.path === path),
+  );
+  return { ...live, mounts: [...mounts, ...(omitted ?? [])], interpolated: stored?.interpolated };
+}
