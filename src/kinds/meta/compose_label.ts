@@ -7,6 +7,8 @@ export const imageVolumeKey = "compose.wherry.io/image-volume";
 export const environmentLabel = "compose.wherry.io/environment";
 /** On a stopped workload: its number of replicas. In a stopped DaemonSet's node selector: a label that no node has. */
 export const stoppedKey = "compose.wherry.io/stopped";
+/** On a pod that only pulls images for a deploy. It is not an app, and its containers are not meant to start. */
+export const imagePullLabel = "wherry.io/image-pull";
 
 type Labels = Readonly<Record<string, string>> | null | undefined;
 

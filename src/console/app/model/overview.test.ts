@@ -43,7 +43,7 @@ test("closed routes and the nodes' storage reports are findings, as in doctor", 
 });
 
 test("a failing Git source is a warning that links to the source", () => {
-  const source = { name: "shop", status: { error: { message: "not found" } } } as unknown as Source;
+  const source = { name: "shop", status: { error: { message: "not found" }, drift: [] } } as unknown as Source;
   expect(found({ sources: [source] })).toEqual([["medium", "SourceFails", "sources shop"]]);
 });
 
