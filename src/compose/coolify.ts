@@ -1,6 +1,5 @@
 /** Coolify's extensions of Compose: variables that get generated values or declare domains, and implicit volumes. */
 import { isRecord } from "../lib/record.ts";
-import type { Project } from "./project.ts";
 import type { Tree } from "./short_syntax.ts";
 
 type Values = Readonly<Record<string, string | undefined>>;
@@ -96,8 +95,14 @@ export function derivedDomains(text: string, values: Values): Record<string, str
   );
 }
 
+interface Template {
+  readonly services: Readonly<Record<string, Tree>>;
+  readonly volumes: Readonly<Record<string, Tree>>;
+  readonly isCoolify?: boolean;
+}
+
 /** Declares the named volumes that a template only mounts, and removes the keys that only Coolify's dashboard reads. */
-export function withCoolifyExtensions(project: Project): Project {
+export function withCoolifyExtensions<T extends Template>(project: T): T {
   const entries = Object.entries(project.services);
   const declaresDomain = entries.some(([service, { environment }]) =>
     Object.entries(isRecord(environment) ? environment : {}).some(
