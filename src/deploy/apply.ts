@@ -1,16 +1,23 @@
+import { readAnyList } from "../client/rest/object.ts";
+import { leaseKind } from "../kinds/coordination/lease.ts";
+import { configMapKind } from "../kinds/core/config_map.ts";
 import { describeError } from "../env/log.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";
+import type { AnyKind } from "../kinds/kind.ts";
+import { isAlreadyExists, isForbidden } from "../kinds/meta/status_error.ts";
 import { type Bundle, implicitNamespace } from "./bundle.ts";
-import { ProjectApply } from "./compose/project_apply.ts";
-import { type DeployContext, DeployError } from "./context.ts";
-import { waitUntilEstablished } from "./definitions.ts";
-import { failureTexts } from "./failure_text.ts";
+import { type DeployContext, DeployError, HazardError } from "./context.ts";
+import type { CheckedPlan } from "./dry_run.ts";
+import { type ExecuteOptions, execute } from "./execute/execute.ts";
+import { withLock } from "./execute/lock.ts";
+import { isCompleted, isWorkload, reportOutcomes } from "./execute/outcome.ts";
+import { storeValues } from "./generated_values.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
-import { type Applied, applyObject, createObject, deleteObject } from "./objects.ts";
-import { type Preview, type PreviewOptions, preview } from "./preview.ts";
-import type { DeploymentRecord } from "./record/record.ts";
+import { createObject, deleteObject } from "./objects.ts";
+import { checkBundle, type Preview, type PreviewOptions } from "./preview.ts";
+import { type DeploymentRecord, recordLabel } from "./record/record.ts";
 
-export interface ApplyBundleOptions extends PreviewOptions {
+export interface ApplyBundleOptions extends PreviewOptions, ExecuteOptions {
   /** Called after the first checks have passed, before anything is written. `mustRecreate` is called again after it. */
   readonly onPreviewed?: ((preview: Preview) => Promise<void>) | undefined;
   /** Called after all checks have passed and the namespaces exist, before the first other object is applied. */
@@ -18,7 +25,7 @@ export interface ApplyBundleOptions extends PreviewOptions {
 }
 
 export interface ApplyResult {
-  /** All objects were applied. For a Compose project, no service failed to start either. */
+  /** All steps have succeeded. For a Compose project, no service failed to start either. */
   readonly isOk: boolean;
   /** They were also reported as events. */
   readonly errors: readonly string[];
@@ -36,80 +43,99 @@ export async function applyBundle(
   bundle: Bundle,
   options: ApplyBundleOptions = {},
 ): Promise<ApplyResult> {
-  const errors: string[] = [];
-  const context: DeployContext = {
-    ...given,
-    report: (event) => {
-      if (event.type === "error") errors.push(event.text);
-      return given.report(event);
-    },
+  const { context, errors } = collectingErrors(given);
+  const first = approved(await checkBundle(context, bundle, options), options.digest);
+  await options.onPreviewed?.(first.preview);
+  const run = async (locked: DeployContext, checked: CheckedPlan, created: readonly Manifest[]) => {
+    const preview = withCreated(checked.preview, first.preview, created);
+    for (const text of preview.notes) await context.report({ type: "note", text });
+    const { namespace, project, projectName: name = project, generated = {} } = bundle;
+    if (name !== undefined) await storeValues(locked.api, { namespace, name }, generated);
+    await options.onChecked?.(preview);
+    const isCreated = (key: string) => created.some((one) => keyOf(refOf(one)) === key);
+    for (const one of created) await context.report({ type: "object", object: refOf(one), action: "created" });
+    const report: DeployContext["report"] = (event) =>
+      event.type === "object" && isCreated(keyOf(event.object)) ? undefined : context.report(event);
+    return { checked, preview, record: await execute({ ...locked, report }, checked, options) };
   };
-  const { checked, created } = await prepare(context, bundle, options);
-  for (const text of checked.notes) await context.report({ type: "note", text });
-  for (const manifest of created) await context.report({ type: "object", object: refOf(manifest), action: "created" });
-  await options.onChecked?.(checked);
-
-  const { namespace, project, manifests } = bundle;
-  const steps =
-    project === undefined ? undefined : new ProjectApply(context, { namespace, project, manifests }, options);
-  // The preview has reported the server's warnings.
-  const applyOne = (manifest: Manifest) =>
-    applyObject(context, manifest, { resetsVariables: true, warn: () => undefined });
-  let isComplete = true;
-  for (const manifest of manifests.filter((one) => options.only?.(one) !== false && !created.includes(one))) {
-    try {
-      const applied = await (steps?.apply(manifest, applyOne) ?? applyOne(manifest));
-      await context.report({ type: "object", object: refOf(manifest), action: actionOf(applied) });
-      if (manifest.kind.kind === "CustomResourceDefinition") await waitUntilEstablished(context, manifest);
-    } catch (error) {
-      context.signal?.throwIfAborted();
-      isComplete = false;
-      for (const text of failureTexts(manifest, error)) await context.report({ type: "error", text });
-    }
-  }
-  // After a failure, the previous version may still need its routes and Secrets.
-  if (steps !== undefined && isComplete) {
-    await steps.removeUnused();
-    await steps.reportOutcomes();
-  }
-  return { isOk: errors.length === 0, errors, preview: checked, record: undefined };
+  const { checked, preview, record } =
+    first.isIdle && !(await needsRecreation(first, options))
+      ? await run(context, first, [])
+      : await withNamespaces(context, bundle, first.preview, (created, keep) =>
+          withLock(context, first.plan.record?.id, async (locked) => {
+            // Another deploy may have had the lock, and admission policies cannot judge an object in a missing namespace.
+            const isFinal = first.plan.record === undefined && created.length === 0 && !options.onPreviewed;
+            const last = isFinal ? first : approved(await checkBundle(locked, bundle, options), options.digest);
+            keep();
+            return run(locked, last, created);
+          }),
+        );
+  if (bundle.project !== undefined && errors.length === 0) await reportServices(context, checked);
+  return { isOk: errors.length === 0, errors, preview, record };
 }
 
-/** A patch can be empty after the server has normalised it, for example for `stringData` or `cpu: 0.5`. */
-function actionOf({ word, before, object }: Applied): Applied["word"] {
-  const isSame = before !== undefined && before.metadata?.resourceVersion === object.metadata?.resourceVersion;
-  return isSame ? "unchanged" : word;
+export function collectingErrors(given: DeployContext): { context: DeployContext; errors: readonly string[] } {
+  const errors: string[] = [];
+  const report: DeployContext["report"] = (event) => {
+    if (event.type === "error") errors.push(event.text);
+    return given.report(event);
+  };
+  return { context: { ...given, report }, errors };
 }
 
-const rejection = (problems: readonly string[]) =>
-  new DeployError(`nothing was changed, because${problems.length === 1 ? " " : ":\n  "}${problems.join("\n  ")}`);
+/** Throws DeployError if the plan has problems, or is not the one that the caller has seen. */
+export function approved(checked: CheckedPlan, digest: string | undefined): CheckedPlan {
+  const { preview, unconfirmed } = checked;
+  const { problems } = preview;
+  if (problems.length > 0) {
+    const message = `nothing was changed, because${problems.length === 1 ? " " : ":\n  "}${problems.join("\n  ")}`;
+    throw unconfirmed.length > 0 ? new HazardError(message, unconfirmed) : new DeployError(message);
+  }
+  if (digest !== undefined && digest !== preview.digest)
+    throw new DeployError("nothing was changed, because the preview is out of date. Review the changes again");
+  return checked;
+}
 
-/**
- * Checks the bundle and creates its new namespaces. Admission policies and webhooks cannot judge an object until its
- * namespace exists, so the checks then run again. If they fail, the empty namespaces are deleted.
- */
-async function prepare(
+const manifestsOf = ({ plan }: CheckedPlan) => plan.steps.flatMap((step) => (step.type === "apply" ? step.manifest : []));
+
+async function needsRecreation(checked: CheckedPlan, { mustRecreate }: PreviewOptions): Promise<boolean> {
+  for (const manifest of manifestsOf(checked).filter(isWorkload)) if (await mustRecreate?.(manifest)) return true;
+  return false;
+}
+
+/** The last check found the namespaces that this apply has created. */
+function withCreated(last: Preview, first: Preview, created: readonly Manifest[]): Preview {
+  const keys = created.map((one) => keyOf(refOf(one)));
+  const changes = [
+    ...first.changes.filter(({ object }) => keys.includes(keyOf(object))),
+    ...last.changes.filter(({ object }) => !keys.includes(keyOf(object))),
+  ];
+  return { ...last, changes };
+}
+
+/** Creates the bundle's new namespaces. If `work` fails before it calls `keep`, they are deleted again. */
+async function withNamespaces<T>(
   context: DeployContext,
   bundle: Bundle,
-  options: PreviewOptions,
-): Promise<{ readonly checked: Preview; readonly created: readonly Manifest[] }> {
-  const checked = await preview(context, bundle, options);
-  if (checked.problems.length > 0) throw rejection(checked.problems);
+  { changes }: Preview,
+  work: (created: readonly Manifest[], keep: () => void) => Promise<T>,
+): Promise<T> {
   const isNew = (manifest: Manifest) =>
-    checked.changes.some(({ object, action }) => action === "create" && keyOf(object) === keyOf(refOf(manifest)));
+    changes.some(({ object, action }) => action === "create" && keyOf(object) === keyOf(refOf(manifest)));
   const namespaces = [implicitNamespace(bundle) ?? [], bundle.manifests]
     .flat()
     .filter((one) => one.kind === namespaceKind && isNew(one));
-  if (namespaces.length === 0) return { checked, created: [] };
   const uids = new Map<Manifest, string | undefined>();
   try {
-    for (const manifest of namespaces) uids.set(manifest, (await createObject(context.api, manifest)).metadata?.uid);
-    const { problems, notes } = await preview(context, bundle, options);
-    if (problems.length > 0) throw rejection(problems);
-    return { checked: { ...checked, notes }, created: namespaces };
+    for (const manifest of namespaces)
+      await createObject(context.api, manifest).then(
+        ({ metadata }) => uids.set(manifest, metadata?.uid),
+        (error: unknown) => isAlreadyExists(error) || Promise.reject(error),
+      );
+    return await work([...uids.keys()], () => uids.clear());
   } catch (error) {
     for (const [manifest, uid] of uids)
-      await deleteObject(context.api, manifest, { uid }).catch((cause: unknown) =>
+      await deleteIfEmpty(context, manifest, uid).catch((cause: unknown) =>
         context.report({
           type: "note",
           text: `the empty namespace ${manifest.name} was created and cannot be deleted: ${describeError(cause)}`,
@@ -117,4 +143,30 @@ async function prepare(
       );
     throw error;
   }
+}
+
+/** Another deploy may have started in the namespace. It creates its Lease first, and its record second. */
+async function deleteIfEmpty({ api }: DeployContext, namespace: Manifest, uid: string | undefined): Promise<void> {
+  const has = (kind: AnyKind, labelSelector?: string) =>
+    readAnyList(api, kind, namespace.name, { labelSelector }).then(
+      ({ items }) => items.length > 0,
+      (error: unknown) => (isForbidden(error) ? false : Promise.reject(error)),
+    );
+  if (!(await has(leaseKind)) && !(await has(configMapKind, recordLabel))) await deleteObject(api, namespace, { uid });
+}
+
+/** Reports the services that did not start, and those that have completed and are not run again. */
+async function reportServices(context: DeployContext, checked: CheckedPlan): Promise<void> {
+  const unchanged = [...checked.decisions].flatMap(([step, { action }]) =>
+    step.type === "apply" && action === "unchanged" && step.manifest.kind.kind === "Deployment" ? step.manifest : [],
+  );
+  const [completed] = await Promise.all([
+    Promise.all(unchanged.map(async (one) => ((await isCompleted(context, one)) ? [one] : []))),
+    reportOutcomes(context, manifestsOf(checked)),
+  ]);
+  for (const { name, namespace } of completed.flat())
+    await context.report({
+      type: "note",
+      text: `${name} has completed and is not run again. To run it, use: wherry rollout restart deployment/${name} -n ${namespace}`,
+    });
 }

@@ -27,6 +27,8 @@ export interface Bundle {
   readonly project?: string | undefined;
   /** Of a set of manifests. Without it, they have no record. */
   readonly name?: string | undefined;
+  /** The generated variables that the files were read with. An apply stores them (generated_values.ts). */
+  readonly generated?: Readonly<Record<string, string>> | undefined;
   /** Default: a user. */
   readonly owner?: Owner | undefined;
   /** The project's exact name (default: `project`). */

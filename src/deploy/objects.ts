@@ -6,6 +6,7 @@ import { isRecord } from "../lib/record.ts";
 import type { DeployContext } from "./context.ts";
 import type { Manifest, Target } from "./manifest.ts";
 import { lastApplied, lastAppliedAnnotation, withLastApplied } from "./patch/last_applied.ts";
+import { withRemovedStringData } from "./patch/string_data.ts";
 import { withSwitchedVariables } from "./patch/switched_variables.ts";
 import { patchType, threeWayPatch } from "./patch/three_way_patch.ts";
 import { waitForDeletion } from "./wait.ts";
@@ -20,6 +21,10 @@ export interface ApplyOptions {
   readonly fieldValidation?: string;
   /** Restores a variable that was switched between `value` and `valueFrom` by hand, where kubectl fails. */
   readonly resetsVariables?: boolean;
+  /** Removes a key that has left a Secret's `stringData`, where kubectl keeps it. */
+  readonly prunesStringData?: boolean;
+  /** The object as it was just read, which saves a request. */
+  readonly live?: AnyObject | undefined;
   /** Receives the server's warnings, and turns off the warning about an object that `apply` did not create. */
   readonly warn?: (text: string) => void;
 }
@@ -54,7 +59,8 @@ export async function applyObject(
   const modified = withLastApplied(object);
   const path = resourcePath(kind, namespace, name);
   for (let attempt = 1; ; attempt++) {
-    const before = await findObject(api, path);
+    const isKnown = attempt === 1 && options.live?.apiVersion === kind.apiVersion;
+    const before = isKnown ? options.live : await findObject(api, path);
     if (before === undefined) {
       if (dryRun === "client") return { object: modified, word: "created" };
       const created = await createObject(api, manifest, options).catch((cause: unknown) => {
@@ -69,7 +75,8 @@ export async function applyObject(
         text: `Warning: resource ${kind.plural}/${name} is missing the ${lastAppliedAnnotation} annotation which is required by wherry apply. wherry apply should only be used on resources created declaratively by wherry apply or kubectl apply. The missing annotation will be patched automatically.`,
       });
     const base = options.resetsVariables ? withSwitchedVariables(original, before) : original;
-    const body = threeWayPatch(base, modified, before, kind.schema);
+    const patch = threeWayPatch(base, modified, before, kind.schema);
+    const body = options.prunesStringData ? withRemovedStringData(patch, original, modified, before) : patch;
     if (body === undefined) return { object: before, before, word: "unchanged" };
     if (dryRun === "client") return { object: before, before, word: "configured" };
     try {

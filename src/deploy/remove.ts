@@ -1,18 +1,44 @@
-import type { ApplyResult } from "./apply.ts";
-import { type DeployContext, DeployError } from "./context.ts";
+/** Removes a project or apps: `down`, `delete -f` and the console's deletes. */
+import { objectName } from "../compose/names.ts";
+import { type ApplyResult, approved, collectingErrors } from "./apply.ts";
+import type { DeployContext } from "./context.ts";
+import { type CheckedPlan, checkPlan } from "./dry_run.ts";
+import { execute } from "./execute/execute.ts";
+import { withLock } from "./execute/lock.ts";
+import { deleteValues } from "./generated_values.ts";
 import type { RemovalRequest } from "./plan/plan.ts";
+import { planRemoval } from "./plan/removal.ts";
 import type { Preview, PreviewOptions } from "./preview.ts";
+import { observeRemoval } from "./record/observe.ts";
 
 export type RemovalOptions = Pick<PreviewOptions, "digest" | "graceSeconds">;
 
-export function previewRemoval(_context: DeployContext, _request: RemovalRequest): Promise<Preview> {
-  return Promise.reject(new DeployError("removal is not available"));
+export async function previewRemoval(context: DeployContext, request: RemovalRequest): Promise<Preview> {
+  return (await checkRemoval(context, request, {})).preview;
 }
 
-export function applyRemoval(
-  _context: DeployContext,
-  _request: RemovalRequest,
-  _options: RemovalOptions = {},
+/** Rejects with DeployError, and changes nothing, if the preview has problems. */
+export async function applyRemoval(
+  given: DeployContext,
+  request: RemovalRequest,
+  options: RemovalOptions = {},
 ): Promise<ApplyResult> {
-  return Promise.reject(new DeployError("removal is not available"));
+  const { context, errors } = collectingErrors(given);
+  const { namespace, project: name } = request;
+  return withLock(context, name === undefined ? undefined : { namespace, name }, async (locked) => {
+    const checked = approved(await checkRemoval(locked, request, options), options.digest);
+    for (const text of checked.preview.notes) await context.report({ type: "note", text });
+    const record = await execute(locked, checked, options);
+    // A database that is kept still needs its password.
+    if (name !== undefined && request.forgets && !request.workloads && record === undefined && errors.length === 0)
+      await deleteValues(locked.api, { namespace, name });
+    return { isOk: errors.length === 0, errors, preview: checked.preview, record };
+  });
+}
+
+async function checkRemoval(context: DeployContext, request: RemovalRequest, options: RemovalOptions): Promise<CheckedPlan> {
+  const { namespace, allow } = request;
+  const observed = await observeRemoval(context.api, request);
+  const project = request.project && objectName(request.project);
+  return checkPlan(context, { observed, plan: planRemoval(observed, request), namespace, project }, { ...options, allow });
 }

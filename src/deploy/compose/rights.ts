@@ -10,33 +10,34 @@ import type { AnyKind } from "../../kinds/kind.ts";
 import { isRecord } from "../../lib/record.ts";
 import { rightText } from "../failure_text.ts";
 import { type Manifest, podSpecOf } from "../manifest.ts";
-import { isWorkload } from "./outcome.ts";
+import { isWorkload } from "../execute/outcome.ts";
 
-export type Right = readonly [verb: string, kind: AnyKind];
+export type Right = readonly [verb: string, kind: AnyKind, namespace: string | undefined];
 
 /** The rights to wait for dependencies, and to see whether the containers start. */
 export function observationRights(manifests: readonly Manifest[]): Right[] {
   const hasDependencies = manifests.some(({ object }) => object.metadata?.annotations?.[dependsOnAnnotation]);
-  return manifests.filter(isWorkload).flatMap(({ kind, object }): Right[] => {
+  return manifests.filter(isWorkload).flatMap(({ kind, namespace, object }): Right[] => {
     const hasHostPorts = podSpecOf(object)?.containers.some(({ ports }) => ports?.some(({ hostPort }) => hostPort));
     const listed = [
       podKind,
       ...(kind === deploymentKind ? [replicaSetKind] : []),
       ...(hasHostPorts ? [eventKind] : []),
     ];
-    return [...listed.map((one): Right => ["list", one]), ...(hasDependencies ? [["watch", kind] as const] : [])];
+    const watched: Right[] = hasDependencies ? [["watch", kind, namespace]] : [];
+    return [...listed.map((one): Right => ["list", one, namespace]), ...watched];
   });
 }
 
 /** A message for each right that the user does not have. */
-export async function missingRights(api: RestClient, namespace: string, rights: readonly Right[]): Promise<string[]> {
-  const missing: string[] = [];
-  for (const [verb, { group, plural }] of new Map(rights.map((one) => [`${one[0]} ${one[1].kind}`, one])).values()) {
+export async function missingRights(api: RestClient, rights: readonly Right[]): Promise<string[]> {
+  const check = async ([verb, { group, plural }, namespace]: Right) => {
     const spec = { resourceAttributes: { verb, group, resource: plural, namespace } };
     const body = { apiVersion: "authorization.k8s.io/v1", kind: "SelfSubjectAccessReview", spec };
     const path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
     const { status } = anyObject(await api.json({ method: "POST", path, body }));
-    if (!isRecord(status) || status.allowed !== true) missing.push(rightText(verb, plural, namespace));
-  }
-  return missing;
+    return isRecord(status) && status.allowed === true ? [] : [rightText(verb, plural, namespace)];
+  };
+  const distinct = new Map(rights.map((one) => [`${one[0]} ${one[1].kind} ${one[2]}`, one]));
+  return (await Promise.all([...distinct.values()].map(check))).flat().sort();
 }

@@ -16,6 +16,10 @@ export const savedFilesLabel = "wherry.io/deployed-files";
 export const savedRequestKey = "request.json";
 export const savedFilesSecret = (name: string) => `wherry-deploy-${name}`;
 
+/** On the Secret that has a project's generated variables, one in each key: the value of the project's label. */
+export const generatedValuesLabel = "wherry.io/generated-values";
+export const generatedValuesSecret = (project: string) => `wherry-generated-${project}`;
+
 export interface RequestFile {
   readonly path: string;
   /** Exactly one of `text` and `base64` is set. */

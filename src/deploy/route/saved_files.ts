@@ -4,6 +4,7 @@ import { type RestClient, resourcePath } from "../../client/rest/api_connection.
 import { type AnyObject, findObject } from "../../client/rest/object.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
+import { equalJson } from "../../lib/json/fields.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { limits } from "../read/input.ts";
@@ -41,18 +42,22 @@ export async function savedObjects(api: RestClient, saved: SavedName): Promise<O
 export async function saveFiles(
   api: RestClient,
   saved: SavedName,
-  request: DeployRequest,
+  { files, paths, variables, profiles, name: deployment, namespace }: DeployRequest,
   objects: readonly ObjectRef[],
 ): Promise<void> {
   const name = savedFilesSecret(saved.name);
   const present = await findObject(api, pathOf(saved));
   if (present !== undefined && present.metadata?.labels?.[savedFilesLabel] !== saved.name)
     throw new Error(`the Secret ${name} exists and is used for something else`);
+  const request = { files, paths, variables, profiles, name: deployment, namespace };
+  const before = isRecord(present?.data) ? present.data : {};
+  const data = { ...before, [savedRequestKey]: encoded(request), [objectsKey]: encoded(objects) };
+  if (equalJson(before, data)) return;
   const body: AnyObject = {
     apiVersion: "v1",
     kind: "Secret",
     metadata: present?.metadata ?? { name, labels: { [savedFilesLabel]: saved.name } },
-    data: { [savedRequestKey]: encoded(request), [objectsKey]: encoded(objects) },
+    data,
   };
   await api.json(
     present === undefined

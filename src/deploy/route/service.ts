@@ -1,4 +1,4 @@
-/** Runs previews and applies for the callers of the deploy route, within limits. */
+/** Runs previews, applies and removals for the callers of the deploy route, within limits. */
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -8,17 +8,23 @@ import { type Bundle, readInThisProcess, resolveBundle } from "../bundle.ts";
 import { userManager } from "../change_author.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { missingRight } from "../failure_text.ts";
+import { readWithGenerated, readWithPlaceholders } from "../generated_values.ts";
+import { applyRemoval, previewRemoval } from "../remove.ts";
+import { startProject, stopProject } from "../stop_start.ts";
+import { joinDigest, seededRandom, splitDigest } from "./seed.ts";
+import type { Random } from "../../env/random.ts";
 import { refOf } from "../manifest.ts";
-import { type Preview, preview } from "../preview.ts";
+import { type Preview, type PreviewOptions, preview } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
 import { eventStream } from "./event_stream.ts";
-import type { DeployRequest, Inspection, PreviewResponse } from "./protocol.ts";
+import type { DeployRequest, Inspection, PreviewResponse, ProjectRequest, RemoveRequest } from "./protocol.ts";
 import { inputOf } from "./request.ts";
 import { type SavedName, savedObjects, saveFiles } from "./saved_files.ts";
 
 export interface DeployServiceOptions {
   readonly clock: Clock;
   readonly log: Log;
+  readonly random: Random;
   readonly read?: Reader | undefined;
   /** Aborted when the server stops. */
   readonly signal: AbortSignal;
@@ -29,6 +35,8 @@ export interface Caller {
   readonly api: RestClient;
 }
 
+type Variables = Readonly<Record<string, string>>;
+
 const [maxRequests, maxRequestsOfUser] = [8, 3];
 /** The API server responds with 504 after a minute. */
 const previewTimeoutMs = 55_000;
@@ -38,8 +46,6 @@ export class DeployService {
   readonly #options: DeployServiceOptions;
   /** The caller of each request that is in flight. */
   readonly #callers: string[] = [];
-  /** The deployments that are being applied, as "NAMESPACE/NAME". */
-  readonly #applying = new Set<string>();
 
   constructor(options: DeployServiceOptions) {
     this.#options = options;
@@ -49,7 +55,7 @@ export class DeployService {
     const run = this.#admit(caller, previewTimeoutMs);
     return run(async () => {
       // The user may not have entered a name yet, and the needed files are known only after a complete conversion.
-      const read = await this.#read(request, "unnamed");
+      const read = await readWithPlaceholders(this.#reader(request, "unnamed"), request.variables ?? {});
       return { ...inspectionOf(read), project: read.project === "unnamed" ? undefined : read.project };
     });
   }
@@ -57,42 +63,60 @@ export class DeployService {
   preview(caller: Caller, request: DeployRequest): Promise<PreviewResponse> {
     const run = this.#admit(caller, previewTimeoutMs);
     return run(async (context) => {
-      const read = await this.#read(request);
+      const { seed } = splitDigest(request.digest, this.#options.random);
+      let inspection: Inspection = { variables: [], missingFiles: [] };
       try {
-        const { bundle, previous } = await resolve(context.api, read, request);
-        return { ...inspectionOf(read), preview: await preview(context, bundle, { previous }) };
+        const { bundle, options } = await this.#load(context, request, seed, (read) => {
+          inspection = inspectionOf(read);
+        });
+        const result = await preview(context, bundle, options);
+        const hasGenerated = Object.keys(bundle.generated ?? {}).length > 0;
+        return { ...inspection, preview: hasGenerated ? { ...result, digest: joinDigest(result.digest, seed) } : result };
       } catch (error) {
         if (!(error instanceof DeployError)) throw error;
-        return { ...inspectionOf(read), problem: error.message };
+        return { ...inspection, problem: error.message };
       }
     });
   }
 
-  /** Throws StatusError 429 if too many requests are in flight. All later failures are events. */
   apply(caller: Caller, request: DeployRequest): ReadableStream<Uint8Array> {
+    return this.#stream(caller, (context) => this.#apply(context, caller, request));
+  }
+
+  previewRemoval(caller: Caller, request: RemoveRequest): Promise<Preview> {
+    return this.#admit(caller, previewTimeoutMs)((context) => previewRemoval(context, request));
+  }
+
+  remove(caller: Caller, request: RemoveRequest): ReadableStream<Uint8Array> {
+    return this.#stream(caller, async (context) => (await applyRemoval(context, request, { digest: request.digest })).isOk);
+  }
+
+  stop(caller: Caller, request: ProjectRequest): ReadableStream<Uint8Array> {
+    return this.#stream(caller, (context) => stopProject(context, request).then(() => true));
+  }
+
+  start(caller: Caller, request: ProjectRequest): ReadableStream<Uint8Array> {
+    return this.#stream(caller, (context) => startProject(context, request));
+  }
+
+  /** Throws StatusError 429 if too many requests are in flight. All later failures are events. */
+  #stream(caller: Caller, work: (context: DeployContext) => Promise<boolean>): ReadableStream<Uint8Array> {
     const run = this.#admit(caller, applyTimeoutMs);
     return eventStream(this.#options.clock, async (send) => {
       const manager = userManager(caller.name, "console");
-      const isOk = await run((context) => this.#apply({ ...context, manager, report: send }, caller, request)).catch(
-        (error: unknown) => {
-          send({ type: "error", text: describeError(error) });
-          return false;
-        },
-      );
+      const isOk = await run((context) => work({ ...context, manager, report: send })).catch((error: unknown) => {
+        send({ type: "error", text: missingRight(error) ?? describeError(error) });
+        return false;
+      });
       send({ type: "done", isOk });
     });
   }
 
   async #apply(context: DeployContext, caller: Caller, request: DeployRequest): Promise<boolean> {
-    const { bundle, saved, previous } = await resolve(context.api, await this.#read(request), request);
-    const key = saved && `${saved.namespace}/${saved.name}`;
-    let isLocked = false;
+    const { digest, seed } = splitDigest(request.digest, this.#options.random);
+    const { bundle, saved, options } = await this.#load(context, request, seed);
     const onChecked = async ({ changes }: Preview) => {
-      if (saved === undefined || key === undefined) return;
-      if (this.#applying.has(key))
-        throw new DeployError(`nothing was changed, because ${saved.name} is already being deployed. Try again later`);
-      this.#applying.add(key);
-      isLocked = true;
+      if (saved === undefined) return;
       const orphans = changes.filter(({ action }) => action === "orphan").map(({ object }) => object);
       const objects = bundle.project === undefined ? [...bundle.manifests.map(refOf), ...orphans] : [];
       await saveFiles(context.api, saved, request, objects).catch((error: unknown) => {
@@ -100,18 +124,29 @@ export class DeployService {
         return context.report({ type: "note", text });
       });
     };
-    try {
-      const { isOk } = await applyBundle(context, bundle, { previous, onChecked });
-      const fields = { area: "deploy", user: caller.name, namespace: bundle.namespace, name: saved?.name, isOk };
-      this.#options.log.info("applied a user's files", fields);
-      return isOk;
-    } finally {
-      if (isLocked && key !== undefined) this.#applying.delete(key);
-    }
+    const { isOk } = await applyBundle(context, bundle, { ...options, digest, onChecked });
+    const fields = { area: "deploy", user: caller.name, namespace: bundle.namespace, name: saved?.name, isOk };
+    this.#options.log.info("applied a user's files", fields);
+    return isOk;
   }
 
-  #read(request: DeployRequest, defaultProject?: string): Promise<ReadResult> {
-    return (this.#options.read ?? readInThisProcess)({ ...inputOf(request), defaultProject });
+  /** Rejects with DeployError. `onRead` gets the result of each reading. */
+  async #load({ api }: DeployContext, request: DeployRequest, seed: string, onRead?: (read: ReadResult) => void) {
+    const reader = async (variables: Variables) => {
+      const read = await this.#reader(request)(variables);
+      onRead?.(read);
+      return read;
+    };
+    const { variables = {}, namespace } = request;
+    const { read, generated } = await readWithGenerated(api, seededRandom(seed), reader, variables, namespace);
+    const { bundle, saved, previous } = await resolve(api, read, request);
+    const { allow, prune: prunes, recreate = false } = request;
+    const options: PreviewOptions = { previous, allow, prunes, mustRecreate: () => recreate };
+    return { bundle: { ...bundle, generated }, saved, options };
+  }
+
+  #reader(request: DeployRequest, defaultProject?: string): (variables: Variables) => Promise<ReadResult> {
+    return (variables) => (this.#options.read ?? readInThisProcess)({ ...inputOf(request), variables, defaultProject });
   }
 
   /** Takes a slot, which the returned function releases. It must be called exactly once. */
@@ -163,5 +198,5 @@ async function resolve(api: RestClient, read: ReadResult, request: DeployRequest
   const namespace = bundle.manifests.find((manifest) => manifest.namespace)?.namespace ?? bundle.namespace;
   const saved: SavedName | undefined = name ? { namespace, name } : undefined;
   const previous = saved !== undefined && bundle.project === undefined ? await savedObjects(api, saved) : [];
-  return { bundle, saved, previous };
+  return { bundle: bundle.project === undefined ? { ...bundle, name: saved?.name } : bundle, saved, previous };
 }

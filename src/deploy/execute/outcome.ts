@@ -18,6 +18,8 @@ import { type Manifest, podSpecOf } from "../manifest.ts";
 /** "pending": too early to tell. `mayPass` marks a problem that often resolves itself within seconds. */
 export type Outcome = "ok" | "pending" | { readonly problem: string; readonly mayPass?: boolean };
 
+export type Workload = Pick<Manifest, "kind" | "namespace" | "name" | "object">;
+
 const pollMs = 500;
 const [transientMs, timeoutMs] = [15_000, 60_000];
 const revisionAnnotation = "deployment.kubernetes.io/revision";
@@ -26,7 +28,7 @@ const failedStarts = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName|Crea
 export const isWorkload = ({ kind }: Pick<Manifest, "kind">) => ["Deployment", "DaemonSet", "Job"].includes(kind.kind);
 
 /** The pods of the workload's current version, or the outcome if there are none to look at. */
-async function currentPods(context: DeployContext, manifest: Manifest): Promise<readonly Observed<Pod>[] | Outcome> {
+async function currentPods(context: DeployContext, manifest: Workload): Promise<readonly Observed<Pod>[] | Outcome> {
   const { kind, namespace, name } = manifest;
   const { api } = context;
   const present = await findObject(api, resourcePath(kind, namespace, name));
@@ -60,7 +62,7 @@ const statusesOf = ({ status }: Observed<Pod>) => [
 ];
 
 /** Whether the workload's containers have started, as `docker compose up -d` waits for. */
-export async function workloadOutcome(context: DeployContext, manifest: Manifest): Promise<Outcome> {
+export async function workloadOutcome(context: DeployContext, manifest: Workload): Promise<Outcome> {
   const pods = await currentPods(context, manifest);
   if (typeof pods === "string" || "problem" in pods) return pods;
   const isRejected = ({ status }: Observed<Pod>) => status.message?.startsWith("Pod was rejected") === true;
@@ -89,7 +91,7 @@ export async function workloadOutcome(context: DeployContext, manifest: Manifest
 /** Only the node knows whether a process has a host port, and it reports that in an event. */
 async function hostPortOutcome(
   context: DeployContext,
-  { namespace }: Manifest,
+  { namespace }: Workload,
   pods: readonly Observed<Pod>[],
 ): Promise<Outcome> {
   const { api } = context;
@@ -102,7 +104,7 @@ async function hostPortOutcome(
   return { problem: `${conflict.message}. After you free the port, delete the pod ${conflict.involvedObject.name}` };
 }
 
-async function portsOutcome(context: DeployContext, { namespace, name }: Manifest): Promise<Outcome> {
+async function portsOutcome(context: DeployContext, { namespace, name }: Workload): Promise<Outcome> {
   const { api } = context;
   const { spec, status } = await readObject(api, serviceKind, namespace, name);
   const problem = status.conditions?.find((one) => one.type === "AddressAssigned" && one.status === "False");
@@ -128,14 +130,15 @@ export async function awaitOutcome(
     problemSinceMs = typeof outcome === "string" ? undefined : (problemSinceMs ?? nowMs);
     const mustWait = typeof outcome === "string" ? outcome === "pending" : outcome.mayPass === true;
     if (!mustWait || nowMs >= untilMs || nowMs - (problemSinceMs ?? nowMs) >= transientMs) return outcome;
-    await sleep(clock, Math.min(round * 100, 2 * pollMs));
+    await sleep(clock, Math.min(round * 100, 2 * pollMs), context.signal);
+    context.signal?.throwIfAborted();
   }
 }
 
 /** Prints what went wrong, and what is still undecided after a minute. Resolves to false if something went wrong. */
-export async function reportOutcomes(context: DeployContext, manifests: readonly Manifest[]): Promise<boolean> {
+export async function reportOutcomes(context: DeployContext, manifests: readonly Workload[]): Promise<boolean> {
   const untilMs = context.clock.monotonicMs() + timeoutMs;
-  const isPublished = ({ object }: Manifest) => isRecord(object.spec) && object.spec.type === "LoadBalancer";
+  const isPublished = ({ object }: Workload) => isRecord(object.spec) && object.spec.type === "LoadBalancer";
   const watched = manifests.filter((manifest) => isWorkload(manifest) || isPublished(manifest));
   const outcomes = await Promise.all(
     watched.map((one) =>
@@ -153,7 +156,7 @@ export async function reportOutcomes(context: DeployContext, manifests: readonly
 }
 
 /** Whether the workload has run and exited with 0, so that applying it unchanged starts nothing. */
-export async function isCompleted(context: DeployContext, manifest: Manifest): Promise<boolean> {
+export async function isCompleted(context: DeployContext, manifest: Workload): Promise<boolean> {
   const pods = await currentPods(context, manifest);
   return typeof pods !== "string" && !("problem" in pods) && pods.every(hasCompleted);
 }

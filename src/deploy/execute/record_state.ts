@@ -1,0 +1,40 @@
+/** The record of a deployment whose plan has not been executed completely. Pure. */
+import { keyOf } from "../manifest.ts";
+import type { DeploymentRecord, RecordedObject } from "../record/record.ts";
+
+export interface Progress {
+  /** The UID of each object that was applied, by its key. */
+  readonly applied: ReadonlyMap<string, string | undefined>;
+  readonly deleted: ReadonlySet<string>;
+  /** The keys of the objects whose step has failed, or has not run. */
+  readonly pending: ReadonlySet<string>;
+}
+
+/**
+ * The planned record, except that an object with a pending step keeps its entry, and a service keeps its entry until
+ * its workload has changed. An object that is yet to be created is listed without a UID.
+ */
+export function recordAt(
+  before: DeploymentRecord | undefined,
+  planned: DeploymentRecord | undefined,
+  { applied, deleted, pending }: Progress,
+): DeploymentRecord | undefined {
+  const base = planned ?? (pending.size > 0 ? before : undefined);
+  if (base === undefined) return undefined;
+  const objects = new Map<string, RecordedObject>();
+  for (const one of planned?.objects ?? []) {
+    const key = keyOf(one);
+    const uid = applied.has(key) || deleted.has(key) ? applied.get(key) : one.uid;
+    objects.set(key, { ...one, uid });
+  }
+  for (const one of before?.objects ?? [])
+    if (pending.has(keyOf(one)) && !objects.has(keyOf(one))) objects.set(keyOf(one), one);
+  const waiting = [...objects.values()].filter((one) => pending.has(keyOf(one)) && isWorkloadKind(one.kind));
+  const old = (before?.services ?? []).filter(({ workload }) => waiting.some(({ name }) => name === workload));
+  const isOld = ({ name, workload }: (typeof old)[number]) =>
+    old.some((one) => one.name === name && (base.id.type === "compose" || one.workload === workload));
+  const services = [...(planned?.services ?? []).filter((one) => !isOld(one)), ...old];
+  return { ...base, objects: [...objects.values()], services };
+}
+
+const isWorkloadKind = (kind: string) => /^(Deployment|DaemonSet|StatefulSet|Job|CronJob|Pod)$/.test(kind);

@@ -1,0 +1,20 @@
+/** The persistent data that a pod can write to. */
+import type { DeepReadonly } from "../../schema.ts";
+import type { PodSpec } from "./spec.ts";
+
+/** Paths such as "claim/NAME/" and "host/srv/db/", for comparing pods of one namespace with `sharesData`. */
+export function writableData({ containers, initContainers, volumes }: DeepReadonly<PodSpec>): string[] {
+  const mounts = [...containers, ...(initContainers ?? [])].flatMap(({ volumeMounts }) => volumeMounts ?? []);
+  return mounts.flatMap(({ name, readOnly, subPath }) => {
+    const { persistentVolumeClaim: claim, hostPath, nfs } = volumes?.find((one) => one.name === name) ?? {};
+    if (readOnly || claim?.readOnly || nfs?.readOnly || /^(Socket|CharDevice)$/.test(hostPath?.type ?? "")) return [];
+    const root =
+      (claim && `claim/${claim.claimName}`) ??
+      (hostPath && `host/${hostPath.path}`) ??
+      (nfs && `nfs/${nfs.server}/${nfs.path}`);
+    return root === undefined ? [] : [`${root}/${subPath ?? ""}/`.replace(/\/+/g, "/")];
+  });
+}
+
+export const sharesData = (a: readonly string[], b: readonly string[]): boolean =>
+  a.some((one) => b.some((other) => one.startsWith(other) || other.startsWith(one)));
