@@ -294,6 +294,7 @@ class NodeKubelet implements Kubelet {
       directory: this.#directory,
       profileRoot: `${options.dataDir}/seccomp`,
       networkReady: () => this.#network,
+      terminatingPods: () => [...this.#workers.values()].flatMap((one) => (one.isTerminating && one.pod) || []),
     };
     this.#logLinks = new LogLinks(options.files, () => this.#stats.dockerRootDir(), log);
     const pods = () => [...this.#workers.values()].flatMap(({ pod }) => (pod === undefined ? [] : [pod]));

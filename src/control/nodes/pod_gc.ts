@@ -3,6 +3,7 @@ import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
+import { imagePullLabel } from "../../kinds/meta/compose_label.ts";
 import type { ControlContext } from "../context.ts";
 import { type DisruptionCause, disruptPod } from "../disruption/disrupt_pod.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
@@ -10,6 +11,7 @@ import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 const intervalMs = 20_000;
 /** A deleted node must stay absent for this long, in case it registers again. */
 const quarantineMs = 40_000;
+const [minPullAgeMs, maxPullAgeMs] = [40_000, 20 * 60_000];
 const keepTerminated = 12_500;
 const outOfService = "node.kubernetes.io/out-of-service";
 const nodeGone: DisruptionCause = { reason: "DeletionByPodGC", message: "PodGC: node no longer exists" };
@@ -44,6 +46,15 @@ export function planPodGarbage(pods: readonly ObservedPod[], nodes: NodeState, k
   return [...garbage.values()];
 }
 
+/** A deploy deletes its pull pod as soon as the pod has finished, unless the deploy was interrupted. */
+export function isAbandonedPull(pod: ObservedPod, nowMs: number): boolean {
+  const { labels, creationTimestamp = "" } = pod.metadata;
+  if (labels?.[imagePullLabel] === undefined) return false;
+  const ageMs = nowMs - Date.parse(creationTimestamp);
+  const isStuck = pod.status.containerStatuses?.some(({ state }) => state?.waiting?.reason === "ImagePullBackOff");
+  return ageMs > (isPodTerminal(pod) || isStuck || !pod.spec.nodeName ? minPullAgeMs : maxPullAgeMs);
+}
+
 /** Removes such pods every 20 s. */
 export async function runPodGarbageCollector(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { informers, clock } = context;
@@ -67,7 +78,8 @@ export async function runPodGarbageCollector(context: ControlContext, signal: Ab
         return ready !== true && spec?.taints?.some(({ key }) => key === outOfService) === true;
       },
     };
-    for (const { pod, lost } of planPodGarbage(pods.list(), fate)) {
+    const pulls = pods.list().filter((pod) => isAbandonedPull(pod, clock.now()));
+    for (const { pod, lost } of [...planPodGarbage(pods.list(), fate), ...pulls.map((pod) => ({ pod, lost: false }))]) {
       if (signal.aborted) return;
       try {
         await disruptPod(context, pod, lost ? nodeGone : undefined, { gracePeriodSeconds: 0, failed: true });

@@ -23,6 +23,7 @@ import {
   volumeReferences,
 } from "../volumes/pod_volumes.ts";
 import { PodTokens, tokenProjections } from "../volumes/service_account_tokens.ts";
+import { waitForPredecessors } from "./predecessors.ts";
 import { VolumeError } from "../volumes/volume_error.ts";
 import { composeHosts, hostsFile, resolvConf } from "./dns_files.ts";
 import { readSources, readVolumeSources } from "./sources.ts";
@@ -102,7 +103,8 @@ export class PodDirectory {
     const { files, storage, hostInfo, dns } = context;
     this.#showFrom(pod);
     this.#madeOf = [];
-    // This comes first, because a host path that is missing would be created empty.
+    await waitForPredecessors(this.#podContext, pod);
+    // This comes before the volumes, because a host path that is missing would be created empty.
     await (this.#hasCheckedPaths ? this.checkHolds(pod) : refuseHeldPaths(context.client, files, pod));
     this.#hasCheckedPaths = true;
     const sources = await readSources(context, pod, podIp, (of) => this.#tokens.fetch(of));

@@ -121,6 +121,10 @@ export class PodWorker {
     return this.#done;
   }
 
+  get isTerminating(): boolean {
+    return this.#podContext.starting.aborted;
+  }
+
   /** The newest state of the pod that is known. */
   get pod(): Observed<Pod> | undefined {
     return this.#podContext.pod;

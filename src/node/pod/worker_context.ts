@@ -69,6 +69,8 @@ export interface WorkerContext extends SourcesOptions {
   readonly profileRoot: string;
   /** Resolves when the node's side of the pod network is there. */
   networkReady(): Promise<void>;
+  /** The pods of this node that were told to stop, including those that are no longer in the API. */
+  terminatingPods(): readonly Observed<Pod>[];
 }
 
 export class PodContext {
