@@ -1,7 +1,7 @@
 import { readAnyList } from "../client/rest/object.ts";
+import { describeError } from "../env/log.ts";
 import { leaseKind } from "../kinds/coordination/lease.ts";
 import { configMapKind } from "../kinds/core/config_map.ts";
-import { describeError } from "../env/log.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";
 import type { AnyKind } from "../kinds/kind.ts";
 import { isAlreadyExists, isForbidden } from "../kinds/meta/status_error.ts";
@@ -96,7 +96,8 @@ export function approved(checked: CheckedPlan, digest: string | undefined): Chec
   return checked;
 }
 
-const manifestsOf = ({ plan }: CheckedPlan) => plan.steps.flatMap((step) => (step.type === "apply" ? step.manifest : []));
+const manifestsOf = ({ plan }: CheckedPlan) =>
+  plan.steps.flatMap((step) => (step.type === "apply" ? step.manifest : []));
 
 async function needsRecreation(checked: CheckedPlan, { mustRecreate }: PreviewOptions): Promise<boolean> {
   for (const manifest of manifestsOf(checked).filter(isWorkload)) if (await mustRecreate?.(manifest)) return true;

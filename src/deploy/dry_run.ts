@@ -143,7 +143,9 @@ class DryRun {
   /** The last step for an object says what becomes of it. */
   #changesOf(findings: readonly Finding[]): Change[] {
     const { observed, plan, bundle } = this.#subject;
-    const changes = new Map(findings.flatMap(({ change }) => (change ? [[keyOf(change.object), change] as const] : [])));
+    const changes = new Map(
+      findings.flatMap(({ change }) => (change ? [[keyOf(change.object), change] as const] : [])),
+    );
     const hidden = observed.objects.filter(({ object }) => isHidden(object)).map((one) => keyOf(refOf(one)));
     for (const { object } of bundle === undefined ? [] : plan.kept)
       if (!changes.has(keyOf(object)) && !hidden.includes(keyOf(object)))
@@ -196,9 +198,11 @@ class DryRun {
     const { manifest } = step;
     const { observed, plan } = this.#subject;
     const live = liveObject(observed, manifest);
-    const earlier = plan.steps.slice(0, Math.max(0, plan.steps.indexOf(step))).filter(
-      (one) => one.type !== "pull" && targetOf(one).name === manifest.name && keyOfStep(one) === keyOfStep(step),
-    );
+    const earlier = plan.steps
+      .slice(0, Math.max(0, plan.steps.indexOf(step)))
+      .filter(
+        (one) => one.type !== "pull" && targetOf(one).name === manifest.name && keyOfStep(one) === keyOfStep(step),
+      );
     const mustRecreate = isWorkload(manifest) && (await this.#options.mustRecreate?.(manifest)) === true;
     const isDeleted = earlier.some(({ type }) => type === "delete");
     if (live !== undefined && (isDeleted || this.#mustReplace(manifest, live, mustRecreate)))
@@ -208,7 +212,10 @@ class DryRun {
       const options = { ...this.#dryRun(manifest), live };
       const { before, object } = await applyObject(this.#context, manifest, options);
       if (before !== undefined)
-        return await this.#compare(manifest, before, object, { mustRestart: mustRecreate, mustWrite: earlier.length > 0 });
+        return await this.#compare(manifest, before, object, {
+          mustRestart: mustRecreate,
+          mustWrite: earlier.length > 0,
+        });
     } catch (error) {
       const cause = causeOf(error);
       // Jobs are immutable, so a changed Job is deleted and created again, as in Compose.

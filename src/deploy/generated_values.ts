@@ -71,7 +71,9 @@ async function nodeAddress(api: RestClient): Promise<string | undefined> {
   const nodes = await readList(api, nodeKind, undefined).catch((error: unknown) =>
     isForbidden(error) ? [] : Promise.reject(error),
   );
-  const addresses = nodes.flatMap(({ status }) => status?.addresses ?? []).filter((one) => /^[\d.]+$/.test(one.address));
+  const addresses = nodes
+    .flatMap(({ status }) => status?.addresses ?? [])
+    .filter((one) => /^[\d.]+$/.test(one.address));
   return (addresses.find(({ type }) => type === "ExternalIP") ?? addresses[0])?.address;
 }
 

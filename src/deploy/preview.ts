@@ -48,7 +48,11 @@ export async function preview(context: DeployContext, bundle: Bundle, options: P
   return (await checkBundle(context, bundle, options)).preview;
 }
 
-export async function checkBundle(context: DeployContext, bundle: Bundle, options: PreviewOptions): Promise<CheckedPlan> {
+export async function checkBundle(
+  context: DeployContext,
+  bundle: Bundle,
+  options: PreviewOptions,
+): Promise<CheckedPlan> {
   const observed = await observe(context.api, bundle, options);
   const plan = planDeploy(observed, bundle, options);
   return checkPlan(context, { observed, plan, bundle, namespace: bundle.namespace, project: bundle.project }, options);

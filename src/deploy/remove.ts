@@ -36,9 +36,17 @@ export async function applyRemoval(
   });
 }
 
-async function checkRemoval(context: DeployContext, request: RemovalRequest, options: RemovalOptions): Promise<CheckedPlan> {
+async function checkRemoval(
+  context: DeployContext,
+  request: RemovalRequest,
+  options: RemovalOptions,
+): Promise<CheckedPlan> {
   const { namespace, allow } = request;
   const observed = await observeRemoval(context.api, request);
   const project = request.project && objectName(request.project);
-  return checkPlan(context, { observed, plan: planRemoval(observed, request), namespace, project }, { ...options, allow });
+  return checkPlan(
+    context,
+    { observed, plan: planRemoval(observed, request), namespace, project },
+    { ...options, allow },
+  );
 }

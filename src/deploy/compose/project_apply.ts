@@ -4,13 +4,13 @@ import { rfc3339 } from "../../env/clock.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
 import type { DeployContext } from "../context.ts";
+import { hasFailed, waitForDependencies } from "../execute/dependencies.ts";
+import { isCompleted, isWorkload, reportOutcomes } from "../execute/outcome.ts";
 import type { Manifest } from "../manifest.ts";
 import { removeAndWait } from "../objects.ts";
 import { checkOwners, warnAboutSharedNames } from "./checks.ts";
 import { checkExternalClaims, checkMovedServices } from "./data_checks.ts";
-import { hasFailed, waitForDependencies } from "./dependencies.ts";
 import { withStrategyKept } from "./image_volumes.ts";
-import { isCompleted, isWorkload, reportOutcomes } from "./outcome.ts";
 import type { ProjectManifests } from "./project_objects.ts";
 import { checkImageVolumes, removeSuperseded, removeUnused } from "./superseded.ts";
 
@@ -74,8 +74,8 @@ export class ProjectApply {
     const { kind, namespace, name } = manifest;
     const wanted = await withStrategyKept(context, manifest);
     const needs = await waitForDependencies(context, manifest, this.#selected.manifests, this.#failed);
-    if (needs === "late") this.#isLate = true;
-    else if (needs !== "met") {
+
+    if (needs !== "met") {
       this.#failed.set(name, needs.failed);
       throw new Error(
         `${name} was not applied because ${needs.failed} failed. For details, run: wherry why ${needs.failed} -n ${namespace}`,

@@ -8,9 +8,9 @@ import { eventKind } from "../../kinds/core/event.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { isRecord } from "../../lib/record.ts";
+import { isWorkload } from "../execute/outcome.ts";
 import { rightText } from "../failure_text.ts";
 import { type Manifest, podSpecOf } from "../manifest.ts";
-import { isWorkload } from "../execute/outcome.ts";
 
 export type Right = readonly [verb: string, kind: AnyKind, namespace: string | undefined];
 

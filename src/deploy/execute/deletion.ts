@@ -69,7 +69,11 @@ export const ownersOf = ({ objects }: Observed, uids: readonly string[]): LiveOb
   objects.filter(({ object }) => uids.includes(object.metadata?.uid ?? ""));
 
 /** Removes the claim's references to the owners, so that it outlives them. */
-export async function releaseClaim(context: DeployContext, claim: Target, owners: readonly LiveObject[]): Promise<void> {
+export async function releaseClaim(
+  context: DeployContext,
+  claim: Target,
+  owners: readonly LiveObject[],
+): Promise<void> {
   const { api, clock, signal } = context;
   const patch = ({ kind, namespace, name }: Target, body: unknown) => {
     const path = resourcePath(kind, namespace, name);

@@ -71,7 +71,8 @@ async function waitForCondition(
     // A dependency that shares a pod with a later service does not exist yet. One that was deleted meanwhile has failed.
     isFailed = live === undefined ? isAnnounced : hasFailed(live);
     if (live === undefined || isFailed || isMet(live, isEnd)) return true;
-    if (!isAnnounced) await context.report({ type: "progress", text: `waiting for ${name}, which ${dependent} depends on` });
+    if (!isAnnounced)
+      await context.report({ type: "progress", text: `waiting for ${name}, which ${dependent} depends on` });
     isAnnounced = true;
     return false;
   });
@@ -82,7 +83,9 @@ async function waitForCondition(
 function isMet(workload: AnyObject, isEnd: boolean): boolean {
   const count = (key: string) => Number(fieldOf(workload, "status", key) ?? 0);
   if (workload.kind === "Job")
-    return count("succeeded") >= Number(fieldOf(workload, "spec", "completions") ?? 1) || (!isEnd && count("ready") > 0);
+    return (
+      count("succeeded") >= Number(fieldOf(workload, "spec", "completions") ?? 1) || (!isEnd && count("ready") > 0)
+    );
   const [all, updated, available] =
     workload.kind === "DaemonSet"
       ? [count("currentNumberScheduled"), count("updatedNumberScheduled"), count("numberAvailable")]

@@ -56,7 +56,10 @@ async function startCluster(sim: Simulation) {
   node.engine.listen((event) => {
     if (event === "cut" || event.type !== "started") return;
     const running = containers().filter(({ state }) => state === "running");
-    writers = Math.max(writers, running.filter(({ config }) => JSON.stringify(config.mounts).includes('"/data"')).length);
+    writers = Math.max(
+      writers,
+      running.filter(({ config }) => JSON.stringify(config.mounts).includes('"/data"')).length,
+    );
     starts.push(running.find(({ config }) => config.pod.uid === event.podUid)?.config.args?.at(-1) ?? "");
   });
   return {

@@ -109,7 +109,8 @@ class Execution {
       const { name, object } = targetOf(step);
       if (podTemplateOf(object) !== undefined && !this.#failedServices.has(name)) this.#failedServices.set(name, name);
       for (const text of failureTexts(targetOf(step), error)) {
-        const outcome = step.type === "pull" ? `${text.replace(/\.\s*$/, "")}. The running version was left alone` : text;
+        const outcome =
+          step.type === "pull" ? `${text.replace(/\.\s*$/, "")}. The running version was left alone` : text;
         await context.report({ type: "error", text: outcome });
       }
       return false;
@@ -147,7 +148,11 @@ class Execution {
         : await this.#write(manifest);
     this.#applied.set(keyOfStep(step), applied.object.metadata?.uid);
     const isStarted = await this.#run(manifest, applied, mustRestart === true);
-    await context.report({ type: "object", object: refOf(manifest), action: isStarted ? "configured" : wordOf(applied) });
+    await context.report({
+      type: "object",
+      object: refOf(manifest),
+      action: isStarted ? "configured" : wordOf(applied),
+    });
     if (manifest.kind.kind === "CustomResourceDefinition") await waitUntilEstablished(context, manifest);
   }
 

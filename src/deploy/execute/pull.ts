@@ -6,6 +6,7 @@ import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject } from "../../client/rest/object.ts";
 import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import { sharesData, writableData } from "../../kinds/core/pod/writable_data.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { imagePullLabel } from "../../kinds/meta/compose_label.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
@@ -17,6 +18,7 @@ import type { Manifest } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
 import type { Observed } from "../plan/plan.ts";
 import { isOwnedBy, type PodTemplate, podTemplateOf } from "../plan/usage.ts";
+import { dataOf } from "./writers.ts";
 
 type Spec = PodTemplate["spec"];
 
@@ -43,7 +45,8 @@ export async function pullImages(
   if (spec === undefined || containers.length === 0) return;
   const images = [...new Set(containers.map(({ image }) => image))].join(", ");
   await context.report({ type: "progress", text: `pulling ${images} for ${manifest.name}` });
-  const nodes = live !== undefined && placementOf(spec) === placementOf(old) ? nodesOf(live, observed) : [];
+  const nodes =
+    live === undefined || placementOf(spec) === placementOf(old) ? nodesOf(spec, manifest, live, observed) : [];
   const results = await Promise.allSettled(
     (nodes.length === 0 ? [undefined] : nodes).map((node) => pullOn(context, manifest, { ...spec, containers }, node)),
   );
@@ -53,11 +56,13 @@ export async function pullImages(
     await context.report({ type: "note", text: `${images} is pulled only after ${manifest.name} stops: ${obstacle}` });
 }
 
-/** The nodes on which the workload has a ready pod. Its data and its ports usually keep it there. */
-function nodesOf(workload: AnyObject, { objects }: Observed): string[] {
+/** The nodes on which the workload, or its predecessor, has a ready pod. Its data usually keeps it there. */
+function nodesOf(spec: Spec, { namespace }: Manifest, live: AnyObject | undefined, { objects }: Observed): string[] {
+  const isOld = (pod: AnyObject) =>
+    live === undefined ? sharesData(dataOf(pod), writableData(spec)) : isOwnedBy(pod, live);
   const isReady = (one: unknown) => fieldOf(one, "type") === "Ready" && fieldOf(one, "status") === "True";
   const names = objects
-    .filter(({ kind, object }) => kind.kind === "Pod" && isOwnedBy(object, workload))
+    .filter((one) => one.kind.kind === "Pod" && one.namespace === namespace && isOld(one.object))
     .filter(({ object }) => listAt(object, "status", "conditions").some(isReady))
     .map(({ object }) => String(fieldOf(object, "spec", "nodeName")));
   return [...new Set(names)].slice(0, maxNodes);
@@ -134,7 +139,8 @@ async function awaitPull({ api, clock, signal }: DeployContext, path: string): P
     if (failed !== undefined)
       throw new Error(`${fieldOf(failed, "image")} cannot be pulled: ${waiting(failed, "message")}`);
     const elapsedMs = clock.monotonicMs() - startMs;
-    if (elapsedMs >= pullTimeoutMs) throw new Error(`its image was not pulled within ${pullTimeoutMs / 60_000} minutes`);
+    if (elapsedMs >= pullTimeoutMs)
+      throw new Error(`its image was not pulled within ${pullTimeoutMs / 60_000} minutes`);
     const isPulled = (status: unknown) => fieldOf(status, "imageID") || failedStart.test(waiting(status, "reason"));
     if (statuses.length > 0 && statuses.every(isPulled)) return undefined;
     if (/^(Succeeded|Failed)$/.test(String(fieldOf(pod, "status", "phase")))) {

@@ -44,7 +44,9 @@ export function stopPatch(live: AnyObject): unknown {
 /** Undoes `stopPatch` without the manifest. Undefined if the workload is not stopped. */
 export function startPatch(live: AnyObject): unknown {
   if (live.kind !== "Deployment") return resumptionOf(live)?.patch;
-  const replicas = Number(live.metadata?.annotations?.[stoppedKey] ?? fieldOf(lastApplied(live), "spec", "replicas") ?? 1);
+  const replicas = Number(
+    live.metadata?.annotations?.[stoppedKey] ?? fieldOf(lastApplied(live), "spec", "replicas") ?? 1,
+  );
   if (fieldOf(live, "spec", "replicas") !== 0 || !(replicas > 0)) return undefined;
   return { metadata: { annotations: { [stoppedKey]: null } }, spec: { replicas } };
 }

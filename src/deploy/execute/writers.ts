@@ -18,7 +18,7 @@ import type { Workload } from "./outcome.ts";
 const [pollMs, marginMs] = [250, 120_000];
 const controllerKinds = [replicaSetKind, deploymentKind, daemonSetKind, statefulSetKind, jobKind];
 
-function dataOf(object: AnyObject): string[] {
+export function dataOf(object: AnyObject): string[] {
   const template = podTemplateOf(object);
   return template === undefined ? [] : writableData(template.spec);
 }
@@ -47,7 +47,10 @@ export async function waitForOldWriters(
         `it was not applied, because the pod ${name} has not stopped and still uses its data. Its node may be down. For details, run: wherry get pods -o wide -n ${manifest.namespace}`,
       );
     if (!isAnnounced)
-      await context.report({ type: "progress", text: `waiting for ${name} to stop using the data of ${manifest.name}` });
+      await context.report({
+        type: "progress",
+        text: `waiting for ${name} to stop using the data of ${manifest.name}`,
+      });
     await sleep(clock, pollMs, signal);
     signal?.throwIfAborted();
   }

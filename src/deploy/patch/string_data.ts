@@ -10,7 +10,12 @@ const keysAt = (object: unknown, field: string) => {
  * The server moves a Secret's `stringData` into `data`, so a three-way patch does not remove a key that left it. Returns
  * `patch` with those removals.
  */
-export function withRemovedStringData(patch: unknown, original: unknown, modified: AnyObject, live: AnyObject): unknown {
+export function withRemovedStringData(
+  patch: unknown,
+  original: unknown,
+  modified: AnyObject,
+  live: AnyObject,
+): unknown {
   if (live.kind !== "Secret" || fieldOf(patch, "data") === null) return patch;
   const wanted = [...keysAt(modified, "data"), ...keysAt(modified, "stringData")];
   const removed = keysAt(original, "stringData").filter(
@@ -18,5 +23,8 @@ export function withRemovedStringData(patch: unknown, original: unknown, modifie
   );
   if (removed.length === 0) return patch;
   const { data, ...rest } = isRecord(patch) ? patch : {};
-  return { ...rest, data: { ...(isRecord(data) ? data : {}), ...Object.fromEntries(removed.map((key) => [key, null])) } };
+  return {
+    ...rest,
+    data: { ...(isRecord(data) ? data : {}), ...Object.fromEntries(removed.map((key) => [key, null])) },
+  };
 }

@@ -44,7 +44,10 @@ const Removal = z
     allow: Allow,
     digest: Name.optional(),
   })
-  .refine(({ project, workloads }) => project !== undefined || workloads !== undefined, "expected project or workloads");
+  .refine(
+    ({ project, workloads }) => project !== undefined || workloads !== undefined,
+    "expected project or workloads",
+  );
 /** A valid request has about ten for each file. Validating far more would block the event loop. */
 const maxValues = 10_000;
 

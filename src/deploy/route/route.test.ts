@@ -115,7 +115,7 @@ test("a project stays with its namespace and its data, and a changed Job is repl
   await simulate(2, async (sim) => {
     const { apply, preview } = await startCluster(sim);
     const text = (word: string) =>
-      `name: shop\nservices:\n  init: {image: "nginx:1", command: [${word}], restart: "no"}\n  web: {image: "nginx:1", depends_on: {init: {condition: service_completed_successfully}}}`;
+      `name: shop\nservices:\n  init: {image: "nginx:1", command: [sim, print, ${word}, exit, "0"], restart: "no"}\n  web: {image: "nginx:1", depends_on: {init: {condition: service_completed_successfully}}}`;
     expect(await apply(oneFile(text("one"), { namespace: "default" }))).toContain("created Job/init");
     const { changed, preview: planned } = await preview(oneFile(text("two")));
     expect(planned).toMatchObject({ namespace: "default", problems: [] });
@@ -143,10 +143,11 @@ test("a project is not moved to a labelled namespace, and a service is not separ
     const where = { namespace: "tenant" };
     expect((await apply(project(shared, "", where))).at(-1)).toBe("ok");
     expect((await apply(project(shared, "")))[0]).toContain("already has objects in the namespace tenant");
-    expect((await apply(project("", "", where)))[0]).toContain("db would also keep running in the pod of vpn");
     expect((await apply(project(shared, "{external: {name: pg}}", where)))[0]).toContain(
       "the claim pg does not exist, and vpn now uses data",
     );
+    const moved = (await apply(project("", "", where))).filter((line) => /Deployment|^ok/.test(line));
+    expect(moved).toEqual(["deleted Deployment/vpn", "created Deployment/vpn", "created Deployment/db", "ok"]);
   });
 });
 

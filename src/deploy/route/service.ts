@@ -2,6 +2,7 @@
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
+import type { Random } from "../../env/random.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { applyBundle } from "../apply.ts";
 import { type Bundle, readInThisProcess, resolveBundle } from "../bundle.ts";
@@ -9,17 +10,16 @@ import { userManager } from "../change_author.ts";
 import { type DeployContext, DeployError } from "../context.ts";
 import { missingRight } from "../failure_text.ts";
 import { readWithGenerated, readWithPlaceholders } from "../generated_values.ts";
-import { applyRemoval, previewRemoval } from "../remove.ts";
-import { startProject, stopProject } from "../stop_start.ts";
-import { joinDigest, seededRandom, splitDigest } from "./seed.ts";
-import type { Random } from "../../env/random.ts";
 import { refOf } from "../manifest.ts";
 import { type Preview, type PreviewOptions, preview } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
+import { applyRemoval, previewRemoval } from "../remove.ts";
+import { startProject, stopProject } from "../stop_start.ts";
 import { eventStream } from "./event_stream.ts";
 import type { DeployRequest, Inspection, PreviewResponse, ProjectRequest, RemoveRequest } from "./protocol.ts";
 import { inputOf } from "./request.ts";
 import { type SavedName, savedObjects, saveFiles } from "./saved_files.ts";
+import { joinDigest, seededRandom, splitDigest } from "./seed.ts";
 
 export interface DeployServiceOptions {
   readonly clock: Clock;
@@ -71,7 +71,10 @@ export class DeployService {
         });
         const result = await preview(context, bundle, options);
         const hasGenerated = Object.keys(bundle.generated ?? {}).length > 0;
-        return { ...inspection, preview: hasGenerated ? { ...result, digest: joinDigest(result.digest, seed) } : result };
+        return {
+          ...inspection,
+          preview: hasGenerated ? { ...result, digest: joinDigest(result.digest, seed) } : result,
+        };
       } catch (error) {
         if (!(error instanceof DeployError)) throw error;
         return { ...inspection, problem: error.message };
@@ -88,7 +91,10 @@ export class DeployService {
   }
 
   remove(caller: Caller, request: RemoveRequest): ReadableStream<Uint8Array> {
-    return this.#stream(caller, async (context) => (await applyRemoval(context, request, { digest: request.digest })).isOk);
+    return this.#stream(
+      caller,
+      async (context) => (await applyRemoval(context, request, { digest: request.digest })).isOk,
+    );
   }
 
   stop(caller: Caller, request: ProjectRequest): ReadableStream<Uint8Array> {

@@ -23,9 +23,9 @@ import {
   volumeReferences,
 } from "../volumes/pod_volumes.ts";
 import { PodTokens, tokenProjections } from "../volumes/service_account_tokens.ts";
-import { waitForPredecessors } from "./predecessors.ts";
 import { VolumeError } from "../volumes/volume_error.ts";
 import { composeHosts, hostsFile, resolvConf } from "./dns_files.ts";
+import { waitForPredecessors } from "./predecessors.ts";
 import { readSources, readVolumeSources } from "./sources.ts";
 import type { PodContext } from "./worker_context.ts";
 

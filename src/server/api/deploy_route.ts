@@ -17,7 +17,10 @@ export function deployRoute(options: DeployServiceOptions) {
       ["inspect", async (body) => jsonResponse(200, await service.inspect(caller, parseRequest(body)))],
       ["preview", async (body) => jsonResponse(200, await service.preview(caller, parseRequest(body)))],
       ["apply", (body) => events(service.apply(caller, parseRequest(body)))],
-      ["preview-removal", async (body) => jsonResponse(200, await service.previewRemoval(caller, parseRemoveRequest(body)))],
+      [
+        "preview-removal",
+        async (body) => jsonResponse(200, await service.previewRemoval(caller, parseRemoveRequest(body))),
+      ],
       ["remove", (body) => events(service.remove(caller, parseRemoveRequest(body)))],
       ["stop", (body) => events(service.stop(caller, parseProjectRequest(body)))],
       ["start", (body) => events(service.start(caller, parseProjectRequest(body)))],
