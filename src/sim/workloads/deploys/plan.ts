@@ -1,6 +1,6 @@
 /** Draws a project and a sequence of edits and commands from a seed. Pure. */
 import { SeededRandom } from "../../random.ts";
-import { type Edit, type EditName, newService, newSource, type StorageKind, storageKinds } from "./edits.ts";
+import { type Edit, type EditName, edited, newService, newSource, type StorageKind, storageKinds } from "./edits.ts";
 import { type Project, sharedKey } from "./project.ts";
 
 /** "route" is the console's. */
@@ -76,11 +76,20 @@ export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits =
   const [first = "rename-service", ...rest] = (Object.keys(weights) as EditName[])
     .filter((name) => isPossible(name) && random.chance(0.4))
     .flatMap((name) => Array<EditName>(weights[name]).fill(name));
-  const edit = (): Edit => {
-    const change = random.pick([first, ...rest]);
-    return { type: "edit", change, service: random.pick([0, 0, 1, 2]), choice: random.below(60) };
+  // The project as it would be if every edit that can work were accepted.
+  let project = firstProject(setup);
+  const edit = (): Edit[] => {
+    for (let tries = 0; tries < 5; tries++) {
+      const choices = { service: random.pick([0, 0, 1, 2]), choice: random.below(60) };
+      const drawn: Edit = { type: "edit", change: random.pick([first, ...rest]), ...choices };
+      const next = edited(project, drawn);
+      if (JSON.stringify(next) === JSON.stringify(project)) continue;
+      if (drawn.change !== "mistype-image") project = next;
+      return [drawn];
+    }
+    return [];
   };
-  const usual = random.pick(["up", "git", ...entryPoints]);
+  const usual = random.pick<EntryPoint>(["up", "git", ...entryPoints]);
   const other = random.chance(0.5) ? usual : random.pick(entryPoints);
   const interruption = () => (random.chance(0.2) ? { killAfterMs: Math.round(4 * 1000 ** random.fraction()) } : {});
   const deploy = (entry: EntryPoint): Deploy => {
@@ -98,7 +107,7 @@ export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits =
   const operations: Operation[] = [{ type: "deploy", entry: usual, prunes: random.chance(0.5), confirms: true }];
   for (let left = deploys ?? random.between(3, 6); left > 0; left--) {
     if (random.chance(0.3)) operations.push(command());
-    operations.push(...Array.from({ length: random.pick([0, 1, 1, 1, 2, 2, 3]) }, edit));
+    operations.push(...Array.from({ length: random.pick([0, 1, 1, 1, 2, 2, 3]) }, edit).flat());
     operations.push(deploy(random.chance(0.35) ? other : usual));
   }
   return { setup, operations };

@@ -44,6 +44,11 @@ const WaitingSource = z.object({
 
 const allowFlags = (ids: readonly string[]) => ids.flatMap((id) => ["--allow", id]);
 
+/** The IDs that a command's output offers to confirm. */
+export const hazardsIn = (output: string) => [
+  ...new Set([...output.matchAll(/--allow[ =]([a-z-]+:[^\s"]*[^\s".,;)])/g)].map(([, id = ""]) => id)),
+];
+
 export class User {
   readonly transcript: string[];
   /** The settings of the project's Git source. Undefined if it has none. */
@@ -105,8 +110,7 @@ export class User {
     this.#note(`${this.#host}$ wherry ${argv.join(" ")} (exit code ${code})`, output);
     if (code === 137 && killAfterMs === undefined) this.#violations.report("command-hangs", argv.join(" "));
     const status = code === 0 ? "succeeded" : code === 137 ? "killed" : "failed";
-    const hazards = [...output.matchAll(/--allow[ =]([a-z-]+:[^\s"]*[^\s".,;)])/g)].map(([, id = ""]) => id);
-    return { status, output, hazards: status === "failed" ? [...new Set(hazards)] : [] };
+    return { status, output, hazards: status === "failed" ? hazardsIn(output) : [] };
   }
 
   #note(title: string, output: string): void {

@@ -1,0 +1,56 @@
+/** Tests the model itself: each check must catch a fault that is injected on purpose. scripts/test.ts runs the seeds. */
+import { beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { loadLazyModules } from "../../lazy_modules.test_support.ts";
+import { simulationTimeoutMs } from "../../limits.test_support.ts";
+import type { EditName } from "./edits.ts";
+import { drawPlan, type Operation, type Setup } from "./plan.ts";
+import { type Sabotage, simulatePlan } from "./simulate_plan.ts";
+import { hazardsIn } from "./user.ts";
+import type { ViolationName } from "./violations.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+beforeAll(loadLazyModules);
+
+const setup: Setup = { storage: "volume", hasImageVolume: false, port: "web", hasRoute: false, neighbour: "none" };
+const up: Operation = { type: "deploy", entry: "up", prunes: false, confirms: false };
+
+/** Changes the arguments of every command after the first. */
+function editArguments(change: (argv: readonly string[]) => readonly string[]): Sabotage {
+  return (cluster) => {
+    const wherry = cluster.wherry.bind(cluster);
+    let count = 0;
+    cluster.wherry = (checkout, argv, killAfterMs) => wherry(checkout, count++ > 0 ? change(argv) : argv, killAfterMs);
+  };
+}
+
+/** Confirms every hazard without showing it to the user. */
+const hideHazards: Sabotage = (cluster) => {
+  const wherry = cluster.wherry.bind(cluster);
+  cluster.wherry = async (checkout, argv, killAfterMs) => {
+    const result = await wherry(checkout, argv, killAfterMs);
+    const flags = hazardsIn(result.stdout + result.stderr).flatMap((id) => ["--allow", id]);
+    return flags.length === 0 ? result : wherry(checkout, [...argv, ...flags], killAfterMs);
+  };
+};
+
+const doNothing = editArguments(() => ["get", "namespaces"]);
+const faults: readonly [ViolationName, EditName | undefined, Sabotage][] = [
+  ["marker-lost", "replace-mount", hideHazards],
+  ["two-writers", "rename-service", hideHazards],
+  ["value-blanked", "unset-password", hideHazards],
+  ["not-running", "image", doNothing],
+  ["still-published", "remove-port", doNothing],
+  ["safe-edit-rejected", "variable", editArguments((argv) => [...argv, "no-such-service"])],
+  ["needless-restart", undefined, editArguments((argv) => [...argv, "--force-recreate"])],
+];
+
+test.each(faults)("an injected fault is reported as %s", async (name, change, sabotage) => {
+  const edits: Operation[] = change === undefined ? [] : [{ type: "edit", change, service: 0, choice: 0 }];
+  const { value } = await simulatePlan(1, { setup, operations: [up, ...edits, up] }, sabotage);
+  expect(value.violations.map((violation) => violation.name)).toContain(name);
+});
+
+test("a seed has the same trace each time", async () => {
+  const plan = drawPlan(6, { deploys: 1 });
+  expect((await simulatePlan(6, plan)).hash).toBe((await simulatePlan(6, plan)).hash);
+});
