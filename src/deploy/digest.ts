@@ -3,7 +3,7 @@ import { bytesToHex } from "@noble/hashes/utils.js";
 import { canonicalJson } from "../lib/json/fields.ts";
 import { keyOf, refOf } from "./manifest.ts";
 import type { Observed, Plan } from "./plan/plan.ts";
-import type { Change } from "./preview.ts";
+import type { Change } from "./preview_types.ts";
 
 /**
  * Identifies what a user saw in a preview: the files, the hazards, and each object that would be written with the values

@@ -23,7 +23,7 @@ import { lastApplied } from "./patch/last_applied.ts";
 import { type Hazard, hazardText } from "./plan/hazard.ts";
 import type { LiveObject, Observed, Plan, Step } from "./plan/plan.ts";
 import { podTemplateOf } from "./plan/usage.ts";
-import type { Change, Preview, PreviewOptions } from "./preview.ts";
+import type { Change, Preview, PreviewOptions } from "./preview_types.ts";
 
 /** How the executor performs an `apply` step. */
 export interface Decision {

@@ -53,6 +53,7 @@ async function startCluster(sim: Simulation) {
   let writers = 0;
   /** The last argument of each container that has started, in order. */
   const starts: string[] = [];
+  const seen = new Set<unknown>();
   node.engine.listen((event) => {
     if (event === "cut" || event.type !== "started") return;
     const running = containers().filter(({ state }) => state === "running");
@@ -60,7 +61,10 @@ async function startCluster(sim: Simulation) {
       writers,
       running.filter(({ config }) => JSON.stringify(config.mounts).includes('"/data"')).length,
     );
-    starts.push(running.find(({ config }) => config.pod.uid === event.podUid)?.config.args?.at(-1) ?? "");
+    for (const container of running.filter((one) => !seen.has(one))) {
+      seen.add(container);
+      starts.push(container.config.args?.at(-1) ?? "");
+    }
   });
   return {
     api,
@@ -90,7 +94,7 @@ const project = (services: Record<string, object>) =>
   JSON.stringify({ name: "shop", services, volumes: { data: {} } }).replace(/^\{|\}$/g, (brace) => `${brace}\n`);
 const web = { image: "nginx:1", restart: "always" };
 /** It ignores SIGTERM, so it writes until its grace period is over. */
-const db = { ...web, command: ["sim", "deaf"], volumes: ["data:/data"], stop_grace_period: "8s" };
+const db = { ...web, command: ["sim", "deaf"], volumes: ["data:/data"], stop_grace_period: "3s" };
 const job = (...script: string[]) => ({ image: "nginx:1", restart: "no", command: ["sim", ...script] });
 const afterJob = { ...web, depends_on: { migrate: { condition: "service_completed_successfully" } } };
 const imageOf = (workload: AnyObject | undefined) =>

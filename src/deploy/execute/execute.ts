@@ -11,7 +11,7 @@ import { keyOf, type Manifest, refOf, type Target } from "../manifest.ts";
 import { type Applied, applyObject } from "../objects.ts";
 import type { Step } from "../plan/plan.ts";
 import { podTemplateOf, selects, uses } from "../plan/usage.ts";
-import type { PreviewOptions } from "../preview.ts";
+import type { PreviewOptions } from "../preview_types.ts";
 import type { DeploymentRecord } from "../record/record.ts";
 import { deleteRecord, writeRecord } from "../record/store.ts";
 import { deleteAndWait, ownersOf, releaseClaim } from "./deletion.ts";
@@ -24,6 +24,8 @@ import { waitForOldWriters } from "./writers.ts";
 export interface ExecuteOptions extends Pick<PreviewOptions, "graceSeconds"> {
   /** Replaces the client-side apply of each object. It is also called for the unchanged ones. */
   readonly write?: ((manifest: Manifest) => Promise<Applied>) | undefined;
+  /** Workloads that are not applied, but whose dependents must wait for them. */
+  readonly awaited?: readonly Manifest[] | undefined;
 }
 
 type StepOf<Type extends Step["type"]> = Extract<Step, { readonly type: Type }>;
@@ -59,7 +61,8 @@ class Execution {
     this.#context = context;
     this.#checked = checked;
     this.#options = options;
-    this.#manifests = checked.plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
+    const applied = checked.plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
+    this.#manifests = [...applied, ...(options.awaited ?? [])];
   }
 
   async run(): Promise<DeploymentRecord | undefined> {

@@ -4,7 +4,7 @@
  */
 import type { DeployEvent } from "../context.ts";
 import type { RemovalRequest } from "../plan/plan.ts";
-import type { Preview } from "../preview.ts";
+import type { Preview } from "../preview_types.ts";
 import type { Variable } from "../read/input.ts";
 
 export const deployPath = "/wherry/v1/deploy";

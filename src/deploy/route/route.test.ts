@@ -250,3 +250,34 @@ test("an apply goes on after its client disconnects, and one user cannot start m
     expect(await names(deployments("c"))).toEqual(["db", "web"]);
   });
 });
+
+test("generated variables are the same in a preview, its apply and later edits, and outlive a kept volume", async () => {
+  await simulate(7, async (sim) => {
+    const { apply, preview, names, send } = await startCluster(sim);
+    const template = (image: string, rest: Partial<DeployRequest> = {}) =>
+      oneFile(
+        `name: shop\nservices: {db: {image: "${image}", volumes: ["data:/data"], environment: [PASSWORD=$SERVICE_PASSWORD_DB]}}`,
+        rest,
+      );
+    const stream = async (action: string, more = {}) => {
+      const response = await send(`/wherry/v1/deploy/${action}`, { namespace: "shop", project: "shop", ...more });
+      expect(await sim.clock.complete(response.text(), 600_000)).toEndWith('{"type":"done","isOk":true}\n');
+    };
+    const { digest } = (await preview(template("nginx:1"))).preview ?? {};
+    expect((await apply(template("nginx:1", { digest }))).at(-1)).toBe("ok");
+    const created = await names(secrets);
+    expect(created).toContain("wherry-generated-shop");
+    expect((await preview(template("nginx:2"))).changed).toEqual(["change Deployment/db"]);
+    expect(await apply(template("nginx:1", { recreate: true }))).toContain("configured Deployment/db");
+    await stream("stop");
+    expect(await names("/api/v1/namespaces/shop/pods")).toEqual([]);
+    await stream("start");
+
+    await stream("remove", { forgets: true });
+    expect(await names(secrets)).toEqual(["wherry-generated-shop"]);
+    expect((await apply(template("nginx:1"))).at(-1)).toBe("ok");
+    expect(await names(secrets)).toEqual(created);
+    await stream("remove", { forgets: true, volumes: true });
+    expect([await names(secrets), await names(deployments("shop"))]).toEqual([[], []]);
+  });
+});
