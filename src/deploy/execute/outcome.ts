@@ -34,11 +34,11 @@ async function currentPods(context: DeployContext, manifest: Workload): Promise<
   const present = await findObject(api, resourcePath(kind, namespace, name));
   const [spec, status] = [present?.spec, present?.status].map((part) => (isRecord(part) ? part : {}));
   if (present?.metadata?.uid === undefined || spec?.replicas === 0 || spec?.completions === 0) return "ok";
+  if (kind.kind !== "Job" && status?.observedGeneration !== present.metadata.generation) return "pending";
   if (spec?.paused === true || status?.succeeded || status?.desiredNumberScheduled === 0) return "ok";
   const labelSelector = `${projectLabel}=${present.metadata.labels?.[projectLabel]},app.kubernetes.io/name=${name}`;
   let owner = present.metadata.uid;
   if (kind === deploymentKind) {
-    if (status?.observedGeneration !== present.metadata.generation) return "pending";
     const revision = present.metadata.annotations?.[revisionAnnotation];
     const sets = await readList(api, replicaSetKind, namespace, { labelSelector });
     const current = sets.find(
@@ -50,6 +50,7 @@ async function currentPods(context: DeployContext, manifest: Workload): Promise<
     if (failure !== undefined) return { problem: failure.message ?? "its pods cannot be created", mayPass: true };
     owner = current.metadata.uid;
   }
+  if (kind.kind === "DaemonSet" && !status?.updatedNumberScheduled) return "pending";
   const pods = (await readList(api, podKind, namespace, { labelSelector })).filter(
     ({ metadata }) => metadata.ownerReferences?.[0]?.uid === owner && metadata.deletionTimestamp === undefined,
   );

@@ -126,7 +126,7 @@ test("a project stays with its namespace and its data, and a changed Job is repl
     expect((await apply(onNode("{driver_opts: {o: bind, device: /srv/db/data}}"))).at(-1)).toBe("ok");
     const pasted = oneFile('name: db\nservices: {db: {image: "nginx:1", volumes: ["./data:/data"]}}');
     expect((await apply(pasted))[0]).toContain(
-      "it uses /srv/db/data on its node, and would start with an empty volume",
+      "db uses /srv/db/data on its node at /data, and would start with an empty volume",
     );
   });
 });
