@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { asImageVolume, withRunningTemplate } from "./adjust.ts";
 import { composedObjects } from "./objects.ts";
 import { type Project, readProject, withServices } from "./project.ts";
+import { withRunningTemplate } from "./running_template.ts";
 
 interface Host {
   readonly directory?: string;
@@ -83,18 +83,17 @@ const pinned = { nodeSelector: { "kubernetes.io/hostname": "n1" } };
 test("a volume with bind options needs its directory, stays on its node and has one writer", async () => {
   const { workload } = await convert(bound("./disk"), server);
   const volumes = [{ hostPath: { path: "/srv/shop/disk", type: "Directory" } }];
-  expect(workload).toMatchObject({ spec: { strategy: { type: "Recreate" }, template: { spec: { ...pinned, volumes } } } });
+  expect(workload).toMatchObject({
+    spec: { strategy: { type: "Recreate" }, template: { spec: { ...pinned, volumes } } },
+  });
   await expect(convert(bound("/mnt/gone"), server)).rejects.toThrow("/mnt/gone does not exist on n1");
   await expect(convert(bound("./disk"))).rejects.toThrow("is relative");
 });
 
 test("a running template with bind options is kept until it changes, and keeps its node", async () => {
-  const live = (text: string) => ({
-    metadata: { annotations: { "kubectl.kubernetes.io/last-applied-configuration": text } },
-  });
   const adjusted = async (text: string, host: Host, applied: string) => {
     const { workload, mounts } = await convert(text, host);
-    return withRunningTemplate(workload, live(applied), mounts);
+    return withRunningTemplate(workload, JSON.parse(applied), mounts);
   };
   const file = bound("/srv/shop/disk");
   const earlier = JSON.stringify((await convert(file)).workload).replace('"Directory"', '"DirectoryOrCreate"');
@@ -106,15 +105,6 @@ test("a running template with bind options is kept until it changes, and keeps i
   expect(await adjusted(placed, server, earlier)).toMatchObject(withPod(pinned));
   const current = (await convert(file, server)).workload;
   expect(await adjusted(file, {}, JSON.stringify(current))).toEqual(current);
-});
-
-test("a listed path can stay an image volume", async () => {
-  const { workload } = await convert(db("/data/, /logs"));
-  const adjusted = asImageVolume(workload, "db", "/data");
-  expect(adjusted).toMatchObject(
-    withPod({ containers: [{ volumeMounts: [{ mountPath: "/logs" }] }], volumes: [{ name: "v1" }] }),
-  );
-  expect(JSON.stringify(adjusted)).toContain(String.raw`\"volumes\":[\"/data\"]`);
 });
 
 test("a service reports the variables of everything that defines it", async () => {

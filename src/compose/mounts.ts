@@ -45,8 +45,6 @@ export interface ServiceInfo {
   readonly name: string;
   /** The Deployment, DaemonSet or Job that runs it. */
   readonly workload: string;
-  /** The number of its pods; 1 for a global service. */
-  readonly replicas?: number | undefined;
   /** Everything except tmpfs mounts, devices and system paths such as /etc/localtime. */
   readonly mounts: readonly Mount[];
   /**

@@ -23,7 +23,7 @@ const hostPaths =
 /** Claims of folders take what they need; another storage class wants a size. */
 const claimSize = "10Gi";
 
-export const cleanPath = (path: string) => resolvePath("/", path, "~");
+const cleanPath = (path: string) => resolvePath("/", path, "~");
 
 /** The volumes of one pod, which all of its containers add to. */
 export class PodVolumes {
@@ -63,7 +63,12 @@ class Collected {
     this.mounts.push({ name, ...mountOf });
   }
 
-  report({ target, read_only: readOnly, volume }: VolumeSpec, identity: DataIdentity, backing: Backing, omitsFiles = false): void {
+  report(
+    { target, read_only: readOnly, volume }: VolumeSpec,
+    identity: DataIdentity,
+    backing: Backing,
+    omitsFiles = false,
+  ): void {
     this.data.push({
       path: cleanPath(target),
       ...(volume?.subpath === undefined || identity.type !== "volume" ? {} : { subPath: volume.subpath }),
@@ -87,7 +92,11 @@ export async function mountsOf(
   pod: PodVolumes,
   service: string,
   spec: ServiceSpec,
-): Promise<{ readonly mounts: readonly Fields[]; readonly settings: ContainerSettings; readonly data: readonly Mount[] }> {
+): Promise<{
+  readonly mounts: readonly Fields[];
+  readonly settings: ContainerSettings;
+  readonly data: readonly Mount[];
+}> {
   const found = new Collected(pod);
   const volumes = volumesOf(context, service, []);
   const hasClass = ({ source = "" }: VolumeSpec) => {
@@ -97,9 +106,7 @@ export async function mountsOf(
   const { deploy, scale } = spec;
   found.isPlaced = deploy?.mode === "global" || deploy?.placement !== undefined;
   found.isMobile =
-    found.isPlaced ||
-    (deploy?.replicas ?? scale ?? 1) > 1 ||
-    volumes.some(({ volume }) => hasClass(volume));
+    found.isPlaced || (deploy?.replicas ?? scale ?? 1) > 1 || volumes.some(({ volume }) => hasClass(volume));
   for (const { from, volume } of volumes)
     await mount(context, found, { service: from, name: context.names.get(from) ?? from }, volume);
   for (const entry of spec.tmpfs ?? []) {
@@ -235,7 +242,11 @@ async function mount(
   const claim = nameFor(context, "volume", givenName(described, source));
   if (!isExternal(described)) claimOf(context, claim, options.size, storageClassOf(source, options));
   found.pod.isSingle = true;
-  found.report(volume, identity, { type: "claim", name: claim, ...(isExternal(described) ? { isExternal: true } : {}) });
+  found.report(volume, identity, {
+    type: "claim",
+    name: claim,
+    ...(isExternal(described) ? { isExternal: true } : {}),
+  });
   found.add({ persistentVolumeClaim: { claimName: claim } }, { ...mountOf, ...subPath });
 }
 
@@ -247,7 +258,8 @@ const anonymous = ({ name }: ServiceNames, target: string): DataIdentity => ({
 
 /** A path of the project is identified relative to it, so that it is the same in every checkout. */
 function pathIdentity({ project: { directory, relativePaths } }: Context, path: string): DataIdentity {
-  if (relativePaths?.has(path) !== true && !`${path}/`.startsWith(`${directory}/`)) return { type: "path", source: path };
+  if (relativePaths?.has(path) !== true && !`${path}/`.startsWith(`${directory}/`))
+    return { type: "path", source: path };
   const [from = [], to = []] = [directory, path].map((one) => one.split("/").filter(Boolean));
   const differs = from.findIndex((part, at) => part !== to[at]);
   const common = differs < 0 ? from.length : differs;
@@ -427,7 +439,9 @@ function claimForSource(context: Context, { service }: ServiceNames, { source = 
   // Stored projects have one claim for each path at which a single service mounts the directory.
   const isSeparate = first.target !== target && same.every(({ owner }) => owner === service);
   if (isSeparate)
-    context.note(`${where} is mounted at ${first.target} and ${target}, which get separate volumes: use a named volume`);
+    context.note(
+      `${where} is mounted at ${first.target} and ${target}, which get separate volumes: use a named volume`,
+    );
   const path = isSeparate ? target : first.target;
   const name = nameFor(context, "volume", `${context.names.get(first.owner)}${path}`, `${path} of ${first.owner}`);
   return { name, isSeparate };

@@ -53,7 +53,7 @@ export async function workloadOf(
     const environment = await Environment.read(context, files, member, own);
     const { mounts, settings: ofMounts, data } = await mountsOf(context, volumes, member, own);
     const { variables } = environment;
-    services.push({ name: context.names.get(member) ?? member, workload: name, replicas, mounts: data, variables });
+    services.push({ name: context.names.get(member) ?? member, workload: name, mounts: data, variables });
     const parts = { environment, mounts, hostPorts: isOwner ? onHost : [], gatesStart: isOwner && isSidecar };
     containers.push(await containerOf(context, member, own, parts));
     settings[context.names.get(member) ?? member] = {
@@ -174,7 +174,9 @@ function exitPolicy(context: Context, service: string, spec: ServiceSpec): Pick<
     return {};
   }
   if (!policy)
-    context.generalNote(`${where} is not set: unlike with Compose, the service is restarted if it fails or the node reboots`);
+    context.generalNote(
+      `${where} is not set: unlike with Compose, the service is restarted if it fails or the node reboots`,
+    );
   else if (policy.includes(":"))
     context.note(`${where}: the service is restarted after every failure, without a limit`);
   return { staysExited: "on-success" };

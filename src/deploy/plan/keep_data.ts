@@ -4,6 +4,7 @@
  */
 import type { Backing, DataIdentity, Mount } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
+import { withRunningTemplate } from "../../compose/running_template.ts";
 import { canonicalJson } from "../../lib/json/fields.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
@@ -50,7 +51,10 @@ export function keepData(observed: Observed, bundle: Bundle): { bundle: Bundle; 
     })),
   }));
   const manifests = bundle.manifests.flatMap((manifest) => {
-    if (!isKind(manifest, claimKind)) return [withStrategyKept(observed, rewritten.get(manifest) ?? manifest, changes)];
+    if (!isKind(manifest, claimKind)) {
+      const kept = withTemplateKept(observed, rewritten.get(manifest) ?? manifest, changes);
+      return [withStrategyKept(observed, kept, changes)];
+    }
     const names = changes.flatMap(({ next }) =>
       next.mounts
         .filter(({ backing }) => backing.type === "claim" && backing.name === manifest.name)
@@ -94,6 +98,13 @@ function placed({ objects }: Observed, manifest: Manifest, from: Backing, to: Ba
   const needsHost = volumes.some(({ hostPath }) => hostPath?.type) || portsOf(manifest.object).length > 0;
   const wasPlaced = podTemplateOf(live?.object ?? {})?.spec.nodeSelector?.[hostnameLabel] !== undefined;
   return needsHost || wasPlaced ? manifest : withNode(manifest, undefined);
+}
+
+function withTemplateKept({ objects }: Observed, manifest: Manifest, changes: readonly ServiceChange[]): Manifest {
+  const live = findIn(objects, manifest.kind.kind, manifest.namespace, manifest.name);
+  const mounts = changes.flatMap(({ next }) => (next.workload === manifest.name ? next.mounts : []));
+  const object = withRunningTemplate(manifest.object, live && lastApplied(live.object), mounts);
+  return object === manifest.object ? manifest : { ...manifest, object };
 }
 
 /**

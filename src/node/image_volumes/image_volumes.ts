@@ -180,13 +180,10 @@ export class ImageVolumes {
     const service = pod?.metadata.uid === config.pod.uid ? composeServiceOf(pod) : undefined;
     if (pod === undefined || service === undefined) return [];
     const isGuest = service.service !== config.name;
-    const settings = composeSettingsOf(pod)?.containers[config.name];
-    if (isGuest && settings === undefined) return [];
-    const declared = [...(await docker.declaredBy(config.image)), ...(settings?.volumes ?? [])];
+    if (isGuest && composeSettingsOf(pod)?.containers[config.name] === undefined) return [];
+    const declared = await docker.declaredBy(config.image);
     const mounted = new Set(config.mounts.map(({ containerPath }) => cleanPath(containerPath)));
-    const paths = [...new Set(declared.map(cleanPath))].filter(
-      (path) => !mounted.has(path),
-    );
+    const paths = [...new Set(declared.map(cleanPath))].filter((path) => !mounted.has(path));
     if (paths.length === 0) return [];
     // A restart needs no API, so it works while the cluster has no quorum.
     const previous = (await docker.newestContainer(config.pod.uid, config.name))?.volumes ?? [];

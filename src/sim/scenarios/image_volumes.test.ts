@@ -154,7 +154,9 @@ test("other pods, and paths where the service mounts something, get no image vol
     const containers = [{ name: "db", image: "nginx:1", volumeMounts: [{ name: "v", mountPath: "/data" }] }];
     const metadata = { namespace, name: "mounted", labels: composeLabels };
     await now(client.create(podKind, { metadata, spec: { containers, volumes: [{ name: "v", emptyDir: {} }] } }));
-    expect([(await mounted()).length, volumes.size]).toEqual([2, 0]);
+    expect([await mounted(), volumes.size]).toEqual([[expect.stringMatching(/^anonymous-/)], 0]);
+    const { items } = await now(client.list(podKind, { namespace }));
+    expect(items.map(({ status }) => status.phase)).toEqual(["Running", "Running"]);
   });
 });
 
@@ -174,5 +176,30 @@ test("a service keeps its volume at a restart, although an older one is unused",
     expect(await mounted()).toEqual(running);
     await now(client.deleteCollection(podKind, { namespace }));
     expect(await mounted()).toEqual(running);
+  });
+});
+
+test("scaling down keeps the oldest volumes, whichever pods are newest", async () => {
+  await simulate(1, async (sim) => {
+    const { client, now, mounted } = await boot(sim);
+    const scale = (replicas: number, template = {}) =>
+      now(client.patch(deploymentKind, db, mergePatch, { spec: { replicas, template } }));
+    await now(client.create(deploymentKind, deployment()));
+    const one = await mounted();
+    await scale(2);
+    const two = await mounted();
+    const older = (await now(client.list(podKind, { namespace }))).items;
+    await scale(4);
+    await mounted();
+    for (const { metadata } of older) await now(client.delete(podKind, metadata));
+    await mounted();
+    await scale(2);
+    expect(await mounted()).toEqual(two);
+    await scale(4);
+    await mounted();
+    await scale(0);
+    await mounted();
+    await scale(1, { metadata: { annotations: { change: "1" } } });
+    expect(await mounted()).toEqual(one);
   });
 });

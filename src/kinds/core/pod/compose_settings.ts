@@ -47,8 +47,6 @@ const ContainerSettings = z.object({
   staysExited: z.enum(["on-success", "always"]).optional(),
   /** Mount paths of volumes that get the image's files while they are empty. */
   fill: z.array(z.string()).optional(),
-  /** Paths that get an image volume even if the image has no VOLUME for them. */
-  volumes: z.array(z.string()).optional(),
   /** Mount paths of hostPath volumes that are passed as devices, with their cgroup permissions. */
   devices: z.record(z.string(), z.string().regex(/^[rwm]{1,3}$/)).optional(),
   /** Mount paths of volumes in memory that Docker provides instead, with their options. */
