@@ -1,4 +1,5 @@
 /** The running version beside the new one, which every hazard and every step is derived from. */
+import { canonicalJson } from "../../lib/json/fields.ts";
 import type { Bundle } from "../bundle.ts";
 import type { Manifest } from "../manifest.ts";
 import type { DeploymentId, RecordedService } from "../record/record.ts";
@@ -44,7 +45,7 @@ export const titleOfService = ({ project }: Bundle, { name, workload }: Recorded
   project !== undefined || name === workload ? name : `${workload}/${name}`;
 
 /** The services of the files, with the identities that the conversion reports. */
-export function nextServices({ manifests, services = [] }: Bundle, { objects }: Observed) {
+export function nextServices({ manifests, services }: Bundle, { objects }: Observed) {
   const keys = new Set(manifests.map(targetKey));
   const around = [
     ...manifests,
@@ -79,37 +80,48 @@ export function serviceChanges(observed: Observed, bundle: Bundle): ServiceChang
   const isSame = (a: RecordedService, b: RecordedService) =>
     bundle.project === undefined ? serviceKey(a) === serviceKey(b) : a.name === b.name;
   const departed = earlier.filter((one) => !all.some(({ next }) => isSame(one, next)) && !isDeclared(bundle, one.name));
+  const added = all.filter(({ next }) => !earlier.some((one) => isSame(one, next)));
   return all.map(({ manifest, next }) => {
     const same = earlier.find((one) => isSame(one, next));
-    const before = same ?? renamedFrom(next, departed);
+    const before = same ?? renamedFrom(next, departed, added.length === 1);
     return { manifest, next, before, isRenamed: before !== same };
   });
 }
 
 /** Whether the files have the service, even if its profile is not active. */
-export const isDeclared = ({ declared = [] }: Bundle, name: string): boolean => declared.includes(name);
+export const isDeclared = ({ declared }: Bundle, name: string): boolean => declared.includes(name);
 
-/** Nothing marks a rename, so the evidence is, in this order: the workload, the data, the image and a mount's path. */
-function renamedFrom(next: RecordedService, departed: readonly RecordedService[]): RecordedService | undefined {
-  // An image that Compose builds is named after its service.
-  const repository = ({ image, name }: RecordedService) =>
-    image
-      .replace(/(:[^/]*)?(@.*)?$/, "")
-      .replaceAll("_", "-")
-      .replace(new RegExp(`-${RegExp.escape(name)}$`), "-");
-  const data = ({ mounts, namespace }: RecordedService) =>
-    mounts
-      .filter(({ isWritable }) => isWritable)
-      .flatMap(({ identity, backing }) => [identity && JSON.stringify(identity), dataKey(backing, namespace)])
-      .filter((key) => key !== undefined);
-  const paths = ({ mounts }: RecordedService) => mounts.filter(({ isWritable }) => isWritable).map(({ path }) => path);
-  const score = (old: RecordedService) =>
-    8 *
-      Number(
-        old.workload === next.workload && old.namespace === next.namespace && repository(old) === repository(next),
-      ) +
-    4 * Number(data(old).some((key) => data(next).includes(key))) +
-    2 * Number(repository(old) === repository(next)) +
-    Number(paths(old).some((path) => paths(next).includes(path))) * (old.workload === next.workload ? 2 : 1);
+/** An image that Compose builds is named after its service. */
+function repositoryOf({ image, name }: RecordedService): string {
+  const repository = image.replace(/(:[^/]*)?(@.*)?$/, "").replaceAll("_", "-");
+  return repository.endsWith(`-${name}`) ? repository.slice(0, -name.length) : repository;
+}
+
+const writable = ({ mounts }: RecordedService) => mounts.filter(({ isWritable }) => isWritable);
+const pathsOf = (service: RecordedService) => writable(service).map(({ path }) => path);
+const settingsOf = ({ variables, ports, routes }: RecordedService) => [...variables, ...ports, ...routes];
+const dataOf = (service: RecordedService) =>
+  writable(service).flatMap(({ identity, backing }) => [
+    ...(identity === undefined ? [] : [canonicalJson(identity)]),
+    ...[dataKey(backing, service.namespace) ?? []].flat(),
+  ]);
+
+/** Nothing in the files marks a rename, so it is recognised by what the two services have in common. */
+function renamedFrom(next: RecordedService, departed: readonly RecordedService[], isOnlyNew: boolean) {
+  const isOnlyPair = isOnlyNew && departed.filter(({ isRemoved }) => !isRemoved).length === 1;
+  const score = (old: RecordedService) => {
+    const shares = (of: (service: RecordedService) => string[]) => of(old).some((key) => of(next).includes(key));
+    if (old.isRemoved) return shares(dataOf) ? 2 : 0;
+    const isSameWorkload = old.workload === next.workload && old.namespace === next.namespace;
+    const evidence: readonly [boolean, number][] = [
+      [shares(dataOf), 4],
+      [repositoryOf(old) === repositoryOf(next), 2],
+      [isSameWorkload, 1],
+      [shares(pathsOf), 1],
+      [shares(settingsOf), 1],
+      [isOnlyPair, 1],
+    ];
+    return evidence.reduce((sum, [isGiven, weight]) => sum + (isGiven ? weight : 0), 0);
+  };
   return departed.filter((old) => score(old) >= 2).sort((a, b) => score(b) - score(a))[0];
 }

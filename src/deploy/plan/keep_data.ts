@@ -43,7 +43,7 @@ export function keepData(observed: Observed, bundle: Bundle): { bundle: Bundle; 
           `${mount.path} of ${next.name} stays in ${describeBacking(backing)}, where its data is. ${mount.identity.source} of this host is not used`,
         );
     }
-  const services = bundle.services?.map((service) => ({
+  const services = bundle.services.map((service) => ({
     ...service,
     mounts: service.mounts.map((mount) => ({
       ...mount,
@@ -66,7 +66,7 @@ export function keepData(observed: Observed, bundle: Bundle): { bundle: Bundle; 
   });
   const isFirst = (one: Manifest) =>
     !isKind(one, claimKind) || findIn(manifests, claimKind, one.namespace, one.name) === one;
-  return { bundle: { ...bundle, manifests: manifests.filter(isFirst), ...(services && { services }) }, notes };
+  return { bundle: { ...bundle, manifests: manifests.filter(isFirst), services }, notes };
 }
 
 export function describeBacking(backing: Backing): string {
@@ -160,7 +160,7 @@ class DataLocator {
     const isBind = identity.type === "path";
     if (known?.type === "claim") {
       if (backing.type === "claim") return { ...backing, name: known.name };
-      if (backing.type === "imageVolume" || (isBind && backing.type === "hostPath" && !mount.isFile)) return known;
+      if (isBind && backing.type === "hostPath" && !mount.isFile) return known;
     }
     if (known?.type === "hostPath" && known.node !== undefined && isBind && backing.type === "claim") return known;
     if (backing.type !== "claim" || backing.isExternal) return backing;
@@ -219,8 +219,13 @@ class DataLocator {
   }
 
   /** An image's VOLUME that the file now lists keeps its data, if there is one replica. */
-  #listedImageVolume({ manifest, next }: ServiceChange, { identity, path }: RecordedMount): Backing | undefined {
-    if (identity?.type !== "anonymous" || replicasOf(manifest.object) > 1) return undefined;
+  #listedImageVolume(
+    { manifest, next }: ServiceChange,
+    { identity, path, backing }: RecordedMount,
+  ): Backing | undefined {
+    // A project without a record may have listed it long ago.
+    const hasClaim = backing.type === "claim" && this.#claim(backing.name) !== undefined;
+    if (identity?.type !== "anonymous" || hasClaim || replicasOf(manifest.object) > 1) return undefined;
     const { namespace, project } = this.#bundle;
     const [only, ...more] = imageVolumeClaims(this.#observed.objects, namespace, project).filter(
       (one) => one.service === identity.service && one.path === path && one.workload === next.workload,

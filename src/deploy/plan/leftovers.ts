@@ -105,8 +105,10 @@ export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: 
     isSource ? !isGitManager(manager) : bundle.project === undefined && !manager.endsWith(" (console)"),
   );
   if (stranger !== undefined) return `${stranger} has applied it since`;
-  if (bundle.project !== undefined) return undefined;
+
   const entry = (isSource ? options.previous : observed.record?.objects)?.find((one) => keyOf(one) === key);
+  // A project never adopts objects without its label.
+  if (bundle.project !== undefined && entry !== undefined) return undefined;
   const isCreated = entry !== undefined && !entry.isAdopted && entry.uid !== undefined && entry.uid === uid;
   return isCreated && (isSource || appliers.length > 0) ? undefined : "this deployment did not create it";
 }

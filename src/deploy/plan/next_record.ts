@@ -3,7 +3,7 @@ import { keyOf, refOf } from "../manifest.ts";
 import type { DeploymentRecord, RecordedData, RecordedObject, RecordedService } from "../record/record.ts";
 import { imageVolumeClaims, isSameBacking, serviceKey, withImageVolumes } from "../record/services.ts";
 import { targetKey } from "../record/workloads.ts";
-import { type Comparison, deploymentIdOf } from "./comparison.ts";
+import { type Comparison, deploymentIdOf, isDeclared } from "./comparison.ts";
 import { rivalFor } from "./hazards/owner.ts";
 import { isSameIdentity } from "./keep_data.ts";
 import type { LiveObject } from "./plan.ts";
@@ -66,7 +66,10 @@ function servicesAfter({ observed, bundle, changes }: Comparison, deleted: reado
       return false;
     return !isDeleted(service) || (successor === undefined && service.mounts.length > 0);
   });
-  return [...changes.map(({ next }) => withImageVolumes(next, claims)), ...others];
+  return [
+    ...changes.map(({ next }) => withImageVolumes(next, claims)),
+    ...others.map((one) => ({ ...one, isRemoved: !isDeclared(bundle, one.name) || undefined })),
+  ];
 }
 
 /** An identity has one claim, and a claim has one identity. The applied services come first, and win. */

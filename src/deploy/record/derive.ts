@@ -131,5 +131,10 @@ function withStoredFields(
   const omitted = stored?.mounts.filter(
     ({ backing, path }) => backing.type === "none" && !mounts.some((one) => one.path === path),
   );
-  return { ...live, mounts: [...mounts, ...(omitted ?? [])], interpolated: stored?.interpolated };
+  return {
+    ...live,
+    mounts: [...mounts, ...(omitted ?? [])],
+    interpolated: stored?.interpolated,
+    isRemoved: stored?.isRemoved,
+  };
 }

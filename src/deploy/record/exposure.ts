@@ -1,6 +1,6 @@
 /** The ports, routes and restrictions that objects stand for, in the form that a record stores. */
 import type { AnyObject } from "../../client/rest/object.ts";
-import { classify } from "../../ingress/annotations/catalog.ts";
+
 import { fieldOf, isRecord } from "../../lib/record.ts";
 import { containersOf, listAt } from "./workloads.ts";
 
@@ -34,17 +34,21 @@ export function routesOf(object: AnyObject): string[] {
 /** Whether an allow-list admits every address. */
 export const admitsAll = (ranges: string): boolean => /(^|[\s,])0\.0\.0\.0\/0/.test(ranges);
 
-/** The names of an Ingress's annotations that require a login or limit the clients. Rate limits do not count. */
+/** The annotations of ingress-nginx, Traefik and HAProxy that limit access. Those of one kind can replace each other. */
+const accessAnnotations: Readonly<Record<string, RegExp>> = {
+  login: /\/(auth-type|auth-url)$/,
+  "client-certificate": /\/auth-tls-secret$/,
+  "allow-list": /\/((allow|white)list-source-range|allow-list|whitelist)$/,
+  "deny-list": /\/((deny|black)list-source-range|deny-list|blacklist)$/,
+  middleware: /\/router\.middlewares$/,
+};
+
+/** The kinds of restriction that an Ingress's annotations ask for. */
 export function accessRules(annotations: Readonly<Record<string, string>> | null | undefined): string[] {
-  return Object.entries(annotations ?? {}).flatMap(([key, given]) => {
-    const value = String(given ?? "");
-    const rule = classify(key);
-    const name = (rule?.sameAs ?? key).replace(/^.*\//, "").replace("whitelist", "allowlist");
-    const isOff = value === "" || rule?.noop?.test(value) || (name.startsWith("allowlist") && admitsAll(value));
-    if (!rule?.restricts || rule.needs || isOff || (rule.risk && rule.risk(value) === undefined)) return [];
-    if (/^auth-(type|url)$/.test(name)) return ["auth"];
-    return /auth|allow|deny|source-range|middleware|snippet/.test(name) ? [name] : [];
-  });
+  const entries = Object.entries(annotations ?? {}).filter(([, value]) => value);
+  return Object.entries(accessAnnotations).flatMap(([rule, pattern]) =>
+    entries.some(([key, value]) => pattern.test(key) && !(rule === "allow-list" && admitsAll(value))) ? [rule] : [],
+  );
 }
 
 export type Direction = "Ingress" | "Egress";

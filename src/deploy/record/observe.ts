@@ -17,13 +17,13 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import { composeProjectLabel } from "../../kinds/meta/compose_label.ts";
+import { secretOfSource } from "../../kinds/meta/source_secret.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { valuesLabel } from "../../kinds/meta/values_label.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { fieldOf } from "../../lib/record.ts";
-import { secretOfSource } from "../../sources/source_secrets.ts";
 import type { Bundle } from "../bundle.ts";
 import type { ObjectRef, Target } from "../manifest.ts";
 import { deploymentIdOf } from "../plan/comparison.ts";
@@ -189,7 +189,7 @@ async function readElsewhere(
   const present = written(objects.filter((one) => isTopWorkload(one) && isActive(one)));
   const known = (record?.data ?? []).map(({ identity }) => identity.type === "volume" && identity.name);
   const addsDirectory = written(bundle.manifests).some((one) => !present.includes(one));
-  const addsVolume = (bundle.services ?? []).some(({ mounts }) =>
+  const addsVolume = bundle.services.some(({ mounts }) =>
     mounts.some(
       ({ identity, backing }) =>
         backing.type === "claim" && identity?.type === "volume" && !known.includes(identity.name),

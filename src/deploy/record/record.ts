@@ -67,6 +67,8 @@ export const RecordedService = z.object({
   variables: z.array(z.string()),
   /** The same for the variables that its definition interpolates. Undefined if the record was derived. */
   interpolated: z.optional(z.array(z.string())),
+  /** An earlier deploy found that it had left the files. */
+  isRemoved: z.optional(z.boolean()),
 });
 export type RecordedService = z.infer<typeof RecordedService>;
 

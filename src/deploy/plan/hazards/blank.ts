@@ -28,6 +28,9 @@ function blankKeys({ selected, liveOf }: Comparison): Hazard[] {
     });
 }
 
+const entryOf = (container: unknown, name: string) =>
+  listAt(container, "env").find((one) => fieldOf(one, "name") === name);
+
 /** Whether `text` is what remains of `whole` after one part is cut out. */
 function isCutFrom(text: string, whole: string): boolean {
   let common = 0;
@@ -48,18 +51,17 @@ function blankVariables(
     .find(({ name }) => name === before.name);
   const present = old && variablesOf(old, before.namespace, observed.objects);
   const values = variablesOf(container, next.namespace, [...selected, ...observed.objects]);
-  const interpolated = bundle.services?.find(({ name }) => name === next.name)?.variables ?? {};
+  const interpolated = bundle.services.find(({ name }) => name === next.name)?.variables ?? {};
   const unset = Object.keys(interpolated).filter((name) => !interpolated[name]);
   // Without a record of the interpolated variables, a passed-through variable or a shortened value shows the loss.
   const lost = unset.filter(
     (name) => before.interpolated?.includes(name) ?? (before.variables.includes(name) && !values.has(name)),
   );
   const mayBeCut = before.interpolated === undefined && unset.length > 0;
+  // An emptied key of a Secret is reported for that Secret.
   const isSameSecret = (name: string) => {
-    const [a, b] = [old, container].map((one) =>
-      keyReferenceOf(listAt(one, "env").find((entry) => fieldOf(entry, "name") === name)),
-    );
-    return a?.kind === "Secret" && JSON.stringify(a) === JSON.stringify(b);
+    const [a, b] = [old, container].map((one) => JSON.stringify(entryOf(one, name) ?? one?.envFrom));
+    return a === b && /"secret(Key)?Ref"/.test(a ?? "") && !a?.includes('"configMapRef"');
   };
   const blank = [...values].flatMap(([name, value]) => {
     if (value === undefined || !before.variables.includes(name) || isSameSecret(name)) return [];
@@ -76,11 +78,7 @@ function blankVariables(
     ),
     // One missing variable is one question, whatever it is substituted into.
     ...blank
-      .filter(
-        (name) =>
-          lost.length === 0 ||
-          keyReferenceOf(listAt(container, "env").find((entry) => fieldOf(entry, "name") === name)) === undefined,
-      )
+      .filter((name) => lost.length === 0 || keyReferenceOf(entryOf(container, name)) === undefined)
       .map((name) =>
         hazard(
           "blank",

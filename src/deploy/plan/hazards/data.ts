@@ -26,6 +26,10 @@ const at = ({ bundle }: Comparison, { next }: ServiceChange, path: string, messa
 const claimIn = ({ observed }: Comparison, { next }: ServiceChange, name: string) =>
   findIn(observed.objects, claimKind, next.namespace, name);
 
+/** The claims that nodes create are named WORKLOAD.PATH.ID. */
+const isImageVolumeClaim = ({ backing }: RecordedMount, workload: string) =>
+  backing.type === "claim" && backing.name.startsWith(`${workload}.`);
+
 /** Whether the service stops seeing what it sees at `old.path`, and that cannot be had from the files again. */
 function isLost(
   { manifest, next, before, isRenamed }: ServiceChange,
@@ -41,23 +45,18 @@ function isLost(
       return isEmptyBind;
     case "imageVolume":
       if (isRenamed || before?.workload !== next.workload) return true;
-      // The claims that nodes create have dots in their names.
-      return (
-        mount !== undefined &&
-        type !== "imageVolume" &&
-        !(mount.backing.type === "claim" && mount.backing.name.startsWith(`${next.workload}.`))
-      );
+      return mount !== undefined && !isImageVolumeClaim(mount, next.workload);
     default:
   }
   if (mount !== undefined && isSameBacking(old.backing, mount.backing)) {
     const dropsFiles = old.identity !== undefined && !old.omitsFiles && mount.omitsFiles === true && !mount.isWritable;
     return old.subPath !== mount.subPath || dropsFiles;
   }
-  if (old.backing.type === "claim" && old.backing.name.startsWith(`${next.workload}.`) && type === "imageVolume")
-    return false;
+
+  // The node mounts it again if the image declares the path, as it did before the file listed it.
+  if (mount === undefined && !isRenamed && isImageVolumeClaim(old, next.workload)) return false;
   if (!old.isWritable) {
-    const isVolume =
-      old.backing.type !== "hostPath" && (old.identity ? old.identity.type !== "path" : old.isFilled !== false);
+    const isVolume = old.backing.type !== "hostPath" && old.identity?.type !== "path";
     return isEmptyBind || (type === "claim" && isVolume);
   }
   if (!old.isFile) return true;

@@ -1,0 +1,155 @@
+import { expect, test } from "bun:test";
+import { findProjectNamespace } from "../compose/project_namespace.ts";
+import {
+  Cluster,
+  claim,
+  type Event,
+  mounting,
+  planAfter,
+  secret,
+  service,
+  upgrade,
+  workload,
+} from "./cluster.test_support.ts";
+
+const port = (name: string, text = "80:80", image = "app:1") => service(name, `ports: ["${text}"]`, image);
+const routed = (name: string, more = "") =>
+  service(name, `expose: ["80"], labels: {traefik.http.routers.a.rule: "Host(\`shop.test\`)", ${more}}`);
+const files = (...services: string[]) => ({ services: services.join(", ") });
+const db = (name: string, more = "") => service(name, `volumes: ["data:/data"], ${more}`);
+
+/** A title, a history, and the last plan's steps without those that apply inner Services, policies and claims. */
+const cases: [string, Event[], string[]][] = [
+  ["a removed port", [files(port("web")), files(service("web"))], ["delete web-published", "apply web"]],
+  [
+    "a port that moves to an address",
+    [files(port("web")), upgrade, files(port("web", "127.0.0.1:81:80"))],
+    ["delete web-published", "apply web"],
+  ],
+  [
+    "a port that moves to another service",
+    [files(port("web")), files(port("gate"), port("web", "81:80"))],
+    ["apply web-published", "apply gate-published", "apply gate", "apply web"],
+  ],
+  [
+    "a route that gets a middleware",
+    [files(routed("web")), files(routed("web", "traefik.http.routers.a.middlewares: x"))],
+    ["delete web-routes", "apply web"],
+  ],
+  [
+    "a route of a renamed service",
+    [files(routed("web")), files(routed("app"))],
+    ["delete web-routes", "apply app-routes", "apply app"],
+  ],
+  [
+    "a renamed service",
+    [files(port("web")), { ...files(port("app", "80:80", "app:2")), prunes: true }],
+    [
+      "pull app",
+      "delete web-published",
+      "delete web",
+      "apply app-published",
+      "apply app",
+      "delete web",
+      "delete web-networks",
+    ],
+  ],
+  ["a new image", [files(db("db")), files(service("db", 'volumes: ["data:/data"]', "app:2"))], ["pull db", "apply db"]],
+  ["a service that becomes a Job", [files(db("db")), files(db("db", 'restart: "no"'))], ["delete db", "apply db"]],
+  [
+    "a service that leaves a pod",
+    [files(service("vpn"), db("db", "network_mode: service:vpn")), files(db("db"), service("vpn"))],
+    ["delete vpn", "apply db", "apply vpn"],
+  ],
+  [
+    "a service of an inactive profile",
+    [files(port("a"), service("b")), { ...files(service("a", "profiles: [x]"), service("b")), prunes: true }],
+    ["apply b"],
+  ],
+  [
+    "a service that is not selected",
+    [files(port("a"), service("b")), { ...files(service("a"), service("b")), only: ({ name }) => name === "b" }],
+    ["apply b"],
+  ],
+  [
+    "the host's network",
+    [files(service("a")), files(service("a", "network_mode: host"))],
+    ["apply a", "delete a-networks"],
+  ],
+];
+
+test.each(cases)("the steps for %s", async (_, history, expected) => {
+  const steps = (await planAfter(history)).steps.flatMap((step) => {
+    const { kind, name } = "target" in step ? step.target : step.manifest;
+    const isShown = step.type !== "apply" || /Deployment|Job|Ingress/.test(kind.kind) || name.endsWith("-published");
+    return isShown ? [`${step.type} ${name}`] : [];
+  });
+  expect(steps).toEqual(expected);
+});
+
+const path = "/api/v1/namespaces/shop/secrets/keys";
+const prunings: [string, (cluster: Cluster) => void, string | undefined][] = [
+  ["its own Secret", () => {}, undefined],
+  [
+    "a Secret that another tool applied",
+    (one) => one.put(path, one.objects.get(path) ?? {}, "kubectl"),
+    "kubectl has applied it since",
+  ],
+  [
+    "a Secret that was created again",
+    (one) => {
+      one.objects.delete(path);
+      one.put(path, { metadata: { name: "keys" } });
+    },
+    "this deployment did not create it",
+  ],
+];
+
+test.each(prunings)("pruning and %s", async (_, change, reason) => {
+  for (const owner of [{}, { source: "shop" }]) {
+    const cluster = new Cluster();
+    const { record } = await cluster.deploy({ ...owner, manifests: [secret("a: b"), claim("data"), workload("app")] });
+    change(cluster);
+    const { kept } = await cluster.deploy({
+      ...owner,
+      manifests: [workload("app")],
+      prunes: true,
+      previous: record?.objects,
+    });
+    expect(kept.map((one) => one.reason)).toEqual(["deleting it could delete data", ...(reason ? [reason] : [])]);
+    expect(cluster.objects.has(path)).toBe(reason !== undefined);
+  }
+});
+
+test("an unchanged deploy does not write its record, and lists nothing but records in other namespaces", async () => {
+  const cluster = new Cluster();
+  const version = { services: `${mounting("db", "data:/data", "./files:/files")}, ${port("web")}`, node: "n1" };
+  await cluster.deploy(version);
+  cluster.requests.length = 0;
+  await cluster.deploy(version);
+  const others = cluster.requests.filter(({ method, path }) => method !== "GET" || !path.includes("/namespaces/shop/"));
+  expect(others.map((one) => one.path)).toEqual(["/api/v1/configmaps"]);
+});
+
+test("a damaged or forbidden record is derived from what runs", async () => {
+  const record = "/api/v1/namespaces/shop/configmaps/wherry-project.shop";
+  const faults: Event[] = [
+    (one) => one.put(record, { ...one.objects.get(record), data: { "record.json": "{" } }),
+    (one) => Object.assign(one, { isForbidden: (request: { path: string }) => request.path.includes("configmaps") }),
+  ];
+  for (const fault of faults)
+    expect((await planAfter([files(db("db")), fault, files(db("pg"))])).hazards).toMatchObject([
+      { id: "writer:pg:db" },
+    ]);
+});
+
+test("a project is found by its exact name, with or without a record", async () => {
+  const cluster = new Cluster();
+  await cluster.deploy({ ...files(db("db")), name: "my_app", namespace: "default" });
+  const found = () => Promise.all(["my_app", "my-app"].map((name) => findProjectNamespace(cluster.api, name)));
+  expect(await found()).toEqual(["default", "my-app"]);
+  cluster.dropRecords();
+  expect(await found()).toEqual(["default", "my-app"]);
+  await cluster.deploy({ ...files(db("db")), name: "my-app", namespace: "my-app" });
+  expect(await found()).toEqual(["default", "my-app"]);
+});

@@ -1,0 +1,110 @@
+import { expect, test } from "bun:test";
+import {
+  type Case,
+  claim,
+  down,
+  type Event,
+  hazardsAfter,
+  mounting,
+  onClaim,
+  planAfter,
+  service,
+  upgrade,
+  workload,
+} from "../cluster.test_support.ts";
+
+const named = { services: mounting("db", "data:/data") };
+const bound = { services: mounting("db", "./data:/data") };
+const anonymous = { services: mounting("db", "/data") };
+const bare = { services: service("db") };
+const otherKey = { services: mounting("db", "pg:/data"), volumes: "pg: {}" };
+const site = (content: string) => ({ services: mounting("db", "./html:/data:ro"), files: { "html/a": content } });
+const imageVolume: Event = (cluster) => cluster.addImageVolume("db", "/data");
+const uploads = { ...named, volumes: "data: {name: uploads}" };
+const blog = { name: "blog", namespace: "blog" };
+const config = (file: string) => ({
+  services: mounting("db", `./${file}:/etc/app`),
+  files: { [file]: "x" },
+  node: "n1",
+});
+const lost = ["data:db:/data"];
+
+const cases: Case[] = [
+  ["a renamed volume", [named, otherKey], lost],
+  ["a renamed volume, after down", [named, down, otherKey], lost],
+  ["a renamed volume, without a record", [named, upgrade, otherKey], lost],
+  ["a renamed volume, after down without a record", [named, down, upgrade, otherKey], lost],
+  ["a renamed volume whose claim was deleted", [named, down, (one) => one.remove(/claims/), otherKey], []],
+  ["a renamed volume, once confirmed", [named, otherKey, otherKey], []],
+  [
+    "a volume and its service are renamed",
+    [named, { ...otherKey, services: mounting("pg", "pg:/data") }],
+    ["data:pg:/data"],
+  ],
+  ["a removed mount", [named, bare], lost],
+  ["a moved mount", [named, { services: mounting("db", "data:/other") }], lost],
+  ["an added mount", [bare, named], []],
+  [
+    "a removed service",
+    [{ services: `${named.services}, ${service("web")}` }, { services: service("web"), prunes: true }],
+    [],
+  ],
+  ["a renamed service with an anonymous volume", [anonymous, { services: mounting("pg", "/data") }], ["data:pg:/data"]],
+  ["a renamed service with an image volume", [bare, imageVolume, down, { services: service("pg") }], ["data:pg:/data"]],
+  ["a named volume over an image volume", [bare, imageVolume, named], lost],
+  [
+    "an image volume that moves to another pod",
+    [bare, imageVolume, { services: `${service("vpn")}, ${service("db", "network_mode: service:vpn")}` }],
+    lost,
+  ],
+  ["a new image on an image volume", [bare, imageVolume, { services: service("db", "", "app:2") }], []],
+  ["another source path", [bound, { services: mounting("db", "./other:/data") }], lost],
+  [
+    "a second server",
+    [
+      { ...bound, node: "n1" },
+      { ...bound, node: "n2" },
+    ],
+    lost,
+  ],
+  [
+    "a second checkout",
+    [
+      { ...bound, node: "n1" },
+      { ...bound, node: "n1", directory: "/copy" },
+    ],
+    lost,
+  ],
+  ["a data directory gets a file", [bound, { ...bound, files: { "data/README": "x" } }], lost],
+  ["a copied directory grows", [site("small"), site("large")], lost],
+  ["a copied directory grows, without a record", [site("small"), upgrade, site("large")], lost],
+  ["a copied directory changes", [site("small"), site("other")], []],
+  ["a large directory stays large", [site("large"), site("large")], []],
+  ["a large directory is mounted on the server", [site("large"), { ...site("large"), node: "n1" }], []],
+  ["another configuration file", [config("a.conf"), config("b.conf")], []],
+  ["another project has the volume's name", [uploads, { ...uploads, ...blog }], lost],
+  ["another project has the volume's name, without a record", [uploads, upgrade, { ...uploads, ...blog }], lost],
+  ["another project has the volume's key", [named, { ...named, ...blog }], []],
+  ["a second copy of the project", [named, { ...named, namespace: "staging" }], []],
+  ["a missing external volume", [bare, { ...named, volumes: "data: {external: true}" }], lost],
+  ["a volume that becomes external", [named, { ...named, volumes: "data: {external: true, name: shop_data}" }], []],
+  [
+    "manifests with another claim",
+    [{ manifests: [claim("a"), onClaim("db", "a")] }, { manifests: [claim("b"), onClaim("db", "b")] }],
+    ["data:db/main:/data"],
+  ],
+  [
+    "manifests without their claim",
+    [{ manifests: [claim("a"), onClaim("db", "a")] }, { manifests: [workload("db")] }],
+    ["data:db/main:/data"],
+  ],
+];
+
+test.each(cases)("%s", async (_, history, expected) => {
+  expect(await hazardsAfter(history)).toEqual([...expected]);
+});
+
+test("an anonymous volume that outlives down gets a note", async () => {
+  expect((await planAfter([anonymous, down, anonymous])).notes).toEqual([expect.stringContaining("/data")]);
+  expect((await planAfter([anonymous, anonymous])).notes).toEqual([]);
+});

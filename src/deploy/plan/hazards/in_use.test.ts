@@ -1,0 +1,19 @@
+import { expect, test } from "bun:test";
+import { type Case, hazardsAfter, secret, workload } from "../cluster.test_support.ts";
+
+const user = (more = "") =>
+  workload("app", `env: [{name: B, valueFrom: {secretKeyRef: {name: keys, key: b, ${more}}}}]`);
+const both = { manifests: [secret("a: x, b: y"), user()] };
+const needed = ["in-use:secret:keys:b"];
+
+const cases: Case[] = [
+  ["a key that a workload needs", [both, { manifests: [secret("a: x"), user()] }], needed],
+  ["a key that an orphan needs", [both, { manifests: [secret("a: x")] }], needed],
+  ["a key that goes with its workload", [both, { manifests: [secret("a: x")], prunes: true }], []],
+  ["a key that goes with its variable", [both, { manifests: [secret("a: x"), workload("app")] }], []],
+  ["an optional key", [both, { manifests: [secret("a: x"), user("optional: true")] }], []],
+];
+
+test.each(cases)("%s", async (_, history, expected) => {
+  expect(await hazardsAfter(history)).toEqual([...expected]);
+});

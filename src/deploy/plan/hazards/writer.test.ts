@@ -1,0 +1,48 @@
+import { expect, test } from "bun:test";
+import { type Case, claim, down, hazardsAfter, mounting, onClaim, service, upgrade } from "../cluster.test_support.ts";
+
+const on = (name: string, volume = "data:/data") => ({ services: mounting(name, volume) });
+const port = (name: string, text = "80:80") => ({ services: service(name, `ports: ["${text}"]`) });
+const onNode = { ...on("db", "/srv/db:/data"), node: "n1" };
+const blog = { name: "blog", namespace: "blog" };
+const media = { ...onNode, ...blog, services: service("tv", 'volumes: ["/srv/db:/tv"]', "tv:1") };
+const uploads = (name: string) => ({ ...on(name), name, volumes: "data: {name: uploads}" });
+const scaled = (count: number) => ({ services: service("db", `volumes: [/data], scale: ${count}`) });
+const manifests = (name: string) => ({ manifests: [claim("a"), onClaim(name, "a")] });
+
+const cases: Case[] = [
+  ["a renamed service", [on("db"), on("pg")], ["writer:pg:db"]],
+  ["a renamed service, without a record", [on("db"), upgrade, on("pg")], ["writer:pg:db"]],
+  ["a renamed service with ./data", [on("db", "./data:/data"), on("pg", "./data:/data")], ["writer:pg:db"]],
+  ["a renamed service, with pruning", [on("db"), { ...on("pg"), prunes: true }], []],
+  ["a renamed service, after down", [on("db"), down, on("pg")], []],
+  ["a renamed service, once confirmed", [on("db"), on("pg"), on("pg")], []],
+  ["an orphan with the port", [port("web"), port("app")], ["writer:app:web"]],
+  ["an orphan with the host port", [port("web", "127.0.0.1:80:80"), port("app")], ["writer:app:web"]],
+  ["an orphan with the port, with pruning", [port("web"), { ...port("app"), prunes: true }], []],
+  ["an orphan with another port", [port("web"), port("app", "81:80")], []],
+  ["services of one file", [on("db"), { services: `${on("db").services}, ${on("backup").services}` }], []],
+  [
+    "a service that becomes a Job",
+    [on("db"), { services: service("db", 'volumes: ["data:/data"], restart: "no"') }],
+    [],
+  ],
+  ["the project in another namespace", [onNode, { ...onNode, namespace: "default" }], ["writer:db:db"]],
+  [
+    "the project returns to its namespace",
+    [onNode, down, { ...onNode, namespace: "default" }, onNode],
+    ["writer:db:db"],
+  ],
+  ["another project on the directory", [onNode, media], ["writer:tv:db"]],
+  ["another project on the directory again", [onNode, media, (one) => one.remove(/deployments\/tv/), media], []],
+  ["another project reads the directory", [onNode, { ...onNode, ...blog, ...on("db", "/srv/db:/data:ro") }], []],
+  ["another project on another node", [onNode, { ...onNode, ...blog, node: "n2" }], []],
+  ["another project on the claim", [uploads("a"), uploads("b")], ["writer:b:a"]],
+  ["replicas on an anonymous volume", [scaled(1), scaled(2)], ["writer:db:/data"]],
+  ["a renamed Deployment", [manifests("db"), manifests("pg")], ["writer:pg:db"]],
+  ["a renamed Deployment, with pruning", [manifests("db"), { ...manifests("pg"), prunes: true }], []],
+];
+
+test.each(cases)("%s", async (_, history, expected) => {
+  expect(await hazardsAfter(history)).toEqual([...expected]);
+});
