@@ -68,7 +68,7 @@ function parse<T>(schema: z.ZodType<T>, body: Uint8Array): T {
     throw badRequest(`the request body must be JSON with at most ${maxValues} values`);
   }
   const { data, error } = schema.safeParse(value);
-  if (data !== undefined) return data;
+  if (error === undefined) return data;
   const [issue] = error.issues;
   throw badRequest(`the request is invalid: ${issue?.path.join(".") || "body"}: ${issue?.message}`);
 }
