@@ -38,5 +38,7 @@ export interface SourceContext {
   readonly read: Reader | undefined;
   /** Sends no request after `signal` is aborted. */
   clientAs(user: User, signal: AbortSignal): RestClient;
+  /** Gives the source's deployments to users. It has the server's rights, because the source's user may be gone. */
+  releaseRecords(sourceName: string): Promise<void>;
   isAllowed(user: User, permission: Permission): boolean;
 }

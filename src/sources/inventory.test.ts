@@ -1,27 +1,26 @@
 import { expect, test } from "bun:test";
-import { isPrunable, nextInventory, objectKey } from "./inventory.ts";
+import { nextInventory, previousObjects } from "./inventory.ts";
+import { SourceStatus } from "./source.ts";
 
-const object = (apiVersion: string, kind: string, name = "x") => ({ apiVersion, kind, namespace: "shop", name });
+const job = (name: string) => ({ apiVersion: "batch/v1", kind: "Job", namespace: "shop", name });
 
 test("only an object that the source created keeps a UID, also after it is replaced or removed from Git", () => {
-  const job = (name: string) => object("batch/v1", "Job", name);
   const before = [{ ...job("own"), uid: "1" }, job("adopted"), { ...job("left"), uid: "2" }];
   const actions = { own: "replace", adopted: "replace", left: "orphan", new: "create", found: "change" } as const;
   const changes = Object.entries(actions).map(([name, action]) => ({ object: job(name), action, fields: [] }));
-  const created = new Map(["own", "adopted", "new"].map((name) => [objectKey(job(name)), `new ${name}`]));
-  const uids = nextInventory(before, changes, created).map(({ uid }) => uid);
+  const recorded = [...Object.keys(actions), "forged"].map((name) => ({ ...job(name), uid: `new ${name}` }));
+  const uids = nextInventory(before, changes, recorded).map(({ uid }) => uid);
   expect(uids).toEqual(["new own", undefined, "2", "new new", undefined]);
 });
 
-test("pruning spares data, and objects that the source did not create", () => {
-  const live = { metadata: { uid: "1" } };
-  const own = (apiVersion: string, kind: string) => ({ ...object(apiVersion, kind), uid: "1" });
-  expect(isPrunable(own("apps/v1", "StatefulSet"), live)).toBe(true);
-  const spec = { persistentVolumeClaimRetentionPolicy: { whenDeleted: "Delete" } };
-  expect(isPrunable(own("apps/v1", "StatefulSet"), { ...live, spec })).toBe(false);
-  expect(isPrunable(own("apps/v1", "Deployment"), { metadata: { uid: "2" } })).toBe(false);
-  expect(isPrunable(object("apps/v1", "Deployment"), {})).toBe(false);
-  for (const kind of ["PersistentVolumeClaim", "PersistentVolume", "Namespace"])
-    expect(isPrunable(own("v1", kind), live)).toBe(false);
-  expect(isPrunable(own("example.com/v1", "Service"), live)).toBe(false);
+test("an object stays in the list until its deletion has succeeded", () => {
+  const before = ["gone", "stuck"].map((name) => ({ ...job(name), uid: name }));
+  const changes = before.map((object) => ({ object, action: "delete" as const, fields: [] }));
+  expect(nextInventory(before, changes, before.slice(1))).toEqual(before.slice(1));
+});
+
+test("the planner may prune neither what the source found, nor what another source applies", () => {
+  const objects = [{ ...job("own"), uid: "1" }, job("found"), { ...job("shared"), uid: "2" }];
+  const other = SourceStatus.parse({ objects: [job("shared"), job("own")], removed: [job("own")] });
+  expect(previousObjects(objects, [other]).map(({ isAdopted }) => isAdopted)).toEqual([undefined, true, true]);
 });

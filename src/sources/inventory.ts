@@ -1,74 +1,45 @@
-/** Tracks which objects a source has applied, and decides which of them it may prune. */
-import type { AnyObject } from "../client/rest/object.ts";
+/** The list of objects that a source has applied. Unlike the record, it is in the source's Secret, and is trusted. */
+import { keyOf } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
-import { isRecord } from "../lib/record.ts";
+import type { RecordedObject } from "../deploy/record/record.ts";
 import type { SourceObject, SourceStatus } from "./source.ts";
 
 export type Inventory = SourceStatus["objects"];
 
-const groupOf = (apiVersion: string) => apiVersion.slice(0, Math.max(0, apiVersion.indexOf("/")));
+export const plainObject = ({ apiVersion, kind, namespace, name }: SourceObject): SourceObject => ({
+  apiVersion,
+  kind,
+  namespace,
+  name,
+});
 
-/** The same for every API version of an object. */
-export const objectKey = ({ apiVersion, kind, namespace = "", name }: SourceObject): string =>
-  [groupOf(apiVersion), kind, namespace, name].join("/");
-
-const plain = ({ apiVersion, kind, namespace, name }: SourceObject) => ({ apiVersion, kind, namespace, name });
-
-/** `created` has the UIDs of the objects that this apply created, by `objectKey`. */
+/** `recorded` is what exists after the apply. It supplies the UIDs of the objects that this apply created. */
 export function nextInventory(
   before: Inventory,
   changes: readonly Change[],
-  created: ReadonlyMap<string, string>,
+  recorded: readonly RecordedObject[],
 ): Inventory {
-  const uids = new Map(before.map((object) => [objectKey(object), object.uid]));
+  const uidsOf = (objects: readonly RecordedObject[]) => new Map(objects.map((object) => [keyOf(object), object.uid]));
+  const [old, now] = [uidsOf(before), uidsOf(recorded)];
   return changes
-    .filter(({ action }) => action !== "delete")
+    .filter(({ object, action }) => action !== "delete" || now.has(keyOf(object)))
     .map(({ object, action }) => {
-      const key = objectKey(object);
-      const isAdopted = action === "replace" && uids.get(key) === undefined;
-      return { ...plain(object), uid: isAdopted ? undefined : (created.get(key) ?? uids.get(key)) };
+      const key = keyOf(object);
+      const isCreated = action === "create" || (action === "replace" && old.get(key) !== undefined);
+      return { ...plainObject(object), uid: (isCreated ? now.get(key) : undefined) ?? old.get(key) };
     });
 }
 
-/** Whether the object is in the source's applied commit. */
-export function isApplied({ objects, removed }: SourceStatus, object: SourceObject): boolean {
-  const isSame = (other: SourceObject) => objectKey(other) === objectKey(object);
-  return objects.some(isSame) && !removed.some(isSame);
+/** The objects of the source's applied commit. */
+export function appliedObjects({ objects, removed }: SourceStatus): Inventory {
+  const left = new Set(removed.map(keyOf));
+  return objects.filter((object) => !left.has(keyOf(object)));
 }
 
-export function driftOf(changes: readonly Change[]): Pick<SourceStatus, "drift" | "removed"> {
-  const drift = changes
-    // A failed Job is to be replaced too, although none of its fields differ.
-    .filter(
-      ({ action, fields }) => action === "create" || (["change", "replace"].includes(action) && fields.length > 0),
-    )
-    .slice(0, 100)
-    .map(({ object, action, fields }) => ({
-      object: plain(object),
-      isMissing: action === "create",
-      fields: action === "create" ? [] : fields.slice(0, 10).map(({ path }) => path.slice(0, 200)),
-    }));
-  return { drift, removed: changes.filter(({ action }) => action === "orphan").map(({ object }) => plain(object)) };
-}
-
-/** Namespaces, volumes, CRDs and custom resources are not listed, because deleting them can delete data. */
-const prunableKinds: Readonly<Record<string, readonly string[]>> = {
-  "": ["ConfigMap", "Pod", "Secret", "Service", "ServiceAccount"],
-  apps: ["DaemonSet", "Deployment", "StatefulSet"],
-  autoscaling: ["HorizontalPodAutoscaler"],
-  batch: ["CronJob", "Job"],
-  "networking.k8s.io": ["Ingress", "NetworkPolicy"],
-  policy: ["PodDisruptionBudget"],
-  "rbac.authorization.k8s.io": ["ClusterRole", "ClusterRoleBinding", "Role", "RoleBinding"],
-};
-
-/** `live` is the object in the cluster. */
-export function isPrunable(recorded: Inventory[number], live: AnyObject): boolean {
-  const retention = isRecord(live.spec) ? live.spec.persistentVolumeClaimRetentionPolicy : undefined;
-  return (
-    recorded.uid !== undefined &&
-    recorded.uid === live.metadata?.uid &&
-    prunableKinds[groupOf(recorded.apiVersion)]?.includes(recorded.kind) === true &&
-    !(isRecord(retention) && retention.whenDeleted === "Delete")
+/** The list as the planner takes it. An object that another source also applies is never pruned. */
+export function previousObjects(objects: Inventory, others: readonly SourceStatus[]): RecordedObject[] {
+  const shared = new Set(others.flatMap(appliedObjects).map(keyOf));
+  return objects.map((object) =>
+    object.uid === undefined || shared.has(keyOf(object)) ? { ...plainObject(object), isAdopted: true } : object,
   );
 }

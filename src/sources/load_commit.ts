@@ -2,11 +2,13 @@
 import { type Bundle, readInThisProcess, resolveBundle } from "../deploy/bundle.ts";
 import { userManager } from "../deploy/change_author.ts";
 import { type DeployContext, DeployError } from "../deploy/context.ts";
-import type { Preview } from "../deploy/preview.ts";
-import { limits } from "../deploy/read/input.ts";
+import { generatedValues, withGenerated } from "../deploy/read/generated.ts";
+import { limits, type ReadResult } from "../deploy/read/input.ts";
 import { paced } from "../deploy/route/service.ts";
 import { describeError } from "../env/log.ts";
+import { nodeKind } from "../kinds/core/node.ts";
 import { isForbidden } from "../kinds/meta/status_error.ts";
+import { NeedsApproval } from "./commit_check.ts";
 import type { SourceContext } from "./context.ts";
 import { commitFiles } from "./git/commit_files.ts";
 import type { Commit, RemoteRef } from "./git/git.ts";
@@ -18,6 +20,8 @@ export interface LoadedCommit {
   readonly commit: Commit;
   readonly bundle: Bundle;
   readonly notes: readonly string[];
+  /** New values that the bundle contains. They must be stored among the source's variables before it is applied. */
+  readonly generated: Readonly<Record<string, string>>;
 }
 
 /** The commit itself is at fault, so fetching it again would not help. */
@@ -56,9 +60,9 @@ export async function loadCommit(
   name: string,
   draft: Draft,
   ref: RemoteRef,
-  defaultNamespace = "default",
+  { defaultNamespace = "default", generates = true } = {},
 ): Promise<LoadedCommit | RejectedCommit> {
-  const { spec, variables, namespace } = draft;
+  const { spec, variables, namespace, type } = draft;
   return context.git.fetch(remoteOf(draft), ref, attempt.signal, async (fetched) => {
     const { commit } = fetched;
     let notes: readonly string[] = [];
@@ -66,12 +70,18 @@ export async function loadCommit(
       const tree = await commitFiles(fetched, spec.path, fileLimits);
       notes = tree.notes;
       const paths = tree.path === "" ? undefined : [tree.path];
-      const input = { files: tree.files, paths, variables, profiles: spec.profiles, defaultProject: name };
-      const read = await (context.read ?? readInThisProcess)(input);
+      const input = { files: tree.files, paths, type, profiles: spec.profiles, defaultProject: name };
+      const reader = context.read ?? readInThisProcess;
+      let read = await reader({ ...input, variables });
+      const generated = generates ? await missingValues(context, read, variables) : {};
+      if (Object.keys(generated).length > 0)
+        read = await reader({ ...input, variables: withGenerated(variables, generated) });
       // Unlike a Compose project, manifests may span several namespaces.
       const chosen = read.project === undefined ? undefined : namespace;
       const bundle = await resolveBundle(attempt.api, read, chosen, namespace ?? defaultNamespace);
-      return { commit, bundle, notes };
+      const owner = { type: "source", name } as const;
+      const owned = bundle.project === undefined ? { ...bundle, name, owner } : { ...bundle, owner };
+      return { commit, bundle: owned, notes: [...notes, ...otherNamespaceNotes(bundle)], generated };
     } catch (error) {
       if (error instanceof SourceError && error.reason !== "Unreachable") return { commit, error };
       if (!(error instanceof DeployError)) throw error;
@@ -80,10 +90,22 @@ export async function loadCommit(
   });
 }
 
-export function requireNoProblems({ problems }: Preview): void {
-  if (problems.length === 0) return;
-  const isDenied = problems.some((problem) => /is forbidden|do not have the right/.test(problem));
-  throw new SourceError(isDenied ? "Forbidden" : "Invalid", problems.join("\n"));
+async function missingValues(
+  { client, random }: SourceContext,
+  { variables }: ReadResult,
+  given: Draft["variables"],
+): Promise<Record<string, string>> {
+  const nodes = variables.some(({ generate }) => generate === "domain") ? (await client.list(nodeKind)).items : [];
+  const addresses = nodes.flatMap(({ status }) => status.addresses ?? []).filter((one) => !one.address.includes(":"));
+  const [address] = ["ExternalIP", "InternalIP"].flatMap((type) => addresses.filter((one) => one.type === type));
+  return generatedValues(variables, random, { given, address: address?.address });
+}
+
+function otherNamespaceNotes({ namespace, manifests }: Bundle): string[] {
+  const others = [...new Set(manifests.map((one) => one.namespace ?? namespace))].filter((one) => one !== namespace);
+  return others.length === 0
+    ? []
+    : [`some objects are not deployed to ${namespace}, because they name their own namespace: ${others.join(", ")}`];
 }
 
 /** An error may quote an invalid value, and that value may come from a variable. Short values are too ambiguous. */
@@ -97,5 +119,8 @@ export function withoutSecrets(text: string, { variables }: Pick<Draft, "variabl
 export function failureOf(error: unknown, draft: Draft, commit?: Commit): Failure {
   const other = isForbidden(error) ? "Forbidden" : error instanceof DeployError ? "Invalid" : "ApplyFailed";
   const reason = error instanceof SourceError ? error.reason : other;
-  return { reason, message: withoutSecrets(describeError(error), draft).slice(0, 4000), commit };
+  const failure = { reason, message: withoutSecrets(describeError(error), draft).slice(0, 4000), commit };
+  if (!(error instanceof NeedsApproval)) return failure;
+  // These messages contain names and commands, but no values.
+  return { ...failure, message: error.message.slice(0, 4000), hazards: error.hazards.slice(0, 500) };
 }

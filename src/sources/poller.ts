@@ -6,7 +6,6 @@ import type { Observed } from "../kinds/kind.ts";
 import { abortedWith } from "../lib/abort.ts";
 import { equalJson } from "../lib/json/fields.ts";
 import type { SourceContext } from "./context.ts";
-import { isApplied } from "./inventory.ts";
 import { SourceSync, type SyncContext } from "./source_sync.ts";
 import { readStoredSource, type StoredSource } from "./stored_source.ts";
 
@@ -18,6 +17,8 @@ interface Loop {
 }
 
 const afterStoreFailureMs = 5000;
+/** Workloads are checked at least this often, however rarely the repository is polled. */
+const followMs = 60_000;
 
 export class Poller {
   readonly #context: SyncContext;
@@ -29,8 +30,7 @@ export class Poller {
     this.#signal = signal;
     this.#context = {
       ...context,
-      isShared: ({ uid }, object) =>
-        [...this.#loops.values()].some(({ source }) => source.uid !== uid && isApplied(source.status, object)),
+      others: ({ uid }) => [...this.#loops.values()].flatMap(({ source }) => (source.uid === uid ? [] : source.status)),
     };
   }
 
@@ -41,6 +41,7 @@ export class Poller {
       if (sources.some((source) => source.uid === uid)) continue;
       loop.stop.abort();
       this.#loops.delete(uid);
+      void loop.stopped.then(() => this.#release(loop.source.name));
     }
     for (const source of sources) {
       const running = this.#loops.get(source.uid);
@@ -68,6 +69,15 @@ export class Poller {
     await Promise.all([...this.#loops.values()].map(({ stopped }) => stopped));
   }
 
+  /** The request that removed the source has done this too, but an apply in progress may have undone it. */
+  async #release(name: string): Promise<void> {
+    if (this.#signal.aborted || [...this.#loops.values()].some(({ source }) => source.name === name)) return;
+    const { log, releaseRecords } = this.#context;
+    await releaseRecords(name).catch((error: unknown) =>
+      log.warn("cannot release the record of a removed Git source", { source: name, error: describeError(error) }),
+    );
+  }
+
   #isSame(a: StoredSource, b: StoredSource): boolean {
     const { signingKey } = this.#context;
     return (
@@ -81,15 +91,25 @@ export class Poller {
   async #run(sync: SourceSync, source: StoredSource, signal: AbortSignal): Promise<void> {
     const { clock, log } = this.#context;
     let lastError = "";
+    let nextPollMs = clock.monotonicMs();
+    let rounds = 0;
     while (!signal.aborted && source.pausedBy === undefined) {
       // The signals that requests derive from this one are released when it is aborted.
       const poll = abortedWith(signal);
-      const error = await sync.poll(source, poll.signal).then(() => "", describeError);
+      const isDue = nextPollMs <= clock.monotonicMs();
+      const error = await sync[isDue ? "poll" : "follow"](source, poll.signal).then(() => "", describeError);
       poll.abort();
       if (error !== "" && error !== lastError && !signal.aborted)
         log.warn("cannot store the status of a Git source; retrying", { source: source.name, error });
       lastError = error;
-      await sleep(clock, error === "" ? source.definition.spec.intervalSeconds * 1000 : afterStoreFailureMs, signal);
+      if (error !== "") nextPollMs = clock.monotonicMs() + afterStoreFailureMs;
+      else if (isDue) nextPollMs = clock.monotonicMs() + source.definition.spec.intervalSeconds * 1000;
+      rounds = sync.isProgressing ? rounds + 1 : 0;
+      const waitMs = rounds === 0 ? followMs : Math.min(rounds * 200, 5000);
+      const untilPollMs = nextPollMs - clock.monotonicMs();
+      await sleep(clock, Math.max(0, Math.min(waitMs, untilPollMs)), signal);
+      // A timer may fire slightly early.
+      if (untilPollMs <= waitMs) nextPollMs = clock.monotonicMs();
     }
   }
 }

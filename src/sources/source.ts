@@ -128,7 +128,7 @@ const Drift = z.object({
   object: SourceObject,
   isMissing: z.boolean(),
   fields: z.array(z.string()),
-  /** Set if the change outranks Git, so that no commit or sync reverts it. `command` does. */
+  /** Set if the app is stopped, or if a setting outranks Git. `command` reverts that, and a sync may not. */
   override: z.object({ message: z.string(), command: z.string() }).optional(),
 });
 export type Drift = z.infer<typeof Drift>;

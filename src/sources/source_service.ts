@@ -4,13 +4,23 @@ import { nameSuffix } from "../env/random.ts";
 import { secretKind } from "../kinds/core/secret.ts";
 import { isAlreadyExists, isConflict, isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import { equalJson } from "../lib/json/fields.ts";
+import {
+  regenerationHazards,
+  requireConfirmed,
+  requireNoProblems,
+  switchHazards,
+  unrecordedOwnerHazards,
+  NeedsApproval,
+} from "./commit_check.ts";
 import { onSources, type SourceContext, type User } from "./context.ts";
+import { withChange } from "./definition_change.ts";
+import { previousObjects } from "./inventory.ts";
 import { parseRepositoryUrl } from "./git/repository_url.ts";
-import { attemptOf, type Draft, failureOf, loadCommit, newestCommit, requireNoProblems } from "./load_commit.ts";
-import { type Credentials, defaultSettings, type NewSource, type SourceChange } from "./source.ts";
+import { attemptOf, type Draft, failureOf, loadCommit, newestCommit } from "./load_commit.ts";
+import { type Approval, defaultSettings, type NewSource, type SourceChange } from "./source.ts";
 import { SourceError } from "./source_error.ts";
 import { secretOfSource, sourceSecretType } from "./source_secrets.ts";
-import { nameFromUrl } from "./source_text.ts";
+import { nameFromUrl, shortCommit } from "./source_text.ts";
 import { requireSignature, userToRecord } from "./source_user.ts";
 import {
   type Control,
@@ -20,13 +30,23 @@ import {
   readStoredSource,
   type StoredSource,
   signedData,
+  typeOf,
 } from "./stored_source.ts";
 
 const maxSources = 200;
-const maxVariableBytes = 128 * 1024;
 
 const conflict = (message: string) => new StatusError(409, "Conflict", message, {});
 const invalid = (message: string) => new SourceError("Invalid", message);
+
+interface Check {
+  readonly name: string;
+  readonly draft: Draft;
+  /** Undefined for a new source. */
+  readonly source?: StoredSource;
+  readonly defaultNamespace?: string;
+  readonly revision: string;
+  readonly allow: readonly string[] | undefined;
+}
 
 export class SourceService {
   readonly #context: SourceContext;
@@ -68,10 +88,11 @@ export class SourceService {
     if (others.some((other) => other.name === name)) throw taken;
     if (others.length >= maxSources) throw conflict(`the cluster already has ${maxSources} sources. Remove one first`);
     const user = await userToRecord(this.#context, this.#caller);
-    const empty = { version: 1 as const, namespace, user, credentials: {}, variables: {} };
+    const empty = { version: 1 as const, namespace, type: request.type, user, credentials: {}, variables: {} };
     const draft = withChange({ ...empty, spec: { ...defaultSettings, url } }, request);
-    const definition = await this.#check(name, draft, defaultNamespace, signal);
-    const data = { ...signedData(signingKey, name, definition), control: encodeValue({ revision: this.#revision() }) };
+    const revision = this.#revision();
+    const definition = await this.#check({ name, draft, defaultNamespace, revision, allow: request.allow }, signal);
+    const data = { ...signedData(signingKey, name, definition), control: encodeValue({ revision }) };
     await client.create(secretKind, { metadata: secretOfSource(name), type: sourceSecretType, data }).catch((error) => {
       throw isAlreadyExists(error) ? taken : error;
     });
@@ -80,29 +101,67 @@ export class SourceService {
 
   /** The caller becomes the source's user. */
   async change(name: string, change: SourceChange, signal: AbortSignal): Promise<StoredSource> {
+    const source = await this.#getToChange(name);
+    const user = await this.#nextUser(source, change.takeOver);
+    const draft = withChange({ ...source.definition, user, type: typeOf(source) }, change);
+    const revision = this.#revision();
+    const definition = await this.#check({ name, draft, source, revision, allow: change.allow }, signal);
+    return this.#replace(source, definition, revision);
+  }
+
+  /** Confirms the hazards that the leader has found in the waiting commit, and no others. */
+  async approve(name: string, request: Approval): Promise<StoredSource> {
+    const source = await this.#getToChange(name);
+    // An administrator's approval must not give the repository an administrator's rights.
+    const keepsUser = this.#isAdmin() && request.takeOver !== true;
+    const user = keepsUser ? source.definition.user : await this.#nextUser(source, request.takeOver);
+    const { status, pausedBy } = source;
+    const { commit, hazards } = status.error ?? {};
+    const show = `To see its state, run: wherry source show ${name}`;
+    if (pausedBy !== undefined) throw conflict(`the source is paused. Run: wherry source resume ${name}`);
+    if (commit === undefined || hazards === undefined || status.revision !== source.revision)
+      throw conflict(`no commit of the source is waiting for approval. ${show}`);
+    if (!commit.id.startsWith(request.commit))
+      throw conflict(`the commit ${shortCommit(commit)} is waiting for approval, and not ${request.commit}. ${show}`);
+    const ids = hazards.map(({ id }) => id);
+    const unseen = ids.find((id) => request.hazards?.includes(id) === false);
+    if (unseen !== undefined) throw conflict(`the commit also has the hazard ${unseen}. ${show}`);
+    const revision = this.#revision();
+    const approval = { commit: commit.id, revision, hazards: ids };
+    this.#context.log.info("a commit was approved", { source: name, commit: commit.id, user: this.#caller.name });
+    return this.#replace(source, { ...source.definition, user, approval }, revision);
+  }
+
+  async #getToChange(name: string): Promise<StoredSource> {
     const source = await this.get(name, "update");
     requireSignature(this.#context, source);
-    const before = source.definition;
-    this.#authorize("create", before.namespace);
+    this.#authorize("create", source.definition.namespace);
+    return source;
+  }
+
+  /** The caller, if the caller may become the source's user. */
+  async #nextUser({ name, definition: before }: StoredSource, takeOver: boolean | undefined): Promise<User> {
     const user = await userToRecord(this.#context, this.#caller);
-    if (user.name !== before.user.name || user.uid !== before.user.uid) {
-      const hasSecrets = Object.keys({ ...before.credentials, ...before.variables }).length > 0;
-      const readSecret = { verb: "get", group: "", resource: "secrets", ...secretOfSource(name) };
-      if (hasSecrets && !this.#context.isAllowed(user, readSecret))
-        throw new SourceError(
-          "Forbidden",
-          `the source has the credentials or variables of ${before.user.name}, which you may not read. Remove the source, and add it again with your own`,
-        );
-      if (change.takeOver !== true)
-        throw conflict(
-          `the source runs with the rights of ${before.user.name}. If you change it, the repository gets your rights instead. To confirm that, use --take-over`,
-        );
-    }
-    const definition = await this.#check(name, withChange({ ...before, user }, change), before.namespace, signal);
-    return this.#modify(name, "update", (present) => {
-      if (present.uid !== source.uid || !equalJson(present.definition, before))
+    if (user.name === before.user.name && user.uid === before.user.uid) return user;
+    const hasSecrets = Object.keys({ ...before.credentials, ...before.variables }).length > 0;
+    const readSecret = { verb: "get", group: "", resource: "secrets", ...secretOfSource(name) };
+    if (hasSecrets && !this.#context.isAllowed(user, readSecret))
+      throw new SourceError(
+        "Forbidden",
+        `the source has the credentials or variables of ${before.user.name}, which you may not read. Remove the source, and add it again with your own`,
+      );
+    if (takeOver !== true)
+      throw conflict(
+        `the source runs with the rights of ${before.user.name}. If you change it, the repository gets your rights instead. To confirm that, use --take-over`,
+      );
+    return user;
+  }
+
+  #replace(source: StoredSource, definition: Definition, revision: string): Promise<StoredSource> {
+    return this.#modify(source.name, "update", (present) => {
+      if (present.uid !== source.uid || !equalJson(present.definition, source.definition))
         throw conflict("the source was changed by another request. Try again");
-      return { definition, control: { revision: this.#revision(), pausedBy: present.pausedBy } };
+      return { definition, control: { revision, pausedBy: present.pausedBy } };
     });
   }
 
@@ -138,35 +197,52 @@ export class SourceService {
   async remove(name: string): Promise<StoredSource> {
     const source = await this.get(name, "delete");
     await this.#context.client.delete(secretKind, secretOfSource(name), { preconditions: { uid: source.uid } });
+    await this.#context.releaseRecords(name);
     return source;
   }
 
-  /** Fetches the newest commit and previews it as the caller. Resolves to the definition with its namespace. */
-  async #check(name: string, draft: Draft, defaultNamespace: string, signal: AbortSignal): Promise<Definition> {
+  /** Fetches the newest commit and previews it as the caller. Resolves to the complete definition. */
+  async #check(check: Check, signal: AbortSignal): Promise<Definition> {
+    const { name, draft, source, defaultNamespace, revision, allow = [] } = check;
     const attempt = attemptOf(this.#context, draft, signal);
     try {
       const ref = await newestCommit(this.#context, draft, signal);
-      const loaded = await loadCommit(this.#context, attempt, name, draft, ref, defaultNamespace);
+      const load = (one: Draft) => loadCommit(this.#context, attempt, name, one, ref, { defaultNamespace });
+      let loaded = await load(draft);
+      // Another path may have the other type, which is then a hazard.
+      if ("error" in loaded && source !== undefined && source.definition.spec.path !== draft.spec.path)
+        loaded = await load({ ...draft, type: undefined });
       if ("error" in loaded) throw loaded.error;
-      const { namespace, project } = loaded.bundle;
+      const { bundle, commit, generated } = loaded;
+      const { namespace, project } = bundle;
       this.#authorize("create", namespace);
       if (project === undefined && Object.keys(draft.variables).length + draft.spec.profiles.length > 0)
         throw invalid("variables and profiles apply only to Compose files, but the path has manifests. Remove them");
-      const twin = (await listStoredSources(this.#context.client)).find(
-        (other) =>
-          other.name !== name &&
-          project !== undefined &&
-          other.definition.project === project &&
-          other.definition.namespace === namespace,
+      const others = (await listStoredSources(this.#context.client)).filter((other) => other.name !== name);
+      const twin = others.find(
+        ({ definition }) => project !== undefined && definition.project === project && definition.namespace === namespace,
       );
       if (twin !== undefined)
         throw invalid(
           `the source ${twin.name} already deploys the project ${project} to ${namespace}. Use another namespace`,
         );
-      requireNoProblems(await preview(attempt, loaded.bundle, {}));
-      return { ...draft, namespace, project };
+      const statuses = others.map(({ status }) => status);
+      const previous = previousObjects(source?.status.objects ?? [], statuses);
+      const checked = await preview(attempt, bundle, { previous, prunes: draft.spec.prune, allow });
+      requireNoProblems(checked);
+      const own =
+        source === undefined
+          ? [...unrecordedOwnerHazards(bundle, others), ...regenerationHazards(Object.keys(generated), checked)]
+          : switchHazards(source.status.deployment, bundle);
+      const hazards = [...new Map([...own, ...checked.hazards].map((hazard) => [hazard.id, hazard])).values()];
+      const ids = hazards.map(({ id }) => id);
+      const flags = ids.map((id) => `--allow ${id}`).join(" ");
+      requireConfirmed(hazards, allow, `Nothing was changed. To accept that, add: ${flags}`);
+      const approval = ids.length === 0 ? undefined : { commit: commit.id, revision, hazards: ids };
+      const variables = { ...draft.variables, ...generated };
+      return { ...draft, namespace, project, type: project === undefined ? "manifests" : "compose", variables, approval };
     } catch (error) {
-      if (error instanceof StatusError && error.code >= 500) throw error;
+      if (error instanceof NeedsApproval || (error instanceof StatusError && error.code >= 500)) throw error;
       const { reason, message } = failureOf(error, draft);
       throw new SourceError(reason, message);
     }
@@ -208,39 +284,4 @@ export class SourceService {
         `User "${this.#caller.name}" cannot ${verb} resource "sources" in API group "wherry" in the namespace "${namespace}". Ask an administrator for a Role that allows it`,
       );
   }
-}
-
-function withChange(before: Draft, change: SourceChange): Draft {
-  const { spec } = before;
-  const { ref = spec.ref, path = spec.path, profiles = spec.profiles, prune = spec.prune } = change;
-  const { intervalSeconds = spec.intervalSeconds } = change;
-  const credentials = { ...before.credentials, ...change.credentials };
-  checkCredentials(spec.url, credentials);
-  const variables = Object.entries({ ...before.variables, ...change.variables }).flatMap(([name, value]) =>
-    value === null ? [] : [[name, value] as const],
-  );
-  if (Buffer.byteLength(JSON.stringify(variables)) > maxVariableBytes)
-    throw invalid(`the variables are larger than ${maxVariableBytes / 1024} KiB. Put large values in a Secret`);
-  return {
-    ...before,
-    spec: { url: spec.url, ref, path, profiles, intervalSeconds, prune },
-    credentials,
-    variables: Object.fromEntries(variables),
-  };
-}
-
-function checkCredentials(url: string, { username, token, ca, sshKey, knownHosts }: Credentials): void {
-  const { transport, host, port } = parseRepositoryUrl(url);
-  if (transport === "ssh" && sshKey === undefined)
-    throw invalid("an SSH URL requires a deploy key. Give one, or use the https URL if the repository is public");
-  if (transport === "ssh" && knownHosts === undefined)
-    throw invalid(
-      `an SSH URL requires the server's host key. Get it with "ssh-keyscan -p ${port} ${host}", verify it, and give it as the known hosts`,
-    );
-  if (transport !== "ssh" && (sshKey ?? knownHosts) !== undefined)
-    throw invalid("an SSH key and known hosts apply only to an SSH URL");
-  if (!transport.startsWith("http") && token !== undefined)
-    throw invalid("a token applies only to an https or http URL");
-  if (transport !== "https" && ca !== undefined) throw invalid("a CA certificate applies only to an https URL");
-  if (username !== undefined && token === undefined) throw invalid("a user name requires a token");
 }

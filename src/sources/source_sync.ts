@@ -1,13 +1,18 @@
 /** One source on the leader: checks its repository, applies new commits, and records the result. */
 import { applyBundle } from "../deploy/apply.ts";
-import { DeployError } from "../deploy/context.ts";
-import { type Preview, preview } from "../deploy/preview.ts";
-import { rfc3339 } from "../env/clock.ts";
+import { DeployError, HazardError } from "../deploy/context.ts";
+import { keyOf } from "../deploy/manifest.ts";
+import { type Preview, type PreviewOptions, preview } from "../deploy/preview.ts";
+import { ensureRecord } from "../deploy/record/observe.ts";
+import { command } from "../diagnosis/command_text.ts";
+import { rfc3339, sleep } from "../env/clock.ts";
 import { secretKind } from "../kinds/core/secret.ts";
 import { canonicalJson } from "../lib/json/fields.ts";
+import { deploymentOf, requireConfirmed, requireNoProblems, switchHazards } from "./commit_check.ts";
 import type { SourceContext } from "./context.ts";
+import { driftOf } from "./drift.ts";
 import type { Commit } from "./git/git.ts";
-import { driftOf, nextInventory, objectKey } from "./inventory.ts";
+import { appliedObjects, nextInventory, previousObjects } from "./inventory.ts";
 import {
   type Attempt,
   attemptOf,
@@ -16,20 +21,23 @@ import {
   loadCommit,
   newestCommit,
   type RejectedCommit,
-  requireNoProblems,
   withoutSecrets,
 } from "./load_commit.ts";
-import { createdUids, prune } from "./prune.ts";
-import type { Failure, SourceObject, SourceStatus } from "./source.ts";
+import type { Failure, SourceStatus } from "./source.ts";
 import { SourceError } from "./source_error.ts";
 import { secretOfSource } from "./source_secrets.ts";
+import { objectText, shortCommit } from "./source_text.ts";
 import { authorizeSource } from "./source_user.ts";
-import { encodeValue, type StoredSource } from "./stored_source.ts";
+import { addVariables, encodeValue, type StoredSource, typeOf } from "./stored_source.ts";
+import { type LiveWorkload, readWorkloads, rolloutsOf } from "./workloads.ts";
 
 export interface SyncContext extends SourceContext {
-  /** Whether another source applies the object. */
-  isShared(source: StoredSource, object: SourceObject): boolean;
+  /** The statuses of all other sources. */
+  others(source: StoredSource): readonly SourceStatus[];
 }
+
+const historyLength = 10;
+const restartMs = 10_000;
 
 const comparable = ({ changedAt: _, ...status }: SourceStatus) => canonicalJson(JSON.parse(JSON.stringify(status)));
 
@@ -42,6 +50,11 @@ export class SourceSync {
   #newest: { readonly revision: string; readonly loaded: LoadedCommit | RejectedCommit } | undefined;
   /** The applied commit, which drift is measured against. */
   #current: LoadedCommit | undefined;
+  /** Why the newest commit is not applied, as of the last poll. */
+  #failure: Failure | undefined;
+  /** The last poll stopped before it had checked everything, so only the next poll can clear its error. */
+  #hasPollFailed = false;
+  #hasRecord = false;
 
   constructor(context: SyncContext, { status }: StoredSource) {
     this.#context = context;
@@ -49,25 +62,47 @@ export class SourceSync {
     this.#stored = comparable(status);
   }
 
+  /** Whether a workload does not run the applied commit yet, but is expected to. */
+  get isProgressing(): boolean {
+    return this.#status.rollouts?.some(({ isFailing }) => !isFailing) === true;
+  }
+
   /** Rejects only if the status cannot be stored, or if `signal` is aborted. */
   async poll(source: StoredSource, signal: AbortSignal): Promise<void> {
+    const attempt = attemptOf(this.#context, source.definition, signal);
+    this.#failure = undefined;
+    this.#hasPollFailed = true;
+    await this.#run(source, signal, async () => {
+      this.#failure = await this.#deploy(source, attempt);
+      await this.#measure(source, attempt, await this.#checkWorkloads(attempt));
+      this.#hasPollFailed = false;
+    });
+    this.checkedAt = rfc3339(this.#context.clock.now());
+  }
+
+  /** Checks the workloads between two polls, without contacting the repository. Rejects like `poll`. */
+  async follow(source: StoredSource, signal: AbortSignal): Promise<void> {
+    if (this.#hasPollFailed) return;
+    const attempt = attemptOf(this.#context, source.definition, signal);
+    await this.#run(source, signal, async () => {
+      const wasProgressing = this.isProgressing;
+      const workloads = await this.#checkWorkloads(attempt);
+      if (wasProgressing && !this.isProgressing) await this.#measure(source, attempt, workloads);
+    });
+  }
+
+  async #run(source: StoredSource, signal: AbortSignal, work: () => Promise<void>): Promise<void> {
     const { definition, revision } = source;
-    const attempt = attemptOf(this.#context, definition, signal);
     let error: Failure | undefined;
     try {
       await authorizeSource(this.#context, source);
-      error = await this.#deploy(source, attempt);
-      if (this.#current === undefined) this.#update({ drift: [] });
-      else {
-        const changes = await this.#preview(attempt, this.#current);
-        this.#update(driftOf(changes.changes));
-        requireNoProblems(changes);
-      }
+      await work();
     } catch (cause) {
-      error ??= failureOf(cause, definition);
+      error = failureOf(cause, definition);
+      this.#update({ rollouts: undefined });
     }
     signal.throwIfAborted();
-    this.checkedAt = rfc3339(this.#context.clock.now());
+    error = this.#failure ?? error ?? this.#degradation(source);
     if (error !== undefined && error.message !== this.#status.error?.message)
       this.#context.log.warn("a Git source failed", { source: source.name, reason: error.reason });
     this.#update({ revision, error, applying: undefined });
@@ -80,8 +115,7 @@ export class SourceSync {
       const loaded = await this.#loadNewest(source, attempt);
       commit = loaded.commit;
       if ("error" in loaded) throw loaded.error;
-      const { applied } = this.#status;
-      if (applied?.commit.id === commit.id && applied.revision === source.revision) this.#current = loaded;
+      if (this.#isApplied(source, commit.id)) await this.#adopt(source, attempt, loaded);
       else await this.#apply(source, attempt, loaded);
       return this.#status.applied?.error;
     } catch (cause) {
@@ -89,59 +123,133 @@ export class SourceSync {
     }
   }
 
-  async #loadNewest({ name, definition, revision }: StoredSource, attempt: Attempt) {
-    const ref = await newestCommit(this.#context, definition, attempt.signal);
-    if (this.#newest?.revision !== revision || this.#newest.loaded.commit.id !== ref.commitId)
-      this.#newest = { revision, loaded: await loadCommit(this.#context, attempt, name, definition, ref) };
-    return this.#newest.loaded;
+  #isApplied({ revision }: StoredSource, commitId: string): boolean {
+    const { applied } = this.#status;
+    return applied?.commit.id === commitId && applied.revision === revision;
   }
 
-  #preview(attempt: Attempt, { bundle }: LoadedCommit): Promise<Preview> {
-    return preview(attempt, bundle, { previous: this.#status.objects });
+  async #loadNewest(source: StoredSource, attempt: Attempt): Promise<LoadedCommit | RejectedCommit> {
+    const { name, definition, revision } = source;
+    const ref = await newestCommit(this.#context, definition, attempt.signal);
+    if (this.#newest?.revision === revision && this.#newest.loaded.commit.id === ref.commitId)
+      return this.#newest.loaded;
+    const isApplied = this.#isApplied(source, ref.commitId);
+    // An earlier release chose the type at each commit, so only the applied commit shows which one runs.
+    const isUnknown = isApplied && (definition.type ?? this.#status.deployment) === undefined;
+    const type = isUnknown ? undefined : typeOf({ definition, status: this.#status });
+    const options = { generates: !isApplied };
+    const loaded = await loadCommit(this.#context, attempt, name, { ...definition, type }, ref, options);
+    if ("generated" in loaded && Object.keys(loaded.generated).length > 0) {
+      // The values are stored before any object has them. The new definition then restarts the loop.
+      await addVariables(this.#context, source, loaded.generated);
+      await sleep(this.#context.clock, restartMs, attempt.signal);
+      attempt.signal.throwIfAborted();
+    }
+    this.#newest = { revision, loaded };
+    return loaded;
+  }
+
+  /** Takes up a commit that an earlier leader or release has applied. Only a missing record is written. */
+  async #adopt(source: StoredSource, { api }: Attempt, loaded: LoadedCommit): Promise<void> {
+    this.#current = loaded;
+    if (this.#hasRecord) return;
+    await ensureRecord(api, loaded.bundle, this.#options(source));
+    this.#hasRecord = true;
+    this.#update({ deployment: deploymentOf(loaded.bundle) });
+  }
+
+  #options(source: StoredSource): PreviewOptions {
+    const previous = previousObjects(this.#status.objects, this.#context.others(source));
+    return { previous, prunes: source.definition.spec.prune };
+  }
+
+  /** An approval is for one commit, and is used up by the next completed apply. */
+  #allowed({ definition: { approval }, revision }: StoredSource, commit: Commit): readonly string[] {
+    const isUnused = approval?.revision === revision && this.#status.applied?.revision !== revision;
+    return isUnused && approval.commit === commit.id ? approval.hazards : [];
   }
 
   /** If this rejects, the next poll tries again. A completed apply is not repeated, because it may have run a Job. */
   async #apply(source: StoredSource, attempt: Attempt, loaded: LoadedCommit): Promise<void> {
     const { clock, log } = this.#context;
-    const { definition, revision } = source;
+    const { name, definition, revision } = source;
     const { commit, bundle } = loaded;
-    requireNoProblems(await this.#preview(attempt, loaded));
-    const { applied: before, objects: previous } = this.#status;
+    const { applied: before, objects, deployment, history = [] } = this.#status;
+    const allow = this.#allowed(source, commit);
+    const options = { ...this.#options(source), allow };
+    const checked = await preview(attempt, bundle, options);
+    requireNoProblems(checked);
+    const switches = switchHazards(deployment, bundle);
+    const wayOn = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
+    requireConfirmed([...switches, ...checked.hazards], allow, wayOn);
+    const onPreviewed = async () => {
+      if (switches.length > 0) await this.#context.releaseRecords(name);
+    };
     const onChecked = async () => {
       // If this apply is interrupted, the earlier commit is no longer complete either.
-      this.#update({ applying: commit, applied: before && { ...before, revision: "" } });
+      const applied = before && { ...before, revision: "" };
+      this.#update({ applying: commit, applied, error: undefined, deployment: deploymentOf(bundle) });
       await this.#store(source);
     };
-    const result = await applyBundle(attempt, bundle, { previous, onChecked }).catch((cause: unknown) => {
+    const result = await applyBundle(attempt, bundle, { ...options, onPreviewed, onChecked }).catch((cause) => {
+      if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], wayOn);
       // Admission rejected it in a new namespace. Each retry would create and delete that namespace.
-      if (cause instanceof DeployError)
+      if (cause instanceof DeployError && createsNamespace(checked))
         this.#newest = { revision, loaded: { commit, error: new SourceError("Invalid", cause.message) } };
       throw cause;
     });
     attempt.signal.throwIfAborted();
     const { changes, notes } = result.preview;
+    const retry = `To try again, run: wherry source sync ${name}`;
+    const failure = new SourceError("ApplyFailed", [...result.errors, retry].join("\n"));
+    const at = rfc3339(clock.now());
     this.#current = loaded;
+    this.#hasRecord = true;
     this.#update({
-      objects: nextInventory(previous, changes, await createdUids(attempt.api, changes)),
+      objects: nextInventory(objects, changes, result.record?.objects ?? []),
+      removed: driftOf(name, bundle, changes, []).removed,
       notes: [...loaded.notes, ...notes].slice(0, 50).map((note) => withoutSecrets(note, definition).slice(0, 1000)),
+      applied: { commit, revision, at, error: result.isOk ? undefined : failureOf(failure, definition, commit) },
+      history: [{ commit, at, isOk: result.isOk }, ...history].slice(0, historyLength),
     });
-    const retry = `To try again, run: wherry source sync ${source.name}`;
-    const failure = result.isOk
-      ? await this.#prune(source, attempt, driftOf(changes).removed).catch((cause: unknown) => cause)
-      : new SourceError("ApplyFailed", [...result.errors, retry].join("\n"));
-    attempt.signal.throwIfAborted();
-    const error = failure === undefined ? undefined : failureOf(failure, definition, commit);
-    this.#update({ applied: { commit, revision, at: rfc3339(clock.now()), error } });
-    log.info("applied a commit", { source: source.name, commit: commit.id, user: definition.user.name });
+    log.info("applied a commit", { source: name, commit: commit.id, user: definition.user.name });
   }
 
-  async #prune(source: StoredSource, { api }: Attempt, removed: readonly SourceObject[]): Promise<void> {
-    if (!source.definition.spec.prune) return;
-    const keys = new Set(removed.filter((object) => !this.#context.isShared(source, object)).map(objectKey));
-    await prune(
-      api,
-      this.#status.objects.filter((object) => keys.has(objectKey(object))),
-    );
+  async #checkWorkloads({ api }: Attempt): Promise<LiveWorkload[]> {
+    const nowMs = this.#context.clock.now();
+    const appliedAt = this.#status.applied?.at ?? "";
+    const workloads = await readWorkloads(api, appliedObjects(this.#status), nowMs);
+    const rollouts = rolloutsOf(workloads, appliedAt, nowMs).slice(0, 100);
+    this.#update({ rollouts: rollouts.length === 0 ? undefined : rollouts });
+    return workloads;
+  }
+
+  #degradation({ definition }: StoredSource): Failure | undefined {
+    const failing = this.#status.rollouts?.filter(({ isFailing }) => isFailing) ?? [];
+    const [first] = failing;
+    if (first === undefined) return undefined;
+    const lines = failing.map(({ object, message }) => `${objectText(object, definition.namespace)}: ${message}`);
+    const { kind, name, namespace } = first.object;
+    const why = `For the cause, run: ${command(["why", `${kind.toLowerCase()}/${name}`], namespace)}`;
+    const error = new SourceError("Degraded", [...lines.slice(0, 10), why].join("\n"));
+    return failureOf(error, definition, this.#status.applied?.commit);
+  }
+
+  /** Measures drift, and prunes what had to stay for as long as the old pods used it. */
+  async #measure(source: StoredSource, attempt: Attempt, workloads: readonly LiveWorkload[]): Promise<void> {
+    if (this.#current === undefined) return this.#update({ drift: [] });
+    const { bundle } = this.#current;
+    const options = this.#options(source);
+    let checked = await preview(attempt, bundle, options);
+    const removed = new Set(this.#status.removed.map(keyOf));
+    const canPrune = checked.changes.some(({ object, action }) => action === "delete" && removed.has(keyOf(object)));
+    const isSettled = (this.#failure ?? this.#status.rollouts) === undefined && checked.problems.length === 0;
+    if (canPrune && isSettled && options.prunes) {
+      await applyBundle(attempt, bundle, { ...options, only: () => false });
+      checked = await preview(attempt, bundle, options);
+    }
+    this.#update(driftOf(source.name, bundle, checked.changes, workloads));
+    requireNoProblems(checked);
   }
 
   #update(change: Partial<SourceStatus>): void {
@@ -159,3 +267,6 @@ export class SourceSync {
     this.#stored = text;
   }
 }
+
+const createsNamespace = ({ changes }: Preview) =>
+  changes.some(({ object, action }) => object.kind === "Namespace" && action === "create");

@@ -4,17 +4,23 @@ import { z } from "zod";
 import type { Client } from "../client/client.ts";
 import { type Secret, secretKind } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { Credentials, type Source, SourceSpec, type SourceState, SourceStatus } from "./source.ts";
-import { sourceOfSecret, sourceSecrets, sourceSecretType } from "./source_secrets.ts";
+import { equalJson } from "../lib/json/fields.ts";
+import type { SourceContext } from "./context.ts";
+import { Credentials, type Source, SourceSpec, type SourceState, SourceStatus, SourceType } from "./source.ts";
+import { secretOfSource, sourceOfSecret, sourceSecrets, sourceSecretType } from "./source_secrets.ts";
 
 const Definition = z.object({
   version: z.literal(1),
   namespace: z.string(),
   project: z.string().optional(),
+  /** Missing if an earlier release wrote the definition. */
+  type: SourceType.optional(),
   user: z.object({ name: z.string(), groups: z.array(z.string()), uid: z.string().exactOptional() }),
   spec: SourceSpec,
   credentials: Credentials,
   variables: z.record(z.string(), z.string()),
+  /** The hazards that are confirmed for one commit, in one revision of the source. */
+  approval: z.object({ commit: z.string(), revision: z.string(), hazards: z.array(z.string()) }).optional(),
 });
 /** Everything that decides what is applied, and with whose rights. */
 export type Definition = z.infer<typeof Definition>;
@@ -83,11 +89,30 @@ export async function listStoredSources(client: Client): Promise<StoredSource[]>
   return (await client.list(secretKind, sourceSecrets)).items.flatMap((secret) => readStoredSource(secret) ?? []);
 }
 
+/** Adds generated values to a definition whose signature has been checked. Rejects if it has changed since. */
+export async function addVariables(
+  { client, signingKey }: Pick<SourceContext, "client" | "signingKey">,
+  { name, uid, definition }: StoredSource,
+  values: Readonly<Record<string, string>>,
+): Promise<void> {
+  const present = readStoredSource(await client.get(secretKind, secretOfSource(name)));
+  if (present?.uid !== uid || !equalJson(present.definition, definition))
+    throw new Error("the source was changed while its variables were being generated. The next poll tries again");
+  const data = signedData(signingKey, name, { ...definition, variables: { ...definition.variables, ...values } });
+  const patch = { metadata: { resourceVersion: present.resourceVersion }, data };
+  await client.patch(secretKind, secretOfSource(name), "application/merge-patch+json", patch);
+}
+
+export function typeOf({ definition, status }: Pick<StoredSource, "definition" | "status">): SourceType {
+  return definition.type ?? status.deployment?.type ?? (definition.project === undefined ? "manifests" : "compose");
+}
+
 function stateOf({ pausedBy, revision, status }: StoredSource): SourceState {
   if (pausedBy !== undefined) return "Paused";
   if (status.revision !== revision || status.applying !== undefined) return "Syncing";
   if (status.error !== undefined) return "Failed";
-  return status.drift.length > 0 ? "Drifted" : "Synced";
+  if (status.drift.length > 0) return "Drifted";
+  return status.rollouts?.length ? "Syncing" : "Synced";
 }
 
 /** `checkedAt` is the leader's last poll, which is not stored. */
@@ -98,6 +123,7 @@ export function publicSource(stored: StoredSource, checkedAt?: string): Source {
     name,
     namespace,
     project,
+    type: typeOf(stored),
     user: user.name,
     spec,
     credentials: Object.keys(credentials),

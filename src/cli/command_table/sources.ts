@@ -30,6 +30,11 @@ export const sourcesCommands: readonly CommandEntry[] = [
         load: () => import("../commands/source/sync.ts"),
       },
       {
+        name: "approve",
+        summary: "Apply a commit that waits because of hazards",
+        load: () => import("../commands/source/approve.ts"),
+      },
+      {
         name: "pause",
         summary: "Stop deploying a source's commits",
         load: () => import("../commands/source/pause.ts"),

@@ -8,7 +8,7 @@ import { shortCommit } from "../../sources/source_text.ts";
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
 import { durationMs } from "../flags.ts";
-import { printableLines, removedText } from "./source_details.ts";
+import { overrideLines, printableLines, removedText, rolloutLines } from "./source_details.ts";
 
 export const jsonOption = new Option("-o, --output <format>", "Output format").choices(["json"] as const);
 
@@ -39,7 +39,7 @@ export async function requestSource(
 
 export const printJson = (cli: Cli, value: unknown) => cli.print(JSON.stringify(value, undefined, 2));
 
-/** Waits until the leader has handled the source's revision, and reports the result. Exits with 1 if it failed. */
+/** Waits until the leader has applied the source's revision and its pods run. Exits with 1 if that failed. */
 export async function reportSync(
   cli: Cli,
   requested: Source,
@@ -51,10 +51,11 @@ export async function reportSync(
   let source = requested;
   let announced: string | undefined;
   while (source.state === "Syncing" && clock.monotonicMs() < deadlineMs) {
-    const { applying } = source.status;
-    if (applying !== undefined && applying.id !== announced)
-      await cli.warn(printableLines(`applying ${shortCommit(applying)} ${applying.subject}`));
-    announced = applying?.id;
+    const { applying, revision } = source.status;
+    const [rollout] = revision === source.revision ? rolloutLines(source) : [];
+    const step = applying ? `applying ${shortCommit(applying)} ${applying.subject}` : rollout && `waiting for ${rollout}`;
+    if (step !== undefined && step !== announced) await cli.warn(printableLines(step));
+    announced = step;
     await sleep(clock, 250);
     source = await requestSource(cli, "GET", [name]).catch((error: unknown) => {
       // The next leader continues the apply.
@@ -74,6 +75,7 @@ export async function reportSync(
   for (const note of applied?.revision === source.revision ? notes : [])
     await cli.warn(printableLines(`note: ${note}`));
   if (removed.length > 0) await cli.warn(printableLines(`note: no longer in Git, but kept: ${removedText(source)}`));
+  for (const line of overrideLines(source)) await cli.warn(printableLines(`warning: ${line}`));
   if (error !== undefined) {
     const commit = error.commit === undefined ? "" : `commit ${shortCommit(error.commit)}: `;
     await cli.warn(printableLines(`error: ${commit}${error.message}`));

@@ -13,6 +13,14 @@ export const printableLines = (text: string): string => text.split("\n").map(pri
 export const removedText = ({ status, namespace }: Source): string =>
   status.removed.map((object) => objectText(object, namespace)).join(", ");
 
+export const rolloutLines = ({ status, namespace }: Source): string[] =>
+  (status.rollouts ?? []).map(({ object, message }) => `${objectText(object, namespace)}: ${message}`);
+
+export const overrideLines = ({ status, namespace }: Source): string[] =>
+  status.drift.flatMap(({ object, override }) =>
+    override ? `${objectText(object, namespace)}: ${override.message}. To revert that, run: ${override.command}` : [],
+  );
+
 const ago = (time: string | undefined, nowMs: number) => (time === undefined ? "<never>" : `${ageOf(time, nowMs)} ago`);
 
 /** "1 waiting, 3 synced". */
@@ -20,13 +28,13 @@ export const sourceCounts = (sources: readonly Source[]): string =>
   Array.from(Map.groupBy(sources, stateText), ([state, some]) => `${some.length} ${state.toLowerCase()}`).join(", ");
 
 export function sourceTable(sources: readonly Source[], nowMs: number): string {
-  const rows = sources.map(({ name, namespace, state, status: { applied }, checkedAt, spec }) => [
-    name,
-    namespace,
-    state,
-    applied === undefined ? "<none>" : shortCommit(applied.commit),
-    ago(checkedAt, nowMs),
-    spec.url,
+  const rows = sources.map((source) => [
+    source.name,
+    source.namespace,
+    stateText(source),
+    source.status.applied === undefined ? "<none>" : shortCommit(source.status.applied.commit),
+    ago(source.checkedAt, nowMs),
+    source.spec.url,
   ]);
   const head = ["NAME", "NAMESPACE", "STATE", "COMMIT", "CHECKED", "URL"];
   return alignTabs([head, ...rows].map((row) => row.map(printable).join("\t")).join("\n"), tableStops);
@@ -37,16 +45,32 @@ export function sourceDetails(source: Source, nowMs: number): string {
   const { applied, applying, error } = status;
   const commitText = (commit: Commit | undefined) =>
     commit && `${shortCommit(commit)} ${commit.subject} (${commit.author}, ${ago(commit.time, nowMs)})`;
-  const drift = status.drift.map(
-    ({ object, isMissing, fields }) => `${objectText(object, namespace)}: ${isMissing ? "missing" : fields.join(", ")}`,
+  const changed = status.drift.flatMap(({ object, isMissing, fields, override }) =>
+    override ? [] : `${objectText(object, namespace)}: ${isMissing ? "missing" : fields.join(", ")}`,
   );
+  const revert = changed.length === 0 ? [] : [`To revert it, run: wherry source sync ${name}`];
+  const history = (status.history ?? []).map(
+    ({ commit, at, isOk }) => `${shortCommit(commit)} ${commit.subject} (${isOk ? "applied" : "failed"} ${ago(at, nowMs)})`,
+  );
+  const approve = error?.commit && `To accept that, run: wherry source approve ${name} ${shortCommit(error.commit)}`;
+  const outcome: [title: string, text: string | undefined][] =
+    error?.hazards === undefined
+      ? [
+          ["Failed commit", commitText(error?.commit)],
+          ["Error", error?.message],
+        ]
+      : [
+          ["Waiting commit", commitText(error.commit)],
+          ["Hazards", [...error.hazards.map(({ id, message, remedy }) => `${id}: ${message}. ${remedy}`), approve].join("\n")],
+        ];
   const rows: [title: string, text: string | undefined][] = [
     ["Name", name],
     ["Namespace", namespace],
-    ["State", pausedBy === undefined ? source.state : `Paused by ${pausedBy}`],
+    ["State", pausedBy === undefined ? stateText(source) : `Paused by ${pausedBy}`],
     ["Repository", spec.url],
     ["Ref", spec.ref || "<default branch>"],
     ["Path", spec.path || "."],
+    ["Type", source.type],
     ["Compose project", source.project],
     ["Profiles", spec.profiles.join(", ")],
     ["Variables", source.variables.join(", ")],
@@ -58,11 +82,12 @@ export function sourceDetails(source: Source, nowMs: number): string {
     ["Commit", commitText(applied?.commit) ?? "<none>"],
     ["Applied", applied && ago(applied.at, nowMs)],
     ["Applying", pausedBy === undefined ? commitText(applying) : undefined],
-    ["Failed commit", commitText(error?.commit)],
-    ["Error", error?.message],
-    ["Drift", drift.length === 0 ? "<none>" : [...drift, `To revert it, run: wherry source sync ${name}`].join("\n")],
+    ...outcome,
+    ["Rollout", error?.reason === "Degraded" ? undefined : rolloutLines(source).join("\n")],
+    ["Drift", [...changed, ...revert, ...overrideLines(source)].join("\n") || "<none>"],
     ["Removed from Git", removedText(source)],
     ["Notes", status.notes.join("\n")],
+    ["History", history.join("\n")],
   ];
   const lines = rows.flatMap(([title, text]) =>
     text ? text.split("\n").map((line, index) => `${index === 0 ? `${title}:` : ""}\t${printable(line)}`) : [],

@@ -28,6 +28,7 @@ export function commandWithSettings() {
     .option("--ssh-key-file <file>", "File with an SSH deploy key, without a passphrase")
     .option("--known-hosts-file <file>", "File with the Git server's SSH host key, as ssh-keyscan prints it")
     .option("--credentials-secret <name>", "Copy the credentials from a Secret in the current namespace")
+    .option("--allow <hazard>", "Confirm a hazard of the newest commit by its ID; can be repeated", collect)
     .addOption(timeoutOption)
     .addOption(jsonOption);
 }
@@ -60,6 +61,7 @@ export async function settingsOf(cli: Cli, flags: SettingFlags): Promise<SourceC
     path: flags.path,
     intervalSeconds: flags.interval === undefined ? undefined : flags.interval / 1000,
     prune: flags.prune,
+    allow: flags.allow,
     profiles: flags.profile?.filter((profile) => profile !== ""),
     variables: unlessEmpty({ ...fromFiles, ...variables }),
     credentials: unlessEmpty(credentials),

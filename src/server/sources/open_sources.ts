@@ -25,6 +25,12 @@ export function openSources(api: ApiServer, datastore: Datastore, env: ServerEnv
   const { git, clock, random } = env;
   if (git === undefined) return { routes: [], start: () => {} };
   const log = env.log.with({ area: "sources" });
+  const identity = componentIdentity("system:wherry", "system:masters");
+  let serverClientAs: ClientAs | undefined;
+  const releaseRecords = async (sourceName: string) => {
+    const store = await import("../../deploy/record/store.ts");
+    if (serverClientAs !== undefined) await store.releaseRecords(serverClientAs(identity), sourceName);
+  };
   let shared: Promise<Omit<SourceContext, "clientAs">> | undefined;
   const context = () => {
     shared ??= import("../../sources/stored_source.ts").then(async ({ signingKey }) => ({
@@ -35,14 +41,14 @@ export function openSources(api: ApiServer, datastore: Datastore, env: ServerEnv
       client: api.admin,
       signingKey: signingKey(api.ca.privateKeyPem),
       read: env.readDeployInput,
-      isAllowed: (identity, permission) => api.core.authorizer.decide({ identity, ...permission }).allowed,
+      releaseRecords,
+      isAllowed: (user, permission) => api.core.authorizer.decide({ identity: user, ...permission }).allowed,
     }));
     return shared;
   };
   let poller: Poller | undefined;
 
   const poll = async (clientAs: ClientAs, term: number, signal: AbortSignal) => {
-    const identity = componentIdentity("system:wherry", "system:masters");
     const client = new Client(inProcessTransport(api.core, identity, "wherry", term));
     const secrets = new Informer(secretKind, { client, clock, random, log, select: sourceSecrets });
     const load = async () => {
@@ -73,10 +79,12 @@ export function openSources(api: ApiServer, datastore: Datastore, env: ServerEnv
   const paths = ["sources", "sources/:name", "sources/:name/:action", "source-checks"];
   return {
     routes: paths.map((path) => ({ path: `/wherry/v1/${path}`, handle })),
-    start: (clientAs) =>
+    start: (clientAs) => {
+      serverClientAs = clientAs;
       lifecycle.run(
         "git sources",
         runWhileLeader(datastore.store, lifecycle.ending, (term, signal) => poll(clientAs, term, signal)),
-      ),
+      );
+    },
   };
 }

@@ -3,12 +3,14 @@ import { z } from "zod";
 import { authorize } from "../../api/authorization.ts";
 import { readBody } from "../../api/http/codec/body.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound } from "../../api/http/respond.ts";
+import { hazardText } from "../../deploy/plan/hazard.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { abortedWith } from "../../lib/abort.ts";
+import { NeedsApproval } from "../../sources/commit_check.ts";
 import type { SourceContext } from "../../sources/context.ts";
-import { NewSource, SourceChange } from "../../sources/source.ts";
+import { Approval, NewSource, SourceChange } from "../../sources/source.ts";
 import { SourceError } from "../../sources/source_error.ts";
 import { SourceService } from "../../sources/source_service.ts";
 import { publicSource, type StoredSource } from "../../sources/stored_source.ts";
@@ -53,7 +55,9 @@ export async function serveSources(options: SourceRouteOptions, request: Request
     return jsonResponse(name === "" ? 201 : 200, publicSource(source, checks[source.uid]));
   } catch (error) {
     if (!(error instanceof SourceError)) throw error;
-    throw new StatusError(error.reason === "Forbidden" ? 403 : 422, error.reason, error.message);
+    const hazards = error instanceof NeedsApproval ? error.hazards : undefined;
+    const causes = hazards?.map((hazard) => ({ field: hazard.id, reason: hazard.kind, message: hazardText(hazard) }));
+    throw new StatusError(error.reason === "Forbidden" ? 403 : 422, error.reason, error.message, causes && { causes });
   }
 }
 
@@ -93,6 +97,7 @@ async function run(
   }
   if (method === "POST" && (action === "sync" || action === "pause" || action === "resume"))
     return service[action](name);
+  if (method === "POST" && action === "approve") return service.approve(name, await readJson(request, Approval));
   throw methodNotAllowed();
 }
 

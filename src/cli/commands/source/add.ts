@@ -1,4 +1,5 @@
-import type { NewSource } from "../../../sources/source.ts";
+import { Option } from "@commander-js/extra-typings";
+import { type NewSource, SourceType } from "../../../sources/source.ts";
 import type { Cli } from "../../cli.ts";
 import { reportSync, requestSource } from "../../sources/source_api.ts";
 import { commandWithSettings, settingsOf } from "../../sources/source_flags.ts";
@@ -8,6 +9,11 @@ export function define(cli: Cli) {
     .description("Deploy the Compose file or the manifests in a Git repository, and every later push")
     .argument("<url>", "Clone URL: https://HOST/PATH, USER@HOST:PATH, or an ssh://, git:// or http:// URL")
     .option("--name <name>", "Name of the source (default: the name of the repository)")
+    .addOption(
+      new Option("--type <type>", "What to deploy from a directory that has both (default: its Compose file)").choices(
+        SourceType.options,
+      ),
+    )
     .addHelpText(
       "after",
       "\nThe source runs with your rights. If the repository cannot be read or its files are rejected, nothing is changed.\nWithout -n, a Compose project gets its own namespace.\n\nExamples:\n  wherry source add https://git.example.com/team/shop.git\n  wherry source add https://git.example.com/team/shop.git --token-file token --env-file production.env\n  wherry source add git@git.example.com:team/ops.git --path manifests --ssh-key-file key --known-hosts-file hosts",
@@ -17,6 +23,7 @@ export function define(cli: Cli) {
         ...(await settingsOf(cli, flags)),
         url,
         name: flags.name,
+        type: flags.type,
         namespace: cli.flags.namespace,
         defaultNamespace: (await cli.session()).namespace,
       };

@@ -5,15 +5,19 @@ import { commandWithSettings, settingsOf } from "../../sources/source_flags.ts";
 
 export function define(cli: Cli) {
   return commandWithSettings()
-    .description("Change a source's settings, variables or credentials, and apply it again")
+    .description("Change a source's URL, settings, variables or credentials, and apply it again")
     .argument("<name>", "Name of the source")
+    .option("--url <url>", "New clone URL of the repository")
+    .option("--keep-credentials", "Send the stored credentials to the new URL, even if it is on another server")
+    .option("--no-keep-credentials", "Delete the stored credentials")
     .option("--take-over", "Change another user's source, which then runs with your rights")
     .addHelpText(
       "after",
-      "\nSettings that you do not give are kept.\n\nExamples:\n  wherry source set shop --ref v2.1\n  wherry source set shop -e LOG_LEVEL=debug\n  wherry source set shop --token-file new-token",
+      "\nSettings that you do not give are kept.\n\nExamples:\n  wherry source set shop --ref v2.1\n  wherry source set shop -e LOG_LEVEL=debug\n  wherry source set shop --token-file new-token\n  wherry source set shop --url https://git.example.com/team/store.git",
     )
     .action(async (name, flags) => {
-      const change = { ...(await settingsOf(cli, flags)), takeOver: flags.takeOver };
+      const { url, keepCredentials, takeOver } = flags;
+      const change = { ...(await settingsOf(cli, flags)), url, keepCredentials, takeOver };
       if (Object.values(change).every((value) => value === undefined))
         throw new UsageError("nothing to change: give at least one setting, such as --ref");
       const source = await requestSource(cli, "PATCH", [name], change);

@@ -1,0 +1,26 @@
+import { Command } from "@commander-js/extra-typings";
+import type { Approval } from "../../../sources/source.ts";
+import type { Cli } from "../../cli.ts";
+import { jsonOption, reportSync, requestSource, timeoutOption } from "../../sources/source_api.ts";
+import { printableLines } from "../../sources/source_details.ts";
+
+export function define(cli: Cli) {
+  return new Command()
+    .description("Confirm the hazards of a waiting commit, and apply it")
+    .argument("<name>", "Name of the source")
+    .argument("<commit>", "ID of the commit, or at least its first 7 characters")
+    .option("--take-over", "Approve a commit of another user's source, which then runs with your rights")
+    .addOption(timeoutOption)
+    .addOption(jsonOption)
+    .addHelpText(
+      "after",
+      "\nRead the hazards first, with wherry source show. The approval covers only those hazards, and only this commit.\n\nExamples:\n  wherry source approve shop 4f2a9c1",
+    )
+    .action(async (name, commit, flags) => {
+      const hazards = (await requestSource(cli, "GET", [name])).status.error?.hazards ?? [];
+      const request: Approval = { commit, hazards: hazards.map(({ id }) => id), takeOver: flags.takeOver };
+      const source = await requestSource(cli, "POST", [name, "approve"], request);
+      for (const { message } of hazards) await cli.warn(printableLines(`approved: ${message}`));
+      await reportSync(cli, source, flags);
+    });
+}

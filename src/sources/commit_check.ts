@@ -1,0 +1,79 @@
+/** Decides whether a commit may be applied: it must have no problems, and all of its hazards must be confirmed. */
+import type { Bundle } from "../deploy/bundle.ts";
+import { keyOf, refOf } from "../deploy/manifest.ts";
+import { type Hazard, hazardText } from "../deploy/plan/hazard.ts";
+import type { Preview } from "../deploy/preview.ts";
+import type { DeploymentId } from "../deploy/record/record.ts";
+import { appliedObjects } from "./inventory.ts";
+import { SourceError } from "./source_error.ts";
+import { objectText } from "./source_text.ts";
+import type { StoredSource } from "./stored_source.ts";
+
+export class NeedsApproval extends SourceError {
+  /** Including the confirmed ones, because an approval replaces the one before it. */
+  readonly hazards: readonly Hazard[];
+
+  constructor(message: string, hazards: readonly Hazard[]) {
+    super("NeedsApproval", message);
+    this.hazards = hazards;
+  }
+}
+
+/** Ignores hazards. */
+export function requireNoProblems({ problems, hazards }: Preview): void {
+  const texts = hazards.map(hazardText);
+  const real = problems.filter((problem) => !texts.some((text) => problem.includes(text)));
+  if (real.length === 0) return;
+  const isDenied = real.some((problem) => /is forbidden|do not have the right/.test(problem));
+  throw new SourceError(isDenied ? "Forbidden" : "Invalid", real.join("\n"));
+}
+
+/** `wayOn` tells how to confirm the hazards. */
+export function requireConfirmed(hazards: readonly Hazard[], allow: readonly string[], wayOn: string): void {
+  const open = hazards.filter(({ id }) => !allow.includes(id));
+  if (open.length === 0) return;
+  const more = open.length > 5 ? [`There are ${open.length - 5} more hazards`] : [];
+  throw new NeedsApproval([...open.slice(0, 5).map(hazardText), ...more, wayOn].join("\n"), hazards);
+}
+
+export function deploymentOf({ project, projectName = project, name = "", namespace }: Bundle): DeploymentId {
+  return { type: projectName === undefined ? "manifests" : "compose", name: projectName ?? name, namespace };
+}
+
+/** The planner compares a deployment with its own record, so it cannot see that a source switches to another one. */
+export function switchHazards(before: DeploymentId | undefined, bundle: Bundle): Hazard[] {
+  const after = deploymentOf(bundle);
+  if (before === undefined || (before.type === after.type && before.name === after.name)) return [];
+  const text = ({ type, name }: DeploymentId) => (type === "compose" ? `the Compose project ${name}` : "manifests");
+  return [
+    {
+      id: `data:deployment:${after.type === "compose" ? after.name : "manifests"}`,
+      kind: "data",
+      message: `the source would deploy ${text(after)} instead of ${text(before)}, and the data would not be moved`,
+      remedy: before.type === after.type ? `Keep the line "name: ${before.name}"` : "Keep the path, or add a source",
+    },
+  ];
+}
+
+/** A source has no record before its first poll, for example if it was paused before an upgrade. */
+export function unrecordedOwnerHazards(bundle: Bundle, others: readonly StoredSource[]): Hazard[] {
+  const keys = new Set(bundle.manifests.map((manifest) => keyOf(refOf(manifest))));
+  return others.flatMap(({ name, status }): Hazard[] => {
+    const taken = appliedObjects(status).find((object) => object.kind !== "Namespace" && keys.has(keyOf(object)));
+    if (taken === undefined || status.deployment !== undefined) return [];
+    const message = `${objectText(taken, "")} belongs to the Git source ${name}, and would be overwritten`;
+    return [{ id: `owner:source:${name}`, kind: "owner", message, remedy: "Use another namespace in the files" }];
+  });
+}
+
+/** Removing a source deletes its generated values, but its databases still expect them. */
+export function regenerationHazards(names: readonly string[], { changes }: Preview): Hazard[] {
+  const stateful = ["Deployment", "DaemonSet", "Job", "PersistentVolumeClaim"];
+  if (!changes.some(({ object, action }) => action !== "create" && stateful.includes(object.kind))) return [];
+  return names.map((name) => ({
+    id: `blank:generated:${name}`,
+    kind: "blank",
+    message: `the project already exists, and ${name} would get a new generated value instead of the one that it has`,
+    remedy: `Give the current value as the variable ${name}`,
+  }));
+}

@@ -1,0 +1,23 @@
+import { expect, test } from "bun:test";
+import { withChange } from "./definition_change.ts";
+import { defaultSettings, type SourceChange } from "./source.ts";
+
+const spec = { ...defaultSettings, url: "https://git.test/shop.git" };
+const stored = { username: "ada", token: "old" };
+const before = { version: 1 as const, namespace: "shop", user: { name: "ada", groups: [] }, spec, variables: {} };
+const credentials = (change: SourceChange) => withChange({ ...before, credentials: stored }, change).credentials;
+
+test("credentials follow a repository that moves on its server", () => {
+  expect(credentials({ url: "https://GIT.test:443/store.git" })).toEqual(stored);
+});
+
+test.each(["https://other.test/shop.git", "https://git.test:8443/shop.git", "http://git.test/shop.git"])(
+  "credentials are not sent to %s unasked",
+  (url) => {
+    expect(() => credentials({ url })).toThrow("--keep-credentials");
+    expect(() => credentials({ url, credentials: { username: "bob" } })).toThrow("--keep-credentials");
+    expect(credentials({ url, keepCredentials: true })).toEqual(stored);
+    expect(credentials({ url, keepCredentials: false })).toEqual({});
+    expect(credentials({ url, credentials: { token: "new" } })).toEqual({ token: "new" });
+  },
+);
