@@ -4,11 +4,12 @@ import { userManager } from "../deploy/change_author.ts";
 import { type DeployContext, DeployError } from "../deploy/context.ts";
 import { generatedValues, withGenerated } from "../deploy/read/generated.ts";
 import { limits, type ReadResult } from "../deploy/read/input.ts";
+import { readRecord } from "../deploy/record/store.ts";
 import { paced } from "../deploy/route/service.ts";
 import { describeError } from "../env/log.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { isForbidden } from "../kinds/meta/status_error.ts";
-import { NeedsApproval } from "./commit_check.ts";
+import { deploymentOf, NeedsApproval } from "./commit_check.ts";
 import type { SourceContext } from "./context.ts";
 import { commitFiles } from "./git/commit_files.ts";
 import type { Commit, RemoteRef } from "./git/git.ts";
@@ -81,6 +82,7 @@ export async function loadCommit(
       const bundle = await resolveBundle(attempt.api, read, chosen, namespace ?? defaultNamespace);
       const owner = { type: "source", name } as const;
       const owned = bundle.project === undefined ? { ...bundle, name, owner } : { ...bundle, owner };
+      await requireUnused(attempt, owned, Object.keys(generated));
       return { commit, bundle: owned, notes: [...notes, ...otherNamespaceNotes(bundle)], generated };
     } catch (error) {
       if (error instanceof SourceError && error.reason !== "Unreachable") return { commit, error };
@@ -99,6 +101,16 @@ async function missingValues(
   const addresses = nodes.flatMap(({ status }) => status.addresses ?? []).filter((one) => !one.address.includes(":"));
   const [address] = ["ExternalIP", "InternalIP"].flatMap((type) => addresses.filter((one) => one.type === type));
   return generatedValues(variables, random, { given, address: address?.address });
+}
+
+/** A generated value must not replace the password that a database already has. */
+async function requireUnused({ api }: Attempt, bundle: Bundle, names: readonly string[]): Promise<void> {
+  const record = names.length === 0 ? undefined : await readRecord(api, deploymentOf(bundle));
+  const used = names.filter((name) => record?.services.some(({ variables }) => variables.includes(name)));
+  if (used.length > 0)
+    throw new DeployError(
+      `the project already has a value for ${used.join(", ")}, so none is generated. Give it as a variable of the source`,
+    );
 }
 
 function otherNamespaceNotes({ namespace, manifests }: Bundle): string[] {

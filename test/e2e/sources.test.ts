@@ -186,6 +186,57 @@ test("removed objects are kept, and pruning deletes only those that the source c
   expect(await exists(`${configMaps()}/created`)).toBe(false);
 });
 
+test("a commit with a hazard waits, and an approval covers that commit only", async () => {
+  const file = (volume: string, more = "") =>
+    `{services: {db: {image: "db:1", scale: 0, volumes: ["${volume}:/data"]${more}}}, volumes: {${volume}: {}}}`;
+  const claim = async () =>
+    (await read("/apis/apps/v1/namespaces/books/deployments/db")).spec.template.spec.volumes[0].persistentVolumeClaim;
+  await git.push("books", { "compose.yaml": file("one") });
+  await node.mustWherry(["source", "add", git.url("books")]);
+  const first = await claim();
+  const waiting = await git.push("books", { "compose.yaml": file("two") });
+  const { status } = await synced("books");
+  expect(status.error).toMatchObject({ reason: "NeedsApproval", commit: { id: waiting }, hazards: [{ kind: "data" }] });
+  expect(await node.mustWherry(["source", "list"])).toMatch(/books +Waiting/);
+  for (const command of [["status"], ["doctor"], ["why", "deploy/db", "-n", "books"]])
+    expect((await node.wherry(command)).stdout).toMatch(/Git source books waits/);
+  expect((await send("PATCH", `${sourcesPath}/books`, { prune: true })).body.message).toContain("--allow data:");
+
+  const approve = (commit: string, hazards?: string[]) =>
+    send("POST", `${sourcesPath}/books/approve`, { commit, hazards });
+  const newer = await git.push("books", { "compose.yaml": file("two", ", init: true") });
+  expect((await approve(waiting)).code).toBe(200);
+  await until("books", "the newer commit", (one) => one.state === "Failed" && one.status.error?.commit?.id === newer);
+  expect([(await approve(waiting)).code, (await approve(newer, [])).code]).toEqual([409, 409]);
+  expect(await claim()).toEqual(first);
+  await node.mustWherry(["source", "approve", "books", newer.slice(0, 7)]);
+  expect(await claim()).not.toEqual(first);
+  expect((await applied("books", newer)).status.history?.map(({ isOk }) => isOk)).toEqual([true, true]);
+});
+
+test("a source keeps its type and its generated values, also at a new URL, and its objects are not taken", async () => {
+  const file = (names: string) => `{services: {db: {image: "db:1", scale: 0, environment: [${names}]}}}`;
+  const values = async () => JSON.parse(atob((await read(secretOf("wiki"))).data.definition)).variables;
+  await git.push("wiki", { "compose.yaml": file("A=$SERVICE_PASSWORD_A") });
+  await node.mustWherry(["source", "add", git.url("wiki")]);
+  const { SERVICE_PASSWORD_A } = await values();
+  const moved = await git.push("moved", { "compose.yaml": file("A=$SERVICE_PASSWORD_A") });
+  expect(await node.mustWherry(["source", "set", "wiki", "--url", git.url("moved")])).toContain(moved.slice(0, 7));
+  await git.push("moved", { "compose.yaml": file("A=$SERVICE_PASSWORD_A, B=$SERVICE_PASSWORD_B") });
+  expect((await synced("wiki")).state).toBe("Synced");
+  expect(await values()).toEqual({ SERVICE_PASSWORD_A, SERVICE_PASSWORD_B: expect.stringMatching(/^\w{16,}$/) });
+  await node.mustWherry(["source", "remove", "wiki"]);
+  const again = await send("POST", sourcesPath, { url: git.url("moved"), name: "wiki" });
+  expect([again.code, again.body.message]).toEqual([422, expect.stringContaining("SERVICE_PASSWORD_A")]);
+
+  await git.push("ops", { "k8s/a.yaml": configMap("ops", "one", "default") });
+  await node.mustWherry(["source", "add", git.url("ops")]);
+  await git.push("ops", { "docker-compose.yml": file("") });
+  expect((await synced("ops")).status.objects.map(({ name }) => name)).toEqual(["ops"]);
+  const staging = { url: git.url("ops"), name: "staging", namespace: "wiki", type: "manifests" };
+  expect((await send("POST", sourcesPath, staging)).body.details.causes).toMatchObject([{ reason: "owner" }]);
+});
+
 test("a source has only the rights of its user, for as long as the user has them", async () => {
   const rbac = "/apis/rbac.authorization.k8s.io/v1/namespaces/team";
   const accounts = "/api/v1/namespaces/team/serviceaccounts";
