@@ -65,15 +65,3 @@ export function unrecordedOwnerHazards(bundle: Bundle, others: readonly StoredSo
     return [{ id: `owner:source:${name}`, kind: "owner", message, remedy: "Use another namespace in the files" }];
   });
 }
-
-/** Removing a source deletes its generated values, but its databases still expect them. */
-export function regenerationHazards(names: readonly string[], { changes }: Preview): Hazard[] {
-  const stateful = ["Deployment", "DaemonSet", "Job", "PersistentVolumeClaim"];
-  if (!changes.some(({ object, action }) => action !== "create" && stateful.includes(object.kind))) return [];
-  return names.map((name) => ({
-    id: `blank:generated:${name}`,
-    kind: "blank",
-    message: `the project already exists, and ${name} would get a new generated value instead of the one that it has`,
-    remedy: `Give the current value as the variable ${name}`,
-  }));
-}

@@ -2,14 +2,12 @@
 import { type Bundle, readInThisProcess, resolveBundle } from "../deploy/bundle.ts";
 import { userManager } from "../deploy/change_author.ts";
 import { type DeployContext, DeployError } from "../deploy/context.ts";
-import { generatedValues, withGenerated } from "../deploy/read/generated.ts";
-import { limits, type ReadResult } from "../deploy/read/input.ts";
-import { readRecord } from "../deploy/record/store.ts";
+import { readWithGenerated } from "../deploy/generated_values.ts";
+import { limits } from "../deploy/read/input.ts";
 import { paced } from "../deploy/route/service.ts";
 import { describeError } from "../env/log.ts";
-import { nodeKind } from "../kinds/core/node.ts";
 import { isForbidden } from "../kinds/meta/status_error.ts";
-import { deploymentOf, NeedsApproval } from "./commit_check.ts";
+import { NeedsApproval } from "./commit_check.ts";
 import type { SourceContext } from "./context.ts";
 import { commitFiles } from "./git/commit_files.ts";
 import type { Commit, RemoteRef } from "./git/git.ts";
@@ -21,8 +19,6 @@ export interface LoadedCommit {
   readonly commit: Commit;
   readonly bundle: Bundle;
   readonly notes: readonly string[];
-  /** New values that the bundle contains. They must be stored among the source's variables before it is applied. */
-  readonly generated: Readonly<Record<string, string>>;
 }
 
 /** The commit itself is at fault, so fetching it again would not help. */
@@ -61,7 +57,7 @@ export async function loadCommit(
   name: string,
   draft: Draft,
   ref: RemoteRef,
-  { defaultNamespace = "default", generates = true } = {},
+  defaultNamespace = "default",
 ): Promise<LoadedCommit | RejectedCommit> {
   const { spec, variables, namespace, type } = draft;
   return context.git.fetch(remoteOf(draft), ref, attempt.signal, async (fetched) => {
@@ -73,44 +69,20 @@ export async function loadCommit(
       const paths = tree.path === "" ? undefined : [tree.path];
       const input = { files: tree.files, paths, type, profiles: spec.profiles, defaultProject: name };
       const reader = context.read ?? readInThisProcess;
-      let read = await reader({ ...input, variables });
-      const generated = generates ? await missingValues(context, read, variables) : {};
-      if (Object.keys(generated).length > 0)
-        read = await reader({ ...input, variables: withGenerated(variables, generated) });
+      const readWith = (values: Draft["variables"]) => reader({ ...input, variables: values });
+      const { read, generated } = await readWithGenerated(attempt.api, context.random, readWith, variables, namespace);
       // Unlike a Compose project, manifests may span several namespaces.
       const chosen = read.project === undefined ? undefined : namespace;
       const bundle = await resolveBundle(attempt.api, read, chosen, namespace ?? defaultNamespace);
       const owner = { type: "source", name } as const;
-      const owned = bundle.project === undefined ? { ...bundle, name, owner } : { ...bundle, owner };
-      await requireUnused(attempt, owned, Object.keys(generated));
-      return { commit, bundle: owned, notes: [...notes, ...otherNamespaceNotes(bundle)], generated };
+      const owned = bundle.project === undefined ? { ...bundle, name, owner } : { ...bundle, generated, owner };
+      return { commit, bundle: owned, notes: [...notes, ...otherNamespaceNotes(bundle)] };
     } catch (error) {
       if (error instanceof SourceError && error.reason !== "Unreachable") return { commit, error };
       if (!(error instanceof DeployError)) throw error;
       return { commit, error: new SourceError("Invalid", [error.message, ...notes].join("\n")) };
     }
   });
-}
-
-async function missingValues(
-  { client, random }: SourceContext,
-  { variables }: ReadResult,
-  given: Draft["variables"],
-): Promise<Record<string, string>> {
-  const nodes = variables.some(({ generate }) => generate === "domain") ? (await client.list(nodeKind)).items : [];
-  const addresses = nodes.flatMap(({ status }) => status.addresses ?? []).filter((one) => !one.address.includes(":"));
-  const [address] = ["ExternalIP", "InternalIP"].flatMap((type) => addresses.filter((one) => one.type === type));
-  return generatedValues(variables, random, { given, address: address?.address });
-}
-
-/** A generated value must not replace the password that a database already has. */
-async function requireUnused({ api }: Attempt, bundle: Bundle, names: readonly string[]): Promise<void> {
-  const record = names.length === 0 ? undefined : await readRecord(api, deploymentOf(bundle));
-  const used = names.filter((name) => record?.services.some(({ variables }) => variables.includes(name)));
-  if (used.length > 0)
-    throw new DeployError(
-      `the project already has a value for ${used.join(", ")}, so none is generated. Give it as a variable of the source`,
-    );
 }
 
 function otherNamespaceNotes({ namespace, manifests }: Bundle): string[] {

@@ -5,7 +5,6 @@ import { secretKind } from "../kinds/core/secret.ts";
 import { isAlreadyExists, isConflict, isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import { equalJson } from "../lib/json/fields.ts";
 import {
-  regenerationHazards,
   requireConfirmed,
   requireNoProblems,
   switchHazards,
@@ -207,13 +206,13 @@ export class SourceService {
     const attempt = attemptOf(this.#context, draft, signal);
     try {
       const ref = await newestCommit(this.#context, draft, signal);
-      const load = (one: Draft) => loadCommit(this.#context, attempt, name, one, ref, { defaultNamespace });
+      const load = (one: Draft) => loadCommit(this.#context, attempt, name, one, ref, defaultNamespace);
       let loaded = await load(draft);
       // Another path may have the other type, which is then a hazard.
       if ("error" in loaded && source !== undefined && source.definition.spec.path !== draft.spec.path)
         loaded = await load({ ...draft, type: undefined });
       if ("error" in loaded) throw loaded.error;
-      const { bundle, commit, generated } = loaded;
+      const { bundle, commit } = loaded;
       const { namespace, project } = bundle;
       this.#authorize("create", namespace);
       if (project === undefined && Object.keys(draft.variables).length + draft.spec.profiles.length > 0)
@@ -232,15 +231,14 @@ export class SourceService {
       requireNoProblems(checked);
       const own =
         source === undefined
-          ? [...unrecordedOwnerHazards(bundle, others), ...regenerationHazards(Object.keys(generated), checked)]
+          ? unrecordedOwnerHazards(bundle, others)
           : switchHazards(source.status.deployment, bundle);
       const hazards = [...new Map([...own, ...checked.hazards].map((hazard) => [hazard.id, hazard])).values()];
       const ids = hazards.map(({ id }) => id);
       const flags = ids.map((id) => `--allow ${id}`).join(" ");
       requireConfirmed(hazards, allow, `Nothing was changed. To accept that, add: ${flags}`);
       const approval = ids.length === 0 ? undefined : { commit: commit.id, revision, hazards: ids };
-      const variables = { ...draft.variables, ...generated };
-      return { ...draft, namespace, project, type: project === undefined ? "manifests" : "compose", variables, approval };
+      return { ...draft, namespace, project, type: project === undefined ? "manifests" : "compose", approval };
     } catch (error) {
       if (error instanceof NeedsApproval || (error instanceof StatusError && error.code >= 500)) throw error;
       const { reason, message } = failureOf(error, draft);

@@ -5,7 +5,7 @@ import { keyOf } from "../deploy/manifest.ts";
 import { type Preview, type PreviewOptions, preview } from "../deploy/preview.ts";
 import { ensureRecord } from "../deploy/record/observe.ts";
 import { command } from "../diagnosis/command_text.ts";
-import { rfc3339, sleep } from "../env/clock.ts";
+import { rfc3339 } from "../env/clock.ts";
 import { secretKind } from "../kinds/core/secret.ts";
 import { canonicalJson } from "../lib/json/fields.ts";
 import { deploymentOf, requireConfirmed, requireNoProblems, switchHazards } from "./commit_check.ts";
@@ -28,7 +28,7 @@ import { SourceError } from "./source_error.ts";
 import { secretOfSource } from "./source_secrets.ts";
 import { objectText, shortCommit } from "./source_text.ts";
 import { authorizeSource } from "./source_user.ts";
-import { addVariables, encodeValue, type StoredSource, typeOf } from "./stored_source.ts";
+import { encodeValue, type StoredSource, typeOf } from "./stored_source.ts";
 import { type LiveWorkload, readWorkloads, rolloutsOf } from "./workloads.ts";
 
 export interface SyncContext extends SourceContext {
@@ -37,7 +37,6 @@ export interface SyncContext extends SourceContext {
 }
 
 const historyLength = 10;
-const restartMs = 10_000;
 
 const comparable = ({ changedAt: _, ...status }: SourceStatus) => canonicalJson(JSON.parse(JSON.stringify(status)));
 
@@ -137,14 +136,7 @@ export class SourceSync {
     // An earlier release chose the type at each commit, so only the applied commit shows which one runs.
     const isUnknown = isApplied && (definition.type ?? this.#status.deployment) === undefined;
     const type = isUnknown ? undefined : typeOf({ definition, status: this.#status });
-    const options = { generates: !isApplied };
-    const loaded = await loadCommit(this.#context, attempt, name, { ...definition, type }, ref, options);
-    if ("generated" in loaded && Object.keys(loaded.generated).length > 0) {
-      // The values are stored before any object has them. The new definition then restarts the loop.
-      await addVariables(this.#context, source, loaded.generated);
-      await sleep(this.#context.clock, restartMs, attempt.signal);
-      attempt.signal.throwIfAborted();
-    }
+    const loaded = await loadCommit(this.#context, attempt, name, { ...definition, type }, ref);
     this.#newest = { revision, loaded };
     return loaded;
   }
@@ -182,20 +174,20 @@ export class SourceSync {
     const switches = switchHazards(deployment, bundle);
     const wayOn = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
     requireConfirmed([...switches, ...checked.hazards], allow, wayOn);
-    const onPreviewed = async () => {
-      if (switches.length > 0) await this.#context.releaseRecords(name);
-    };
     const onChecked = async () => {
+      if (switches.length > 0) await this.#context.releaseRecords(name);
       // If this apply is interrupted, the earlier commit is no longer complete either.
       const applied = before && { ...before, revision: "" };
       this.#update({ applying: commit, applied, error: undefined, deployment: deploymentOf(bundle) });
       await this.#store(source);
     };
-    const result = await applyBundle(attempt, bundle, { ...options, onPreviewed, onChecked }).catch((cause) => {
+    const result = await applyBundle(attempt, bundle, { ...options, onChecked }).catch((cause) => {
       if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], wayOn);
       // Admission rejected it in a new namespace. Each retry would create and delete that namespace.
       if (cause instanceof DeployError && createsNamespace(checked))
         this.#newest = { revision, loaded: { commit, error: new SourceError("Invalid", cause.message) } };
+      // Another deploy may have stored other generated values.
+      else if (cause instanceof DeployError) this.#newest = undefined;
       throw cause;
     });
     attempt.signal.throwIfAborted();

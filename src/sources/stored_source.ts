@@ -4,10 +4,8 @@ import { z } from "zod";
 import type { Client } from "../client/client.ts";
 import { type Secret, secretKind } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { equalJson } from "../lib/json/fields.ts";
-import type { SourceContext } from "./context.ts";
 import { Credentials, type Source, SourceSpec, type SourceState, SourceStatus, SourceType } from "./source.ts";
-import { secretOfSource, sourceOfSecret, sourceSecrets, sourceSecretType } from "./source_secrets.ts";
+import { sourceOfSecret, sourceSecrets, sourceSecretType } from "./source_secrets.ts";
 
 const Definition = z.object({
   version: z.literal(1),
@@ -87,20 +85,6 @@ export function readStoredSource({ metadata, type, data = {} }: Observed<Secret>
 
 export async function listStoredSources(client: Client): Promise<StoredSource[]> {
   return (await client.list(secretKind, sourceSecrets)).items.flatMap((secret) => readStoredSource(secret) ?? []);
-}
-
-/** Adds generated values to a definition whose signature has been checked. Rejects if it has changed since. */
-export async function addVariables(
-  { client, signingKey }: Pick<SourceContext, "client" | "signingKey">,
-  { name, uid, definition }: StoredSource,
-  values: Readonly<Record<string, string>>,
-): Promise<void> {
-  const present = readStoredSource(await client.get(secretKind, secretOfSource(name)));
-  if (present?.uid !== uid || !equalJson(present.definition, definition))
-    throw new Error("the source was changed while its variables were being generated. The next poll tries again");
-  const data = signedData(signingKey, name, { ...definition, variables: { ...definition.variables, ...values } });
-  const patch = { metadata: { resourceVersion: present.resourceVersion }, data };
-  await client.patch(secretKind, secretOfSource(name), "application/merge-patch+json", patch);
 }
 
 export function typeOf({ definition, status }: Pick<StoredSource, "definition" | "status">): SourceType {

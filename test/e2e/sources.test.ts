@@ -216,7 +216,7 @@ test("a commit with a hazard waits, and an approval covers that commit only", as
 
 test("a source keeps its type and its generated values, also at a new URL, and its objects are not taken", async () => {
   const file = (names: string) => `{services: {db: {image: "db:1", scale: 0, environment: [${names}]}}}`;
-  const values = async () => JSON.parse(atob((await read(secretOf("wiki"))).data.definition)).variables;
+  const values = async () => (await read("/api/v1/namespaces/wiki/secrets/wherry-generated-wiki")).data;
   await git.push("wiki", { "compose.yaml": file("A=$SERVICE_PASSWORD_A") });
   await node.mustWherry(["source", "add", git.url("wiki")]);
   const { SERVICE_PASSWORD_A } = await values();
@@ -224,10 +224,11 @@ test("a source keeps its type and its generated values, also at a new URL, and i
   expect(await node.mustWherry(["source", "set", "wiki", "--url", git.url("moved")])).toContain(moved.slice(0, 7));
   await git.push("moved", { "compose.yaml": file("A=$SERVICE_PASSWORD_A, B=$SERVICE_PASSWORD_B") });
   expect((await synced("wiki")).state).toBe("Synced");
-  expect(await values()).toEqual({ SERVICE_PASSWORD_A, SERVICE_PASSWORD_B: expect.stringMatching(/^\w{16,}$/) });
+  expect(await values()).toEqual({ SERVICE_PASSWORD_A, SERVICE_PASSWORD_B: expect.any(String) });
   await node.mustWherry(["source", "remove", "wiki"]);
-  const again = await send("POST", sourcesPath, { url: git.url("moved"), name: "wiki" });
-  expect([again.code, again.body.message]).toEqual([422, expect.stringContaining("SERVICE_PASSWORD_A")]);
+  const generated = await values();
+  await node.mustWherry(["source", "add", git.url("moved"), "--name", "wiki"]);
+  expect(await values()).toEqual(generated);
 
   await git.push("ops", { "k8s/a.yaml": configMap("ops", "one", "default") });
   await node.mustWherry(["source", "add", git.url("ops")]);
