@@ -1,6 +1,7 @@
 /** Decides whether a commit may be applied: it must have no problems, and all of its hazards must be confirmed. */
 import type { Bundle } from "../deploy/bundle.ts";
 import { keyOf, refOf } from "../deploy/manifest.ts";
+import { deploymentIdOf } from "../deploy/plan/comparison.ts";
 import { type Hazard, hazardText } from "../deploy/plan/hazard.ts";
 import type { Preview } from "../deploy/preview.ts";
 import type { DeploymentId } from "../deploy/record/record.ts";
@@ -36,14 +37,10 @@ export function requireConfirmed(hazards: readonly Hazard[], allow: readonly str
   throw new NeedsApproval([...open.slice(0, 5).map(hazardText), ...more, wayOn].join("\n"), hazards);
 }
 
-export function deploymentOf({ project, projectName = project, name = "", namespace }: Bundle): DeploymentId {
-  return { type: projectName === undefined ? "manifests" : "compose", name: projectName ?? name, namespace };
-}
-
 /** The planner compares a deployment with its own record, so it cannot see that a source switches to another one. */
 export function switchHazards(before: DeploymentId | undefined, bundle: Bundle): Hazard[] {
-  const after = deploymentOf(bundle);
-  if (before === undefined || (before.type === after.type && before.name === after.name)) return [];
+  const after = deploymentIdOf(bundle);
+  if (!before || !after || (before.type === after.type && before.name === after.name)) return [];
   const text = ({ type, name }: DeploymentId) => (type === "compose" ? `the Compose project ${name}` : "manifests");
   return [
     {

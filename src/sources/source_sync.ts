@@ -2,13 +2,14 @@
 import { applyBundle } from "../deploy/apply.ts";
 import { DeployError, HazardError } from "../deploy/context.ts";
 import { keyOf } from "../deploy/manifest.ts";
+import { deploymentIdOf } from "../deploy/plan/comparison.ts";
 import { type Preview, type PreviewOptions, preview } from "../deploy/preview.ts";
 import { ensureRecord } from "../deploy/record/observe.ts";
 import { command } from "../diagnosis/command_text.ts";
 import { rfc3339 } from "../env/clock.ts";
 import { secretKind } from "../kinds/core/secret.ts";
 import { canonicalJson } from "../lib/json/fields.ts";
-import { deploymentOf, requireConfirmed, requireNoProblems, switchHazards } from "./commit_check.ts";
+import { requireConfirmed, requireNoProblems, switchHazards } from "./commit_check.ts";
 import type { SourceContext } from "./context.ts";
 import { driftOf } from "./drift.ts";
 import type { Commit } from "./git/git.ts";
@@ -147,7 +148,7 @@ export class SourceSync {
     if (this.#hasRecord) return;
     await ensureRecord(api, loaded.bundle, this.#options(source));
     this.#hasRecord = true;
-    this.#update({ deployment: deploymentOf(loaded.bundle) });
+    this.#update({ deployment: deploymentIdOf(loaded.bundle) });
   }
 
   #options(source: StoredSource): PreviewOptions {
@@ -178,7 +179,7 @@ export class SourceSync {
       if (switches.length > 0) await this.#context.releaseRecords(name);
       // If this apply is interrupted, the earlier commit is no longer complete either.
       const applied = before && { ...before, revision: "" };
-      this.#update({ applying: commit, applied, error: undefined, deployment: deploymentOf(bundle) });
+      this.#update({ applying: commit, applied, error: undefined, deployment: deploymentIdOf(bundle) });
       await this.#store(source);
     };
     const result = await applyBundle(attempt, bundle, { ...options, onChecked }).catch((cause) => {
