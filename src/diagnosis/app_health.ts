@@ -8,6 +8,7 @@ import { timeMs } from "../kinds/meta/timestamp.ts";
 import { closedRouteCauses } from "./closed_routes.ts";
 import type { Cause, HealthState } from "./diagnosis.ts";
 import { ingressProblems } from "./ingress_causes.ts";
+import type { RolloutStatus } from "./observation.ts";
 import {
   crashed,
   hasFinished,
@@ -21,7 +22,6 @@ import {
   watchfulMs,
 } from "./pod_view.ts";
 import type { Problem, Reachability } from "./reachability.ts";
-import type { RolloutStatus } from "./rollout.ts";
 import { serviceProblems } from "./service_causes.ts";
 
 export interface HealthInput extends Reachability {

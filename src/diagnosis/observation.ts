@@ -11,8 +11,7 @@ import type { ClosedRoute } from "../kinds/networking/closed_route.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import type { StorageClass } from "../kinds/storage/storage_class.ts";
-import type { Source } from "../sources/source.ts";
-import type { RolloutStatus } from "./rollout.ts";
+import type { SourceView } from "./source_view.ts";
 
 /** The input of a diagnosis, as read from the API. A list is empty if the user may not read it. */
 export interface Observation {
@@ -47,7 +46,7 @@ export interface Observation {
   /** What containers use at this moment. */
   readonly usage: readonly ContainerUsage[];
   /** All Git sources. Those of other apps are ignored. */
-  readonly sources?: readonly Source[] | undefined;
+  readonly sources?: readonly SourceView[] | undefined;
 }
 
 export interface Subject {
@@ -72,6 +71,15 @@ export interface WorkloadView extends Subject {
   /** How its pods were described before, oldest first, the present one last; empty where nobody keeps that. */
   readonly revisions: readonly Revision[];
   readonly rollout?: RolloutStatus | undefined;
+}
+
+export interface RolloutStatus {
+  /** "held": the workload's own settings keep the old pods. */
+  readonly state: "progressing" | "stalled" | "held";
+  /** It quotes no settings, like a health's reason. */
+  readonly reason: string;
+  /** The controller's message. */
+  readonly evidence?: string | undefined;
 }
 
 export interface Revision {

@@ -6,17 +6,8 @@ import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { command, target } from "./command_text.ts";
 import type { Cause } from "./diagnosis.ts";
-import type { Subject } from "./observation.ts";
+import type { RolloutStatus, Subject } from "./observation.ts";
 import { isReady, isWithinGrace } from "./pod_view.ts";
-
-export interface RolloutStatus {
-  /** "held": the workload's own settings keep the old pods. */
-  readonly state: "progressing" | "stalled" | "held";
-  /** It quotes no settings, like a health's reason. */
-  readonly reason: string;
-  /** The controller's message. */
-  readonly evidence?: string | undefined;
-}
 
 /** A new namespace has no ServiceAccount for a moment, and a quota is freed when the old pod is gone. */
 const transientMs = 15_000;

@@ -1,12 +1,11 @@
 import { expect, test } from "bun:test";
-import { type Source, SourceStatus } from "../sources/source.ts";
 import { sourceCauses, sourceFindings } from "./source_findings.ts";
 
 const web = { apiVersion: "apps/v1", kind: "Deployment", namespace: "shop", name: "web" };
 const db = { ...web, name: "db" };
 const commit = { id: "0123456789", subject: "", author: "", time: "" };
 const error = (reason: string) => ({ error: { reason, message: "first\nsecond", commit } });
-const drift = (override?: object) => ({ drift: [{ object: web, isMissing: false, fields: [], override }] });
+const drift = (override?: { message: string; command: string }) => ({ drift: [{ object: web, isMissing: false, fields: [], override }] });
 
 test.each([
   ["nothing", {}, [], []],
@@ -16,8 +15,7 @@ test.each([
   ["drift", drift(), ["low SourceDrifted"], []],
   ["a stopped app", drift({ message: "it is stopped", command: "" }), ["medium SourceOverridden"], ["web"]],
 ])("the findings and the causes agree about a source with %s", (_, status, findings, affected) => {
-  // Sound: no other fields are read.
-  const source = { name: "shop", status: SourceStatus.parse({ ...status, objects: [web, db] }) } as Source;
+  const source = { name: "shop", state: "", status: { drift: [], ...status, objects: [web, db] } };
   expect(sourceFindings([source]).map(({ severity, id }) => `${severity} ${id}`)).toEqual([...findings]);
   const hasCause = (name: string) => sourceCauses([source], { ...web, word: "deployment", name }).length > 0;
   expect(["web", "db", "other"].filter(hasCause)).toEqual([...affected]);

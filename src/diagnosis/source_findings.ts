@@ -1,12 +1,11 @@
 /** What is wrong with Git sources: findings for `doctor`, `status`, alerts and the console, and causes for `why`. */
-import type { Source, SourceObject } from "../sources/source.ts";
-import { objectText, shortCommit } from "../sources/source_text.ts";
 import type { Cause } from "./diagnosis.ts";
 import type { Finding } from "./finding.ts";
 import type { Subject } from "./observation.ts";
+import type { SourceObject, SourceView } from "./source_view.ts";
 
 /** `hasGit` describes the server that runs the check. It is undefined elsewhere. */
-export function sourceFindings(sources: readonly Source[], hasGit?: boolean): Finding[] {
+export function sourceFindings(sources: readonly SourceView[], hasGit?: boolean): Finding[] {
   const missingGit: Finding = {
     id: "GitMissing",
     severity: "medium",
@@ -28,7 +27,7 @@ const remedies = {
 } as const;
 
 /** Why an app does not run what its source's repository says. */
-export function sourceCauses(sources: readonly Source[], app: Subject): Cause[] {
+export function sourceCauses(sources: readonly SourceView[], app: Subject): Cause[] {
   const isApp = ({ kind, namespace, name }: SourceObject) =>
     kind === app.kind && namespace === app.namespace && name === app.name;
   return sources
@@ -46,13 +45,13 @@ interface Problem extends Omit<Finding, "about" | "autoFixable"> {
   readonly id: keyof typeof remedies | "SourceDegraded" | "SourceDrifted";
 }
 
-function problemsOf(source: Source, isWanted: (object: SourceObject) => boolean): Problem[] {
-  const { name, namespace, state, status } = source;
+function problemsOf(source: SourceView, isWanted: (object: SourceObject) => boolean): Problem[] {
+  const { name, state, status } = source;
   if (state === "Paused") return [];
   const show = `wherry source show ${name}`;
   const problems = status.error === undefined ? [] : [errorProblem(name, status.error, show)];
   const overrides = status.drift.flatMap(({ object, override }) =>
-    override && isWanted(object) ? [{ ...override, what: objectText(object, namespace) }] : [],
+    override && isWanted(object) ? [{ ...override, what: `${object.namespace}/${object.name}` }] : [],
   );
   const [first] = overrides;
   if (first !== undefined) {
@@ -60,7 +59,7 @@ function problemsOf(source: Source, isWanted: (object: SourceObject) => boolean)
     problems.push({
       id: "SourceOverridden",
       severity: "medium",
-      finding: `${namespace}: ${first.what} does not run what the Git source ${name} says: ${first.message}${more}`,
+      finding: `${first.what} does not run what the Git source ${name} says: ${first.message}${more}`,
       risk: "commits may have no effect on the app",
       command: overrides.length === 1 ? first.command : show,
     });
@@ -77,8 +76,8 @@ function problemsOf(source: Source, isWanted: (object: SourceObject) => boolean)
   return problems;
 }
 
-function errorProblem(name: string, error: NonNullable<Source["status"]["error"]>, command: string): Problem {
-  const commit = error.commit && `the commit ${shortCommit(error.commit)}`;
+function errorProblem(name: string, error: NonNullable<SourceView["status"]["error"]>, command: string): Problem {
+  const commit = error.commit && `the commit ${error.commit.id.slice(0, 7)}`;
   const problem = (id: Problem["id"], what: string, risk: string): Problem => ({
     id,
     severity: "medium",

@@ -24,7 +24,11 @@ function drift(inGit: Manifest, live: Manifest | undefined) {
 }
 
 test.each([
-  ["a variable over envFrom", app({}, { env: [{ name: "TOKEN", value: "y" }] }), "set env deployment/app -c main TOKEN-"],
+  [
+    "a variable over envFrom",
+    app({}, { env: [{ name: "TOKEN", value: "y" }] }),
+    "set env deployment/app -c main TOKEN-",
+  ],
   ["a command", app({}, { command: ["sleep"] }), "/spec/template/spec/containers/0/command"],
   ["no replicas", app({ replicas: 0 }), "scale deployment/app --replicas=1"],
 ])("%s in the cluster is drift, although Git does not set the field", (_, live, command) => {

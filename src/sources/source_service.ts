@@ -5,16 +5,16 @@ import { secretKind } from "../kinds/core/secret.ts";
 import { isAlreadyExists, isConflict, isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import { equalJson } from "../lib/json/fields.ts";
 import {
+  NeedsApproval,
   requireConfirmed,
   requireNoProblems,
   switchHazards,
   unrecordedOwnerHazards,
-  NeedsApproval,
 } from "./commit_check.ts";
 import { onSources, type SourceContext, type User } from "./context.ts";
 import { withChange } from "./definition_change.ts";
-import { previousObjects } from "./inventory.ts";
 import { parseRepositoryUrl } from "./git/repository_url.ts";
+import { previousObjects } from "./inventory.ts";
 import { attemptOf, type Draft, failureOf, loadCommit, newestCommit } from "./load_commit.ts";
 import { type Approval, defaultSettings, type NewSource, type SourceChange } from "./source.ts";
 import { SourceError } from "./source_error.ts";
@@ -219,7 +219,8 @@ export class SourceService {
         throw invalid("variables and profiles apply only to Compose files, but the path has manifests. Remove them");
       const others = (await listStoredSources(this.#context.client)).filter((other) => other.name !== name);
       const twin = others.find(
-        ({ definition }) => project !== undefined && definition.project === project && definition.namespace === namespace,
+        ({ definition }) =>
+          project !== undefined && definition.project === project && definition.namespace === namespace,
       );
       if (twin !== undefined)
         throw invalid(
@@ -230,9 +231,7 @@ export class SourceService {
       const checked = await preview(attempt, bundle, { previous, prunes: draft.spec.prune, allow });
       requireNoProblems(checked);
       const own =
-        source === undefined
-          ? unrecordedOwnerHazards(bundle, others)
-          : switchHazards(source.status.deployment, bundle);
+        source === undefined ? unrecordedOwnerHazards(bundle, others) : switchHazards(source.status.deployment, bundle);
       const hazards = [...new Map([...own, ...checked.hazards].map((hazard) => [hazard.id, hazard])).values()];
       const ids = hazards.map(({ id }) => id);
       const flags = ids.map((id) => `--allow ${id}`).join(" ");

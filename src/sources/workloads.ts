@@ -4,7 +4,7 @@ import { type AnyObject, findObject, readList } from "../client/rest/object.ts";
 import { type Health, hasProblem } from "../diagnosis/app_health.ts";
 import { type ClusterObjects, clusterApps } from "../diagnosis/apps.ts";
 import { crashed, isReady, isWithinGrace, statusesOf } from "../diagnosis/pod_view.ts";
-import type { RolloutStatus } from "../diagnosis/rollout.ts";
+import type { RolloutStatus } from "../diagnosis/observation.ts";
 import { daemonSetKind } from "../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../kinds/apps/deployment.ts";
 import { replicaSetKind } from "../kinds/apps/replica_set.ts";

@@ -53,7 +53,9 @@ export async function reportSync(
   while (source.state === "Syncing" && clock.monotonicMs() < deadlineMs) {
     const { applying, revision } = source.status;
     const [rollout] = revision === source.revision ? rolloutLines(source) : [];
-    const step = applying ? `applying ${shortCommit(applying)} ${applying.subject}` : rollout && `waiting for ${rollout}`;
+    const step = applying
+      ? `applying ${shortCommit(applying)} ${applying.subject}`
+      : rollout && `waiting for ${rollout}`;
     if (step !== undefined && step !== announced) await cli.warn(printableLines(step));
     announced = step;
     await sleep(clock, 250);

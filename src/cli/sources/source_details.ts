@@ -50,7 +50,8 @@ export function sourceDetails(source: Source, nowMs: number): string {
   );
   const revert = changed.length === 0 ? [] : [`To revert it, run: wherry source sync ${name}`];
   const history = (status.history ?? []).map(
-    ({ commit, at, isOk }) => `${shortCommit(commit)} ${commit.subject} (${isOk ? "applied" : "failed"} ${ago(at, nowMs)})`,
+    ({ commit, at, isOk }) =>
+      `${shortCommit(commit)} ${commit.subject} (${isOk ? "applied" : "failed"} ${ago(at, nowMs)})`,
   );
   const approve = error?.commit && `To accept that, run: wherry source approve ${name} ${shortCommit(error.commit)}`;
   const outcome: [title: string, text: string | undefined][] =
@@ -61,7 +62,10 @@ export function sourceDetails(source: Source, nowMs: number): string {
         ]
       : [
           ["Waiting commit", commitText(error.commit)],
-          ["Hazards", [...error.hazards.map(({ id, message, remedy }) => `${id}: ${message}. ${remedy}`), approve].join("\n")],
+          [
+            "Hazards",
+            [...error.hazards.map(({ id, message, remedy }) => `${id}: ${message}. ${remedy}`), approve].join("\n"),
+          ],
         ];
   const rows: [title: string, text: string | undefined][] = [
     ["Name", name],
