@@ -87,10 +87,14 @@ export class Cluster {
     this.put(`/api/v1/namespaces/shop/persistentvolumeclaims/${metadata.name}`, { metadata });
   }
 
-  async plan(version: Version): Promise<Plan> {
+  async bundle(version: Version): Promise<Bundle> {
     const { source, name = "shop" } = version;
     const read = version.manifests ? { ...(await this.#manifests(version)), name } : await project(version);
-    const bundle: Bundle = { ...read, owner: source === undefined ? undefined : { type: "source", name: source } };
+    return { ...read, owner: source === undefined ? undefined : { type: "source", name: source } };
+    }
+
+  async plan(version: Version, given?: Bundle): Promise<Plan> {
+    const bundle = given ?? (await this.bundle(version));
     return planDeploy(await observe(this.api, bundle, version), bundle, version);
   }
 

@@ -153,3 +153,31 @@ test("a project is found by its exact name, with or without a record", async () 
   await cluster.deploy({ ...files(db("db")), name: "my-app", namespace: "my-app" });
   expect(await found()).toEqual(["default", "my-app"]);
 });
+
+test("a field of the wrong type does not fail the planner, so that the server can name it", async () => {
+  const container = { name: "a", image: "a", ports: [{}], volumeMounts: [{ name: "v" }], envFrom: [{ secretRef: {} }], env: [{ valueFrom: { secretKeyRef: {} } }] };
+  const volumes = [{ name: "v", hostPath: { path: "/a", type: "" }, secret: { items: [{}] }, projected: { sources: [{}] } }];
+  const selector = { matchLabels: { a: "b" }, matchExpressions: [{ key: "a", operator: "In", values: ["b"] }] };
+  const pod = { containers: [container], initContainers: [], imagePullSecrets: [{}], volumes, nodeSelector: {} };
+  const objects = [
+    { apiVersion: "apps/v1", kind: "Deployment", spec: { template: { metadata: { labels: { a: "b" } }, spec: pod } } },
+    { apiVersion: "networking.k8s.io/v1", kind: "NetworkPolicy", spec: { podSelector: selector, ingress: [{}] } },
+    { apiVersion: "v1", kind: "Service", spec: { type: "LoadBalancer", selector: { a: "b" }, ports: [{}] } },
+  ].map((object) => ({ ...object, metadata: { name: "a" } }));
+  const damaged = (value: unknown): unknown[] => [
+    ...[{ a: 1 }, 7, null],
+    ...Object.entries(typeof value === "object" && value !== null ? value : {}).flatMap(([key, inner]) =>
+      damaged(inner).map((other) => Object.assign(structuredClone(value as object), { [key]: other })),
+    ),
+  ];
+  const cluster = new Cluster();
+  await cluster.deploy({ manifests: [...objects.map((one) => JSON.stringify(one)), secret("a: b")] });
+  const bundle = await cluster.bundle({ manifests: objects.map((one) => JSON.stringify(one)) });
+  const failures: string[] = [];
+  for (const changed of bundle.manifests)
+    for (const spec of damaged(changed.object.spec)) {
+      const manifests = bundle.manifests.map((one) => (one === changed ? { ...one, object: { ...one.object, spec } } : one));
+      await cluster.plan({ prunes: true }, { ...bundle, manifests }).catch((error: Error) => failures.push(error.stack?.split("\n", 2).join() ?? ""));
+    }
+  expect([...new Set(failures)]).toEqual([]);
+});

@@ -4,6 +4,7 @@ import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { keyOf, refOf } from "../manifest.ts";
 import { lastAppliedAnnotation } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
+import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { appliersOf, isGitManager } from "./managers.ts";
 import { derivedProjectName } from "./project_name.ts";
 import type {
@@ -41,7 +42,7 @@ export function currentRecord(sources: RecordSources): DeploymentRecord | undefi
   const data = (stored?.data ?? []).filter((one) => exists(one.backing, id.namespace));
   const claims = imageVolumeClaims(objects, id.namespace, project);
   const running = workloads
-    .flatMap((workload) => servicesOf(workload, objects))
+    .flatMap((workload) => servicesOf(workload, objects).map((service) => onItsNode(service, workload, objects)))
     .map((service) => withStoredFields(service, stored?.services ?? [], data));
   const isRunning = (service: RecordedService) =>
     running.some((one) =>
@@ -115,6 +116,17 @@ function dataExists({ objects, stored }: RecordSources, project: string | undefi
     const uid = stored?.objects.find((one) => keyOf(one) === targetKey(claim))?.uid;
     return uid === undefined || uid === claim.object.metadata?.uid || projectOf(claim) === project;
   };
+}
+
+/** A directory of a service that is not tied to a node is on the node of its only pod. */
+function onItsNode(service: RecordedService, workload: LiveObject, objects: readonly LiveObject[]): RecordedService {
+  if (projectOf(workload) === undefined || !service.mounts.some(({ backing }) => backing.type === "hostPath")) return service;
+  const [pod, ...more] = objects.filter((one) => isKind(one, "Pod") && isOwnedBy(one.object, workload.object));
+  const node = more.length === 0 ? podTemplateOf(pod?.object ?? {})?.spec.nodeName : undefined;
+  const mounts = service.mounts.map((mount) =>
+    mount.backing.type === "hostPath" ? { ...mount, backing: { ...mount.backing, node: mount.backing.node ?? node } } : mount,
+  );
+  return { ...service, mounts };
 }
 
 function withStoredFields(

@@ -50,7 +50,7 @@ function backingOf({ object, name }: LiveObject, volumeName: unknown): { backing
   if (configMap || secret) return { backing: { type: "copy" } };
   if (!hostPath || systemPaths.test(hostPath.path ?? "") || /Socket|Device/.test(hostPath.type ?? "")) return undefined;
   const backing = { type: "hostPath", path: hostPath.path ?? "", node: spec?.nodeSelector?.[hostnameLabel] } as const;
-  return hostPath.type?.startsWith("File") ? { backing, isFile: true } : { backing };
+  return /^File/.test(hostPath.type ?? "") ? { backing, isFile: true } : { backing };
 }
 
 /** The mounts in the pod's spec, without their identities. */

@@ -42,7 +42,7 @@ export const hostnameLabel = "kubernetes.io/hostname";
 export const replicasOf = (object: AnyObject): number =>
   Number(fieldOf(object, "spec", "replicas") ?? fieldOf(object, "spec", "parallelism") ?? 1);
 
-/** False if it is stopped or has finished. */
+/** False if it is stopped, has finished or is being deleted. */
 export function isActive({ object }: LiveObject): boolean {
   const isFinished =
     ["Succeeded", "Failed"].includes(String(fieldOf(object, "status", "phase"))) ||
@@ -51,5 +51,5 @@ export function isActive({ object }: LiveObject): boolean {
     );
   const isStopped =
     fieldOf(object, "spec", "suspend") === true || podTemplateOf(object)?.spec.nodeSelector?.[stoppedKey] !== undefined;
-  return !isFinished && !isStopped && replicasOf(object) > 0;
+  return !object.metadata?.deletionTimestamp && !isFinished && !isStopped && replicasOf(object) > 0;
 }

@@ -10,7 +10,10 @@ const uploads = (name: string) => ({ ...on(name), name, volumes: "data: {name: u
 const scaled = (count: number) => ({ services: service("db", `volumes: [/data], scale: ${count}`) });
 const manifests = (name: string) => ({ manifests: [claim("a"), onClaim(name, "a")] });
 
+const onFile = (name: string) => ({ ...on(name, "./app.db:/app.db"), node: "n1", files: { "app.db": "x" } });
+
 const cases: Case[] = [
+  ["a renamed service with a database file", [onFile("db"), onFile("pg")], ["writer:pg:db"]],
   ["a renamed service", [on("db"), on("pg")], ["writer:pg:db"]],
   ["a renamed service, without a record", [on("db"), upgrade, on("pg")], ["writer:pg:db"]],
   ["a renamed service with ./data", [on("db", "./data:/data"), on("pg", "./data:/data")], ["writer:pg:db"]],

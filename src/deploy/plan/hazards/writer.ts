@@ -32,7 +32,7 @@ export interface Handover {
 const writtenBy = (workload: LiveObject): RecordedMount[] =>
   containersOf(workload.object)
     .flatMap((container) => mountsOf(workload, container))
-    .filter(({ isWritable, isFile }) => isWritable && !isFile);
+    .filter(({ isWritable }) => isWritable);
 
 function writes(workload: LiveObject | undefined, { backing, subPath }: RecordedMount, namespace: string | undefined) {
   return (workload === undefined ? [] : writtenBy(workload)).some(
@@ -53,8 +53,9 @@ export function handover(comparison: Comparison, leftovers: Leftovers, pruned: r
       isTopWorkload(one) && isActive(one) && !isKind(one, "Pod", "CronJob") && !leftovers.superseded.includes(one),
   );
   const successorOf = (one: LiveObject) => bundle.manifests.find((manifest) => targetKey(manifest) === targetKey(one));
+  const pruning = bundle.owner?.type === "source" ? "turn on pruning" : "remove the orphans (--remove-orphans)";
   const orphanRemedy = (one: LiveObject) =>
-    `To stop ${one.name} first, ${bundle.owner?.type === "source" ? "turn on pruning" : "remove the orphans (--remove-orphans)"}, or run: wherry delete ${one.kind.singular}/${one.name} -n ${one.namespace} --cascade=foreground`;
+    `To stop ${one.name} first, ${options.prunes ? "" : `${pruning}, or `}run: wherry delete ${one.kind.singular}/${one.name} -n ${one.namespace} --cascade=foreground`;
   for (const manifest of selected.filter((one) => isTopWorkload(one) && isActive(one) && !isKind(one, "CronJob"))) {
     const live = comparison.liveOf(manifest);
     const gained = writtenBy(manifest).filter(
