@@ -91,7 +91,7 @@ export class Cluster {
     const { source, name = "shop" } = version;
     const read = version.manifests ? { ...(await this.#manifests(version)), name } : await project(version);
     return { ...read, owner: source === undefined ? undefined : { type: "source", name: source } };
-    }
+  }
 
   async plan(version: Version, given?: Bundle): Promise<Plan> {
     const bundle = given ?? (await this.bundle(version));

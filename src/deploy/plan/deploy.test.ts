@@ -155,8 +155,17 @@ test("a project is found by its exact name, with or without a record", async () 
 });
 
 test("a field of the wrong type does not fail the planner, so that the server can name it", async () => {
-  const container = { name: "a", image: "a", ports: [{}], volumeMounts: [{ name: "v" }], envFrom: [{ secretRef: {} }], env: [{ valueFrom: { secretKeyRef: {} } }] };
-  const volumes = [{ name: "v", hostPath: { path: "/a", type: "" }, secret: { items: [{}] }, projected: { sources: [{}] } }];
+  const container = {
+    name: "a",
+    image: "a",
+    ports: [{}],
+    volumeMounts: [{ name: "v" }],
+    envFrom: [{ secretRef: {} }],
+    env: [{ valueFrom: { secretKeyRef: {} } }],
+  };
+  const volumes = [
+    { name: "v", hostPath: { path: "/a", type: "" }, secret: { items: [{}] }, projected: { sources: [{}] } },
+  ];
   const selector = { matchLabels: { a: "b" }, matchExpressions: [{ key: "a", operator: "In", values: ["b"] }] };
   const pod = { containers: [container], initContainers: [], imagePullSecrets: [{}], volumes, nodeSelector: {} };
   const objects = [
@@ -176,8 +185,12 @@ test("a field of the wrong type does not fail the planner, so that the server ca
   const failures: string[] = [];
   for (const changed of bundle.manifests)
     for (const spec of damaged(changed.object.spec)) {
-      const manifests = bundle.manifests.map((one) => (one === changed ? { ...one, object: { ...one.object, spec } } : one));
-      await cluster.plan({ prunes: true }, { ...bundle, manifests }).catch((error: Error) => failures.push(error.stack?.split("\n", 2).join() ?? ""));
+      const manifests = bundle.manifests.map((one) =>
+        one === changed ? { ...one, object: { ...one.object, spec } } : one,
+      );
+      await cluster
+        .plan({ prunes: true }, { ...bundle, manifests })
+        .catch((error: Error) => failures.push(error.stack?.split("\n", 2).join() ?? ""));
     }
   expect([...new Set(failures)]).toEqual([]);
 });

@@ -46,7 +46,7 @@ export function uses(user: AnyObject, object: AnyObject): boolean {
   const name = nameOf(object);
   const template = podTemplateOf(user);
   if (template === undefined) return object.kind === "Secret" && secretsOf(user).includes(name);
-  const { secrets, configMaps, claims, serviceAccount } = podReferences(template.spec, nameOf(user));
+  const { secrets, configMaps, claims, serviceAccount } = podReferences(withLists(template.spec), nameOf(user));
   switch (object.kind) {
     case "Secret":
       return secrets.has(name);
@@ -58,6 +58,27 @@ export function uses(user: AnyObject, object: AnyObject): boolean {
       return claims.has(name) || isImplicitClaimOf(object, user);
     default:
       return false;
+  }
+}
+
+const listFields = /^(containers|initContainers|ephemeralContainers|env|envFrom|imagePullSecrets|volumes|sources)$/;
+
+/** A manifest has not been validated yet, and `env:` without entries is null. */
+function withLists<T>(value: T): T {
+  if (!isRecord(value)) return value;
+  const fields = Object.entries(value).map(([key, inner]) => [
+    key,
+    listFields.test(key) ? [inner].flat().filter(isRecord).map(withLists) : withLists(inner ?? undefined),
+  ]);
+  return Object.fromEntries(fields);
+}
+
+/** The dry run reports an invalid selector. */
+function matches(selector: Selector, labels: PodTemplate["labels"]): boolean {
+  try {
+    return matchesSelector(selector, labels);
+  } catch {
+    return false;
   }
 }
 
@@ -94,9 +115,9 @@ export function selects(object: AnyObject, workload: AnyObject): boolean {
       return Object.keys(selector).length > 0 && matchesMap(selector, labels);
     }
     case "NetworkPolicy":
-      return matchesSelector((field("podSelector") ?? {}) as Selector, labels);
+      return matches((field("podSelector") ?? {}) as Selector, labels);
     case "PodDisruptionBudget":
-      return matchesSelector((field("selector") ?? undefined) as Selector, labels);
+      return matches((field("selector") ?? undefined) as Selector, labels);
     case "HorizontalPodAutoscaler":
       return field("scaleTargetRef", "kind") === workload.kind && field("scaleTargetRef", "name") === nameOf(workload);
     default:

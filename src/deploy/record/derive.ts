@@ -120,11 +120,14 @@ function dataExists({ objects, stored }: RecordSources, project: string | undefi
 
 /** A directory of a service that is not tied to a node is on the node of its only pod. */
 function onItsNode(service: RecordedService, workload: LiveObject, objects: readonly LiveObject[]): RecordedService {
-  if (projectOf(workload) === undefined || !service.mounts.some(({ backing }) => backing.type === "hostPath")) return service;
+  if (projectOf(workload) === undefined || !service.mounts.some(({ backing }) => backing.type === "hostPath"))
+    return service;
   const [pod, ...more] = objects.filter((one) => isKind(one, "Pod") && isOwnedBy(one.object, workload.object));
   const node = more.length === 0 ? podTemplateOf(pod?.object ?? {})?.spec.nodeName : undefined;
   const mounts = service.mounts.map((mount) =>
-    mount.backing.type === "hostPath" ? { ...mount, backing: { ...mount.backing, node: mount.backing.node ?? node } } : mount,
+    mount.backing.type === "hostPath"
+      ? { ...mount, backing: { ...mount.backing, node: mount.backing.node ?? node } }
+      : mount,
   );
   return { ...service, mounts };
 }
