@@ -12,7 +12,7 @@ export const itemStatusObject = { namespace: "kube-system", name: "wherry-backup
 export const itemStatusKey = "items.json";
 
 /** By item ID. `title` is recorded because only a backup finds out which images are local. */
-export const ItemStatuses = z.record(z.string(), z.extend(VolumeBackupStatus, { title: z.string() }));
+export const ItemStatuses = z.record(z.string(), z.object({ ...VolumeBackupStatus.shape, title: z.string() }));
 export type ItemStatuses = z.infer<typeof ItemStatuses>;
 
 /** Data that cannot be read counts as no backup at all. */

@@ -67,6 +67,10 @@ ui.test("a pasted Compose file is checked, previewed, deployed and edited again"
   await ui.checkLayout("deploy preview");
   await ui.button("Deploy").click();
   await shows(page.getByRole("log"), "waiting for db");
+  // Chromium aborts all requests when its host gets an address, as a node does whenever a pod starts.
+  const aborted = page.waitForEvent("requestfailed", (request) => request.url().includes("/deploy/apply"));
+  await ui.host.inside("ip", "address", "add", "192.0.2.21/24", "dev", "uplink0");
+  expect((await aborted).failure()?.errorText).toBe("net::ERR_NETWORK_CHANGED");
   await shows(page.getByRole("status"), "Deployed.");
   await ui.card("Apps").getByRole("link", { name: "web", exact: true }).waitFor();
   await ui.checkLayout("deploy done");
@@ -84,6 +88,54 @@ ui.test("a pasted Compose file is checked, previewed, deployed and edited again"
   await page.reload();
   await serves("<b>moin</b> from shop");
 });
+
+ui.test(
+  "a project's page shows its parts, stops, starts and redeploys it, and a hazard must be confirmed",
+  async () => {
+    const { page, button, card } = ui;
+    const get = (...args: string[]) => ui.kubectl(["get", "-n", "shop", ...args]);
+    const replicas = (text: string) =>
+      until(text, async () => (await get("deploy", "-o", "jsonpath={..spec.replicas}")) === text);
+    await ui.open("apps");
+    await page.getByRole("link", { name: "shop", exact: true }).click();
+    await shows(card("Variables"), /DB_PASSWORD.*PGPASSWORD/s);
+    await shows(card("Volumes"), /data.*Never/s);
+    await card("Deployments").locator("summary").last().click();
+    await shows(card("Deployments").locator("details[open]"), "Deployment web created");
+    await ui.checkLayout("project");
+
+    await page.getByRole("link", { name: "Edit", exact: true }).click();
+    await page.getByLabel("DB_PASSWORD").waitFor();
+    await page.getByRole("button", { name: "compose.yaml" }).click();
+    await page.getByLabel("Contents of compose.yaml").fill(compose.replaceAll(/\bdata:/g, "other:"));
+    await button("Preview").click();
+    await shows(page.getByRole("alert"), "/tmp");
+    await ui.checkLayout("hazard");
+    await button("Deploy").click();
+    await page.locator(".hazard input:invalid:focus").waitFor();
+    // The apply is bound to the preview, which did not show this change.
+    await ui.kubectl(["set", "env", "-n", "shop", "deploy/web", "GREETING=changed"]);
+    await page.locator(".hazard input").check();
+    await button("Deploy").click();
+    await shows(page.getByRole("alert"), /did not succeed.*preview/s);
+    expect(await get("pvc", "-o", "name")).not.toContain("other");
+
+    await ui.open("project/shop/shop");
+    await button("Redeploy").click();
+    await button("Deploy").click();
+    await shows(page.getByRole("status"), "Deployed.");
+    await page.getByRole("link", { name: "Open the project" }).click();
+    await button("Stop").click();
+    await ui.confirm("Stop");
+    await replicas("0 0");
+    await button("Start").click();
+    await replicas("1 1");
+    await button("Delete").click();
+    await ui.confirm("Delete project", "shop");
+    await page.waitForURL(/#\/apps$/);
+    expect(await get("deploy,secrets,services", "-o", "name")).toBe("");
+  },
+);
 
 ui.test("an image is deployed with a domain and a volume, but not by a user without the right", async () => {
   await ui.kubectl(["create", "serviceaccount", "viewer"]);

@@ -142,7 +142,8 @@ test("the project is backed up, deleted and restored with its rows and domain (n
   await picture("7 backup");
 
   await openTab("web", "Settings");
-  await button("Delete project").click();
+  await page.getByRole("link", { name: "Open the project" }).click();
+  await button("Delete").click();
   await confirm("Delete project", "shop");
   await until("the shop to be gone", async () => !(await visit()).includes("anchor"));
   // Purged, so that the rows can come only from the backup.

@@ -2,7 +2,7 @@
 import { expect } from "bun:test";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { consoleUnderTest, shows, timeoutMs, until } from "./support/console_browser.ts";
+import { consoleUnderTest, screens, shows, timeoutMs, until } from "./support/console_browser.ts";
 import { executable } from "./support/node_under_test.ts";
 
 const compose = `name: shop
@@ -177,7 +177,8 @@ test("a deletion without every permission changes nothing, and a project's volum
   await shows(limited.getByRole("alert"), /Nothing was deleted.*cannot delete resource "deployments"/);
   expect(await objects()).toBe(before);
 
-  await button("Delete project").click();
+  await ui.page.getByRole("link", { name: "Open the project" }).click();
+  await button("Delete").click();
   await shows(ui.page.getByRole("dialog"), /shop\.example\.com.*to the trash: files/s);
   await checkLayout("delete");
   await confirm("Delete project", "shop");
@@ -185,6 +186,47 @@ test("a deletion without every permission changes nothing, and a project's volum
   await until("the volume is in the trash", async () =>
     (await ui.server.wherry("undelete", "--list")).stdout.includes("files"),
   );
+});
+
+test("a volume that the user keeps outlives a StatefulSet that would delete it", async () => {
+  const labels = { app: "db" };
+  const container = { name: "db", image: "busybox:1.36", command: ["sleep", "3600"] };
+  await ui.apply({
+    apiVersion: "apps/v1",
+    kind: "StatefulSet",
+    metadata: { name: "db" },
+    spec: {
+      selector: { matchLabels: labels },
+      persistentVolumeClaimRetentionPolicy: { whenDeleted: "Delete" },
+      template: {
+        metadata: { labels },
+        spec: {
+          terminationGracePeriodSeconds: 1,
+          containers: [{ ...container, volumeMounts: [{ name: "data", mountPath: "/data" }] }],
+        },
+      },
+      volumeClaimTemplates: [
+        {
+          metadata: { name: "data" },
+          spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
+        },
+      ],
+    },
+  });
+  const claim = () =>
+    field("pvc/data-db-0", ".status.phase} {.metadata.ownerReferences[*].kind}{.metadata.deletionTimestamp");
+  await until("the claim is owned", async () => (await claim().catch(String)) === "Bound StatefulSet");
+  await open("app/default/statefulset/db/settings");
+  await ui.page.setViewportSize(screens.phone);
+  const tab = await ui.page.getByRole("link", { name: "Overview" }).last().boundingBox();
+  const lastTab = await ui.page.getByRole("link", { name: "Settings" }).boundingBox();
+  for (const box of [tab, lastTab]) expect(box && box.x >= 0 && box.x + box.width <= screens.phone.width).toBe(true);
+  await ui.page.setViewportSize(screens.desktop);
+  await button("Delete app").click();
+  await ui.page.getByLabel("Move the volumes to the trash: data-db-0").uncheck();
+  await confirm("Delete app", "db");
+  await ui.page.waitForURL(/#\/apps$/);
+  expect([await kubectl(["get", "statefulsets,pods", "-o", "name"]), await claim()]).toEqual(["", "Bound"]);
 });
 
 test("under a hostname, the console has a verified certificate and serves the API only to a session", async () => {

@@ -61,8 +61,27 @@ ui.test("a repository is added in the form, a push deploys, and drift and errors
   await shows(card("Drift"), "The cluster matches");
   await page.getByText("Change the branch").click();
   await page.getByLabel("Variables").fill("GREETING=hello");
+  // Saving the variable must not undo a change that was made while the form was open.
+  expect(await ui.server.wherry("source", "set", "shop", "--ref", "main")).toMatchObject({ code: 0 });
+  const saving = page.waitForRequest((request) => request.method() === "PATCH");
   await button("Save and apply").click();
+  expect((await saving).postDataJSON()).toEqual({ variables: { GREETING: "hello" }, takeOver: false });
   await logs("third hello");
+  await shows(card("Deployed commit"), "Branch or tagmain");
+
+  await git.push("shop", { "compose.yaml": composeFile("fourth").replace("{GREETING}", "{OTHER}") }, "Lose a value");
+  await button("Review and approve").click();
+  await page.getByRole("dialog").getByRole("checkbox").first().waitFor();
+  await ui.checkLayout("approval");
+  for (const checkbox of await page.getByRole("dialog").getByRole("checkbox").all()) await checkbox.check();
+  await ui.confirm("Deploy");
+  await shows(card("History"), /Lose a value.*Open the shop/s);
+  await page.getByRole("link", { name: "Project shop" }).click();
+  await shows(card("Source"), "Lose a value");
+  await ui.checkLayout("source project");
+  await page.getByRole("link", { name: "Edit", exact: true }).click();
+  await page.getByLabel("Repository URL").waitFor();
+  await ui.checkLayout("source edit");
   await button("Remove").click();
   await ui.confirm("Remove");
   await shows(page.getByRole("heading"), "No Git sources yet");

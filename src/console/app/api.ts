@@ -15,9 +15,12 @@ export class ApiFailure extends Error {
 
   /** The invalid fields of a rejected object. */
   readonly causes: readonly Cause[];
+  /** As in the Status object, such as "Conflict". */
+  readonly reason: string | undefined;
 
-  constructor(status: number, message: string, causes: readonly Cause[] = []) {
+  constructor(status: number, message: string, causes: readonly Cause[] = [], reason?: string) {
     super(message);
+    this.reason = reason;
     this.causes = causes;
     this.status = status;
   }
@@ -29,6 +32,8 @@ export interface Call {
   readonly body?: string;
   readonly contentType?: string;
   readonly signal?: AbortSignal;
+  /** The request changes nothing, so it is repeated if it is aborted (default: true for GET). */
+  readonly isRead?: boolean;
 }
 
 const signedOut = new Set<() => void>();
@@ -57,7 +62,7 @@ export async function call(path: string, options: Call = {}): Promise<Response> 
     const early = method === "GET" && accept === "application/json" ? takeEarlyResponse(path, signal) : undefined;
     // A browser aborts all requests when its host's network changes, even if only a container starts. Reads are retried.
     answer = await (early ?? ask()).catch((error) =>
-      method === "GET" && signal?.aborted !== true ? ask() : Promise.reject(error),
+      (options.isRead ?? method === "GET") && signal?.aborted !== true ? ask() : Promise.reject(error),
     );
   } catch (error) {
     throw new ApiFailure(0, error instanceof Error ? error.message : String(error));
@@ -89,8 +94,12 @@ export async function withRetries<T>(ask: () => Promise<T>, meanwhile?: (failure
 async function refusalOf(answer: Response): Promise<ApiFailure> {
   const text = await answer.text().catch(() => "");
   try {
-    const { message, details } = JSON.parse(text) as { message?: unknown; details?: { causes?: readonly Cause[] } };
-    if (typeof message === "string") return new ApiFailure(answer.status, message, details?.causes);
+    const { message, reason, details } = JSON.parse(text) as {
+      message?: unknown;
+      reason?: string;
+      details?: { causes?: readonly Cause[] };
+    };
+    if (typeof message === "string") return new ApiFailure(answer.status, message, details?.causes, reason);
   } catch {
     // The body is not a Status object.
   }

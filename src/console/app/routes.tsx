@@ -14,10 +14,13 @@ export interface Route {
   readonly nav?: { readonly title: string; readonly icon: IconName } | string;
 }
 
-const AppPage = lazyView(async () => (await import("./views/app/app_page.tsx")).AppPage);
+const pages = () => import("./views/pages.ts");
+const yamlPages = () => import("./views/yaml_pages.ts");
+
+const AppPage = lazyView(async () => (await pages()).AppPage);
 const Shell = lazyView(async () => (await import("./views/terminal.tsx")).TerminalView);
-const Browse = lazyView(async () => (await import("./views/browse.tsx")).Browse);
-const ObjectView = lazyView(async () => (await import("./views/object.tsx")).ObjectView);
+const Browse = lazyView(async () => (await pages()).Browse);
+const ObjectView = lazyView(async () => (await yamlPages()).ObjectView);
 
 export const homeRoute: Route = { name: "home", nav: { title: "Overview", icon: "home" }, View: Home };
 
@@ -26,6 +29,11 @@ export const routes: readonly Route[] = [
   homeRoute,
   { name: "apps", nav: { title: "Apps", icon: "apps" }, View: Apps },
   { name: "app", nav: "apps", View: (props) => <AppPage key={props.rest.slice(0, 3).join("/")} {...props} /> },
+  {
+    name: "project",
+    nav: "apps",
+    View: lazyView<ViewProps>(async () => (await pages()).ProjectPage),
+  },
   {
     name: "shell",
     nav: "apps",
@@ -36,17 +44,17 @@ export const routes: readonly Route[] = [
   {
     name: "sources",
     nav: { title: "Git", icon: "git" },
-    View: lazyView<ViewProps>(async () => (await import("./views/sources/sources.tsx")).Sources),
+    View: lazyView<ViewProps>(async () => (await pages()).Sources),
   },
   {
     name: "data",
     nav: { title: "Data", icon: "data" },
-    View: lazyView<ViewProps>(async () => (await import("./views/data/data_page.tsx")).DataPage),
+    View: lazyView<ViewProps>(async () => (await pages()).DataPage),
   },
   {
     name: "servers",
     nav: { title: "Servers", icon: "server" },
-    View: lazyView<ViewProps>(async () => (await import("./views/cluster/servers_page.tsx")).ServersPage),
+    View: lazyView<ViewProps>(async () => (await pages()).ServersPage),
   },
   {
     name: "browse",
@@ -57,12 +65,12 @@ export const routes: readonly Route[] = [
   },
   {
     name: "deploy",
-    View: lazyView<ViewProps>(async () => (await import("./views/deploy/deploy_page.tsx")).DeployPage),
+    View: lazyView<ViewProps>(async () => (await pages()).DeployPage),
   },
   {
     name: "create",
     nav: "browse",
-    View: lazyView<ViewProps>(async () => (await import("./views/deploy/create_object.tsx")).CreateObject),
+    View: lazyView<ViewProps>(async () => (await yamlPages()).CreateObject),
   },
   {
     name: "object",

@@ -39,7 +39,7 @@ export function planRemoval(observed: Observed, request: RemovalRequest): Plan {
   const scope = scopeOf(observed, request);
   const claims = request.volumes ? claimsToDelete(scope) : { deleted: [], kept: [] };
   const attached = attachedObjects(scope);
-  const candidates = [...scope.workloads, ...attached.deleted, ...claims.deleted];
+  const candidates = [...scope.workloads, ...attached.deleted, ...savedManifests(scope, observed), ...claims.deleted];
   const { steps, kept } = removalSteps(observed, candidates, [], { releasesClaims: true });
   const deleted = steps.flatMap((step) => (step.type === "delete" ? [step.target] : []));
   return {
@@ -103,6 +103,18 @@ function attachedObjects({ request, objects, project, workloads, isWhole }: Scop
     deleted: [...attached, ...routes.filter((one) => !shared.includes(one))],
     kept: shared.map((one) => ({ object: refOf(one), reason: "it also routes to another app" })),
   };
+}
+
+/** The saved files of each named set of manifests that loses its last workload. */
+function savedManifests({ request, objects, project, workloads }: Scope, { others }: Observed): LiveObject[] {
+  if (!request.forgets || project !== undefined) return [];
+  const names = others.flatMap(({ id, objects: recorded }) => {
+    const keys = new Set(recorded.map(keyOf));
+    const own = objects.filter((one) => podTemplateOf(one.object) && keys.has(keyOf(refOf(one))));
+    const isGone = own.length > 0 && own.every((one) => workloads.includes(one));
+    return isGone && id.type === "manifests" && id.namespace === request.namespace ? [id.name] : [];
+  });
+  return ofKinds(objects, "Secret").filter(({ object }) => names.includes(labelOf(object, savedFilesLabel) ?? ""));
 }
 
 function claimsToDelete(scope: Scope): Selection {

@@ -2,9 +2,7 @@
 import * as z from "zod/mini";
 import { Backing, DataIdentity, Mount } from "../../compose/mounts.ts";
 
-/** On the ConfigMap that holds a record. Its value is the deployment's type. */
-export const recordLabel = "wherry.io/deployment-record";
-export const recordKey = "record.json";
+export { recordKey, recordLabel } from "./keys.ts";
 
 export const DeploymentId = z.object({
   type: z.enum(["compose", "manifests"]),

@@ -1,5 +1,5 @@
 /**
- * The messages of POST /wherry/v1/deploy/{inspect,preview,apply,preview-removal,remove,stop,start}. The console imports
+ * The messages of POST /wherry/v1/deploy/{inspect,preview,apply,preview-removal,remove,stop,start,follow}. The console imports
  * this file, so it has only types and constants.
  */
 import type { DeployEvent } from "../context.ts";
@@ -73,3 +73,17 @@ export interface PreviewResponse extends Inspection {
 
 /** The response to `apply` has one of these on each line, and ends with "done". Empty lines keep it alive. */
 export type ApplyEvent = DeployEvent | { readonly type: "done"; readonly isOk: boolean };
+
+/** The query parameter with which a client names a run. POST `follow` with the same value replays its events. */
+export const runParameter = "run";
+
+/** In the Secret with the saved files: a list of PastDeployment, newest first. */
+export const savedHistoryKey = "history.json";
+
+export interface PastDeployment {
+  /** When it finished, as RFC 3339. */
+  readonly at: string;
+  readonly user: string;
+  readonly isOk: boolean;
+  readonly log: string;
+}

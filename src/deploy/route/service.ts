@@ -7,7 +7,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { applyBundle } from "../apply.ts";
 import { type Bundle, readInThisProcess, resolveBundle } from "../bundle.ts";
 import { userManager } from "../change_author.ts";
-import { type DeployContext, DeployError } from "../context.ts";
+import { type DeployContext, DeployError, type DeployEvent } from "../context.ts";
 import { missingRight } from "../failure_text.ts";
 import { readWithGenerated, readWithPlaceholders } from "../generated_values.ts";
 import { refOf } from "../manifest.ts";
@@ -15,9 +15,10 @@ import { type Preview, type PreviewOptions, preview } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
 import { applyRemoval, previewRemoval } from "../remove.ts";
 import { startProject, stopProject } from "../stop_start.ts";
-import { eventStream } from "./event_stream.ts";
+import { addToHistory, logOf } from "./history.ts";
 import type { DeployRequest, Inspection, PreviewResponse, ProjectRequest, RemoveRequest } from "./protocol.ts";
 import { inputOf } from "./request.ts";
+import { Run } from "./runs.ts";
 import { type SavedName, savedObjects, saveFiles } from "./saved_files.ts";
 import { joinDigest, seededRandom, splitDigest } from "./seed.ts";
 
@@ -82,33 +83,33 @@ export class DeployService {
     });
   }
 
-  apply(caller: Caller, request: DeployRequest): ReadableStream<Uint8Array> {
-    return this.#stream(caller, (context) => this.#apply(context, caller, request));
+  apply(caller: Caller, request: DeployRequest): Run {
+    return this.#start(caller, (context) => this.#apply(context, caller, request));
   }
 
   previewRemoval(caller: Caller, request: RemoveRequest): Promise<Preview> {
     return this.#admit(caller, previewTimeoutMs)((context) => previewRemoval(context, request));
   }
 
-  remove(caller: Caller, request: RemoveRequest): ReadableStream<Uint8Array> {
-    return this.#stream(
+  remove(caller: Caller, request: RemoveRequest): Run {
+    return this.#start(
       caller,
       async (context) => (await applyRemoval(context, request, { digest: request.digest })).isOk,
     );
   }
 
-  stop(caller: Caller, request: ProjectRequest): ReadableStream<Uint8Array> {
-    return this.#stream(caller, (context) => stopProject(context, request).then(() => true));
+  stop(caller: Caller, request: ProjectRequest): Run {
+    return this.#start(caller, (context) => stopProject(context, request).then(() => true));
   }
 
-  start(caller: Caller, request: ProjectRequest): ReadableStream<Uint8Array> {
-    return this.#stream(caller, (context) => startProject(context, request));
+  start(caller: Caller, request: ProjectRequest): Run {
+    return this.#start(caller, (context) => startProject(context, request));
   }
 
   /** Throws StatusError 429 if too many requests are in flight. All later failures are events. */
-  #stream(caller: Caller, work: (context: DeployContext) => Promise<boolean>): ReadableStream<Uint8Array> {
+  #start(caller: Caller, work: (context: DeployContext) => Promise<boolean>): Run {
     const run = this.#admit(caller, applyTimeoutMs);
-    return eventStream(this.#options.clock, async (send) => {
+    return new Run(this.#options.clock, async (send) => {
       const manager = userManager(caller.name, "console");
       const isOk = await run((context) => work({ ...context, manager, report: send })).catch((error: unknown) => {
         send({ type: "error", text: missingRight(error) ?? describeError(error) });
@@ -121,6 +122,21 @@ export class DeployService {
   async #apply(context: DeployContext, caller: Caller, request: DeployRequest): Promise<boolean> {
     const { digest, seed } = splitDigest(request.digest, this.#options.random);
     const { bundle, saved, options } = await this.#load(context, request, seed);
+    const events: DeployEvent[] = [];
+    const report = (event: DeployEvent) => {
+      events.push(event);
+      return context.report(event);
+    };
+    const remember = async (isOk: boolean) => {
+      const entry = {
+        at: new Date(this.#options.clock.now()).toISOString(),
+        user: caller.name,
+        isOk,
+        log: logOf(events),
+      };
+      // The history is a convenience, so a missing right to Secrets does not change the result.
+      if (saved !== undefined) await addToHistory(context.api, saved, entry).catch(() => undefined);
+    };
     const onChecked = async ({ changes }: Preview) => {
       if (saved === undefined) return;
       const orphans = changes.filter(({ action }) => action === "orphan").map(({ object }) => object);
@@ -130,7 +146,14 @@ export class DeployService {
         return context.report({ type: "note", text });
       });
     };
-    const { isOk } = await applyBundle(context, bundle, { ...options, digest, onChecked });
+    const { isOk } = await applyBundle({ ...context, report }, bundle, { ...options, digest, onChecked }).catch(
+      async (error: unknown) => {
+        events.push({ type: "error", text: describeError(error) });
+        await remember(false);
+        throw error;
+      },
+    );
+    await remember(isOk);
     const fields = { area: "deploy", user: caller.name, namespace: bundle.namespace, name: saved?.name, isOk };
     this.#options.log.info("applied a user's files", fields);
     return isOk;

@@ -10,7 +10,7 @@ export const pathHoldsObject = (nodeName: string) => ({
   name: `wherry-path-holds-${nodeName}`,
 });
 
-const PathHold = z.extend(VolumeHold, { path: z.string() });
+const PathHold = z.object({ ...VolumeHold.shape, path: z.string() });
 export type PathHold = z.infer<typeof PathHold>;
 
 /** By key. A value that cannot be parsed names no path, so it holds nothing. */

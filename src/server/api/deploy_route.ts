@@ -3,27 +3,41 @@ import type { Identity } from "../../api/core.ts";
 import { readBody } from "../../api/http/codec/body.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
-import { maxRequestBytes } from "../../deploy/route/protocol.ts";
+import { maxRequestBytes, runParameter } from "../../deploy/route/protocol.ts";
 import { parseProjectRequest, parseRemoveRequest, parseRequest } from "../../deploy/route/request.ts";
+import { NamedRuns, type Run } from "../../deploy/route/runs.ts";
 import { DeployService, type DeployServiceOptions } from "../../deploy/route/service.ts";
+import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 
 export function deployRoute(options: DeployServiceOptions) {
   const service = new DeployService(options);
+  const runs = new NamedRuns();
   return async (request: Request, { identity, api }: { readonly identity: Identity; readonly api: RestClient }) => {
-    const action = /([\w-]+)\/?$/.exec(new URL(request.url).pathname)?.[1] ?? "";
+    const url = new URL(request.url);
+    const action = /([\w-]+)\/?$/.exec(url.pathname)?.[1] ?? "";
     const caller = { name: identity.name, api };
-    const events = (stream: ReadableStream<Uint8Array>) => streamResponse(stream, [], "application/x-ndjson");
+    const id = url.searchParams.get(runParameter) ?? "";
+    if (!/^[\w-]{0,64}$/.test(id)) throw badRequest(`${runParameter} must be at most 64 letters, digits and hyphens`);
+    const respond = (run: Run) => streamResponse(run.stream(), [], "application/x-ndjson");
+    const events = (start: () => Run) => respond(id === "" ? start() : runs.findOrStart(identity.name, id, start));
+    const follow = () => {
+      const run = runs.find(identity.name, id);
+      if (run === undefined)
+        throw new StatusError(404, "NotFound", `this server has no run "${id}" of yours. It may have restarted`);
+      return respond(run);
+    };
     const handle = new Map<string, (body: Uint8Array) => Response | Promise<Response>>([
       ["inspect", async (body) => jsonResponse(200, await service.inspect(caller, parseRequest(body)))],
       ["preview", async (body) => jsonResponse(200, await service.preview(caller, parseRequest(body)))],
-      ["apply", (body) => events(service.apply(caller, parseRequest(body)))],
+      ["apply", (body) => events(() => service.apply(caller, parseRequest(body)))],
       [
         "preview-removal",
         async (body) => jsonResponse(200, await service.previewRemoval(caller, parseRemoveRequest(body))),
       ],
-      ["remove", (body) => events(service.remove(caller, parseRemoveRequest(body)))],
-      ["stop", (body) => events(service.stop(caller, parseProjectRequest(body)))],
-      ["start", (body) => events(service.start(caller, parseProjectRequest(body)))],
+      ["remove", (body) => events(() => service.remove(caller, parseRemoveRequest(body)))],
+      ["stop", (body) => events(() => service.stop(caller, parseProjectRequest(body)))],
+      ["start", (body) => events(() => service.start(caller, parseProjectRequest(body)))],
+      ["follow", follow],
     ]).get(action);
     if (handle === undefined) return pathNotFound();
     if (request.method !== "POST") throw methodNotAllowed();

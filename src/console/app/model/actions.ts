@@ -8,6 +8,10 @@ export interface Resource {
   readonly plural: string;
 }
 
+const groups: Readonly<Record<string, string>> = { pod: "v1", job: "batch/v1", cronjob: "batch/v1" };
+
+export const resourceOf = (word: string): Resource => ({ group: groups[word] ?? "apps/v1", plural: `${word}s` });
+
 export interface Target {
   readonly name: string;
   readonly namespace?: string | undefined;

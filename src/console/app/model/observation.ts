@@ -8,7 +8,7 @@ import type { PersistentVolumeClaim } from "../../../kinds/core/persistent_volum
 import type { Observed } from "../../../kinds/kind.ts";
 import type { App } from "./apps.ts";
 
-export interface RelatedObjects extends Pick<Observation, "tlsSecrets"> {
+export interface RelatedObjects extends Pick<Observation, "tlsSecrets" | "sources"> {
   readonly closedPorts?: Observation["closedPorts"] | undefined;
   readonly closedRoutes?: Observation["closedRoutes"] | undefined;
   readonly events: readonly Observed<Event>[];
@@ -39,7 +39,7 @@ export function subjectOf(app: App): Pick<Observation, "subject" | "workload"> {
 
 export function observationOf(
   app: App,
-  { events, past, nodes, claims, volumes, tlsSecrets, closedPorts = [], closedRoutes = [] }: RelatedObjects,
+  { events, past, nodes, claims, volumes, tlsSecrets, sources, closedPorts = [], closedRoutes = [] }: RelatedObjects,
   nowMs: number,
 ): Observation {
   const mounted = new Set(
@@ -56,6 +56,7 @@ export function observationOf(
     ingresses: app.ingresses,
     jobs: app.jobs,
     tlsSecrets,
+    sources,
     claims: claims.filter(({ metadata }) => mounted.has(metadata.name)),
     volumes,
     storageClasses: [],

@@ -1,5 +1,7 @@
 /** Groups apps into projects. Pure. */
+import type { ObjectRef } from "../../../deploy/manifest.ts";
 import { composeProjectLabel } from "../../../kinds/meta/compose_label.ts";
+import { resourceOf } from "./actions.ts";
 import type { App } from "./apps.ts";
 
 export interface Project {
@@ -37,4 +39,16 @@ export function projectsOf(apps: readonly App[]): Project[] {
       return named === undefined ? [] : { key, ...projectOf(named), namespace: named.namespace, apps: members };
     },
   );
+}
+
+export const linkToProject = (app: Labelled) =>
+  `#/project/${[app.namespace, projectOf(app).name].map(encodeURIComponent).join("/")}`;
+
+export function workloadRef({ word, kind, namespace, name }: App): ObjectRef {
+  return { apiVersion: resourceOf(word).group, kind, namespace, name };
+}
+
+/** The addresses at which the apps are reached from outside the cluster. */
+export function domainsOf(apps: readonly App[]): string[] {
+  return [...new Set(apps.flatMap(({ addresses }) => addresses.flatMap((one) => (one.isInternal ? [] : one.text))))];
 }

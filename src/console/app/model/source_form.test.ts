@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { emptyForm, newSourceOf, parseVariables } from "./source_form.ts";
+import { changeOf, emptyForm, newSourceOf, parseVariables, type SourceForm } from "./source_form.ts";
 
 test("variables are read like a .env file, and a malformed line is reported without its content", () => {
   const text = "# comment\nA=1 # one\n\nexport B = \"two # words\"\nC='$x'\nD=\nOLD-\nE=a=b-";
@@ -13,4 +13,16 @@ test("only the credentials that fit the URL are sent", () => {
   expect(sent("https://example.com/a.git")).toEqual({ token: "t" });
   expect(sent("git@example.com:a.git")).toEqual({ sshKey: "k" });
   expect(sent("git://example.com/a.git")).toEqual({});
+});
+
+test("a change has only the fields that were edited", () => {
+  const stored = { ...emptyForm, url: "https://example.com/a.git", ref: "v1", path: "app", prune: true };
+  const sent = (edits: Partial<SourceForm>) => changeOf({ ...stored, ...edits }, stored);
+  expect(sent({})).toEqual({});
+  expect(sent({ variables: "A=1" })).toEqual({ variables: { A: "1" } });
+  expect(sent({ ref: "", prune: false })).toEqual({ ref: "", prune: false });
+  expect(sent({ url: "https://example.org/a.git" })).toEqual({
+    url: "https://example.org/a.git",
+    keepCredentials: false,
+  });
 });

@@ -1,5 +1,6 @@
 /** The form for a Git source, and the request that it stands for. */
 import type { Credentials, NewSource, Source, SourceChange } from "../../../sources/source.ts";
+import { editedFields } from "./edited_fields.ts";
 
 export const emptyForm = {
   url: "",
@@ -16,6 +17,7 @@ export const emptyForm = {
   sshKey: "",
   knownHosts: "",
   prune: false,
+  keepCredentials: false,
 };
 export type SourceForm = typeof emptyForm;
 
@@ -55,8 +57,9 @@ export function parseVariables(text: string): Record<string, string | null> {
 }
 
 /** An empty credential keeps the stored one. Throws if the variables are malformed. */
-export function changeOf(form: SourceForm): SourceChange {
+function settingsOf(form: SourceForm) {
   return {
+    url: form.url.trim(),
     ref: form.ref.trim(),
     path: form.path.trim(),
     intervalSeconds: Number(form.interval),
@@ -69,7 +72,13 @@ export function changeOf(form: SourceForm): SourceChange {
   };
 }
 
+/** Only the fields that differ from `initial`, because the source may have been changed while the form was open. */
+export function changeOf(form: SourceForm, initial: SourceForm): SourceChange {
+  const change = editedFields(settingsOf(initial), settingsOf(form));
+  return change.url === undefined ? change : { ...change, keepCredentials: form.keepCredentials };
+}
+
 export function newSourceOf(form: SourceForm, defaultNamespace: string | undefined): NewSource {
   const [name, namespace] = [form.name.trim() || undefined, form.namespace.trim() || undefined];
-  return { ...changeOf(form), url: form.url.trim(), name, namespace, defaultNamespace };
+  return { ...settingsOf(form), name, namespace, defaultNamespace };
 }

@@ -1,22 +1,27 @@
 import { useState } from "preact/hooks";
 import { formatBytes } from "../../../lib/byte_size.ts";
+import { stateText } from "../../../sources/source_text.ts";
 import { AppStatus, Search, useFirst } from "../components.tsx";
 import { linkTo } from "../hooks.ts";
 import type { Address } from "../model/addresses.ts";
 import type { App } from "../model/apps.ts";
+import { type Origins, originOf } from "../model/origins.ts";
 import { type Project, projectOf, projectsOf } from "../model/projects.ts";
 import { cpuPercentText, type Usage } from "../model/usage.ts";
+import { useOrigins } from "../origins.ts";
 import { useAppUsage } from "../pod_usage.ts";
 import { strings } from "../strings.ts";
 import { Badge, Empty, Icon, PageHeader } from "../ui/index.ts";
 import type { ViewProps } from "../view_props.ts";
 
 const { apps: texts } = strings;
-const linkToApp = ({ namespace, word, name }: App) => linkTo("app", namespace, word, name);
+export const linkToApp = ({ namespace, word, name }: App, ...tab: readonly string[]) =>
+  linkTo("app", namespace, word, name, ...tab);
 
 export function Apps({ cluster, namespace }: ViewProps) {
   const [filter, setFilter] = useState("");
   const usageOf = useAppUsage(namespace);
+  const origins = useOrigins(namespace);
   const matching = cluster.apps.filter((app) => searchTextOf(app).includes(filter.trim().toLowerCase()));
   const [shown, more] = useFirst(
     projectsOf(matching).flatMap(({ apps }) => apps),
@@ -33,27 +38,39 @@ export function Apps({ cluster, namespace }: ViewProps) {
       {hasApps && matching.length === 0 && <Empty icon="search" title={texts.noMatch} />}
       {projectsOf(shown).map((project) => (
         <section key={project.key} class="card project">
-          <ProjectHeader project={project} />
-          <table class="apps">
-            <thead>
-              <tr>
-                {[texts.name, strings.app.status, texts.address, texts.cpu, texts.memory].map((name, at) => (
-                  <th key={name} class={at > 2 ? "number" : undefined}>
-                    {name}
-                  </th>
-                ))}
-              </tr>
-            </thead>
-            <tbody>
-              {project.apps.map((app) => (
-                <Row key={app.uid} app={app} usage={usageOf(app)} />
-              ))}
-            </tbody>
-          </table>
+          <ProjectHeader project={project} origins={origins} />
+          <AppTable apps={project.apps} origins={origins} usageOf={usageOf} />
         </section>
       ))}
       {more}
     </>
+  );
+}
+
+interface AppTableProps {
+  readonly apps: readonly App[];
+  readonly origins: Origins;
+  readonly usageOf: (app: App) => Usage | undefined;
+}
+
+export function AppTable({ apps, origins, usageOf }: AppTableProps) {
+  return (
+    <table class="apps">
+      <thead>
+        <tr>
+          {[texts.name, strings.app.status, texts.address, texts.cpu, texts.memory].map((name, at) => (
+            <th key={name} class={at > 2 ? "number" : undefined}>
+              {name}
+            </th>
+          ))}
+        </tr>
+      </thead>
+      <tbody>
+        {apps.map((app) => (
+          <Row key={app.uid} app={app} usage={usageOf(app)} isOrphan={originOf(origins, app).isOrphan} />
+        ))}
+      </tbody>
+    </table>
   );
 }
 
@@ -64,21 +81,36 @@ function searchTextOf(app: App): string {
     .toLowerCase();
 }
 
-function ProjectHeader({ project: { name, namespace, origin } }: { readonly project: Project }) {
+function ProjectHeader({ project, origins }: { readonly project: Project; readonly origins?: Origins }) {
+  const { name, namespace, origin, apps } = project;
+  const sources = new Set(apps.flatMap((app) => (origins && originOf(origins, app).source) ?? []));
   return (
     <div class="project-header">
-      <h2>{name}</h2>
+      <h2>
+        <a href={linkTo("project", namespace, name)}>{name}</a>
+      </h2>
       <Badge tone="neutral">{texts.origins[origin]}</Badge>
       {name !== namespace && <small>{texts.inNamespace(namespace)}</small>}
+      {[...sources].map((source) => (
+        <a key={source.name} href={linkTo("sources", source.name)}>
+          <Icon name="git" /> {source.name} <small>{stateText(source)}</small>
+        </a>
+      ))}
     </div>
   );
 }
 
-function Row({ app, usage }: { readonly app: App; readonly usage: Usage | undefined }) {
+interface RowProps {
+  readonly app: App;
+  readonly usage: Usage | undefined;
+  readonly isOrphan: boolean;
+}
+
+function Row({ app, usage, isOrphan }: RowProps) {
   return (
     <tr>
       <td>
-        <a href={linkToApp(app)}>{app.name}</a>
+        <a href={linkToApp(app)}>{app.name}</a> {isOrphan && <Badge tone="warning">{texts.orphan}</Badge>}
         <small>{app.images.join(", ")}</small>
       </td>
       <td>

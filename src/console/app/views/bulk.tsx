@@ -4,6 +4,7 @@ import { Command, Failure } from "../components.tsx";
 import { type Action, changeOf, commandsOf, labelAction, type Target, type Verb, verbsOf } from "../model/actions.ts";
 import type { ServedKind } from "../model/discovery.ts";
 import { strings } from "../strings.ts";
+import { confirmScale } from "./settings/rollout.tsx";
 
 interface BulkProps {
   readonly kind: ServedKind;
@@ -26,9 +27,9 @@ export function Bulk({ kind, targets, done }: BulkProps) {
     event.preventDefault();
     if (action === undefined) return;
     if (action.verb === "scale") {
-      const isConfirmed = await import("./settings/rollout.tsx")
-        .then(({ confirmScale }) => confirmScale(kind, targets, action.replicas))
-        .catch((error: Error) => setOutcome(error instanceof ApiFailure ? error : new ApiFailure(400, error.message)));
+      const isConfirmed = await confirmScale(kind, targets, action.replicas).catch((error: Error) =>
+        setOutcome(error instanceof ApiFailure ? error : new ApiFailure(400, error.message)),
+      );
       if (!isConfirmed) return;
     }
     setBusy(true);

@@ -10,10 +10,9 @@ import { conflictsOf, type Json, patchOf, withoutManagers, yamlOf } from "../mod
 import { anyState, pathOf } from "../model/paths.ts";
 import { strings } from "../strings.ts";
 import { confirmAction, Icon, Notice, PageHeader } from "../ui/index.ts";
+import { KeysForm } from "./settings/keys_form.tsx";
 
 const Editor = lazyView(async () => (await import("./editor.tsx")).Editor);
-
-const KeysForm = lazyView(async () => (await import("./settings/keys_form.tsx")).KeysForm);
 
 interface ObjectProps {
   readonly group: string;

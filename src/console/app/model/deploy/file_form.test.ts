@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { emptyFileForm, positionOf, requestOf, uploadedFile, withFiles } from "./file_form.ts";
+import { emptyFileForm, positionOf, rebaseForm, requestOf, uploadedFile, withFiles } from "./file_form.ts";
 
 test("an upload keeps its bytes, and replaces the file of the same name", () => {
   const script = uploadedFile("a.sh", Buffer.from("#!/bin/sh\r\n"));
@@ -27,4 +27,21 @@ test("a message's line is found in a file with CRLF", () => {
   ];
   expect(positionOf(files, "compose.yaml, line 2: ...")).toEqual({ index: 1, line: 2, from: 10, to: 18 });
   expect(positionOf(files, "compose.yaml has no services")).toBeUndefined();
+});
+
+test("an edit of saved files keeps what another deployment has changed meanwhile", () => {
+  const version = (compose: string, config: string, variables: Record<string, string>) => ({
+    ...emptyFileForm,
+    files: [
+      { path: "compose.yaml", text: compose },
+      { path: "app.conf", text: config },
+    ],
+    variables,
+  });
+  const base = version("1", "1", { A: "1", B: "1" });
+  const latest = version("2", "1", { A: "1", B: "2", C: "2" });
+  expect(rebaseForm(version("1", "3", { A: "3", B: "1" }), base, latest)).toEqual(
+    version("2", "3", { A: "3", B: "2", C: "2" }),
+  );
+  expect(() => rebaseForm(version("3", "1", {}), base, latest)).toThrow("changed compose.yaml while you were editing");
 });

@@ -1,5 +1,6 @@
 /** The files of the Deploy form, and the request that they become. Pure. */
 import type { DeployRequest, Inspection, RequestFile } from "../../../../deploy/route/protocol.ts";
+import { withEdits } from "../edited_fields.ts";
 
 export interface FileForm {
   /** The file with the path "" is the pasted text, which is named after its contents. */
@@ -9,6 +10,8 @@ export interface FileForm {
   readonly namespace: string;
   /** Separated by commas or spaces. */
   readonly profiles: string;
+  /** Also deletes what has left the files. It applies to one deployment, and is not saved. */
+  readonly prune: boolean;
 }
 
 export const emptyFileForm: FileForm = {
@@ -17,6 +20,7 @@ export const emptyFileForm: FileForm = {
   name: "",
   namespace: "",
   profiles: "",
+  prune: false,
 };
 
 const pastedManifest = "manifest.yaml";
@@ -65,11 +69,29 @@ export function requestOf(form: FileForm, known?: Inspection["variables"]): Depl
     profiles: form.profiles.split(/[\s,]+/).filter(Boolean),
     name: form.name.trim(),
     namespace: form.namespace.trim(),
+    ...(form.prune ? { prune: true } : {}),
   };
 }
 
 export function formOf({ files, variables = {}, name = "", namespace = "", profiles = [] }: DeployRequest): FileForm {
-  return { files, variables, name, namespace, profiles: profiles.join(", ") };
+  return { files, variables, name, namespace, profiles: profiles.join(", "), prune: false };
+}
+
+/** Applies the edits from `base` to `form` on top of `latest`. Throws if both have changed the same file. */
+export function rebaseForm(form: FileForm, base: FileForm, latest: FileForm): FileForm {
+  if (JSON.stringify(base) === JSON.stringify(latest)) return form;
+  const paths = new Set([...form.files, ...latest.files].map(fileName));
+  const files = [...paths].flatMap((path) => {
+    const versions = [form, base, latest].map((one) => one.files.find((file) => fileName(file) === path));
+    const [mine, before, theirs] = versions.map((file) => file?.text ?? file?.base64);
+    if (mine !== before && theirs !== before && mine !== theirs)
+      throw new Error(
+        `Another deployment changed ${path} while you were editing it. Copy your changes, and reload the page.`,
+      );
+    return versions[mine === before ? 2 : 0] ?? [];
+  });
+  const variables = withEdits(latest.variables, base.variables, form.variables);
+  return { ...withEdits(latest, base, form), files, variables };
 }
 
 export interface TextPosition {

@@ -6,6 +6,7 @@
  * because a later `apply` cannot merge `value` with `valueFrom`.
  */
 import { composeProjectLabel, environmentLabel } from "../../../../kinds/meta/compose_label.ts";
+import { labelValueOf, valuesLabel } from "../../../../kinds/meta/values_label.ts";
 import { decodeValue, encodeValue, isKey, type Store, type StoreKind, type StoreName, storedValue } from "./entries.ts";
 import { type Container, containersPatch, EditConflict, type Patch, type Workload } from "./workload.ts";
 
@@ -20,6 +21,8 @@ export interface Variable {
   readonly source?: StoreName;
   /** Undefined for a variable from `envFrom`, which can be overridden but not removed. */
   readonly entry?: EnvVar | undefined;
+  /** An object of `envFrom` that has this key too. Its value is ignored for as long as `entry` exists. */
+  readonly overrides?: StoreName | undefined;
 }
 
 export interface VariableEdit extends Pick<Variable, "name" | "kind" | "entry"> {
@@ -83,7 +86,11 @@ export function variablesOf(container: Container, storeOf: (source: StoreName) =
     if (value.replaceAll("$$", "").includes("$(")) return { name, kind: "expanded", value, entry };
     return { name, kind: "plain", value: value.replaceAll("$$", "$"), entry };
   });
-  const byName = new Map([...imported, ...own].map((variable) => [variable.name, variable]));
+  const overriding = own.map((variable) => {
+    const overrides = imported.findLast(({ name }) => name === variable.name)?.source;
+    return overrides ? { ...variable, overrides } : variable;
+  });
+  const byName = new Map([...imported, ...overriding].map((variable) => [variable.name, variable]));
   return [...byName.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
@@ -91,12 +98,6 @@ export const isVariableName = (name: string) => /^[!-<>-~]+$/.test(name);
 
 export const looksSecret = (name: string, value: string) =>
   /PASS|SECRET|TOKEN|KEY|CREDENTIAL|DSN|SALT|(^|_)PWD?($|_)/i.test(name) || /:\/\/[^/@\s]*:[^/@\s]+@/.test(value);
-
-/** On the objects that hold edited values, outside Compose projects: the app's UID would not survive a restore. */
-export const valuesLabel = "wherry.io/environment-of";
-
-/** A label value has at most 63 characters, and ends with a letter or a digit. */
-export const labelValueOf = (name: string) => name.slice(0, 63).replace(/[.-]+$/, "");
 
 export interface EnvironmentPlan {
   /** To create before the patch. */

@@ -1,9 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { ingressOf, stored } from "../../../../ingress/objects.test_support.ts";
-import type { PersistentVolumeClaim } from "../../../../kinds/core/persistent_volume_claim.ts";
 import type { Service } from "../../../../kinds/core/service.ts";
 import type { App } from "../apps.ts";
-import { planDeletion } from "./deletion.ts";
 import { domainProblem, planDomain, portsOf, withoutDomain } from "./domains.ts";
 import { decodeValue, encodeValue, keysPatch } from "./entries.ts";
 import { planEnvironment, type VariableEdit, variablesOf } from "./environment.ts";
@@ -213,69 +211,5 @@ describe("domains", () => {
       tls: [{ hosts: ["a", "b"] }],
     });
     expect(ingresses.map((one) => withoutDomain(app, one, "a.example.com"))).toEqual([undefined]);
-  });
-});
-
-describe("deletion", () => {
-  const claimOf = (name: string, provisioner = "rancher.io/local-path", labels: object = project) =>
-    stored<PersistentVolumeClaim>({
-      metadata: {
-        name,
-        labels: { ...labels },
-        annotations: { "volume.kubernetes.io/storage-provisioner": provisioner },
-      },
-      spec: {},
-    });
-  const both = ingressOf("both", {
-    paths: [
-      { host: "a", to: "web" },
-      { host: "b", to: "api" },
-    ],
-  });
-  const web = appOf("web", { services: [serviceOf("web", 80)], ingresses: [both] }, [
-    "own",
-    "shared",
-    "cloud",
-    "external",
-  ]);
-  const api = appOf("api", { services: [serviceOf("api", 80)], ingresses: [both] }, ["shared"]);
-  const secret = (name: string, service: string) => ({
-    metadata: { name, labels: { ...project, "compose.wherry.io/environment": service } },
-  });
-  const namespace = {
-    allApps: [web, api],
-    statefulSets: [],
-    claims: [
-      claimOf("own"),
-      claimOf("shared"),
-      claimOf("cloud", "csi.example.com"),
-      claimOf("external", undefined, {}),
-    ],
-    secrets: [secret("web-env-1", "web"), secret("api-env-1", "api"), { metadata: { name: "unrelated" } }],
-    configMaps: [],
-    policies: [],
-  };
-  const names = (all: ReturnType<typeof planDeletion>["objects"]) =>
-    all.map(({ resource, target }) => `${resource.plural}/${target.name}`).join(" ");
-
-  test("an app's deletion keeps what other apps use, and the volumes that would not go to the trash", () => {
-    const { objects, volumes, kept } = planDeletion({ ...namespace, apps: [web] });
-    expect(names(objects)).toBe("services/web deployments/web secrets/web-env-1");
-    expect(names(volumes)).toBe("persistentvolumeclaims/own");
-    expect(kept).toEqual(["Ingress both", "volume shared", "volume cloud", "volume external"]);
-  });
-
-  test("an app outside a project does not take the project's volume with it", () => {
-    const dump = { ...web, metadata: { ...web.metadata, labels: {} } };
-    const { volumes } = planDeletion({ ...namespace, allApps: [dump], apps: [dump] });
-    expect(names(volumes)).toBe("persistentvolumeclaims/external");
-  });
-
-  test("a project's deletion includes what its apps share, and nothing without its label", () => {
-    const { objects, volumes, domains } = planDeletion({ ...namespace, apps: [web, api], project: "shop" });
-    expect(names(objects)).toBe(
-      "ingresses/both services/web services/api deployments/web deployments/api secrets/web-env-1 secrets/api-env-1",
-    );
-    expect([names(volumes), domains]).toEqual(["persistentvolumeclaims/own persistentvolumeclaims/shared", ["a", "b"]]);
   });
 });

@@ -4,7 +4,6 @@ import type { PodSpec } from "../../../../kinds/core/pod/spec.ts";
 import { compareQuantities, tryParseQuantity } from "../../../../kinds/machinery/quantity.ts";
 import { stoppedKey } from "../../../../kinds/meta/compose_label.ts";
 import type { DeepReadonly } from "../../../../kinds/schema.ts";
-import type { Resource } from "../actions.ts";
 
 export type Spec = DeepReadonly<PodSpec>;
 export type Container = Spec["containers"][number];
@@ -24,10 +23,6 @@ export interface Workload extends Scalable {
     readonly suspend?: boolean;
   };
 }
-
-const groups: Readonly<Record<string, string>> = { pod: "v1", job: "batch/v1", cronjob: "batch/v1" };
-
-export const resourceOf = (word: string): Resource => ({ group: groups[word] ?? "apps/v1", plural: `${word}s` });
 
 /** The pods of a Job, a ReplicaSet or a single Pod do not follow a changed template. */
 export const isEditable = (word: string) => ["deployment", "statefulset", "daemonset", "cronjob"].includes(word);

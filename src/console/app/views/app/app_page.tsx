@@ -9,11 +9,15 @@ import type { Observed } from "../../../../kinds/kind.ts";
 import { AppStatus } from "../../components.tsx";
 import { linkTo, useLive, usePolled } from "../../hooks.ts";
 import { observationOf } from "../../model/observation.ts";
+import { originOf } from "../../model/origins.ts";
 import { pathOf } from "../../model/paths.ts";
+import { linkToProject, projectOf } from "../../model/projects.ts";
 import { recordedRevisionsOf, revisionsOf } from "../../model/revisions.ts";
+import { useOrigins } from "../../origins.ts";
 import { strings } from "../../strings.ts";
 import { Empty, Icon, PageHeader, Tabs } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
+import { StateNotice } from "../sources/source_parts.tsx";
 import { eventsOf } from "./events.tsx";
 import { appTabs, overviewTab } from "./tabs.ts";
 import { Why } from "./why.tsx";
@@ -27,6 +31,7 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", word = "", name
     `${historyPath}?namespace=${encodeURIComponent(namespace)}`,
     30_000,
   );
+  const origins = useOrigins(namespace);
   const isRecorded = word === "statefulset" || word === "daemonset";
   const recorded = useLive<Observed<ControllerRevision>>(
     isRecorded ? pathOf("apps/v1", "controllerrevisions", namespace) : undefined,
@@ -62,6 +67,7 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", word = "", name
   const related = {
     events: events.items,
     past,
+    sources: origins.sources,
     nodes: nodes.items,
     claims: claims.items,
     volumes: volumes.items,
@@ -69,13 +75,14 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", word = "", name
     closedPorts: cluster.checks.closedPorts,
     closedRoutes: cluster.checks.closedRoutes,
   };
+  const { source } = originOf(origins, app);
   const url = app.addresses.find((address) => address.url)?.url;
   const tabs = appTabs.filter(({ appliesTo }) => appliesTo?.(app) ?? true);
   const tab = tabs.find((one) => one.name === tabName) ?? overviewTab;
   return (
     <>
       <PageHeader
-        back={{ title: strings.app.all, href: linkTo("apps") }}
+        back={{ title: projectOf(app).name, href: linkToProject(app) }}
         title={
           <>
             {app.name} <AppStatus app={app} />
@@ -97,6 +104,7 @@ export function AppPage({ cluster, nowMs, rest: [namespace = "", word = "", name
           isCurrent: one === tab,
         }))}
       />
+      {source?.state === "Failed" && tab === overviewTab && <StateNotice source={source} />}
       {app.health === "bad" && tab === overviewTab && (
         <Why app={app} observation={observationOf(app, related, nowMs)} canRollBack={revisions.length > 1} />
       )}

@@ -4,7 +4,7 @@ import { Age, Card, Stat } from "../../components.tsx";
 import { cpuPercentText } from "../../model/usage.ts";
 import { useAppUsage } from "../../pod_usage.ts";
 import { strings } from "../../strings.ts";
-import { AddressLink } from "../apps.tsx";
+import { AddressLink, linkToApp } from "../apps.tsx";
 import { AttachedResources } from "./attached_resources.tsx";
 import { Pods } from "./pods.tsx";
 import type { AppTabProps } from "./tab_props.ts";
@@ -14,6 +14,7 @@ const { app: texts } = strings;
 export function OverviewTab({ app, claims, revisions: [latest], nowMs }: AppTabProps) {
   const usage = useAppUsage(app.namespace)(app);
   const restarts = app.pods.reduce((sum, pod) => sum + (Number.parseInt(`${podSummary(pod).restarts}`, 10) || 0), 0);
+  const offersDomain = app.ingresses.length === 0 && !app.word.endsWith("job");
   return (
     <>
       <dl class="facts">
@@ -27,8 +28,8 @@ export function OverviewTab({ app, claims, revisions: [latest], nowMs }: AppTabP
           <Age since={latest?.madeAt ?? app.createdAt} nowMs={nowMs} /> {strings.ago}
         </Stat>
       </dl>
-      {app.addresses.length > 0 && (
-        <Card title={texts.reached}>
+      {(app.addresses.length > 0 || offersDomain) && (
+        <Card title={texts.reached} actions={offersDomain && <a href={linkToApp(app, "domains")}>{texts.addDomain}</a>}>
           <ul class="addresses">
             {app.addresses.slice(0, 20).map((address) => (
               <li key={address.text}>

@@ -2,6 +2,10 @@
 import type { ComponentType } from "preact";
 import { lazyView } from "../../lazy.tsx";
 import type { App } from "../../model/apps.ts";
+import { VolumesTab } from "../data/volumes.tsx";
+import { DomainsTab } from "../settings/domains_tab.tsx";
+import { EnvironmentTab } from "../settings/environment_tab.tsx";
+import { SettingsTab } from "../settings/settings_tab.tsx";
 import { Logs } from "./logs.tsx";
 import { OverviewTab } from "./overview_tab.tsx";
 import type { AppTabProps } from "./tab_props.ts";
@@ -26,19 +30,19 @@ export const appTabs: readonly AppTab[] = [
   {
     name: "environment",
     title: "Environment",
-    View: lazyTab(async () => (await import("../settings/environment_tab.tsx")).EnvironmentTab),
+    View: EnvironmentTab,
   },
   {
     name: "domains",
     title: "Domains",
-    View: lazyTab(async () => (await import("../settings/domains_tab.tsx")).DomainsTab),
+    View: DomainsTab,
     appliesTo: ({ word }) => word !== "job" && word !== "cronjob",
   },
-  { name: "volumes", title: "Volumes", View: lazyTab(async () => (await import("../data/volumes.tsx")).VolumesTab) },
-  { name: "history", title: "History", View: lazyTab(async () => (await import("./history_tab.tsx")).HistoryTab) },
+  { name: "volumes", title: "Volumes", View: VolumesTab },
+  { name: "history", title: "History", View: lazyTab(async () => (await import("../yaml_pages.ts")).HistoryTab) },
   {
     name: "settings",
     title: "Settings",
-    View: lazyTab(async () => (await import("../settings/settings_tab.tsx")).SettingsTab),
+    View: SettingsTab,
   },
 ];

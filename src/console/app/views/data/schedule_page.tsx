@@ -1,8 +1,10 @@
 import { useState } from "preact/hooks";
 import { vanishedPhrase } from "../../../../backup/backup_problem.ts";
-import type { ScheduleSummary } from "../../../../kinds/storage/data_api.ts";
+import { type BackupsOverview, dataPath, type ScheduleSummary } from "../../../../kinds/storage/data_api.ts";
+import { read } from "../../api.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
+import { withEdits } from "../../model/edited_fields.ts";
 import { confirmAction, Field, PageHeader, useAction } from "../../ui/index.ts";
 import { useBackups } from "./backups.tsx";
 import { Choice } from "./choice.tsx";
@@ -13,6 +15,9 @@ import { strings } from "./strings.ts";
 const text = strings.schedule;
 const backupsLink = linkTo("data", "backups");
 const units = ["last", "daily", "weekly", "monthly"] as const;
+const destinationFields = ["type", "path", "url", "endpoint", "region", "accessKeyId", "secret"] as const;
+
+const readSchedule = async () => (await read<BackupsOverview>(`${dataPath}/backups`)).schedule;
 
 export function SchedulePage() {
   const { value, failure } = useBackups(3_600_000);
@@ -44,7 +49,8 @@ interface ScheduleFormProps {
   readonly hasVanished: boolean;
 }
 
-function ScheduleForm({ current, hasVanished }: ScheduleFormProps) {
+function ScheduleForm({ current: polled, hasVanished }: ScheduleFormProps) {
+  const [current] = useState(polled);
   const [values, setValues] = useState(initialValues(current));
   const [createDirectory, setCreateDirectory] = useState(false);
   const [volumes, setVolumes] = useState(current?.volumes ?? true);
@@ -68,17 +74,27 @@ function ScheduleForm({ current, hasVanished }: ScheduleFormProps) {
     event.preventDefault();
     const question = { title: text.changeTitle, text: text.changeText, verb: text.save, button: "primary" } as const;
     if (!hasKey || (current !== undefined && !(await confirmAction(question)))) return;
-    const { endpoint, region, accessKeyId, secret } = values;
-    const destination = isBucket
-      ? { to: values.url, s3: { endpoint, region, accessKeyId, secretAccessKey: secret || undefined } }
-      : { to: values.path, createDirectory };
-    const schedule = values.interval === "custom" ? values.cron : values.interval;
-    const retention = Object.fromEntries(units.map((unit) => [unit, Number(values[unit])]));
+    await change(async () => send("PUT", "backups/schedule", requestOf(await readSchedule())));
+  };
+  /** The route replaces the whole schedule, so the fields that were not edited come from its latest version. */
+  const requestOf = (latest: ScheduleSummary | undefined) => {
+    const merged = withEdits(initialValues(latest ?? current), initialValues(current), values);
+    // The fields of a destination, and those of an interval, are valid only together.
+    const from = (...keys: readonly (keyof typeof values)[]) =>
+      keys.some((name) => values[name] !== initialValues(current)[name]) ? values : merged;
+    const { type, path, url, endpoint, region, accessKeyId, secret } = from(...destinationFields);
+    const destination =
+      type === "bucket"
+        ? { to: url, s3: { endpoint, region, accessKeyId, secretAccessKey: secret || undefined } }
+        : { to: path, createDirectory };
+    const { interval, cron } = from("interval", "cron");
+    const schedule = interval === "custom" ? cron : interval;
+    const retention = Object.fromEntries(units.map((unit) => [unit, Number(merged[unit])]));
+    const savesVolumes = volumes === current?.volumes ? (latest?.volumes ?? volumes) : volumes;
     // A server of an earlier release rejects fields that it does not know.
     const shown = current === undefined ? (bindMounts ?? true) : bindMounts;
-    const choices = { bindMounts: volumes ? shown : undefined, acceptMissing: acceptMissing || undefined };
-    const request = { ...destination, ...choices, schedule, retention, volumes, recipient: key?.recipient };
-    await change(() => send("PUT", "backups/schedule", request));
+    const choices = { bindMounts: savesVolumes ? shown : undefined, acceptMissing: acceptMissing || undefined };
+    return { ...destination, ...choices, schedule, retention, volumes: savesVolumes, recipient: key?.recipient };
   };
   const turnOff = async () => {
     const consequences = text.offText(current?.recipients === undefined);

@@ -14,7 +14,7 @@ import { strings } from "./strings.ts";
 
 const text = strings.volumes;
 
-const useVolumes = (namespace = "") =>
+export const useVolumes = (namespace = "") =>
   usePolled<DataList<VolumeSummary>>(`${dataPath}/volumes?namespace=${encodeURIComponent(namespace)}`, 30_000);
 
 export function Volumes({ namespace, cluster, nowMs }: ViewProps) {
@@ -65,7 +65,7 @@ interface VolumeTableProps {
   readonly nowMs: number;
 }
 
-function VolumeTable({ volumes, appsOf, none, nowMs }: VolumeTableProps) {
+export function VolumeTable({ volumes, appsOf, none, nowMs }: VolumeTableProps) {
   const [shown, more] = useFirst(volumes, 100);
   if (volumes.length === 0)
     return (

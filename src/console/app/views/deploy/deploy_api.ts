@@ -1,3 +1,5 @@
+import type { RemovalRequest } from "../../../../deploy/plan/plan.ts";
+import type { Preview } from "../../../../deploy/preview.ts";
 import {
   type ApplyEvent,
   type DeployRequest,
@@ -8,46 +10,70 @@ import {
   savedFilesSecret,
   savedRequestKey,
 } from "../../../../deploy/route/protocol.ts";
-import { call, read } from "../../api.ts";
+import { read } from "../../api.ts";
 import { pathOf } from "../../model/paths.ts";
+import { decodeValue, type Store } from "../../model/settings/entries.ts";
+import { followRun } from "./run_stream.ts";
 import { strings } from "./strings.ts";
 
 export const tooLarge = () => new Error(strings.file.tooLarge(maxRequestBytes / 1000));
 
-function post(request: DeployRequest) {
+function bodyOf(request: object): string {
   const body = JSON.stringify(request);
   if (new Blob([body]).size > maxRequestBytes) throw tooLarge();
-  return { method: "POST", body };
+  return body;
 }
 
-export const inspectFiles = async (request: DeployRequest) => read<Inspection>(`${deployPath}/inspect`, post(request));
+const query = async <T>(action: string, request: object) =>
+  read<T>(`${deployPath}/${action}`, { method: "POST", body: bodyOf(request), isRead: true });
 
-export const previewFiles = async (request: DeployRequest) =>
-  read<PreviewResponse>(`${deployPath}/preview`, post(request));
+export const inspectFiles = (request: DeployRequest) => query<Inspection>("inspect", request);
 
-/** Rejects if the server does not start the apply. If the connection is lost later, there is no "done" event. */
-export async function applyFiles(request: DeployRequest, onEvent: (event: ApplyEvent) => void): Promise<void> {
-  const { body } = await call(`${deployPath}/apply`, post(request));
-  const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
-  let rest = "";
-  for (;;) {
-    const chunk = await reader?.read().catch(() => undefined);
-    if (chunk?.value === undefined) return;
-    const lines = (rest + chunk.value).split("\n");
-    rest = lines.pop() ?? "";
-    for (const line of lines) if (line !== "") onEvent(JSON.parse(line));
+const idsOf = (preview: Preview | undefined) => preview?.hazards.map(({ id }) => id) ?? [];
+
+/** The preview as it is once the user has confirmed every hazard. Its problems are those that nothing overrides. */
+async function previewConfirmed<T>(action: string, request: object, previewOf: (response: T) => Preview | undefined) {
+  const response = await query<T>(action, request);
+  const allow = idsOf(previewOf(response));
+  return allow.length === 0 ? response : query<T>(action, { ...request, allow });
+}
+
+export const previewFiles = (request: DeployRequest) =>
+  previewConfirmed<PreviewResponse>("preview", request, ({ preview }) => preview);
+
+export const previewRemoval = (request: RemovalRequest) =>
+  previewConfirmed<Preview>("preview-removal", request, (preview) => preview);
+
+/** The fields that bind a request to the preview that the user has confirmed. */
+export const confirmationOf = (preview: Preview) => ({ digest: preview.digest, allow: idsOf(preview) });
+
+export const applyFiles = async (request: DeployRequest, onEvents: (events: readonly ApplyEvent[]) => void) =>
+  followRun("apply", bodyOf(request), onEvents);
+
+/** Object names have hyphens where a project's exact name has underscores. */
+export const savedPath = (namespace: string, name: string) =>
+  pathOf("v1", "secrets", namespace, savedFilesSecret(name.replaceAll("_", "-")));
+
+/** Undefined if the key is missing, or was edited by hand. */
+export function savedJson({ data }: Store, key: string): unknown {
+  try {
+    return JSON.parse(decodeValue("Secret", data?.[key] ?? "") ?? "");
+  } catch {
+    return undefined;
   }
+}
+
+export function savedRequestOf(secret: Store): DeployRequest | undefined {
+  // The server validates the rest when the request is sent again.
+  const request = savedJson(secret, savedRequestKey) as DeployRequest | undefined;
+  const files = request?.files;
+  return Array.isArray(files) && files[0] && files.every((file) => typeof file?.path === "string")
+    ? request
+    : undefined;
 }
 
 export async function readSavedRequest(namespace: string, name: string): Promise<DeployRequest> {
-  const path = pathOf("v1", "secrets", namespace, savedFilesSecret(name));
-  const { data } = await read<{ readonly data?: Readonly<Record<string, string>> }>(path);
-  try {
-    const bytes = Uint8Array.from(atob(data?.[savedRequestKey] ?? ""), (char) => char.charCodeAt(0));
-    const request: DeployRequest = JSON.parse(new TextDecoder().decode(bytes));
-    if (request.files.length > 0 && request.files.every(({ path: file }) => typeof file === "string")) return request;
-  } catch {
-    // The Secret was edited by hand.
-  }
-  throw new Error(strings.file.notSaved(name));
+  const request = savedRequestOf(await read<Store>(savedPath(namespace, name)));
+  if (request === undefined) throw new Error(strings.file.notSaved(name));
+  return request;
 }

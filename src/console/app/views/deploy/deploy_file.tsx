@@ -3,7 +3,14 @@ import { type Inspection, savedFilesLabel } from "../../../../deploy/route/proto
 import { metadataList } from "../../../../diagnosis/ingress_causes.ts";
 import { Card, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
-import { emptyFileForm, type FileForm, formOf, positionOf, requestOf } from "../../model/deploy/file_form.ts";
+import {
+  emptyFileForm,
+  type FileForm,
+  formOf,
+  positionOf,
+  rebaseForm,
+  requestOf,
+} from "../../model/deploy/file_form.ts";
 import { pathOf } from "../../model/paths.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
@@ -17,24 +24,33 @@ import { lacksValue, Variables } from "./variables.tsx";
 const { file: texts } = strings;
 const typingPauseMs = 600;
 
-/** #/deploy/file, or #/deploy/file/NAMESPACE/NAME to edit the files of an earlier deployment. */
-export function DeployFile({ rest: [, savedIn, savedName], namespace, nowMs }: ViewProps) {
+/**
+ * #/deploy/file, or #/deploy/file/NAMESPACE/NAME to edit the files of an earlier deployment. With /redeploy after
+ * that, the page starts with their preview, and the pods are replaced even if nothing has changed.
+ */
+export function DeployFile({ rest: [, savedIn = "", savedName, step], namespace, nowMs }: ViewProps) {
   const [saved, setSaved] = useState<FileForm>();
   const { run, failure } = useAction();
+  const readSaved = async () => formOf(await readSavedRequest(savedIn, savedName ?? ""));
   useEffect(() => {
-    if (savedIn && savedName) void run(async () => setSaved(formOf(await readSavedRequest(savedIn, savedName))));
+    if (savedName) void run(async () => setSaved(await readSaved()));
   }, []);
-  if (savedName) return saved ? <FileFormView initial={saved} nowMs={nowMs} /> : <Failure failure={failure} />;
-  return <FileFormView initial={{ ...emptyFileForm, namespace: namespace ?? "" }} nowMs={nowMs} filter={namespace} />;
+  if (!savedName)
+    return <FileFormView initial={{ ...emptyFileForm, namespace: namespace ?? "" }} nowMs={nowMs} filter={namespace} />;
+  if (saved === undefined) return <Failure failure={failure} />;
+  return <FileFormView initial={saved} readSaved={readSaved} isRedeploy={step === "redeploy"} nowMs={nowMs} />;
 }
 
 interface FileFormProps {
   readonly initial: FileForm;
+  /** Set if the form edits saved files. */
+  readonly readSaved?: () => Promise<FileForm>;
+  readonly isRedeploy?: boolean;
   readonly nowMs: number;
   readonly filter?: string | undefined;
 }
 
-function FileFormView({ initial, nowMs, filter }: FileFormProps) {
+function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFormProps) {
   const [form, setForm] = useState(initial);
   const [selected, setSelected] = useState(0);
   const [inspection, setInspection] = useInspection(form);
@@ -43,24 +59,36 @@ function FileFormView({ initial, nowMs, filter }: FileFormProps) {
   const [plan, setPlan] = useState<Plan>();
   const action = useAction();
   const textarea = useRef<HTMLTextAreaElement>(null);
-  if (plan !== undefined) return <Review {...plan} nowMs={nowMs} back={() => setPlan(undefined)} />;
-
+  /** The saved version on which the user's edits are based. */
+  const base = useRef(initial);
   const update = (fields: Partial<FileForm>) => setForm((before) => ({ ...before, ...fields }));
-  const submit = (event: Event) => {
-    event.preventDefault();
+  const showPreview = (recreate?: true) => {
     setProblems([]);
     void action.run(async () => {
-      const request = requestOf(form);
+      // Another user may have deployed while the form was open.
+      const latest = (await readSaved?.()) ?? base.current;
+      const merged = rebaseForm(form, base.current, latest);
+      base.current = latest;
+      setForm(merged);
+      const request = requestOf(merged);
       if (request === undefined) throw new Error(texts.empty);
-      const response = await previewFiles(request);
+      const response = await previewFiles({ ...request, recreate });
       const { preview, problem = "", variables } = response;
       const wasShown = (name: string) => inspection?.variables.some((one) => one.name === name);
       const isNew = variables.some((one) => lacksValue(one) && !wasShown(one.name) && !request.variables?.[one.name]);
       setInspection(response);
       setHasNewVariables(isNew);
       if (preview === undefined || preview.problems.length > 0) setProblems(preview?.problems ?? [problem]);
-      else if (!isNew) setPlan({ request: requestOf(form, variables) ?? request, preview });
+      else if (!isNew || recreate)
+        setPlan({ request: { ...request, ...requestOf(merged, variables), recreate }, preview });
     });
+  };
+  useEffect(() => void (isRedeploy && showPreview(true)), []);
+  if (plan !== undefined) return <Review {...plan} nowMs={nowMs} back={() => setPlan(undefined)} />;
+
+  const submit = (event: Event) => {
+    event.preventDefault();
+    showPreview();
   };
   const lineButton = (problem: string) => {
     const position = positionOf(form.files, problem);
@@ -117,6 +145,10 @@ function FileFormView({ initial, nowMs, filter }: FileFormProps) {
             <input {...bind("profiles")} />
           </Field>
         </div>
+        <label class="choice">
+          <input type="checkbox" checked={form.prune} onChange={() => update({ prune: !form.prune })} />
+          {texts.prune}
+        </label>
       </Card>
       {hasNewVariables && <Notice tone="info">{texts.newVariables}</Notice>}
       <PreviewButton action={action} problems={problems} extra={lineButton} />

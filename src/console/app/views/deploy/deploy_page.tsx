@@ -1,8 +1,8 @@
 import type { ComponentType } from "preact";
 import { linkTo } from "../../hooks.ts";
-import { lazyView } from "../../lazy.tsx";
 import { PageHeader, Tabs } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
+import { AddSource } from "../sources/add_source.tsx";
 import { DeployFile } from "./deploy_file.tsx";
 import { DeployImage } from "./deploy_image.tsx";
 import { strings } from "./strings.ts";
@@ -13,11 +13,7 @@ interface Way {
 }
 
 const fromFile: Way = { name: "file", View: DeployFile };
-const ways: readonly Way[] = [
-  fromFile,
-  { name: "image", View: DeployImage },
-  { name: "git", View: lazyView<ViewProps>(async () => (await import("../sources/add_source.tsx")).AddSource) },
-];
+const ways: readonly Way[] = [fromFile, { name: "image", View: DeployImage }, { name: "git", View: AddSource }];
 
 export function DeployPage(props: ViewProps) {
   const current = ways.find(({ name }) => name === props.rest[0]) ?? fromFile;

@@ -3,12 +3,16 @@ import type { ApplyEvent } from "../../../../deploy/route/protocol.ts";
 import { useCluster } from "../../cluster.ts";
 import { Card, Health } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
+import { linkToProject } from "../../model/projects.ts";
 import { Icon, Notice } from "../../ui/index.ts";
+import { errorsOf, outcomeOf } from "./run_stream.ts";
 import { strings } from "./strings.ts";
 
 interface ProgressProps {
   readonly preview: Preview;
   readonly events: readonly ApplyEvent[];
+  /** A new preview, if the run's end is unknown. */
+  readonly remaining: Preview | undefined;
   readonly isRunning: boolean;
   readonly nowMs: number;
   readonly back: () => void;
@@ -16,9 +20,10 @@ interface ProgressProps {
 
 const { progress: texts } = strings;
 
-export function Progress({ preview, events, isRunning, nowMs, back }: ProgressProps) {
-  const isOk = events.find((event) => event.type === "done")?.isOk;
-  const errors = events.flatMap((event) => (event.type === "error" ? [event.text] : []));
+export function Progress({ preview, events, remaining, isRunning, nowMs, back }: ProgressProps) {
+  const isOk = outcomeOf(events);
+  const errors = errorsOf(events);
+  const left = remaining?.changes.filter(({ action }) => action !== "unchanged" && action !== "orphan").length;
   const steps = events.flatMap((event) => {
     if (event.type === "object")
       return {
@@ -33,10 +38,10 @@ export function Progress({ preview, events, isRunning, nowMs, back }: ProgressPr
   return (
     <>
       {isOk === undefined && (
-        <Notice tone={isRunning ? "info" : "warning"}>{isRunning ? texts.running : texts.lost}</Notice>
+        <Notice tone={isRunning ? "info" : "warning"}>{isRunning ? texts.running : texts.lost(left)}</Notice>
       )}
       {isOk === true && <Notice tone="good">{texts.succeeded}</Notice>}
-      {errors.length > 0 && (
+      {(errors.length > 0 || isOk === false) && (
         <Notice tone="bad">
           <strong>{texts.failed}</strong>
           {errors.map((text) => (
@@ -78,9 +83,10 @@ function DeployedApps({ namespace, events, nowMs }: DeployedAppsProps) {
       (one) => one.kind.toLowerCase() === app.word && one.name === app.name && one.namespace === app.namespace,
     ),
   );
-  if (apps.length === 0) return null;
+  const [first] = apps;
+  if (first === undefined) return null;
   return (
-    <Card title={texts.apps}>
+    <Card title={texts.apps} actions={<a href={linkToProject(first)}>{texts.project}</a>}>
       <ul class="deploy-changes">
         {apps.map((app) => (
           <li key={`${app.namespace}/${app.word}/${app.name}`} class="row">

@@ -4,11 +4,13 @@ import type { Change, Preview } from "../../../../deploy/preview.ts";
 import type { ApplyEvent, DeployRequest } from "../../../../deploy/route/protocol.ts";
 import { Card, Failure } from "../../components.tsx";
 import { Badge, confirmAction, Icon, Notice, useAction } from "../../ui/index.ts";
-import { applyFiles } from "./deploy_api.ts";
+import { applyFiles, confirmationOf, previewFiles } from "./deploy_api.ts";
+import { HazardChoices } from "./hazards.tsx";
 import { Progress } from "./progress.tsx";
+import { outcomeOf } from "./run_stream.ts";
 import { strings } from "./strings.ts";
 
-/** A request, and its preview without problems. */
+/** A request, and its preview. That may have hazards, but no other problems. */
 export interface Plan {
   readonly request: DeployRequest;
   readonly preview: Preview;
@@ -35,6 +37,7 @@ const titleOf = ({ object }: Change) => `${object.kind} ${object.name}`;
 /** Shows a preview, and applies it if the user agrees. */
 export function Review({ request, preview, nowMs, back }: ReviewProps) {
   const [events, setEvents] = useState<readonly ApplyEvent[]>();
+  const [remaining, setRemaining] = useState<Preview>();
   const { run, isBusy, failure } = useAction();
   const top = useRef<HTMLDivElement>(null);
   // The button that had the focus is gone.
@@ -42,22 +45,29 @@ export function Review({ request, preview, nowMs, back }: ReviewProps) {
     top.current?.focus({ preventScroll: true });
     scrollTo(0, 0);
   }, [events === undefined]);
-  const deploy = async () => {
+  const deploy = async (event: SubmitEvent) => {
+    event.preventDefault();
     const removed = preview.changes.filter(({ action }) => action === "delete" || action === "replace").map(titleOf);
     const question = { title: texts.confirmTitle, text: texts.confirmText(removed), verb: texts.deploy };
     if (removed.length > 0 && !(await confirmAction(question))) return;
     setEvents([]);
-    const hasStarted = await run(() => applyFiles(request, (event) => setEvents((all = []) => [...all, event])));
+    const hasStarted = await run(async () => {
+      const all = await applyFiles({ ...request, ...confirmationOf(preview) }, setEvents);
+      // The server has lost the run, so only the cluster's state shows how far it got.
+      if (outcomeOf(all) === undefined) setRemaining((await previewFiles(request).catch(() => undefined))?.preview);
+    });
     if (!hasStarted) setEvents(undefined);
   };
   return (
     <div class="review" ref={top} tabIndex={-1}>
       {events === undefined ? (
-        <>
+        <form onSubmit={deploy}>
+          <HazardChoices hazards={preview.hazards} />
+          {request.recreate && <Notice tone="info">{texts.recreates}</Notice>}
           <Changes preview={preview} />
           <Failure failure={failure} />
           <div class="buttons">
-            <button type="button" class="primary" onClick={deploy}>
+            <button type="submit" class="primary">
               <Icon name="deploy" />
               {texts.deploy}
             </button>
@@ -65,15 +75,22 @@ export function Review({ request, preview, nowMs, back }: ReviewProps) {
               {texts.back}
             </button>
           </div>
-        </>
+        </form>
       ) : (
-        <Progress preview={preview} events={events} isRunning={isBusy} nowMs={nowMs} back={back} />
+        <Progress
+          preview={preview}
+          events={events}
+          remaining={remaining}
+          isRunning={isBusy}
+          nowMs={nowMs}
+          back={back}
+        />
       )}
     </div>
   );
 }
 
-function Changes({ preview: { namespace, changes, notes } }: { readonly preview: Preview }) {
+function Changes({ preview: { namespace, changes, notes, kept } }: { readonly preview: Preview }) {
   const changed = changes.filter(({ action }) => action !== "unchanged").sort((a, b) => rank(a) - rank(b));
   return (
     <>
@@ -97,6 +114,11 @@ function Changes({ preview: { namespace, changes, notes } }: { readonly preview:
           ))}
         </ul>
         {changed.length < changes.length && <p class="quiet">{texts.unchanged(changes.length - changed.length)}</p>}
+        {kept.map(({ object, reason }) => (
+          <p key={JSON.stringify(object)} class="quiet">
+            {texts.kept(object, reason)}
+          </p>
+        ))}
         {changed.some(({ action }) => action === "orphan") && <p class="quiet">{texts.orphans}</p>}
       </Card>
     </>

@@ -56,6 +56,8 @@ export const strings = {
     showValues: "Show passwords",
     inEnvFile: "Set in .env",
     fallback: (value: string) => (value === "" ? "Optional" : `Default: ${value}`),
+    generated: "Leave it empty, and a value is generated once and then kept.",
+    generatedDomain: "A domain, such as app.example.com. Leave it empty to get a name under sslip.io.",
     needed: "The file has no default.",
     project: "Project",
     name: "Name",
@@ -64,6 +66,7 @@ export const strings = {
     namespaceHint: "By default, a Compose project gets a namespace with its name.",
     profiles: "Profiles",
     profilesHint: "Optional. Also start the services of these Compose profiles.",
+    prune: "Delete services and objects that are no longer in the files. Volumes are never deleted.",
     saved: "Deployed earlier",
     edit: (name: string) => `Edit ${name}`,
     notSaved: (name: string) => `The saved files of ${name} cannot be read.`,
@@ -72,6 +75,11 @@ export const strings = {
     title: (namespace: string) => `Changes in the namespace ${namespace}`,
     nothing: "The cluster already matches these files.",
     notes: "Notes",
+    recreates: "The pods are replaced even if nothing has changed. Files outside volumes are lost.",
+    hazardsTitle: "Deploy anyway?",
+    hazards: "This would lose something. Confirm each item to continue.",
+    kept: ({ kind, name }: { readonly kind: string; readonly name: string }, reason: string) =>
+      `${kind} ${name} is kept, because ${reason}.`,
     actions: {
       create: "Create",
       change: "Change",
@@ -81,7 +89,8 @@ export const strings = {
       unchanged: "Unchanged",
     },
     unchanged: (number: number) => `${count(number, "object")} unchanged`,
-    orphans: "Objects that are no longer in the file keep running. You can delete them under Objects.",
+    orphans:
+      "Objects that are no longer in the file keep running. To delete them, go back and select the option under Project.",
     before: "Before",
     after: "After",
     deploy: "Deploy",
@@ -94,10 +103,34 @@ export const strings = {
     running: "Deploying… This continues if you close the page.",
     succeeded: "Deployed.",
     failed: "The deployment did not succeed.",
-    lost: "The connection was lost. The deployment continues unless its server has stopped. Preview again to see what is left.",
+    lost: (left: number | undefined) =>
+      left === undefined
+        ? "The server cannot be reached, so the result is unknown. Preview again to see what is left."
+        : `The server restarted during the deployment. ${left === 0 ? "All changes were applied." : `Deploy again to apply the remaining ${count(left, "change")}.`}`,
+    project: "Open the project",
     actions: { created: "Created", configured: "Changed", unchanged: "Unchanged", deleted: "Deleted" },
     apps: "Apps",
     back: "Back to the form",
+  },
+  removal: {
+    verb: { app: "Delete app", project: "Delete project" },
+    question: { app: (name: string) => `Delete ${name}?`, project: (name: string) => `Delete the project ${name}?` },
+    deleted: (names: readonly string[]) => `Deleted permanently: ${names.join(", ")}`,
+    domains: (names: readonly string[]) => `Addresses that stop working: ${names.join(", ")}`,
+    volumes: (names: readonly string[]) => `Move the volumes to the trash: ${names.join(", ")}`,
+    trash:
+      "By default, an administrator can restore them for seven days. If the trash is turned off, their data is lost.",
+    savedFiles:
+      "The saved files and variables are deleted too, including generated passwords that a kept volume may need.",
+    noVolumes: "No volume is deleted.",
+    source: (name: string) =>
+      `The Git source ${name} creates it again at its next sync. Remove it from the repository, or remove the source.`,
+    helm: (release: string) =>
+      `The Helm release ${release} stays installed, and its next upgrade creates the app again.`,
+    unchanged: (cause: string) => `Nothing was deleted: ${cause}`,
+    failed: "The deletion did not finish",
+    unknown: "The server restarted or cannot be reached. Check what is left, and delete it again.",
+    close: "Close",
   },
   create: {
     title: "Create an object",

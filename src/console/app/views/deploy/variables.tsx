@@ -16,8 +16,9 @@ const { file: texts } = strings;
 
 export const lacksValue = ({ isNeeded, isInEnvFile }: Variable) => isNeeded && !isInEnvFile;
 
-function hintOf({ isNeeded, isInEnvFile, fallback = "" }: Variable): string {
+function hintOf({ isNeeded, isInEnvFile, generate, fallback = "" }: Variable): string {
   if (isInEnvFile) return texts.inEnvFile;
+  if (generate) return generate === "domain" ? texts.generatedDomain : texts.generated;
   return isNeeded ? texts.needed : texts.fallback(fallback);
 }
 

@@ -19,7 +19,6 @@ import { Card, Command, Failure, TableHead } from "../../components.tsx";
 import { useLive } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
-import type { Listed } from "../../model/settings/deletion.ts";
 import { type Domain, domainsOf, withoutDomain } from "../../model/settings/domains.ts";
 import { Badge, confirmAction, Empty, Notice, useAction } from "../../ui/index.ts";
 import type { AppTabProps } from "../app/tab_props.ts";
@@ -41,7 +40,7 @@ const printCa = command(
 
 export function DomainsTab({ app, cluster, nowMs }: AppTabProps) {
   const events = useLive<Observed<Event>>(pathOf("v1", "events", app.namespace));
-  const secrets = useLive<Listed>(
+  const secrets = useLive<Pick<App, "metadata">>(
     `${pathOf("v1", "secrets", app.namespace)}?fieldSelector=${encodeURIComponent(tlsSecretSelector)}`,
     "metadata",
   );

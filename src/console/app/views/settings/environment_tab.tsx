@@ -1,10 +1,8 @@
-import { useEffect, useState } from "preact/hooks";
-import { type ApiFailure, read } from "../../api.ts";
+import { useState } from "preact/hooks";
 import { Card, Failure } from "../../components.tsx";
 import type { App } from "../../model/apps.ts";
 import { attachedResourcesOf } from "../../model/attached_resources.ts";
-import { anyState, pathOf } from "../../model/paths.ts";
-import { pluralOf, type Store, type StoreName } from "../../model/settings/entries.ts";
+import { pluralOf, type StoreName } from "../../model/settings/entries.ts";
 import { planEnvironment, sourcesOf, type VariableEdit, variablesOf } from "../../model/settings/environment.ts";
 import { containersOf, isEditable } from "../../model/settings/workload.ts";
 import { Notice, useAction } from "../../ui/index.ts";
@@ -14,6 +12,7 @@ import { KeysForm } from "./keys_form.tsx";
 import { ManagedNotice, useManagers } from "./managed.tsx";
 import { randomSuffix } from "./requests.ts";
 import { rollOut } from "./rollout.tsx";
+import { useStores } from "./stores.ts";
 import { strings } from "./strings.ts";
 import { Variables } from "./variables.tsx";
 
@@ -24,8 +23,7 @@ export const EnvironmentTab = ({ app }: AppTabProps) => <Environment key={app.ui
 
 function Environment({ app }: { readonly app: App }) {
   const containers = containersOf(app.template);
-  const pathOfStore = ({ kind, name }: StoreName) => pathOf("v1", pluralOf(kind), app.namespace, name);
-  const stores = useStores([...new Set(containers.flatMap(sourcesOf).map(pathOfStore))]);
+  const stores = useStores(app.namespace, containers.flatMap(sourcesOf));
   const managers = useManagers(app);
   const [edits, setEdits] = useState<readonly VariableEdit[]>([]);
   const [outcome, setOutcome] = useState<string>();
@@ -40,7 +38,7 @@ function Environment({ app }: { readonly app: App }) {
   };
   const lists = containers.map((container) => ({
     name: container.name,
-    variables: variablesOf(container, (source) => stores.found.get(pathOfStore(source))),
+    variables: variablesOf(container, stores.storeOf),
   }));
   const copied = edits.flatMap(({ container, name, value }) => {
     const { source } = lists.find((one) => one.name === container)?.variables.find((one) => one.name === name) ?? {};
@@ -48,6 +46,7 @@ function Environment({ app }: { readonly app: App }) {
       ? []
       : `${source.kind} ${source.name}`;
   });
+  const overrides = edits.filter(({ entry, isNew }) => entry === undefined && !isNew).map(({ name }) => name);
   return (
     <>
       {isEditable(app.word) ? <ManagedNotice {...managers} /> : <Notice tone="info">{strings.fixed(app.kind)}</Notice>}
@@ -75,32 +74,13 @@ function Environment({ app }: { readonly app: App }) {
           save={save}
           discard={() => setEdits([])}
         >
+          {managers.source && overrides.length > 0 && <Notice tone="warning">{texts.outranksGit(overrides)}</Notice>}
           {copied.length > 0 && <p class="quiet">{texts.copied([...new Set(copied)])}</p>}
         </SaveBar>
       </div>
       <MountedFiles app={app} />
     </>
   );
-}
-
-/** Reads each object by name, because a user may have access to some Secrets and not to their list. */
-function useStores(paths: readonly string[]) {
-  const [state, setState] = useState<{ found: ReadonlyMap<string, Store>; failure?: ApiFailure | undefined }>({
-    found: new Map(),
-  });
-  useEffect(() => {
-    const abort = new AbortController();
-    const found = new Map<string, Store>();
-    let failure: ApiFailure | undefined;
-    const load = (path: string) =>
-      read<Store>(anyState(path), { signal: abort.signal }).then(
-        (store) => found.set(path, store),
-        (error: ApiFailure) => (failure ??= error.status === 404 ? undefined : error),
-      );
-    void Promise.all(paths.map(load)).then(() => abort.signal.aborted || setState({ found, failure }));
-    return () => abort.abort();
-  }, [paths.join()]);
-  return state;
 }
 
 function MountedFiles({ app }: { readonly app: App }) {

@@ -1,9 +1,10 @@
 import { useState } from "preact/hooks";
 import { environmentLabel } from "../../../../kinds/meta/compose_label.ts";
+import { valuesLabel } from "../../../../kinds/meta/values_label.ts";
 import { read } from "../../api.ts";
 import { Card, Failure } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";
-import { verbsOf } from "../../model/actions.ts";
+import { resourceOf, verbsOf } from "../../model/actions.ts";
 import type { App } from "../../model/apps.ts";
 import { anyState, pathOf } from "../../model/paths.ts";
 import {
@@ -15,8 +16,6 @@ import {
   type StoreName,
   storedValue,
 } from "../../model/settings/entries.ts";
-import { valuesLabel } from "../../model/settings/environment.ts";
-import { resourceOf } from "../../model/settings/workload.ts";
 import { confirmAction, Notice, useAction } from "../../ui/index.ts";
 import { AddRow, SaveBar, ValueRow } from "./form_parts.tsx";
 import { mergePatch, retryOnConflict } from "./requests.ts";

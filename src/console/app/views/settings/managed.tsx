@@ -1,9 +1,9 @@
 import { composeProjectLabel } from "../../../../kinds/meta/compose_label.ts";
-import type { Source } from "../../../../sources/source.ts";
-import { linkTo, usePolled } from "../../hooks.ts";
+import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
+import { originOf } from "../../model/origins.ts";
+import { useOrigins } from "../../origins.ts";
 import { Notice } from "../../ui/index.ts";
-import { sourcePath } from "../sources/source_api.ts";
 import { strings } from "./strings.ts";
 
 export interface Managers {
@@ -14,11 +14,9 @@ export interface Managers {
 }
 
 /** The tools that can overwrite a change to the app. */
-export function useManagers({ kind, namespace, name, metadata }: App): Managers {
-  const { value } = usePolled<{ readonly items: readonly Source[] }>(sourcePath(), 60_000);
-  const source = value?.items.find(({ status }) =>
-    status.objects.some((one) => one.kind === kind && one.namespace === namespace && one.name === name),
-  );
+export function useManagers(app: App): Managers {
+  const { metadata } = app;
+  const { source } = originOf(useOrigins(app.namespace), app);
   return {
     source: source?.name,
     helm: metadata.annotations?.["meta.helm.sh/release-name"],

@@ -1,9 +1,9 @@
 /** The writes behind the forms. Each is made with the user's rights, and names the user as its field manager. */
 import { ApiFailure, applyChange, read } from "../../api.ts";
-import { changeOf, type Resource } from "../../model/actions.ts";
+import { changeOf, type Resource, resourceOf } from "../../model/actions.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
-import { type Patch, resourceOf, type Workload } from "../../model/settings/workload.ts";
+import type { Patch, Workload } from "../../model/settings/workload.ts";
 import { strings } from "./strings.ts";
 
 const maxAttempts = 5;

@@ -1,13 +1,12 @@
 /** Changes that replace an app's pods, and the questions that come before them. */
 import { type Scalable, scaleWarning } from "../../../../diagnosis/app_settings/scale_warning.ts";
 import { read } from "../../api.ts";
-import { changeOf, type Resource, type Target } from "../../model/actions.ts";
+import { changeOf, type Resource, resourceOf, type Target } from "../../model/actions.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
 import {
   type Patch,
   recreateStrategy,
-  resourceOf,
   rolloutOf,
   volumesAtRisk,
   type Workload,

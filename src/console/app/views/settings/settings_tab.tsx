@@ -3,7 +3,7 @@ import { command } from "../../../../diagnosis/command_text.ts";
 import { applyChange } from "../../api.ts";
 import { Card, Command, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
-import { changeOf, verbsOf } from "../../model/actions.ts";
+import { changeOf, resourceOf, verbsOf } from "../../model/actions.ts";
 import type { App } from "../../model/apps.ts";
 import { pathOf } from "../../model/paths.ts";
 import {
@@ -17,7 +17,6 @@ import {
   fieldValue,
   isEditable,
   isStopped,
-  resourceOf,
   stopPatch,
 } from "../../model/settings/workload.ts";
 import { confirmAction, Field, Icon, Notice, useAction } from "../../ui/index.ts";
@@ -42,7 +41,7 @@ function Settings({ app, cluster }: AppTabProps) {
       {isEditable(app.word) ? <ManagedNotice {...managers} /> : <Notice tone="info">{strings.fixed(app.kind)}</Notice>}
       <RunCard app={app} stopped={stopped} />
       {isEditable(app.word) && <ContainerForms app={app} />}
-      <DeleteCard app={app} cluster={cluster} managers={managers} />
+      <DeleteCard app={app} managers={managers} />
     </>
   );
 }

@@ -16,7 +16,8 @@ export const strings = {
   replaced: (name: string) => `Nothing was changed, because ${name} was deleted and created again. Reload the page.`,
   managed: {
     source: "This app is managed by the Git source",
-    sourceEffect: ". Its next sync overwrites the values that the repository sets, so change them there.",
+    sourceEffect:
+      ". Make changes in the repository. Its next sync resets the values that it sets on the app itself, and leaves all others.",
     helm: (release: string) =>
       `This app is managed by the Helm release ${release}. The next helm upgrade overwrites the values that the chart sets, so change them there too.`,
     compose: (project: string) =>
@@ -66,6 +67,9 @@ export const strings = {
     notEditable: (name: string) => `${name} is set by the node. Remove it from the text`,
     copied: (sources: readonly string[]) =>
       `The changed values are stored in a new copy, so that you can roll back. Other apps that use ${list(sources)} keep the old values.`,
+    overrides: (store: string) => `Overrides ${store}. Later changes there have no effect until you remove this value.`,
+    outranksGit: (names: readonly string[]) =>
+      `${list(names)} will outrank Git: no commit or sync restores the repository's value, and the source shows the override as drift.`,
     files: "Mounted Secrets and ConfigMaps",
     edit: "Edit",
   },
@@ -150,23 +154,6 @@ export const strings = {
     title: "Delete",
     hint: "You see what is removed before anything is deleted.",
     app: "Delete app",
-    project: "Delete project",
-    question: (name: string) => `Delete ${name}?`,
-    projectQuestion: (name: string) => `Delete the project ${name}?`,
-    apps: (names: readonly string[]) => `Deleted permanently, with variables and revisions: ${list(names)}`,
-    services: (names: readonly string[]) => `Services that are deleted: ${list(names) || "none"}`,
-    domains: (names: readonly string[]) => `Domains that stop working: ${list(names) || "none"}`,
-    volumes: (names: readonly string[]) => `Move the volumes to the trash: ${list(names)}`,
-    trash:
-      "By default, an administrator can restore them for seven days. If the trash is turned off, their data is lost.",
-    noVolumes: "No volume is deleted.",
-    kept: (names: readonly string[]) => `Kept, because they are shared or cannot go to the trash: ${list(names)}`,
-    source: (name: string) =>
-      `The Git source ${name} creates it again at its next sync. Remove it from the repository first.`,
-    helm: (release: string) =>
-      `The Helm release ${release} stays installed, and its next upgrade creates the app again.`,
-    close: "Close",
-    unchanged: (cause: string) => `Nothing was deleted: ${cause}`,
-    partial: (cause: string, left: readonly string[]) => `The deletion stopped: ${cause}. Not deleted: ${list(left)}`,
+    project: "Open the project",
   },
 } as const;

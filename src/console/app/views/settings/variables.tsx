@@ -1,4 +1,5 @@
 import { useState } from "preact/hooks";
+import { parseEnvFile } from "../../../../compose/env_file.ts";
 import { Card } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import type { App } from "../../model/apps.ts";
@@ -74,11 +75,17 @@ export function Variables({ app, container, title, variables, edits, setEdits }:
         {rows.map((variable) => {
           const { name, kind, entry } = variable;
           const edit = edits.find((one) => one.name === name);
+          const overrides = edit && entry === undefined ? variable.source : variable.overrides;
           return (
             <ValueRow
               key={name}
               name={name}
-              note={noteOf(variable)}
+              note={
+                <>
+                  {noteOf(variable)}
+                  {overrides && <div>{texts.overrides(`${overrides.kind} ${overrides.name}`)}</div>}
+                </>
+              }
               value={(edit ?? variable).value}
               placeholder={texts.unreadable}
               isMasked={kind === "Secret" || kind === "ConfigMap"}
@@ -113,7 +120,6 @@ function PasteForm({ paste }: { readonly paste: (values: Readonly<Record<string,
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () => {
-      const { parseEnvFile } = await import("../../../../compose/env_file.ts");
       // Compose would substitute an empty string, and so silently shorten a password with a dollar sign.
       const unset = (name: string) => {
         throw new Error(texts.unset(name));

@@ -3,7 +3,7 @@ import { Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { emptyForm, newSourceOf } from "../../model/source_form.ts";
 import { Field, useAction } from "../../ui/index.ts";
-import { requestSource } from "./source_api.ts";
+import { saveSource } from "./source_api.ts";
 import { SourceFields, useSourceForm } from "./source_fields.tsx";
 import { strings } from "./strings.ts";
 
@@ -15,8 +15,8 @@ export function AddSource({ namespace }: { readonly namespace: string | undefine
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () => {
-      const { name } = await requestSource("POST", [], newSourceOf(form.values, namespace));
-      location.hash = linkTo("sources", name);
+      const source = await saveSource("POST", [], newSourceOf(form.values, namespace));
+      if (source) location.hash = linkTo("sources", source.name);
     });
   };
   return (

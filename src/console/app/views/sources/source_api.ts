@@ -1,10 +1,23 @@
 import type { Source } from "../../../../sources/source.ts";
 import { sourcesPath } from "../../../../sources/sources_path.ts";
-import { read } from "../../api.ts";
+import { ApiFailure, read } from "../../api.ts";
+import { confirmHazards } from "../deploy/hazards.tsx";
 
 export const sourcePath = (...parts: readonly string[]): string =>
   [sourcesPath, ...parts.map(encodeURIComponent)].join("/");
 
 export function requestSource(method: string, path: readonly string[], body: object = {}): Promise<Source> {
   return read<Source>(sourcePath(...path), { method, body: JSON.stringify(body) });
+}
+
+/** Adds or changes a source. If that would lose something, the user is asked. Undefined if they decline. */
+export async function saveSource(method: string, path: readonly string[], body: object): Promise<Source | undefined> {
+  try {
+    return await requestSource(method, path, body);
+  } catch (error) {
+    if (!(error instanceof ApiFailure && error.reason === "NeedsApproval")) throw error;
+    const hazards = error.causes.map(({ field = "", message }) => ({ id: field, message, remedy: "" }));
+    if (!(await confirmHazards(hazards))) return undefined;
+    return requestSource(method, path, { ...body, allow: hazards.map(({ id }) => id) });
+  }
 }

@@ -6,11 +6,13 @@ import { credentialsFor, type SourceForm } from "../../model/source_form.ts";
 import { Field } from "../../ui/index.ts";
 import { strings } from "./strings.ts";
 
-type TextKey = Exclude<keyof SourceForm, "prune">;
+type TextKey = Exclude<keyof SourceForm, "prune" | "keepCredentials">;
 
-export function useSourceForm(initial: SourceForm) {
-  const [values, setValues] = useState(initial);
-  const set = (change: Partial<SourceForm>) => setValues((before) => ({ ...before, ...change }));
+/** A field that the user has not edited follows `stored`. */
+export function useSourceForm(stored: SourceForm) {
+  const [edits, setEdits] = useState<Partial<SourceForm>>({});
+  const values = { ...stored, ...edits };
+  const set = (change: Partial<SourceForm>) => setEdits((before) => ({ ...before, ...change }));
   /** The properties of the input for one value. */
   const input = (key: TextKey) =>
     ({
@@ -21,7 +23,7 @@ export function useSourceForm(initial: SourceForm) {
       onInput: ({ currentTarget }: { readonly currentTarget: { readonly value: string } }) =>
         set({ [key]: currentTarget.value }),
     }) as const;
-  return { values, set, input };
+  return { values, set, input, reset: () => setEdits({}) };
 }
 
 interface SourceFieldsProps {

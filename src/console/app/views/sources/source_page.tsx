@@ -1,16 +1,24 @@
+import { useEffect, useRef } from "preact/hooks";
 import type { Source } from "../../../../sources/source.ts";
 import { objectText } from "../../../../sources/source_text.ts";
 import { whoAmI } from "../../api.ts";
-import { Card, Command, Failure } from "../../components.tsx";
+import { AppStatus, Card, Command, Failure } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
+import { originOf } from "../../model/origins.ts";
+import { projectsOf } from "../../model/projects.ts";
 import { changeOf, formOf } from "../../model/source_form.ts";
-import { confirmAction, Icon, Notice, PageHeader, useAction } from "../../ui/index.ts";
-import { requestSource, sourcePath } from "./source_api.ts";
+import { confirmAction, Field, Icon, PageHeader, useAction } from "../../ui/index.ts";
+import type { ViewProps } from "../../view_props.ts";
+import { linkToApp } from "../apps.tsx";
+import { Choice } from "../data/choice.tsx";
+import { confirmHazards } from "../deploy/hazards.tsx";
+import { requestSource, saveSource, sourcePath } from "./source_api.ts";
 import { SourceFields, useSourceForm } from "./source_fields.tsx";
-import { ago, CommitLine, StateBadge } from "./source_parts.tsx";
+import { ago, CommitLine, Commits, StateBadge, StateNotice } from "./source_parts.tsx";
 import { strings } from "./strings.ts";
 
-export function SourcePage({ name, nowMs }: { readonly name: string; readonly nowMs: number }) {
+/** #/sources/NAME, or #/sources/NAME/edit with the settings open. */
+export function SourcePage({ rest: [name = "", step], cluster, nowMs }: ViewProps) {
   const { value: source, failure, again } = usePolled<Source>(sourcePath(name), 1500);
   const action = useAction();
   const back = { title: strings.title, href: linkTo("sources") };
@@ -31,6 +39,18 @@ export function SourcePage({ name, nowMs }: { readonly name: string; readonly no
     if ((await confirmAction(question)) && (await action.run(() => requestSource("DELETE", [name]))))
       location.hash = back.href;
   };
+  const { commit, hazards } = source.status.error ?? {};
+  const approve = async () => {
+    const rights = hazards && (await confirmHazards(hazards)) && (await confirmTakeOver(source));
+    if (rights)
+      await requestSource("POST", [name, "approve"], {
+        commit: commit?.id,
+        hazards: hazards.map(({ id }) => id),
+        ...rights,
+      });
+    again();
+  };
+  const apps = cluster.apps.filter((app) => originOf({ sources: [source], records: [] }, app).source);
   const isPaused = source.state === "Paused";
   return (
     <>
@@ -38,7 +58,7 @@ export function SourcePage({ name, nowMs }: { readonly name: string; readonly no
         back={back}
         title={
           <>
-            {name} <StateBadge state={source.state} />
+            {name} <StateBadge source={source} />
           </>
         }
       >
@@ -53,32 +73,36 @@ export function SourcePage({ name, nowMs }: { readonly name: string; readonly no
         </button>
       </PageHeader>
       <Failure failure={action.failure ?? failure} />
-      <StateNotice source={source} />
+      <StateNotice source={source}>
+        <button type="button" disabled={action.isBusy} onClick={() => action.run(approve)}>
+          {strings.approve}
+        </button>
+      </StateNotice>
       <Summary source={source} nowMs={nowMs} />
+      {apps.length > 0 && (
+        <Card title={strings.apps}>
+          {projectsOf(apps).map((project) => (
+            <p key={project.key} class="buttons">
+              <a class="button" href={linkTo("project", project.namespace, project.name)}>
+                {strings.project(project.name)}
+              </a>
+              {project.apps.map((app) => (
+                <span key={app.uid}>
+                  <a href={linkToApp(app)}>{app.name}</a> <AppStatus app={app} />
+                </span>
+              ))}
+            </p>
+          ))}
+        </Card>
+      )}
       <Differences source={source} />
-      <Settings source={source} saved={again} />
+      {source.status.history?.[0] && (
+        <Card title={strings.history}>
+          <Commits source={source} nowMs={nowMs} />
+        </Card>
+      )}
+      <Settings source={source} isOpen={step === "edit"} saved={again} />
     </>
-  );
-}
-
-function StateNotice({ source: { pausedBy, state, status } }: { readonly source: Source }) {
-  const { applying, error } = status;
-  if (pausedBy !== undefined) return <Notice tone="info">{strings.pausedBy(pausedBy)}</Notice>;
-  if (applying !== undefined)
-    return (
-      <Notice tone="info">
-        {strings.applying} <CommitLine commit={applying} />
-      </Notice>
-    );
-  if (state !== "Failed" || error === undefined) return null;
-  return (
-    <Notice tone="bad">
-      <strong>
-        {error.commit === undefined ? strings.failed : `${strings.rejected} `}
-        {error.commit && <CommitLine commit={error.commit} />}
-      </strong>
-      <div class="source-message">{error.message}</div>
-    </Notice>
   );
 }
 
@@ -126,10 +150,15 @@ function Differences({ source: { status, namespace, state } }: { readonly source
           <p>{drift.length === 0 ? strings.noDrift : strings.driftText}</p>
           {drift.length > 0 && (
             <ul class="source-list">
-              {drift.map(({ object, isMissing, fields }) => (
-                <li key={objectText(object, namespace)}>
+              {drift.map(({ object, isMissing, fields, override }) => (
+                <li key={`${objectText(object, namespace)} ${fields}`}>
                   <strong>{objectText(object, namespace)}</strong>{" "}
                   <span class="mono">{isMissing ? strings.missing : fields.join(", ")}</span>
+                  {override && (
+                    <p>
+                      {strings.override(override.message)} <Command line={override.command} />
+                    </p>
+                  )}
                 </li>
               ))}
             </ul>
@@ -161,29 +190,52 @@ function TextList({ items }: { readonly items: readonly string[] }) {
   );
 }
 
-function Settings({ source, saved }: { readonly source: Source; readonly saved: () => void }) {
-  const form = useSourceForm(formOf(source));
+/** The fields that a change by the signed-in user needs. Undefined if they decline to take over the source. */
+async function confirmTakeOver({ user }: Source): Promise<{ readonly takeOver: boolean } | undefined> {
+  const takeOver = (await whoAmI()) !== user;
+  const question = { title: strings.takeOverTitle, text: strings.takeOverText(user), verb: strings.takeOver };
+  return !takeOver || (await confirmAction(question)) ? { takeOver } : undefined;
+}
+
+interface SettingsProps {
+  readonly source: Source;
+  readonly isOpen: boolean;
+  readonly saved: () => void;
+}
+
+function Settings({ source, isOpen, saved }: SettingsProps) {
+  const stored = formOf(source);
+  const form = useSourceForm(stored);
+  const { values } = form;
   const { run, isBusy, failure } = useAction();
+  const details = useRef<HTMLDetailsElement>(null);
+  useEffect(() => {
+    if (!isOpen) return;
+    details.current?.setAttribute("open", "");
+    details.current?.scrollIntoView();
+  }, [isOpen]);
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
     void run(async () => {
-      const change = changeOf(form.values);
-      const question = {
-        title: strings.takeOverTitle,
-        text: strings.takeOverText(source.user),
-        verb: strings.takeOver,
-      };
-      const takeOver = (await whoAmI()) !== source.user;
-      if (takeOver && !(await confirmAction(question))) return;
-      form.set(formOf(await requestSource("PATCH", [source.name], { ...change, takeOver })));
+      const change = changeOf(values, stored);
+      const rights = await confirmTakeOver(source);
+      if (rights && (await saveSource("PATCH", [source.name], { ...change, ...rights }))) form.reset();
       saved();
     });
   };
   return (
     <Card title={strings.settings}>
-      <details>
+      <details ref={details}>
         <summary>{strings.editSettings}</summary>
         <form class="source-form" onSubmit={submit}>
+          <Field label={strings.form.url}>
+            <input {...form.input("url")} required />
+          </Field>
+          {values.url.trim() !== stored.url && source.credentials.length > 0 && (
+            <Choice checked={values.keepCredentials} set={(keepCredentials) => form.set({ keepCredentials })}>
+              {strings.keepCredentials}
+            </Choice>
+          )}
           <SourceFields form={form} source={source} />
           <Failure failure={failure} />
           <div class="buttons">

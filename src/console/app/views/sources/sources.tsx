@@ -10,7 +10,7 @@ import { strings } from "./strings.ts";
 
 export function Sources(props: ViewProps) {
   const [name] = props.rest;
-  return name ? <SourcePage key={name} name={name} nowMs={props.nowMs} /> : <SourceList {...props} />;
+  return name ? <SourcePage key={name} {...props} /> : <SourceList {...props} />;
 }
 
 function SourceList({ namespace, nowMs }: ViewProps) {
@@ -39,27 +39,29 @@ function SourceList({ namespace, nowMs }: ViewProps) {
         <table class="sources">
           <TableHead names={Object.values(columns)} />
           <tbody>
-            {sources.map(({ name, namespace, spec, state, status: { applied, error }, checkedAt }) => (
-              <tr key={name}>
-                <td>
-                  <div>
-                    <a href={linkTo("sources", name)}>{name}</a>
-                    <small>{spec.url}</small>
-                  </div>
-                </td>
-                <td data-name={columns.state}>
-                  <StateBadge state={state} />
-                </td>
-                <td data-name={columns.commit}>
-                  <div>
-                    {applied === undefined ? strings.nothingApplied : <CommitLine commit={applied.commit} />}
-                    {state === "Failed" && <small class="source-error">{error?.message.split("\n")[0]}</small>}
-                  </div>
-                </td>
-                <td data-name={columns.namespace}>{namespace}</td>
-                <td data-name={columns.checked}>{ago(checkedAt, nowMs)}</td>
-              </tr>
-            ))}
+            {sources.map(
+              ({ name, namespace, spec, state, revision, status, status: { applied, error }, checkedAt }) => (
+                <tr key={name}>
+                  <td>
+                    <div>
+                      <a href={linkTo("sources", name)}>{name}</a>
+                      <small>{spec.url}</small>
+                    </div>
+                  </td>
+                  <td data-name={columns.state}>
+                    <StateBadge source={{ state, revision, status }} />
+                  </td>
+                  <td data-name={columns.commit}>
+                    <div>
+                      {applied === undefined ? strings.nothingApplied : <CommitLine commit={applied.commit} />}
+                      {state === "Failed" && <small class="source-error">{error?.message.split("\n")[0]}</small>}
+                    </div>
+                  </td>
+                  <td data-name={columns.namespace}>{namespace}</td>
+                  <td data-name={columns.checked}>{ago(checkedAt, nowMs)}</td>
+                </tr>
+              ),
+            )}
           </tbody>
         </table>
       )}

@@ -1,0 +1,16 @@
+/** A form sends only what its user edited, so that it does not undo changes that were made while it was open. Pure. */
+
+/** The fields of `current` that differ from `initial`. */
+export function editedFields<T extends object>(initial: T, current: T): Partial<T> {
+  const before = new Map(Object.entries(initial));
+  const edited = Object.entries(current).filter(
+    ([key, value]) => JSON.stringify(value) !== JSON.stringify(before.get(key)),
+  );
+  // Sound: these are entries of a T.
+  return Object.fromEntries(edited) as Partial<T>;
+}
+
+/** For a request that replaces a whole value: the latest stored value, with only the user's edits on top. */
+export function withEdits<T extends object>(latest: T, initial: T, current: T): T {
+  return { ...latest, ...editedFields(initial, current) };
+}

@@ -1,0 +1,41 @@
+/** Where apps come from: a Git source, and the record of a deployment. Pure. */
+import type { DeploymentRecord } from "../../../deploy/record/record.ts";
+import type { Source } from "../../../sources/source.ts";
+
+export interface Origins {
+  readonly sources: readonly Source[];
+  readonly records: readonly DeploymentRecord[];
+}
+
+interface Identified {
+  readonly kind: string;
+  readonly namespace?: string | undefined;
+  readonly name: string;
+}
+
+export interface Origin {
+  readonly source: Source | undefined;
+  readonly record: DeploymentRecord | undefined;
+  /** The app is no longer in the files, but still exists. */
+  readonly isOrphan: boolean;
+}
+
+export function originOf({ sources, records }: Origins, app: Identified): Origin {
+  const isApp = ({ kind, namespace, name }: Identified) =>
+    kind === app.kind && namespace === app.namespace && name === app.name;
+  const source = sources.find(({ status }) => status.objects.some(isApp));
+  const record = records.find(({ objects }) => objects.some(isApp));
+  const isOrphan = source?.status.removed.some(isApp) || record?.objects.find(isApp)?.isOrphan;
+  return { source, record, isOrphan: isOrphan === true };
+}
+
+/** Every editor of a namespace can write its records, so a malformed one must not break the page. */
+export function parseRecord(text = ""): DeploymentRecord[] {
+  try {
+    const record: DeploymentRecord = JSON.parse(text);
+    const names = [record.id.name, record.id.namespace, ...record.objects.map(({ name }) => name)];
+    return names.every((name) => typeof name === "string") ? [record] : [];
+  } catch {
+    return [];
+  }
+}

@@ -1,0 +1,19 @@
+import { useMemo } from "preact/hooks";
+import { recordKey, recordLabel } from "../../deploy/record/keys.ts";
+import type { Source } from "../../sources/source.ts";
+import { sourcesPath } from "../../sources/sources_path.ts";
+import { useLive, usePolled } from "./hooks.ts";
+import type { LiveObject } from "./live_objects.ts";
+import { type Origins, parseRecord } from "./model/origins.ts";
+import { pathOf } from "./model/paths.ts";
+
+type RecordObject = LiveObject & { readonly data?: Readonly<Record<string, string>> };
+
+/** Each list is empty if the user may not read it. */
+export function useOrigins(namespace: string | undefined): Origins & { readonly loaded: boolean } {
+  const sources = usePolled<{ readonly items: readonly Source[] }>(sourcesPath, 5000);
+  const stored = useLive<RecordObject>(`${pathOf("v1", "configmaps", namespace)}?labelSelector=${recordLabel}`);
+  const records = useMemo(() => stored.items.flatMap(({ data }) => parseRecord(data?.[recordKey])), [stored.items]);
+  const loaded = (sources.value ?? sources.failure) !== undefined && (stored.loaded || stored.failure !== undefined);
+  return { sources: sources.value?.items ?? [], records, loaded };
+}

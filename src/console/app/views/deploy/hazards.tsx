@@ -1,0 +1,29 @@
+import type { Hazard } from "../../../../deploy/plan/hazard.ts";
+import { confirmAction, Notice } from "../../ui/index.ts";
+import { strings } from "./strings.ts";
+
+type Hazards = readonly Omit<Hazard, "kind">[];
+
+/** A checkbox for each hazard. The browser does not submit the enclosing form until all of them are checked. */
+export function HazardChoices({ hazards }: { readonly hazards: Hazards }) {
+  if (hazards.length === 0) return null;
+  return (
+    <Notice tone="bad">
+      <strong>{strings.review.hazards}</strong>
+      {hazards.map(({ id, message, remedy }) => (
+        <label key={id} class="choice hazard">
+          <input type="checkbox" required />
+          <span>
+            {message}
+            <small>{remedy}</small>
+          </span>
+        </label>
+      ))}
+    </Notice>
+  );
+}
+
+export function confirmHazards(hazards: Hazards): Promise<boolean> {
+  const { hazardsTitle: title, deploy: verb } = strings.review;
+  return confirmAction({ title, verb, text: <HazardChoices hazards={hazards} /> });
+}

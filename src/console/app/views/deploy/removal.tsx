@@ -1,0 +1,103 @@
+/** Deletes apps and projects. The server decides what that removes, as it does for `wherry compose down`. */
+import { useState } from "preact/hooks";
+import type { RemovalRequest } from "../../../../deploy/plan/plan.ts";
+import type { Preview } from "../../../../deploy/preview.ts";
+import { savedFilesSecret } from "../../../../deploy/route/protocol.ts";
+import { linkTo } from "../../hooks.ts";
+import { confirmAction, Notice } from "../../ui/index.ts";
+import { confirmationOf, previewRemoval } from "./deploy_api.ts";
+import { HazardChoices } from "./hazards.tsx";
+import { errorsOf, followRun, outcomeOf } from "./run_stream.ts";
+import { strings } from "./strings.ts";
+
+const { removal: texts } = strings;
+const claimKind = "PersistentVolumeClaim";
+
+interface Removal {
+  readonly subject: "app" | "project";
+  readonly name: string;
+  readonly request: RemovalRequest;
+  /** The tools that would create the apps again. */
+  readonly source?: string | undefined;
+  readonly helm?: string | undefined;
+  readonly domains: readonly string[];
+}
+
+interface Choice {
+  readonly request: RemovalRequest;
+  readonly preview: Preview;
+}
+
+async function choiceOf(given: RemovalRequest, volumes: boolean): Promise<Choice> {
+  const request = { ...given, volumes, onlyToTrash: true };
+  const preview = await previewRemoval(request);
+  if (preview.problems.length > 0) throw new Error(texts.unchanged(preview.problems.join("\n")));
+  return { request, preview };
+}
+
+/** Shows what is deleted, deletes it if the user agrees, and then opens the list of apps. */
+export async function confirmAndRemove(removal: Removal): Promise<void> {
+  const { subject, name, request } = removal;
+  const keeping = await choiceOf(request, false);
+  // A user who may not delete claims can still delete the app.
+  const trashing = await choiceOf(request, true).catch(() => keeping);
+  let chosen = trashing;
+  const text = <Effects {...removal} keeping={keeping} trashing={trashing} choose={(one) => (chosen = one)} />;
+  const question = { title: texts.question[subject](name), verb: texts.verb[subject], typeToConfirm: name, text };
+  if (!(await confirmAction(question))) return;
+  const page = location.hash;
+  const events = await followRun("remove", JSON.stringify({ ...chosen.request, ...confirmationOf(chosen.preview) }));
+  if (outcomeOf(events)) {
+    // The user may have moved on meanwhile.
+    if (location.hash === page) location.hash = linkTo("apps");
+    return;
+  }
+  // A dialog, because the page may be gone by now, together with its app.
+  const cause = errorsOf(events).join("\n") || texts.unknown;
+  await confirmAction({ title: texts.failed, text: cause, verb: texts.close, button: "primary" });
+}
+
+interface EffectsProps extends Removal {
+  readonly keeping: Choice;
+  readonly trashing: Choice;
+  readonly choose: (choice: Choice) => void;
+}
+
+function Effects({ source, helm, domains, keeping, trashing, choose }: EffectsProps) {
+  const [choice, setChoice] = useState(trashing);
+  const deletedBy = ({ preview }: Choice) =>
+    preview.changes.flatMap(({ action, object }) => (action === "delete" ? object : []));
+  const volumes = deletedBy(trashing).filter(({ kind }) => kind === claimKind);
+  const objects = deletedBy(choice).filter(({ kind }) => kind !== claimKind);
+  const { kept, hazards } = choice.preview;
+  const toggle = () => {
+    const other = choice === trashing ? keeping : trashing;
+    setChoice(other);
+    choose(other);
+  };
+  return (
+    <>
+      {source && hazards.length === 0 && <Notice tone="warning">{texts.source(source)}</Notice>}
+      {helm && <Notice tone="warning">{texts.helm(helm)}</Notice>}
+      <ul class="effects">
+        <li>{texts.deleted(objects.map(({ kind, name }) => `${kind} ${name}`))}</li>
+        {objects.some(({ name }) => name.startsWith(savedFilesSecret(""))) && <li>{texts.savedFiles}</li>}
+        {domains.length > 0 && <li>{texts.domains(domains)}</li>}
+        {kept.map(({ object, reason }) => (
+          <li key={`${object.kind}/${object.name}`}>{strings.review.kept(object, reason)}</li>
+        ))}
+        {volumes.length === 0 && <li>{texts.noVolumes}</li>}
+      </ul>
+      <HazardChoices hazards={hazards} />
+      {volumes.length > 0 && (
+        <>
+          <label class="choice">
+            <input type="checkbox" checked={choice === trashing} onChange={toggle} />
+            {texts.volumes(volumes.map(({ name }) => name))}
+          </label>
+          <small>{texts.trash}</small>
+        </>
+      )}
+    </>
+  );
+}

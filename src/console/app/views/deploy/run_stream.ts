@@ -1,0 +1,63 @@
+/**
+ * Starts an apply, a removal, a stop or a start, and follows it to its end. Chromium aborts every request when an address of its host
+ * changes, which happens on a node whenever a pod starts. The run therefore has an ID, and the page reconnects to it.
+ */
+import { type ApplyEvent, deployPath, runParameter } from "../../../../deploy/route/protocol.ts";
+import { ApiFailure, call } from "../../api.ts";
+import { linesOf } from "../../live_objects.ts";
+
+/** The server sends an empty line every 15 seconds. */
+const silenceMs = 40_000;
+const retryMs = 1000;
+const maxRetries = 300;
+
+/**
+ * Passes all events so far to `onEvents`, and resolves with them. They lack "done" only if the server has restarted,
+ * or stays unreachable for minutes. Rejects if the server refuses to start the run.
+ */
+export async function followRun(
+  action: "apply" | "remove" | "stop" | "start",
+  body: string,
+  onEvents?: (events: readonly ApplyEvent[]) => void,
+): Promise<readonly ApplyEvent[]> {
+  const query = `?${runParameter}=${crypto.randomUUID()}`;
+  let events: readonly ApplyEvent[] = [];
+  let hasStarted = false;
+  for (let retries = 0; retries < maxRetries; retries++) {
+    const abort = new AbortController();
+    const watchSilence = () => setTimeout(() => abort.abort(), silenceMs);
+    let timer = watchSilence();
+    try {
+      // A repeated start joins the first one, if that has arrived.
+      const request = { method: "POST", signal: abort.signal, ...(hasStarted ? {} : { body }) };
+      const response = await call(`${deployPath}/${hasStarted ? "follow" : action}${query}`, request);
+      hasStarted = true;
+      let received = 0;
+      for await (const line of linesOf(response)) {
+        clearTimeout(timer);
+        timer = watchSilence();
+        retries = 0;
+        // Every response begins with the run's first event.
+        if (line === "" || ++received <= events.length) continue;
+        const event: ApplyEvent = JSON.parse(line);
+        events = [...events, event];
+        onEvents?.(events);
+        if (event.type === "done") return events;
+      }
+    } catch (error) {
+      const status = error instanceof ApiFailure ? error.status : 0;
+      if (hasStarted && (status === 401 || status === 404)) break;
+      if (!hasStarted && status > 0 && status < 502) throw error;
+    } finally {
+      clearTimeout(timer);
+    }
+    await new Promise((resolve) => setTimeout(resolve, retryMs));
+  }
+  return events;
+}
+
+/** Undefined if the run's end is unknown. */
+export const outcomeOf = (events: readonly ApplyEvent[]) => events.find((event) => event.type === "done")?.isOk;
+
+export const errorsOf = (events: readonly ApplyEvent[]) =>
+  events.flatMap((event) => (event.type === "error" ? [event.text] : []));

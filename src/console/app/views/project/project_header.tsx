@@ -1,0 +1,110 @@
+import type { Source } from "../../../../sources/source.ts";
+import { Failure } from "../../components.tsx";
+import { linkTo } from "../../hooks.ts";
+import { resourceOf, verbsOf } from "../../model/actions.ts";
+import type { App } from "../../model/apps.ts";
+import { domainsOf, type Project, projectOf, workloadRef } from "../../model/projects.ts";
+import { isEditable, isStopped, stopPatch } from "../../model/settings/workload.ts";
+import { strings as shared } from "../../strings.ts";
+import { confirmAction, Icon, PageHeader, useAction } from "../../ui/index.ts";
+import { confirmAndRemove } from "../deploy/removal.tsx";
+import { errorsOf, followRun, outcomeOf } from "../deploy/run_stream.ts";
+import { updateWorkload } from "../settings/requests.ts";
+import { restartPatch, rollOut } from "../settings/rollout.tsx";
+import { strings as settings } from "../settings/strings.ts";
+import { requestSource } from "../sources/source_api.ts";
+import type { SavedFiles } from "./saved_files.tsx";
+import { strings } from "./strings.ts";
+
+interface ProjectHeaderProps {
+  readonly project: Project;
+  /** Set for a Compose project. Its label has hyphens where its name has underscores. */
+  readonly exactName: string | undefined;
+  readonly sources: readonly Source[];
+  readonly saved: SavedFiles | undefined;
+  /** False until the project's origin is known, because the actions depend on it. */
+  readonly isReady: boolean;
+}
+
+/** A failure does not stop the other apps. Rejects with all failures. */
+async function forEachApp(apps: readonly App[], change: (app: App) => Promise<unknown>): Promise<void> {
+  const failures: string[] = [];
+  for (const app of apps) await change(app).catch((error: Error) => failures.push(`${app.name}: ${error.message}`));
+  if (failures.length > 0) throw new Error(strings.partial(failures));
+}
+
+const isIdle = (app: App) =>
+  app.word === "cronjob"
+    ? app.pods.length === 0
+    : isStopped({ spec: { replicas: app.replicas, template: { spec: app.template } } });
+
+export function ProjectHeader({ project, exactName, sources, saved, isReady }: ProjectHeaderProps) {
+  const { name, namespace, origin, apps } = project;
+  const { run, isBusy, failure } = useAction();
+  const [source] = sources;
+  const stoppable = apps.filter(({ word }) => isEditable(word));
+  const editLink = source ? linkTo("sources", source.name, "edit") : saved?.editLink;
+  const redeploy = async () => {
+    if (saved !== undefined) return location.assign(`${saved.editLink}/redeploy`);
+    const text = source ? sources.map((one) => strings.syncText(one.name)).join("\n") : strings.restartText(name);
+    if (!(await confirmAction({ title: strings.redeployTitle(name), text, verb: strings.redeploy, button: "primary" })))
+      return;
+    for (const one of sources) await requestSource("POST", [one.name, "sync"]);
+    const restartable = apps.filter(({ word }) => verbsOf(resourceOf(word), ["patch"]).includes("restart"));
+    if (!source) await forEachApp(restartable, (app) => rollOut(app, { patch: () => restartPatch(app) }));
+  };
+  const setStopped = async (stops: boolean) => {
+    const question = { title: settings.run.stopTitle(name), text: strings.stopText, verb: settings.run.stop };
+    if (stops && !(await confirmAction(question))) return;
+    if (exactName === undefined)
+      return forEachApp(stoppable, (app) => updateWorkload(app, (latest) => stopPatch(latest, stops)));
+    // The server follows the order of `depends_on`.
+    const events = await followRun(stops ? "stop" : "start", JSON.stringify({ namespace, project: exactName }));
+    if (!outcomeOf(events)) throw new Error(errorsOf(events).join("\n") || strings.unknown);
+  };
+  const remove = () =>
+    confirmAndRemove({
+      subject: "project",
+      name,
+      request: {
+        namespace,
+        forgets: true,
+        ...(exactName ? { project: exactName } : { workloads: apps.map(workloadRef) }),
+      },
+      source: source?.name,
+      helm: origin === "helm" ? name : undefined,
+      domains: domainsOf(apps.filter((app) => !exactName || projectOf(app).origin === "compose")),
+    });
+  const button = (icon: "restart" | "stop" | "play" | "trash", title: string, action: () => Promise<void>) => (
+    <button
+      type="button"
+      class={icon === "trash" ? "danger" : undefined}
+      disabled={isBusy || !isReady}
+      onClick={() => run(action)}
+    >
+      <Icon name={icon} />
+      {title}
+    </button>
+  );
+  return (
+    <>
+      <PageHeader
+        back={{ title: shared.app.all, href: linkTo("apps") }}
+        title={name}
+        subtitle={`${shared.apps.origins[origin]} ${shared.apps.inNamespace(namespace)}`}
+      >
+        {editLink && (
+          <a class="button primary" href={editLink}>
+            <Icon name="edit" />
+            {strings.edit}
+          </a>
+        )}
+        {button("restart", strings.redeploy, redeploy)}
+        {stoppable.some(isIdle) && button("play", settings.run.start, () => setStopped(false))}
+        {!stoppable.every(isIdle) && button("stop", settings.run.stop, () => setStopped(true))}
+        {button("trash", strings.delete, remove)}
+      </PageHeader>
+      <Failure failure={failure} />
+    </>
+  );
+}

@@ -1,0 +1,55 @@
+/** What the deploy route has saved about a project: its variables, and its last deployments with their logs. */
+import { type PastDeployment, savedHistoryKey } from "../../../../deploy/route/protocol.ts";
+import { Age } from "../../components.tsx";
+import { linkTo, usePolled } from "../../hooks.ts";
+import type { Store } from "../../model/settings/entries.ts";
+import { strings as shared } from "../../strings.ts";
+import { Badge, Icon } from "../../ui/index.ts";
+import { savedJson, savedPath, savedRequestOf } from "../deploy/deploy_api.ts";
+import { strings } from "./strings.ts";
+
+export interface SavedFiles {
+  readonly editLink: string;
+  readonly variables: readonly string[];
+  readonly history: readonly PastDeployment[];
+}
+
+export function useSavedFiles(id: { readonly namespace: string; readonly name: string } | undefined, isUsed: boolean) {
+  const path = id && isUsed ? savedPath(id.namespace, id.name) : undefined;
+  const { value, failure } = usePolled<Store>(path, 10_000);
+  const request = value && savedRequestOf(value);
+  const history = value && savedJson(value, savedHistoryKey);
+  const files: SavedFiles | undefined = id &&
+    request && {
+      editLink: linkTo("deploy", "file", id.namespace, id.name),
+      variables: Object.keys(request.variables ?? {}),
+      history: Array.isArray(history) ? history : [],
+    };
+  return { files, loaded: path === undefined || (value ?? failure) !== undefined };
+}
+
+interface SavedDeploymentsProps {
+  readonly history: readonly PastDeployment[];
+  readonly nowMs: number;
+}
+
+export function SavedDeployments({ history, nowMs }: SavedDeploymentsProps) {
+  return (
+    <ul class="deploy-changes">
+      {history.map(({ at, user, isOk, log }) => (
+        <li key={at}>
+          <details>
+            <summary class="row">
+              <Badge tone={isOk ? "good" : "bad"}>{isOk ? strings.succeeded : strings.failed}</Badge>
+              <span>
+                {user}, <Age since={at} nowMs={nowMs} /> {shared.ago}
+              </span>
+              <Icon name="chevron" />
+            </summary>
+            <p class="lines mono">{log}</p>
+          </details>
+        </li>
+      ))}
+    </ul>
+  );
+}

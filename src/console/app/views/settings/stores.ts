@@ -1,0 +1,26 @@
+import { useEffect, useState } from "preact/hooks";
+import { type ApiFailure, read } from "../../api.ts";
+import { anyState, pathOf } from "../../model/paths.ts";
+import { pluralOf, type Store, type StoreName } from "../../model/settings/entries.ts";
+
+/** Reads each object by name, because a user may have access to some Secrets and not to their list. */
+export function useStores(namespace: string, names: readonly StoreName[]) {
+  const pathOfStore = ({ kind, name }: StoreName) => pathOf("v1", pluralOf(kind), namespace, name);
+  const paths = [...new Set(names.map(pathOfStore))];
+  const [state, setState] = useState<{ found: ReadonlyMap<string, Store>; failure?: ApiFailure | undefined }>({
+    found: new Map(),
+  });
+  useEffect(() => {
+    const abort = new AbortController();
+    const found = new Map<string, Store>();
+    let failure: ApiFailure | undefined;
+    const load = (path: string) =>
+      read<Store>(anyState(path), { signal: abort.signal }).then(
+        (store) => found.set(path, store),
+        (error: ApiFailure) => (failure ??= error.status === 404 ? undefined : error),
+      );
+    void Promise.all(paths.map(load)).then(() => abort.signal.aborted || setState({ found, failure }));
+    return () => abort.abort();
+  }, [paths.join()]);
+  return { storeOf: (name: StoreName) => state.found.get(pathOfStore(name)), failure: state.failure };
+}
