@@ -15,6 +15,7 @@ import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { NodeTraffic } from "../kinds/metrics/traffic_report.ts";
 import type { Family } from "../lib/prometheus_text.ts";
+import { AttachGate } from "./container/attach_gate.ts";
 import { identityOf } from "./container/config.ts";
 import { LogLinks, removeBrokenLogLinks } from "./container/log_links.ts";
 import type { PodIdentity } from "./container/names.ts";
@@ -284,6 +285,7 @@ class NodeKubelet implements Kubelet {
       recent: new ObjectCache(options.client, clock),
       settings,
       startQueue: new StartQueue(clock, concurrentStarts(hostInfo.cpus)),
+      attachGate: new AttachGate(clock),
       nodeIp,
       allocatable: allocatableOf(hostInfo, settings),
       dns: {
@@ -355,6 +357,7 @@ class NodeKubelet implements Kubelet {
       runtime,
       observed: this.#observed,
       dialer: options.dialer,
+      attachGate: this.#context.attachGate,
       clock,
       pod: (uid) => this.#workers.get(uid)?.pod,
       pods,

@@ -2,6 +2,7 @@
  * Logs, exec, attach and port-forward for the pods on this node, as the API server requests them. The types mirror
  * api/kubelet_link.ts, which src/node may not import.
  */
+
 import { abortAfter, type Clock } from "../env/clock.ts";
 import type { ContainerStatus } from "../kinds/core/pod/status.ts";
 import { waitingText } from "../kinds/core/pod/waiting_container.ts";
@@ -9,6 +10,7 @@ import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { badRequest, notFound, StatusError } from "../kinds/meta/status_error.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
+import type { AttachGate } from "./container/attach_gate.ts";
 import type { PodIdentity } from "./container/names.ts";
 import {
   type ContainerRuntime,
@@ -27,6 +29,7 @@ export interface LinkOptions extends KubeletApiSources {
   readonly runtime: ContainerRuntime;
   readonly observed: RuntimeCache;
   readonly dialer: Dialer;
+  readonly attachGate: AttachGate;
   readonly clock: Clock;
   /** What a pod of the API is called here: another uid, if it is the mirror of one that this node runs by itself. */
   localUid(uid: string): string;
@@ -170,9 +173,12 @@ export class PodLink {
   }
 
   async attach(request: PodAttachRequest): Promise<RuntimeStream> {
-    const { id } = this.#running(this.#local(request.pod), request.container);
+    const { runtime, attachGate } = this.#options;
+    const { container, stdin, tty } = request;
+    const pod = this.#local(request.pod);
+    const open = (id: string) => runtime.attach(id, { stdin, tty });
     try {
-      return await this.#options.runtime.attach(id, { stdin: request.stdin, tty: request.tty });
+      return (await attachGate.attach(pod.uid, container, open)) ?? (await open(this.#running(pod, container).id));
     } catch (error) {
       throw asStatusError(error);
     }

@@ -246,6 +246,62 @@ test.concurrent("up builds, pulls and scales, and ps, exec and logs tell the rep
   expect(await lines("sort log")).toEqual(["web-1  | two", "web-2  | later", "web-2  | two"]);
 });
 
+test.concurrent("run passes streams and the exit code on, and cp, top, port, images and wait work", async () => {
+  const app = await project("oneoff", {
+    "compose.yaml": `services:
+      db: {image: busybox:1.36, init: true, command: httpd -f -h /data, ports: ["8073:80"], volumes: ["data:/data"]}
+      task: {${idle}, profiles: [tools], depends_on: [db], environment: {A: a, B: b}, volumes: ["data:/data"]}
+volumes: {data: }`,
+    "site/index.html": "open\n",
+  });
+  const script = "cat; printf '\\377'; echo $A $B $PWD $(id -u) >&2; exit 3";
+  const piped = await app.try(
+    `set -o pipefail; echo in | wherry compose run --rm -e B=c -w /tmp -u 12 task sh -c '${script.replaceAll("'", '"')}' | od -An -tx1`,
+  );
+  expect(piped).toMatchObject({ ...failure("a c /tmp 12\n", 3), stdout: " 69 6e 0a ff\n" });
+  await app.run("DOCKER_HOST=unix:///none wherry compose cp site/. db:/data; wherry compose cp db:/data copy");
+  expect(await app.run("cat copy/index.html; wherry compose run --rm db wget -qO- db </dev/null")).toBe("open\nopen\n");
+  const [twin, missing, listed] = await Promise.all([
+    app.try("wherry compose run db"),
+    app.try("wherry compose run task missing </dev/null"),
+    app.run("wherry compose port db 80; wherry compose top; wherry compose images"),
+  ]);
+  expect([twin, missing]).toMatchObject([failure("add: --allow writer:db:run"), failure("missing", 127)]);
+  expect(listed).toMatch(/^0.0.0.0:8073\nSERVICE +# +UID .*httpd -f.*\ndb-\S+ +busybox +1.36 /s);
+  await app.run("wherry compose run -d task sh -c 'sleep 2; exit 4'");
+  expect(await app.try("wherry compose wait task")).toMatchObject({ code: 4 });
+  await app.run("wherry compose down");
+  await app.until("wherry get pods,networkpolicies -n oneoff -o name", /^$/);
+});
+
+test.concurrent("restart and start keep the release that ran, and -V replaces only anonymous volumes", async () => {
+  const app = await project("release", {
+    "compose.yaml": `services:
+      migrate: {image: "release:live", volumes: ["./log:/log"], command: "sh -c 'cat /v/n >>/log/runs'"}
+      app:
+        {image: "release:live", init: true, command: sleep 3600, volumes: [/v, "data:/data"],
+          environment: [P=$SERVICE_PASSWORD_DB], depends_on: {migrate: {condition: service_completed_successfully}}}
+      guest: {${idle}, profiles: [extra], network_mode: "service:app"}
+volumes: {data: }`,
+  });
+  const release = (n: number) =>
+    app.run(
+      `printf 'FROM busybox:1.36\\nRUN mkdir /v; echo ${n} >/v/n' | docker build -q --network none -t release:live -`,
+    );
+  await release(1);
+  await app.run("wherry compose --profile extra up -d; wherry compose exec app sh -c 'echo $P >/data/password'");
+  const before = await app.run("wherry compose ps -q");
+  expect(await app.run("wherry apply -f compose.yaml >&2; wherry compose up -d; wherry compose ps -q")).toBe(before);
+  await release(2);
+  await app.run("wherry compose restart; wherry compose stop; wherry compose start");
+  expect(await app.run("sort -u log/runs")).toBe("1\n");
+  await app.run("wherry compose up -d -V");
+  expect(
+    await app.run(`tail -1 log/runs; wherry compose exec app sh -c 'cat /v/n; grep -cx "$P" /data/password'`),
+  ).toBe("2\n2\n1\n");
+  await app.until("wherry undelete --list -n release", /\bapp-v\b/);
+});
+
 describe.skipIf(compose === null)("import", () => {
   test.concurrent("takes over PostgreSQL with its rows, after a failure and a crash that lose nothing", async () => {
     const app = await project("clinic", {
@@ -285,8 +341,11 @@ describe.skipIf(compose === null)("import", () => {
 
     await app.run("sed 's/httpd -f/missing -f/' stack.yaml >broken.yaml");
     expect(await app.try("wherry compose -f broken.yaml import clinic --yes")).toMatchObject(
-      failure("is back under Docker Compose"),
+      failure("add: --allow changed:web:command\n"),
     );
+    expect(
+      await app.try("wherry compose -f broken.yaml import clinic --yes --allow changed:web:command"),
+    ).toMatchObject(failure("is back under Docker Compose"));
     expect(await states()).toBe("true always\ntrue unless-stopped\n");
 
     // This cp kills the command in the middle of the copy.

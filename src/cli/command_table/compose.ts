@@ -21,11 +21,9 @@ export const composeCommands: readonly CommandEntry[] = [
     },
     missing: {
       build: "wherry compose up --build",
-      cp: "wherry cp -n NAMESPACE, with a pod's name from wherry compose ps",
       events: "wherry events -n NAMESPACE",
       kill: "wherry compose stop --timeout 1",
       rm: "wherry compose down SERVICE",
-      run: 'wherry compose exec, or wherry compose up SERVICE for a service with restart: "no"',
       stats: "wherry top pods -n NAMESPACE",
     },
     subcommands: [
@@ -43,6 +41,25 @@ export const composeCommands: readonly CommandEntry[] = [
         endsFlagsEarly: true,
         load: () => import("../commands/compose/exec.ts"),
       },
+      {
+        name: "run",
+        summary: "Run a one-off command in a new container of a service",
+        endsFlagsEarly: true,
+        load: () => import("../commands/compose/run.ts"),
+      },
+      {
+        name: "cp",
+        summary: "Copy files to or from a service's containers",
+        load: () => import("../commands/compose/cp.ts"),
+      },
+      { name: "top", summary: "List the containers' processes", load: () => import("../commands/compose/top.ts") },
+      {
+        name: "port",
+        summary: "Print the address at which a port is published",
+        load: () => import("../commands/compose/port.ts"),
+      },
+      { name: "images", summary: "List the containers' images", load: () => import("../commands/compose/images.ts") },
+      { name: "wait", summary: "Wait until containers exit", load: () => import("../commands/compose/wait.ts") },
       { name: "pull", summary: "Pull the services' images", load: () => import("../commands/compose/pull.ts") },
       { name: "restart", summary: "Restart services", load: () => import("../commands/compose/restart.ts") },
       { name: "stop", summary: "Stop services", load: () => import("../commands/compose/stop.ts") },
@@ -52,6 +69,7 @@ export const composeCommands: readonly CommandEntry[] = [
         summary: "Check the Compose files, and print them merged",
         load: () => import("../commands/compose/config.ts"),
       },
+      { name: "version", summary: "Print Wherry's version", load: () => import("../commands/compose/version.ts") },
       { name: "ls", summary: "List the projects in the cluster", load: () => import("../commands/compose/ls.ts") },
       {
         name: "import",

@@ -4,9 +4,9 @@ import type { Observed } from "../../kinds/kind.ts";
 import { composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
 import { type Container, healthOf, type Services, specOf } from "./containers.ts";
 import { isFinishedJob, isStopped, workloadOf } from "./lifecycle.ts";
-import { containersIn, serviceNamesIn } from "./ownership.ts";
 import { startPeriodMs } from "./readiness.ts";
 import type { Target } from "./target.ts";
+import { containersIn, serviceNamesIn } from "./workload_fields.ts";
 
 export interface View {
   readonly target: Target;
@@ -18,7 +18,7 @@ export interface View {
 
 export type Row = ReturnType<typeof containerRow>;
 
-function dockerDuration(ms: number): string {
+export function dockerDuration(ms: number): string {
   const seconds = Math.floor(ms / 1000);
   const [minutes, hours] = [Math.floor(seconds / 60), Math.round(seconds / 3600)];
   if (seconds < 1) return "Less than a second";
@@ -39,14 +39,14 @@ function statusOf({ state, exitCode, sinceMs, reason }: Container, health: strin
   return `${state === "exited" ? "Exited" : "Restarting"} (${exitCode ?? reason}) ${age} ago`;
 }
 
-function publishersOf({ published }: View, container: Container) {
+export function publishersOf({ published }: Pick<View, "published">, container: Container) {
   const publisher = (URL: string, TargetPort: number, PublishedPort: number, protocol = "TCP") => ({
     URL,
     TargetPort,
     PublishedPort,
     Protocol: protocol.toLowerCase(),
   });
-  const balanced = published
+  const balanced = (container.index === 0 ? [] : published)
     .filter(({ spec }) => spec.type === "LoadBalancer" && spec.selector?.[composeServiceLabel] === container.name)
     .filter(({ status }) => status.loadBalancer?.ingress?.length)
     .flatMap(({ spec }) => spec.ports ?? [])

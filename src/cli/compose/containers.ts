@@ -5,11 +5,12 @@ import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { dnsAliasesOf } from "../../kinds/core/service/annotations.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { oneOffLabel } from "../../kinds/meta/compose_label.ts";
 import { composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
 import type { Cli } from "../cli.ts";
 import { checkServices } from "./definition.ts";
-import { serviceNamesIn } from "./ownership.ts";
 import { listObjects, type ProjectObject, projectSelector, type Target, workloadKinds } from "./target.ts";
+import { serviceNamesIn } from "./workload_fields.ts";
 
 export type ContainerState = "created" | "running" | "restarting" | "removing" | "exited";
 
@@ -17,7 +18,7 @@ export interface Container {
   readonly pod: Observed<Pod>;
   /** In the pod. It is the service's object name. */
   readonly name: string;
-  /** Counts a service's replicas from 1, oldest first. */
+  /** Counts a service's replicas from 1, oldest first. 0 for a one-off container. */
   readonly index: number;
   readonly state: ContainerState;
   /** Docker's ID of the latest run; empty before the first one. */
@@ -39,6 +40,7 @@ export function containersOf(pods: readonly Observed<Pod>[]): Container[] {
   const ageKey = (pod: Observed<Pod>) => `${isOver(pod)} ${pod.metadata.creationTimestamp} ${pod.metadata.name}`;
   const counts = new Map<string, number>();
   return pods
+    .filter(({ metadata }) => metadata.labels?.[oneOffLabel] === undefined)
     .toSorted((a, b) => (ageKey(a) < ageKey(b) ? -1 : 1))
     .flatMap((pod) => {
       const owner = pod.metadata.labels?.[composeServiceLabel];
@@ -51,7 +53,7 @@ export function containersOf(pods: readonly Observed<Pod>[]): Container[] {
     .sort((a, b) => a.name.localeCompare(b.name) || a.index - b.index);
 }
 
-function containerOf(pod: Observed<Pod>, name: string, index: number): Container {
+export function containerOf(pod: Observed<Pod>, name: string, index: number): Container {
   const { initContainerStatuses = [], containerStatuses = [], phase } = pod.status;
   const status = [...initContainerStatuses, ...containerStatuses].find((one) => one.name === name);
   const { running, terminated, waiting } = status?.state ?? {};
@@ -105,6 +107,27 @@ export function healthOf(
 export async function listContainers(cli: Cli, { name, namespace }: Target): Promise<Container[]> {
   const { api } = await cli.session();
   return containersOf(await readList(api, podKind, namespace, { labelSelector: projectSelector(name) }));
+}
+
+/** The containers of `compose run`, each named after its service. */
+export async function listOneOffs(cli: Cli, { name, namespace }: Target): Promise<Container[]> {
+  const { api } = await cli.session();
+  const pods = await readList(api, podKind, namespace, { labelSelector: `${projectSelector(name)},${oneOffLabel}` });
+  return pods.map((pod) => containerOf(pod, pod.metadata.labels?.[oneOffLabel] ?? "", 0));
+}
+
+/** Rejects if the service has none. `index` selects one replica. */
+export async function runningContainers(
+  cli: Cli,
+  target: Target,
+  service: string,
+  index: number | undefined,
+): Promise<[Container, ...Container[]]> {
+  const [first, ...others] = (await listContainers(cli, target)).filter(
+    (one) => one.name === objectName(service) && one.state === "running" && one.index === (index || one.index),
+  );
+  if (first === undefined) throw new Error(`service "${service}" is not running${index ? ` container #${index}` : ""}`);
+  return [first, ...others];
 }
 
 /** What the cluster has of a project, and which services a command refers to. */

@@ -1,7 +1,7 @@
 /** Finds and reads a project's files, by the rules of Docker Compose. */
 import { parseEnvFile } from "../../compose/env_file.ts";
 import { normalisedProjectName } from "../../compose/namespace.ts";
-import { type Project, readProject, type Source } from "../../compose/project.ts";
+import { type Project, type ProjectOptions, readProject, type Source } from "../../compose/project.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { absolutePath, directoryOf } from "../path.ts";
@@ -17,14 +17,20 @@ const overrideNames = ["compose", "docker-compose"].flatMap((base) => [
 
 export interface Definition {
   readonly name: string;
-  /** The names that `wherry apply` may have given to the same project. */
-  readonly formerNames: readonly string[];
+  /** Before Compose's rules for names are applied, as in My.App. `wherry apply` gives a new project this name. */
+  readonly givenName: string;
+  /** The file's `name`, if COMPOSE_PROJECT_NAME in .env overrides it. */
+  readonly overriddenName: string | undefined;
   readonly paths: readonly string[];
   /** With the services of all profiles. */
   readonly whole: Project;
   /** With the services of the enabled profiles, and of the profiles of `services`. Rejects for an unknown service. */
   enabled(services?: readonly string[]): Promise<Project>;
   renamed(name: string): Promise<Definition>;
+  readonly texts: readonly string[];
+  /** The values of variables such as SERVICE_PASSWORD_DB, which a deploy stores. */
+  readonly generated: Readonly<Record<string, string>>;
+  withGenerated(values: Definition["generated"]): Promise<Definition>;
 }
 
 export function checkedProjectName(name: string): string {
@@ -60,33 +66,47 @@ export async function findDefinition(cli: Cli, flags: ProjectFlags): Promise<Def
   const isElsewhere = (directory ?? directoryOf(sources[0].path)) !== start;
   // --profile replaces COMPOSE_PROFILES.
   const environment = { ...(isElsewhere ? early : {}), ...shell, ...(flags.profile ? { COMPOSE_PROFILES: "" } : {}) };
+  const name = flags.projectName ?? (shell.COMPOSE_PROJECT_NAME || undefined);
+  const options = { environment, profiles: flags.profile ?? [], directory, envFiles };
+  return readDefinition(cli, sources, options, name === undefined ? undefined : checkedProjectName(name));
+}
+
+export async function readDefinition(
+  cli: Cli,
+  sources: readonly Source[],
+  options: Omit<ProjectOptions, "files">,
+  chosenName?: string,
+  generated: Definition["generated"] = {},
+): Promise<Definition> {
+  const environment = { ...options.environment, ...generated };
   const read = (name: string | undefined, profiles: readonly string[]) =>
     readProject(sources, {
+      ...options,
       environment: name === undefined ? environment : { ...environment, COMPOSE_PROJECT_NAME: name },
       profiles,
-      files,
-      directory,
-      envFiles,
+      files: projectFiles(cli),
     });
 
-  async function named(name: string, formerNames: readonly string[]): Promise<Definition> {
+  async function named(name: string, givenName = name, overriddenName?: string): Promise<Definition> {
     const whole = await read(name, ["*"]);
     const enabled = (services: readonly string[] = []) => {
       checkServices(services, Object.keys(whole.services));
-      const own = services.flatMap((service) => profilesOf(whole, service));
-      return read(name, [...(flags.profile ?? []), ...own]);
+      return read(name, [...options.profiles, ...services.flatMap((service) => profilesOf(whole, service))]);
     };
-    const found = sources.map(({ path }) => path);
-    return { name, formerNames, paths: found, whole, enabled, renamed: (other) => named(other, []) };
+    const paths = sources.map(({ path }) => path);
+    return {
+      ...{ name, givenName, overriddenName, paths, whole, enabled, generated },
+      texts: sources.map(({ text }) => text),
+      renamed: (other) => named(other),
+      withGenerated: (values) => readDefinition(cli, sources, options, name, values),
+    };
   }
 
-  if (flags.projectName !== undefined) return named(checkedProjectName(flags.projectName), []);
-  if (shell.COMPOSE_PROJECT_NAME) return named(checkedProjectName(shell.COMPOSE_PROJECT_NAME), []);
+  if (chosenName !== undefined) return named(chosenName);
   const given = await read(undefined, ["*"]);
   const name = normalisedProjectName(given.name);
   if (name === "") throw new Error(`"${given.name}" is not a valid project name: choose one with -p`);
-  const formerNames = [given.name, given.formerName ?? name].filter((one) => one !== name);
-  return named(name, formerNames);
+  return named(name, given.name, given.formerName);
 }
 
 export async function requireDefinition(cli: Cli, flags: ProjectFlags): Promise<Definition> {

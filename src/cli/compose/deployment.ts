@@ -1,23 +1,29 @@
-/** Hands some or all of a project's services to the apply engine. Shared by `up` and `import`. */
+/** Hands some or all of a project's services to the apply engine. Shared by `up`, `run`, `import` and `apply -f`. */
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { readList } from "../../client/rest/object.ts";
 import { objectName } from "../../compose/names.ts";
 import { namespaceProject } from "../../compose/namespace.ts";
 import { type Composed, composedObjects } from "../../compose/objects.ts";
-import type { Project } from "../../compose/project.ts";
-import { applyBundle } from "../../deploy/apply.ts";
+import { type Project, withServices } from "../../compose/project.ts";
+import { type ApplyBundleOptions, applyBundle } from "../../deploy/apply.ts";
 import { type Bundle, composeBundle, implicitNamespace } from "../../deploy/bundle.ts";
+import type { DeployContext } from "../../deploy/context.ts";
 import type { Manifest } from "../../deploy/manifest.ts";
+import { belongsToAny } from "../../deploy/plan/usage.ts";
 import { type Preview, preview } from "../../deploy/preview.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
+import { withDependencies } from "./definition.ts";
 import { localDirectories, projectFiles } from "./files.ts";
+import { checkPreview, explainingRejection, reportConfirmed } from "./hazards.ts";
 import { releaseHeldPorts } from "./held_ports.ts";
-import { belongsToAny, isWorkloadObject, serviceNamesIn } from "./ownership.ts";
-import { type DefinedTarget, exists, readNamespace } from "./target.ts";
+import { checkNotWrittenByDocker } from "./import/docker_project.ts";
+import { checkNoImportInProgress } from "./import/record.ts";
+import { type DefinedTarget, exists, listObjects, readNamespace, workloadKinds } from "./target.ts";
+import { isWorkloadObject, serviceNamesIn } from "./workload_fields.ts";
 
 export interface Deployment {
   readonly target: DefinedTarget;
@@ -25,6 +31,24 @@ export interface Deployment {
   readonly bundle: Bundle;
   /** Of the services that are to be applied. */
   readonly workloads: readonly Manifest[];
+  /** Objects to apply besides those of `workloads`. */
+  readonly alsoApplies?: (manifest: Manifest) => boolean;
+}
+
+type Leniency = { readonly isLenient?: boolean | undefined };
+
+export const convert = (cli: Cli, project: Project, leniency: Leniency = {}) =>
+  composedObjects(project, { files: projectFiles(cli), directories: localDirectories(cli) }, leniency);
+
+/** A service of an inactive profile that runs in the pod of another service stays in it, as Compose leaves it running. */
+async function withRunningGuests(cli: Cli, target: DefinedTarget, project: Project): Promise<Project> {
+  const guests = Object.entries(project.inactive ?? {})
+    .filter(([, { network_mode: mode }]) => String(mode).startsWith("service:"))
+    .map(([name]) => name);
+  if (guests.length === 0) return project;
+  const present = (await listObjects(cli, target, workloadKinds)).flatMap(({ object }) => serviceNamesIn(object));
+  const running = guests.filter((name) => present.includes(objectName(name)));
+  return withServices(project, withDependencies(target.definition.whole, running));
 }
 
 /** The whole project is converted, because a service's objects depend on the other services. */
@@ -33,11 +57,17 @@ export async function planDeployment(
   target: DefinedTarget,
   project: Project,
   services: readonly string[],
+  leniency: Leniency = {},
 ): Promise<Deployment> {
-  const composed = await composedObjects(project, { files: projectFiles(cli), directories: localDirectories(cli) });
+  const composed = await convert(cli, await withRunningGuests(cli, target, project), leniency);
   const source = target.definition.paths.join(", ");
   // The commands print the notes themselves, before they build images or ask for confirmation.
-  const bundle = { ...composeBundle(composed, target.namespace, source), projectName: target.name, notes: [] };
+  const bundle = {
+    ...composeBundle(composed, target.namespace, source),
+    projectName: target.name,
+    notes: [],
+    generated: target.definition.generated,
+  };
   const names = services.map(objectName);
   const workloads = bundle.manifests.filter(
     ({ object }) => isWorkloadObject(object) && serviceNamesIn(object).some((name) => names.includes(name)),
@@ -57,30 +87,54 @@ export function withReplicas(project: Project, counts: ReadonlyMap<string, numbe
 }
 
 /** Selects what the chosen workloads use, and what no workload uses. */
-function selection({ bundle, workloads }: Deployment): (manifest: Manifest) => boolean {
+export function selection({ bundle, workloads, alsoApplies }: Deployment): (manifest: Manifest) => boolean {
   const all = bundle.manifests.map(({ object }) => object).filter(isWorkloadObject);
   const chosen = workloads.map(({ object }) => object);
-  return ({ object }) => belongsToAny(object, chosen) || !belongsToAny(object, all);
+  return (manifest) =>
+    belongsToAny(manifest.object, chosen) || !belongsToAny(manifest.object, all) || alsoApplies?.(manifest) === true;
 }
 
-/** Changes nothing. Rejects if the project cannot be applied, or if its namespace is in use for something else. */
-export async function checkDeployment(cli: Cli, deployment: Deployment): Promise<Preview> {
-  const { target, bundle } = deployment;
+/** Rejects if an import or Docker Compose has the project's data, which the engine cannot see. */
+export async function checkHost(cli: Cli, { target, composed, workloads }: Deployment): Promise<void> {
+  await checkNoImportInProgress(cli, target);
+  const directories = composed.services
+    .filter(({ workload }) => workloads.some(({ name }) => name === workload))
+    .flatMap(({ mounts }) => mounts)
+    .flatMap(({ isWritable, backing }) => (isWritable && backing.type === "hostPath" ? backing.path : []));
+  await checkNotWrittenByDocker(cli, target.name, directories);
+}
+
+/** Rejects if the namespace that is named after a new project is in use for something else. */
+async function checkOwnNamespace(cli: Cli, target: DefinedTarget): Promise<void> {
   const { name, namespace } = target;
-  const context = await deployContext(cli);
+  const { api } = await cli.session();
   const found = await readNamespace(cli, namespace);
-  if (typeof found === "object" && cli.flags.namespace === undefined && !(await exists(cli, target))) {
+  if (
+    typeof found === "object" &&
+    cli.flags.namespace === undefined &&
+    namespace !== "default" &&
+    !(await exists(cli, target))
+  ) {
     const { labels, annotations } = found.metadata ?? {};
     const owner = namespaceProject({ labels: labels ?? {}, annotations: annotations ?? {} });
     const isOurs = owner !== undefined && objectName(owner) === objectName(name);
-    if (!isOurs && (owner !== undefined || (await readList(context.api, podKind, namespace)).length > 0))
+    if (!isOurs && (owner !== undefined || (await readList(api, podKind, namespace)).length > 0))
       throw new Error(
         `the namespace ${namespace} is in use, and was not created for the project ${name}, so nothing was changed. Choose another project name with -p, or share the namespace with -n ${namespace}`,
       );
   }
-  const result = await preview({ ...context, report: () => undefined }, bundle, { only: selection(deployment) });
-  if (result.problems.length > 0) throw new Error(`nothing was changed:\n  ${result.problems.join("\n  ")}`);
-  return result;
+}
+
+/** Changes nothing. Rejects if the project cannot be applied. */
+export async function checkDeployment(cli: Cli, deployment: Deployment, options: DeployOptions = {}): Promise<Preview> {
+  await checkOwnNamespace(cli, deployment.target);
+  const context = await deployContext(cli);
+  const check = async () => {
+    const result = await preview(context, deployment.bundle, { ...options, only: selection(deployment) });
+    checkPreview(result, options.allow);
+    return result;
+  };
+  return explainingRejection(check());
 }
 
 export async function ensureNamespace(cli: Cli, { target, bundle }: Deployment): Promise<void> {
@@ -92,28 +146,58 @@ export async function ensureNamespace(cli: Cli, { target, bundle }: Deployment):
 
 const steps = { created: "Created", configured: "Updated", unchanged: "Unchanged", deleted: "Removed" };
 
-/** Resolves to false if a service did not start. The reasons are printed. */
-export async function applyDeployment(
-  cli: Cli,
-  deployment: Deployment,
-  {
-    recreated = [],
-    signal,
-  }: { readonly recreated?: readonly string[]; readonly signal?: AbortSignal | undefined } = {},
-): Promise<boolean> {
+export interface DeployOptions
+  extends Pick<ApplyBundleOptions, "allow" | "awaited" | "prunes" | "mustRecreate" | "onPreviewed"> {
+  readonly signal?: AbortSignal | undefined;
+  /** Reports only changes and errors. */
+  readonly isQuiet?: boolean | undefined;
+}
+
+/** As in Compose, progress goes to standard error, and names only services, volumes and routes. */
+export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = new Set()): Promise<DeployContext> {
   const context = await deployContext(cli);
-  // As in Compose, progress goes to standard error, and names only services and volumes.
-  const report: typeof context.report = (event) => {
+  const report: DeployContext["report"] = (event) => {
     if (event.type !== "object") return context.report(event);
     const { object, action } = event;
-    const step = action !== "created" && recreated.includes(object.name) ? "Recreated" : steps[action];
-    if (isWorkloadObject(object)) return cli.warn(` Service ${object.name} ${step}`);
+    const isRecreated = recreated.has(object.name) && (action === "configured" || action === "unchanged");
+    if (isWorkloadObject(object))
+      return cli.warn(` Service ${object.name} ${isRecreated ? "Recreated" : steps[action]}`);
     const what = { PersistentVolumeClaim: "Volume", Ingress: "Ingress", Namespace: "Namespace" }[object.kind];
     return what === undefined || action === "unchanged"
       ? undefined
       : cli.warn(` ${what} ${object.name} ${steps[action]}`);
   };
-  const options = { only: selection(deployment), mustRecreate: ({ name }: Manifest) => recreated.includes(name) };
-  await releaseHeldPorts(cli, deployment.bundle.manifests.filter(options.only));
-  return (await applyBundle({ ...context, report, signal }, deployment.bundle, options)).isOk;
+  return { ...context, report };
+}
+
+/** Resolves to false if a service did not start. The reasons are printed. */
+export async function applyDeployment(cli: Cli, deployment: Deployment, options: DeployOptions = {}): Promise<boolean> {
+  const { allow, awaited, prunes, signal, isQuiet } = options;
+  const { target, bundle } = deployment;
+  await checkOwnNamespace(cli, target);
+  const only = selection(deployment);
+  const recreated = new Set<string>();
+  const context = await composeContext(cli, recreated);
+  const report: DeployContext["report"] = (event) =>
+    isQuiet && (event.type === "note" || (event.type === "object" && event.action === "unchanged"))
+      ? undefined
+      : context.report(event);
+  const mustRecreate = async (manifest: Manifest) => {
+    if (await options.mustRecreate?.(manifest)) recreated.add(manifest.name);
+    return recreated.has(manifest.name);
+  };
+  const onPreviewed = async (result: Preview) => {
+    if (!isQuiet) await reportConfirmed(cli, result, allow);
+    await options.onPreviewed?.(result);
+    await releaseHeldPorts(cli, bundle.manifests.filter(only));
+  };
+  const applying = applyBundle({ ...context, report, signal }, bundle, {
+    only,
+    allow,
+    awaited,
+    prunes,
+    mustRecreate,
+    onPreviewed,
+  });
+  return (await explainingRejection(applying)).isOk;
 }

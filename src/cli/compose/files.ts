@@ -1,77 +1,10 @@
-import { type AnyObject, readAnyList, readList } from "../../client/rest/object.ts";
-import { ComposeError } from "../../compose/compose_error.ts";
-import { type LocalDirectories, type LocalFile, projectLabel } from "../../compose/context.ts";
-import { objectName } from "../../compose/names.ts";
-import { type Composed, composedObjects } from "../../compose/objects.ts";
-import { type ProjectFiles, readProject, type Source } from "../../compose/project.ts";
+import { readList } from "../../client/rest/object.ts";
+import type { LocalDirectories, LocalFile } from "../../compose/context.ts";
+import type { ProjectFiles } from "../../compose/project.ts";
 import { DiskError } from "../../env/disk.ts";
-import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
-import { deploymentKind } from "../../kinds/apps/deployment.ts";
-import { jobKind } from "../../kinds/batch/job.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
-import { absolutePath } from "../path.ts";
-
-/** Options for the commands that support Compose files. */
-export interface ComposeOptions {
-  readonly profiles: readonly string[];
-  /** The objects are not applied, so differences from Compose do not matter. */
-  readonly isLenient?: boolean;
-  /** Called with the project after it is read. */
-  readonly onRead?: (composed: Composed) => void;
-}
-
-export async function readComposeObjects(
-  cli: Cli,
-  sources: readonly { readonly path: string; readonly text: string }[],
-  { profiles, onRead, isLenient }: ComposeOptions,
-): Promise<readonly AnyObject[]> {
-  const { environment, workingDirectory } = cli.env;
-  const whole = sources.map(
-    ({ path, text }): Source => ({
-      path:
-        path === "STDIN" || path.includes("://")
-          ? `${workingDirectory}/compose.yaml`
-          : absolutePath(workingDirectory, path),
-      text,
-    }),
-  );
-  const files = projectFiles(cli);
-  try {
-    let project = await readProject(whole, { environment, profiles, files });
-    const { name, formerName } = project;
-    if (formerName !== undefined && (await isApplied(cli, formerName)) && !(await isApplied(cli, name))) {
-      project = await readProject(whole, {
-        environment: { ...environment, COMPOSE_PROJECT_NAME: formerName },
-        profiles,
-        files,
-      });
-      const note = `the project was applied as ${formerName} and keeps that name, although .env names it ${name}`;
-      project = { ...project, notes: [note, ...project.notes] };
-    }
-    const composed = await composedObjects(project, { files, directories: localDirectories(cli) }, { isLenient });
-    onRead?.(composed);
-    return composed.objects;
-  } catch (error) {
-    if (error instanceof ComposeError) throw new UsageError(error.message);
-    throw error;
-  }
-}
-
-/** Whether the namespace has objects of the project. False if there is no cluster to ask. */
-async function isApplied(cli: Cli, project: string): Promise<boolean> {
-  const select = { labelSelector: `${projectLabel}=${objectName(project)}` };
-  try {
-    const { api, namespace } = await cli.session();
-    const kinds = [deploymentKind, daemonSetKind, jobKind, persistentVolumeClaimKind];
-    const lists = await Promise.all(kinds.map((kind) => readAnyList(api, kind, namespace, select)));
-    return lists.some(({ items }) => items.length > 0);
-  } catch {
-    return false;
-  }
-}
 
 export function projectFiles({ env }: Cli): ProjectFiles {
   return {

@@ -9,9 +9,9 @@ import { describeError } from "../../env/log.ts";
 import { hostReportOf, reportAnnotations } from "../../kinds/core/host_report.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { isConflict } from "../../kinds/meta/status_error.ts";
+import { fieldOf } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { localNodeName } from "./files.ts";
-import { fieldOf } from "./ownership.ts";
 
 const attempts = 3;
 

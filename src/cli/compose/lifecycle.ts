@@ -2,8 +2,12 @@
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
 import { dependsOnAnnotation } from "../../compose/context.ts";
+import { deleteAndWait } from "../../deploy/execute/deletion.ts";
+import { withLock } from "../../deploy/execute/lock.ts";
+import { startPatch, stopPatch } from "../../deploy/execute/stopped.ts";
+import { waitForOldWriters } from "../../deploy/execute/writers.ts";
+import { deleteObject } from "../../deploy/objects.ts";
 import { sleep } from "../../env/clock.ts";
-import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
 import { hasCompleted } from "../../kinds/core/pod/compose_settings.ts";
@@ -11,15 +15,17 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { stoppedKey } from "../../kinds/meta/compose_label.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
+import { fieldOf } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
-import { waitForDeletion } from "../client/wait_for_object.ts";
-import { deleteObject } from "../objects/delete.ts";
+import { deployContext } from "../deploy_context.ts";
 import { podSpecOf } from "../objects/pod_owner.ts";
 import { type Container, listContainers, type Services } from "./containers.ts";
-import { fieldOf, serviceNamesIn } from "./ownership.ts";
 import { listObjects, type ProjectObject, type Target, workloadKinds } from "./target.ts";
+import { containersIn, serviceNamesIn } from "./workload_fields.ts";
 
 const lastApplied = "kubectl.kubernetes.io/last-applied-configuration";
+/** On a stopped workload: the images that its containers ran (pinned_images.ts). */
+export const lastImagesAnnotation = "compose.wherry.io/last-images";
 const [pollMs, marginMs] = [250, 120_000];
 
 export const workloadOf = ({ pod }: Container) => pod.metadata.labels?.[composeServiceLabel];
@@ -59,7 +65,7 @@ async function patch(cli: Cli, { kind, namespace, name }: ProjectObject, body: u
 }
 
 /** Resolves when the workload has no pod that runs. `graceSeconds` shortens the time that containers get. */
-export async function awaitStopped(cli: Cli, target: Target, workload: ProjectObject, graceSeconds?: number) {
+async function awaitStopped(cli: Cli, target: Target, workload: ProjectObject, graceSeconds?: number) {
   const { clock } = cli.env;
   const ownSeconds = Number(podSpecOf(workload.object)?.terminationGracePeriodSeconds ?? 30);
   const untilMs = clock.monotonicMs() + ownSeconds * 1000 + marginMs;
@@ -73,7 +79,7 @@ export async function awaitStopped(cli: Cli, target: Target, workload: ProjectOb
     const grace = Math.max(1, graceSeconds ?? Number.POSITIVE_INFINITY);
     for (const { metadata } of pods.filter((pod) => (pod.metadata.deletionGracePeriodSeconds ?? 0) > grace)) {
       const pod = { kind: podKind, namespace: target.namespace, name: metadata.name };
-      await deleteObject(cli, pod, { grace, cascade: "background", dryRun: "none" }).catch(ignoreNotFound);
+      await deleteObject((await cli.session()).api, pod, { grace }).catch(ignoreNotFound);
     }
     if (clock.monotonicMs() > untilMs)
       throw new Error(
@@ -107,13 +113,17 @@ export async function stopWorkloads(
 ): Promise<void> {
   const running = workloads.filter((one) => !isStopped(one) && !isFinishedJob(one));
   checkGracePeriod(running, graceSeconds);
+  const all = await listContainers(cli, target);
   const stop = async (workload: ProjectObject) => {
     const { kind, name, object } = workload;
-    const annotations = { [stoppedKey]: String(fieldOf(object, "spec", "replicas")) };
+    const containers = all
+      .filter((one) => workloadOf(one) === name && one.imageId !== "" && one.state !== "removing")
+      .map(({ name, pod, imageId }) => ({ name, node: pod.spec.nodeName, id: imageId }));
+    const images = JSON.stringify({ generation: object.metadata?.generation ?? 0, containers });
+    const stopping = anyObject(stopPatch({ ...object, kind: kind.kind }));
+    const annotations = { ...stopping.metadata?.annotations, [lastImagesAnnotation]: images };
     await reportStep(cli, "Service", name, "Stopping");
-    if (kind === deploymentKind) await patch(cli, workload, { metadata: { annotations }, spec: { replicas: 0 } });
-    else if (kind === jobKind) await patch(cli, workload, { spec: { suspend: true } });
-    else await patch(cli, workload, { spec: { template: { spec: { nodeSelector: { [stoppedKey]: "true" } } } } });
+    await patch(cli, workload, { ...stopping, metadata: { annotations } });
     await awaitStopped(cli, target, workload, graceSeconds);
     await reportStep(cli, "Service", name, "Stopped");
   };
@@ -122,14 +132,14 @@ export async function stopWorkloads(
 
 /** Undoes `stopWorkloads`, without waiting. */
 export async function resume(cli: Cli, workload: ProjectObject): Promise<void> {
-  const { kind, object } = workload;
-  if (kind === jobKind) return patch(cli, workload, { spec: { suspend: false } });
-  if (kind === daemonSetKind)
-    return patch(cli, workload, { spec: { template: { spec: { nodeSelector: { [stoppedKey]: null } } } } });
-  const replicas = Number(
-    object.metadata?.annotations?.[stoppedKey] ?? fieldOf(appliedForm(object), "spec", "replicas") ?? 1,
-  );
-  return patch(cli, workload, { metadata: { annotations: { [stoppedKey]: null } }, spec: { replicas } });
+  const live = { ...workload.object, kind: workload.kind.kind };
+  await waitForOldWriters(await deployContext(cli), { ...workload, object: live }, live);
+  await patch(cli, workload, startPatch(live) ?? {});
+}
+
+/** Keeps a deploy from changing the project while `work` does. */
+export async function withProjectLock(cli: Cli, target: Target, work: (signal?: AbortSignal) => Promise<void>) {
+  await withLock(await deployContext(cli), target, ({ signal }) => work(signal));
 }
 
 function appliedForm(object: AnyObject): AnyObject | undefined {
@@ -145,21 +155,27 @@ export async function replacePods(
 ): Promise<void> {
   const { kind, namespace, name, object } = workload;
   const { api } = await cli.session();
+  // A Job that an earlier restart has pinned keeps that image.
+  const spec = podSpecOf(object);
+  const changes = (["containers", "initContainers"] as const).flatMap((key) => {
+    const list = (spec?.[key] ?? []).map((one) => ({ name: one.name, image: images.get(one.name) ?? one.image }));
+    return list.length === 0 ? [] : [[key, list] as const];
+  });
   if (kind === jobKind) {
     // A Job cannot run twice, and the stored one has fields that belong to its UID.
     const applied = appliedForm(object);
     if (applied === undefined) throw new Error(`cannot run ${name} again without its file: use wherry compose up`);
     const annotations = { ...applied.metadata?.annotations, [lastApplied]: JSON.stringify(applied) };
-    const uid = await deleteObject(cli, workload, { grace: -1, cascade: "foreground", dryRun: "none" });
-    await waitForDeletion(cli, workload, uid, 2 * marginMs);
+    const pinned = changes.flatMap(([, list]) => list);
+    for (const container of containersIn(applied))
+      Object.assign(
+        container,
+        pinned.find((one) => one.name === container.name),
+      );
+    await deleteAndWait(await deployContext(cli), { ...workload, object: { ...object, kind: kind.kind } });
     const body = { ...applied, metadata: { ...applied.metadata, annotations } };
     return void (await api.json({ method: "POST", path: resourcePath(kind, namespace), body }));
   }
-  const spec = podSpecOf(object);
-  const changes = (["containers", "initContainers"] as const).flatMap((key) => {
-    const list = (spec?.[key] ?? []).filter((one) => images.has(one.name));
-    return list.length === 0 ? [] : [[key, list.map((one) => ({ name: one.name, image: images.get(one.name) }))]];
-  });
   // With fractions, so that a second restart within a second changes the template too.
   const annotations = { "kubectl.kubernetes.io/restartedAt": new Date(cli.env.clock.now()).toISOString() };
   await patch(cli, workload, { spec: { template: { metadata: { annotations }, spec: Object.fromEntries(changes) } } });

@@ -9,7 +9,16 @@ import { type Container, specOf } from "./containers.ts";
 import { localNodeName } from "./files.ts";
 import { reportStep } from "./lifecycle.ts";
 
-const Images = z.array(z.object({ Id: z.string(), RepoDigests: z.array(z.string()).nullish() }));
+const Images = z.array(
+  z.object({
+    Id: z.string(),
+    RepoDigests: z.array(z.string()).nullish(),
+    Size: z.number().optional(),
+    Created: z.string().optional(),
+    Os: z.string().optional(),
+    Architecture: z.string().optional(),
+  }),
+);
 type Image = z.infer<typeof Images>[number];
 
 /** Rejects if Docker does not respond in time. */
@@ -89,4 +98,19 @@ export async function pullImages(
       }
     }
   return [...failed];
+}
+
+export function isInLocalDocker(cli: Cli, { id }: Container): Promise<boolean> {
+  const inspection = localDockerHost(cli, "this host").docker([
+    "container",
+    "inspect",
+    "--format",
+    "{{.Id}}",
+    "--",
+    id,
+  ]);
+  return readOutput(inspection, "find the container").then(
+    (text) => text.trim() === id,
+    () => false,
+  );
 }

@@ -21,7 +21,11 @@ const onlyOneOf = <Flags extends string>(flags: Flags, values: readonly string[]
     throw new InvalidArgumentError(`Wherry prints plain text, so it must be ${values.join(" or ")}.`);
   });
 
-export function composeCommand(description: string, unsupported: Unsupported = {}, { hasOwnF = false } = {}) {
+export function composeCommand(
+  description: string,
+  unsupported: Unsupported = {},
+  { hasOwnF = false, hasOwnP = false } = {},
+) {
   const command = new Command()
     .description(description)
     .option(
@@ -29,7 +33,10 @@ export function composeCommand(description: string, unsupported: Unsupported = {
       "Compose file; repeatable (default: $COMPOSE_FILE, or compose.yaml here or in a parent directory)",
       collect,
     )
-    .option("-p, --project-name <name>", "Project name (default: the file's name key, or the directory's name)")
+    .option(
+      hasOwnP ? "--project-name <name>" : "-p, --project-name <name>",
+      "Project name (default: the file's name key, or the directory's name)",
+    )
     .option("--project-directory <directory>", "Base of relative paths (default: the first file's directory)")
     .option("--env-file <file>", "File with variables; repeatable (default: .env)", collect)
     .option("--profile <name>", "Profile to enable; repeatable", collect)

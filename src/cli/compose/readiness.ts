@@ -4,10 +4,10 @@ import { seconds } from "../../compose/units.ts";
 import { sleep } from "../../env/clock.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
+import { fieldOf } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { type Container, healthOf, listContainers } from "./containers.ts";
 import { dependenciesOf, inStartOrder, isFinishedJob, isStopped, reportStep, workloadOf } from "./lifecycle.ts";
-import { fieldOf } from "./ownership.ts";
 import { listObjects, type ProjectObject, type Target, workloadKinds } from "./target.ts";
 
 export interface Goal {
@@ -25,6 +25,10 @@ type Verdict = "met" | "pending" | { readonly problem: string };
 
 const pollMs = 300;
 export const startTimeoutMs = 300_000;
+export const conditionLevels: Readonly<Record<string, Goal["level"]>> = {
+  service_healthy: "healthy",
+  service_completed_successfully: "completed",
+};
 const cannotStart = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName)$/;
 
 export function startPeriodMs({ definition }: Target, name: string): number {
@@ -110,10 +114,9 @@ export async function startInOrder(
   workloads: readonly ProjectObject[],
   start: (workload: ProjectObject) => Promise<void>,
 ): Promise<void> {
-  const levels = { service_healthy: "healthy", service_completed_successfully: "completed" } as const;
   const startOne = async (workload: ProjectObject) => {
     for (const [name, condition] of Object.entries(dependenciesOf(workload))) {
-      const level = Object.entries(levels).find(([key]) => key === condition)?.[1];
+      const level = conditionLevels[condition];
       if (level !== undefined && workloads.some((one) => one.name === name))
         await awaitWorkloads(cli, target, [name], { level, timeoutMs: startTimeoutMs });
     }

@@ -3,8 +3,10 @@ import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readAnyList } from "../../client/rest/object.ts";
 import { projectLabel } from "../../compose/context.ts";
 import { objectName } from "../../compose/names.ts";
-import { projectNameAnnotation, projectNamespace } from "../../compose/namespace.ts";
-import { findProjectNamespace } from "../../deploy/compose/project_namespace.ts";
+import { normalisedProjectName, projectNameAnnotation, projectNamespace } from "../../compose/namespace.ts";
+import { findProjectNamespace, projectNameIn } from "../../deploy/compose/project_namespace.ts";
+import { DeployError } from "../../deploy/context.ts";
+import { projectValues } from "../../deploy/generated_values.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
@@ -64,7 +66,26 @@ export async function exists(cli: Cli, project: Parameters<typeof listObjects>[1
 
 /** For commands that need the files. */
 export async function findDefinedTarget(cli: Cli, flags: ProjectFlags): Promise<DefinedTarget> {
-  return locate(cli, await requireDefinition(cli, flags));
+  return withGeneratedValues(cli, await locate(cli, await requireDefinition(cli, flags)));
+}
+
+/** Gives variables such as SERVICE_PASSWORD_DB their stored values, or new ones. */
+export async function withGeneratedValues(cli: Cli, target: DefinedTarget): Promise<DefinedTarget> {
+  const { name, namespace, definition } = target;
+  if (!definition.texts.some((text) => text.includes("SERVICE_"))) return target;
+  const { variablesIn } = await import("../../deploy/read/variables.ts");
+  const { api } = await cli.session();
+  const given = definition.whole.environment;
+  const values = await projectValues(
+    api,
+    { name, namespace },
+    variablesIn(definition.texts, ""),
+    cli.env.random,
+    given,
+  );
+  // They are read as if they came from the shell, where they would outrank .env.
+  const missing = Object.fromEntries(Object.entries(values).filter(([variable]) => !given[variable]));
+  return { ...target, definition: await definition.withGenerated(missing) };
 }
 
 /** As in Compose, a project that is named without -f is taken from the cluster, whatever files are nearby. */
@@ -74,29 +95,57 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target>
   if (definition !== undefined) return locate(cli, definition);
   const name = flags.projectName ?? cli.env.environment.COMPOSE_PROJECT_NAME;
   if (name === undefined) throw noFileError();
-  return { name, namespace: await namespaceOf(cli, checkedProjectName(name)), definition };
+  // A name that -p does not accept, such as My.App, can be given as its label.
+  const isMeant = (exact: string) => exact === name || exact !== normalisedProjectName(exact);
+  const [found] = await deployments(cli, checkedProjectName(name), cli.flags.namespace, isMeant);
+  const exact = found?.name ?? name;
+  return { name: exact, namespace: await namespaceOf(cli, exact, cli.flags.namespace), definition };
 }
 
-/** A project that `wherry apply` created keeps its name and its namespace, because its data is there. */
-export async function locate(cli: Cli, given: Definition): Promise<DefinedTarget> {
-  const isApplied = (name: string) =>
-    exists(cli, { name, namespace: cli.flags.namespace }).catch((error: unknown) => {
-      if (isForbidden(error)) return false;
-      throw error;
-    });
-  // `up` names a project as Compose does, so a project that it has created is a different one, such as production.
-  const wasCreatedByUp = async (name: string) => {
-    const found = await readNamespace(cli, projectNamespace(name));
-    return typeof found === "object" && found.metadata?.annotations?.[projectNameAnnotation] === name;
+/** Where the project has workloads or volumes, with its exact name there. my_app and my-app have the same label. */
+async function deployments(
+  cli: Cli,
+  name: string,
+  namespace: string | undefined,
+  isMeant = (exact: string) => normalisedProjectName(exact) === normalisedProjectName(name),
+): Promise<Omit<Target, "definition">[]> {
+  const { api } = await cli.session();
+  const objects = await listObjects(cli, { name, namespace }, [...workloadKinds, persistentVolumeClaimKind]).catch(
+    (error: unknown) => (isForbidden(error) ? [] : Promise.reject(error)),
+  );
+  const found = [...new Set(objects.map((one) => one.namespace))].map(async (namespace) => ({
+    name: (await projectNameIn(api, namespace, name)) ?? name,
+    namespace,
+  }));
+  return (await Promise.all(found)).filter((one) => isMeant(one.name));
+}
+
+/**
+ * Finds the project of the files, for every command. A project that exists keeps its name and its namespace, because
+ * its data is there. `fallback` is the current namespace of a kubectl command, in which a new project starts.
+ */
+export async function locate(cli: Cli, given: Definition, fallback?: string): Promise<DefinedTarget> {
+  const chosen = cli.flags.namespace ?? (fallback === "default" ? undefined : fallback);
+  // `up` names a project as Compose does, so a project that it has created under another name is another project.
+  const applied = async (name: string | undefined) => {
+    if (name === undefined || name === given.name) return [];
+    const own = await readNamespace(cli, projectNamespace(name));
+    const wasCreatedByUp = typeof own === "object" && own.metadata?.annotations?.[projectNameAnnotation] === name;
+    return wasCreatedByUp ? [] : deployments(cli, name, chosen);
   };
-  let definition = given;
-  if (given.formerNames.length > 0 && !(await isApplied(given.name)))
-    for (const name of given.formerNames)
-      if (definition === given && (await isApplied(name)) && !(await wasCreatedByUp(name))) {
-        await cli.warn(`note: the project was applied as ${name}, and keeps that name`);
-        definition = await given.renamed(name);
-      }
-  return { name: definition.name, namespace: await namespaceOf(cli, definition.name), definition };
+  let found = await deployments(cli, given.name, chosen);
+  if (found.length === 0) found = await applied(given.givenName);
+  const [other] = found.length === 0 ? await applied(given.overriddenName) : [];
+  if (other !== undefined)
+    throw new DeployError(
+      `nothing was changed, because .env names the project ${given.name}, but the file's name ${other.name} is a project in the namespace ${other.namespace}. If both are the same project, remove COMPOSE_PROJECT_NAME from .env. For a separate project, put COMPOSE_PROJECT_NAME=${given.name} before the command that first deploys it`,
+    );
+  const here = found.find(({ namespace }) => namespace === fallback);
+  const name = (here ?? found[0])?.name ?? (fallback === undefined ? given.name : given.givenName);
+  if (name !== given.name && fallback === undefined)
+    await cli.warn(`note: the project was applied as ${name}, and keeps that name`);
+  const namespace = await namespaceOf(cli, name, chosen ?? (here || found.length === 0 ? fallback : undefined));
+  return { name, namespace, definition: name === given.name ? given : await given.renamed(name) };
 }
 
 /** Undefined if it does not exist, and "hidden" if the user has rights in it without the right to read it. */
@@ -108,14 +157,14 @@ export async function readNamespace(cli: Cli, name: string): Promise<AnyObject |
   });
 }
 
-async function namespaceOf(cli: Cli, name: string): Promise<string> {
-  const namespace = cli.flags.namespace ?? (await findProjectNamespace((await cli.session()).api, name));
-  const found = await readNamespace(cli, namespace);
-  const owner = typeof found === "object" ? found.metadata?.annotations?.[projectNameAnnotation] : undefined;
+async function namespaceOf(cli: Cli, name: string, chosen: string | undefined): Promise<string> {
+  const { api } = await cli.session();
+  const namespace = chosen ?? (await findProjectNamespace(api, name));
+  const owner = await projectNameIn(api, namespace, name);
   // my_app and my-app have the same label, so a command for one would change the other.
-  if (owner !== undefined && owner !== name && objectName(owner) === objectName(name))
+  if (owner !== undefined && normalisedProjectName(owner) !== normalisedProjectName(name))
     throw new Error(
-      `the project ${name} cannot use the namespace ${namespace}, because it belongs to the project ${owner}. If both are the same project, use -p ${owner}. Otherwise choose another name with -p`,
+      `the project ${name} cannot use the namespace ${namespace}, because it belongs to the project ${owner}. If both are the same project, use the name ${owner}. Otherwise choose another name, with -p or COMPOSE_PROJECT_NAME`,
     );
   return namespace;
 }

@@ -1,4 +1,5 @@
 /** Pulls and builds images for `up`, as Compose does before it changes a container. */
+import { Option } from "@commander-js/extra-typings";
 import { imageOf } from "../../compose/container.ts";
 import type { Project } from "../../compose/project.ts";
 import type { Cli } from "../cli.ts";
@@ -7,11 +8,20 @@ import { buildImages } from "./build.ts";
 import { serviceSpec } from "./canonical_form.ts";
 import { inspectImage, pullImages } from "./node_images.ts";
 
+export const pullOption = new Option("--pull <policy>", "When to pull images (default: policy)").choices([
+  "always",
+  "missing",
+  "never",
+  "policy",
+]);
+
 export interface ImageFlags {
   /** Undefined: build only what is missing. */
   readonly build?: boolean | undefined;
   readonly pull?: string | undefined;
   readonly quietPull?: boolean | undefined;
+  /** Also pulls the missing images, because the services are removed before the engine would pull them. */
+  readonly pullsMissing?: boolean | undefined;
 }
 
 /** `hosts` are the daemons that can be reached. The nodes pull other missing images by themselves. */
@@ -40,6 +50,7 @@ export async function prepareImages(
           ? "--pull never needs access to the nodes' Docker. Set pull_policy: never in the Compose file instead"
           : `the image ${image} is not present, and --pull never was given, so nothing was changed`,
       );
+    else if (flags.pullsMissing && build === undefined && !(await isPresent(image))) pulls.push(image);
     else if (build !== undefined && hosts.length === 0)
       await cli.warn(
         `note: ${image} is not built, because the nodes' images cannot be checked. To build it, use --build`,

@@ -6,7 +6,7 @@ import { badRequest } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
 import { yamlDocuments } from "../../lib/yaml/documents.ts";
 import type { Cli } from "../cli.ts";
-import type { ComposeOptions } from "../compose/files.ts";
+import type { ComposeOptions } from "../compose/given_files.ts";
 import { ExitError, formatError, UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
 
@@ -64,12 +64,12 @@ export async function readManifests(
         report(error);
       }
   if (composeFiles.length > 0) {
-    const { readComposeObjects: composeObjects } = await import("../compose/files.ts");
+    const { readComposeObjects } = await import("../compose/given_files.ts");
     const source = composeFiles.map(({ path }) => path).join(", ");
-    for (const object of await composeObjects(cli, composeFiles, compose ?? { profiles: [] }))
-      manifests.push(identify(cli, source, object, namespace));
+    const project = await readComposeObjects(cli, composeFiles, namespace, compose ?? { profiles: [] });
+    for (const object of project.objects) manifests.push(identify(cli, source, object, project.namespace));
   }
-  if (manifests.length === 0 && !broken) throw new UsageError("no objects passed to apply");
+  if (manifests.length + composeFiles.length === 0 && !broken) throw new UsageError("no objects passed to apply");
   return manifests;
 }
 
@@ -102,17 +102,15 @@ export const errorWhen = (doing: string) => (error: unknown, source: string) =>
 
 /**
  * Calls `work` for each object in the files. Prints each failure as formatted by `textOf`, continues with the other
- * objects, and then rejects with ExitError. `before` runs after all files are read.
+ * objects, and then rejects with ExitError.
  */
 export async function forEachManifest(
   cli: Cli,
   files: Files,
   textOf: (error: unknown, source: string) => string,
   work: (manifest: Manifest) => Promise<void>,
-  before?: (manifests: readonly Manifest[]) => Promise<void>,
 ): Promise<readonly Manifest[]> {
   const { manifests, broken } = await readManifestsAndErrors(cli, files);
-  await before?.(manifests);
   let failed = broken.length > 0;
   for (const manifest of manifests) {
     try {

@@ -1,7 +1,7 @@
 import { readAnyList } from "../../client/rest/object.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import type { Cli } from "../cli.ts";
-import type { ComposeOptions } from "../compose/files.ts";
+import type { ComposeOptions } from "../compose/given_files.ts";
 import { UsageError } from "../errors.ts";
 import { readManifests } from "./manifests.ts";
 import { parseTargets } from "./resource_args.ts";

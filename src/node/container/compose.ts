@@ -61,7 +61,8 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
     const tmpfs = settings.tmpfs?.[containerPath];
     if (tmpfs !== undefined && volume.emptyDir?.medium === "Memory") return [{ ...mount, tmpfs }];
     const isData = (volume.persistentVolumeClaim ?? volume.hostPath ?? volume.nfs) !== undefined;
-    const isFilled = isData && settings.fill?.includes(containerPath) && input.isEmpty(volume.name);
+    const isFilled =
+      (isData || volume.emptyDir) && settings.fill?.includes(containerPath) && input.isEmpty(volume.name);
     if (isFilled) return [{ ...mount, fillFromImage: true }];
     return [isData && mount.readOnly && !mount.recursiveReadOnly ? { ...mount, defaultReadOnly: true } : mount];
   });

@@ -60,7 +60,7 @@ export interface ContainerRuntime {
 
   logs(containerId: string, options: RuntimeLogOptions, signal: AbortSignal): Promise<AsyncIterable<LogChunk>>;
   exec(containerId: string, options: RuntimeExecOptions): Promise<RuntimeStream>;
-  /** Rejects with InvalidArgument when the container does not run (any more): its logs have what it wrote. */
+  /** Rejects with InvalidArgument if the container has exited. Docker also attaches to one that has yet to start. */
   attach(containerId: string, options: { readonly stdin: boolean; readonly tty: boolean }): Promise<RuntimeStream>;
 }
 

@@ -197,10 +197,15 @@ export class ContainerStarts {
 
   async start(pod: Observed<Pod>, { start, id }: PreparedContainer, podIp: string): Promise<void> {
     const { container } = start;
-    const { runtime } = this.#podContext.context;
+    const { context, identity, starting } = this.#podContext;
+    const { runtime } = context;
     const event = (type: "Normal" | "Warning", reason: string, message: string) =>
       this.#podContext.event(type, reason, message, container.name);
     try {
+      if (containerSettings(pod, container)?.awaitsAttach) {
+        await context.attachGate.wait(identity.uid, container.name, id, starting);
+        if (starting.aborted) return;
+      }
       await ensurePodAddress(this.#podContext, pod);
       await this.#podContext.queueStart(() => runtime.startContainer(id));
     } catch (error) {

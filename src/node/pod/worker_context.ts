@@ -9,6 +9,7 @@ import type { Clock } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import type { AttachGate } from "../container/attach_gate.ts";
 import type { AnyContainer } from "../container/environment.ts";
 import type { PodIdentity } from "../container/names.ts";
 import { withRemovedContainers } from "../container/removed_containers.ts";
@@ -61,6 +62,7 @@ export interface WorkerContext extends SourcesOptions {
   readonly allocations: ResourceAllocations;
   readonly settings: NodeSettings;
   readonly startQueue: StartQueue;
+  readonly attachGate: AttachGate;
   readonly dns: DnsSettings;
   /** The node's resolv.conf as it is now, with servers that a pod can reach. */
   readonly nodeResolvConf: () => Promise<string>;

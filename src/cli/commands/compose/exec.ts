@@ -1,13 +1,12 @@
 import { Option } from "@commander-js/extra-typings";
-import { objectName } from "../../../compose/names.ts";
 import type { Cli } from "../../cli.ts";
-import { type Container, listContainers } from "../../compose/containers.ts";
+import { runningContainers } from "../../compose/containers.ts";
+import { isInLocalDocker } from "../../compose/node_images.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { findTarget } from "../../compose/target.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
-import { localDockerHost } from "../../images/docker_hosts.ts";
-import { readOutput, shellQuote } from "../../ssh.ts";
+import { shellQuote } from "../../ssh.ts";
 import { streamPod } from "../../streams/pod_stream.ts";
 
 export function define(cli: Cli) {
@@ -41,12 +40,7 @@ export function define(cli: Cli) {
     const words = given[0] === "--" ? given.slice(1) : given;
     if (words.length === 0) throw new UsageError("specify the command to run after the service's name");
     const target = await findTarget(cli, flags);
-    const container = (await listContainers(cli, target)).find(
-      ({ name, state, index }) =>
-        name === objectName(service) && state === "running" && index === (flags.index || index),
-    );
-    if (container === undefined)
-      throw new Error(`service "${service}" is not running${flags.index ? ` container #${flags.index}` : ""}`);
+    const [container] = await runningContainers(cli, target, service, flags.index);
     const user: unknown = command.getOptionValue("runAs");
     const stdin = flags.interactive !== false && !flags.detach;
     const tty = flags.tty !== false && stdin && terminal.inputIsTerminal && terminal.outputIsTerminal;
@@ -82,19 +76,4 @@ export function define(cli: Cli) {
     const streams = { stdin: stdin || undefined, tty: tty || undefined };
     await streamPod(cli, "exec", container.pod.metadata.name, { ...how, ...streams }, wrapped);
   });
-}
-
-function isInLocalDocker(cli: Cli, { id }: Container): Promise<boolean> {
-  const inspection = localDockerHost(cli, "this host").docker([
-    "container",
-    "inspect",
-    "--format",
-    "{{.Id}}",
-    "--",
-    id,
-  ]);
-  return readOutput(inspection, "find the container").then(
-    (text) => text.trim() === id,
-    () => false,
-  );
 }

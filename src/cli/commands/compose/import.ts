@@ -3,6 +3,7 @@ import { describeError } from "../../../env/log.ts";
 import type { Cli } from "../../cli.ts";
 import { checkedProjectName, findDefinition, requireDefinition } from "../../compose/definition.ts";
 import { localNodeName } from "../../compose/files.ts";
+import { allowOption } from "../../compose/hazards.ts";
 import { type DockerContainer, projectContainers } from "../../compose/import/docker_project.ts";
 import { describePlan, importedServices, planImport } from "../../compose/import/plan.ts";
 import { type ImportRecord, RecordStore } from "../../compose/import/record.ts";
@@ -34,6 +35,7 @@ export function define(cli: Cli) {
   )
     .argument("[project]", "Name of the project, as in docker compose ls (default: the project in this directory)")
     .option("-y, --yes", "Do not ask for confirmation")
+    .addOption(allowOption)
     .option("--dry-run", "Check everything and print the plan, but change nothing")
     .option(
       "-t, --timeout <seconds>",
@@ -75,6 +77,7 @@ export function define(cli: Cli) {
         waitMs: flags.waitTimeout === undefined ? undefined : (flags.waitTimeout || Number.POSITIVE_INFINITY) * 1000,
         signal: interrupt.signal,
         earlier: record,
+        allow: flags.allow,
       };
       const isPresent = await exists(cli, target);
       if (record?.phase === "starting" && (await importedClaims(cli, target, record.claims)).length >= record.copies) {
@@ -104,7 +107,7 @@ export function define(cli: Cli) {
         throw new Error(
           `the project ${name} already exists in the namespace ${target.namespace}, and an import never overwrites data. To move its volumes to the trash first, run: wherry compose -p ${name} down -v`,
         );
-      const plan = await planImport(cli, target, await projectContainers(cli, name), options.host);
+      const plan = await planImport(cli, target, await projectContainers(cli, name), options);
       // Standard input can be read only once, and the user has agreed to import again.
       if (isInterrupted) for (const line of describePlan(plan)) await cli.print(line);
       else if (!(await isAllowed(describePlan(plan)))) return;

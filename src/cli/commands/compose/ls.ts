@@ -1,9 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { type AnyObject, readAnyList, readList } from "../../../client/rest/object.ts";
 import { projectLabel } from "../../../compose/context.ts";
-import { objectName } from "../../../compose/names.ts";
-import { namespaceProject } from "../../../compose/namespace.ts";
-import { namespaceKind } from "../../../kinds/core/namespace.ts";
+import { projectNameIn } from "../../../deploy/compose/project_namespace.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import type { Cli } from "../../cli.ts";
 import { containersOf } from "../../compose/containers.ts";
@@ -27,17 +25,12 @@ export function define(cli: Cli) {
       const { namespace } = cli.flags;
       const lists = await Promise.all(workloadKinds.map((kind) => readAnyList(api, kind, namespace, select)));
       const pods = await readList(api, podKind, namespace, select);
-      // They only restore underscores in names, and a user may not be allowed to list them.
-      const namespaces = await readList(api, namespaceKind, undefined, select).catch(() => []);
       const keyOf = ({ metadata }: Pick<AnyObject, "metadata">) =>
         `${metadata?.labels?.[projectLabel]} ${metadata?.namespace}`;
       const keys = new Set(lists.flatMap(({ items }) => items.map(keyOf)).sort());
-      const rows = [...keys].flatMap((key) => {
+      const listed = [...keys].map(async (key) => {
         const [label = "", Namespace = ""] = key.split(" ");
-        const exact = namespaces.flatMap(
-          ({ metadata }) => (metadata.name === Namespace && namespaceProject(metadata)) || [],
-        );
-        const Name = exact.find((name) => objectName(name) === label) ?? label;
+        const Name = (await projectNameIn(api, Namespace, label)) ?? label;
         const states = containersOf(pods.filter(({ metadata }) => keyOf({ metadata: { ...metadata } }) === key))
           .map(({ state }) => state)
           .filter((state) => flags.all || state !== "exited");
@@ -47,6 +40,7 @@ export function define(cli: Cli) {
         const isListed = (flags.all || states.length > 0) && Name.includes(flags.filter?.slice("name=".length) ?? "");
         return isListed ? [{ Name, Status: counts.join(", ") || "stopped", Namespace }] : [];
       });
+      const rows = (await Promise.all(listed)).flat();
       if (flags.quiet) for (const { Name } of rows) await cli.print(Name);
       else if (flags.format === "json") await cli.print(JSON.stringify(rows));
       else {

@@ -4,7 +4,7 @@ import { objectName } from "../../../compose/names.ts";
 import { serviceKind } from "../../../kinds/core/service.ts";
 import type { Cli } from "../../cli.ts";
 import { containerRow, type Row, stoppedRows } from "../../compose/container_rows.ts";
-import { findServices, listContainers } from "../../compose/containers.ts";
+import { findServices, listContainers, listOneOffs } from "../../compose/containers.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
 import { findTarget, projectSelector } from "../../compose/target.ts";
 import { UsageError } from "../../errors.ts";
@@ -18,7 +18,7 @@ const table = "table {{.Name}}\t{{.Image}}\t{{.Command}}\t{{.Service}}\t{{.Runni
 export function define(cli: Cli) {
   return composeCommand("List a project's containers, each under the name of its pod")
     .argument("[service...]", "Services to list (default: all)")
-    .option("-a, --all", "Also list exited containers and stopped services")
+    .option("-a, --all", "Also list exited containers, stopped services and the containers of run")
     .option("-q, --quiet", "Print only Docker's container IDs")
     .option("--services", "Print only the names of the services")
     .option("--status <state>", "List only containers in this state, such as running or exited; repeatable", collect)
@@ -50,9 +50,9 @@ export function define(cli: Cli) {
         labelSelector: projectSelector(target.name),
       });
       const view = { target, services, published, nowMs: cli.env.clock.now(), isShortened: flags.trunc };
-      const containers = await listContainers(cli, target);
+      const containers = [...(await listContainers(cli, target)), ...(flags.all ? await listOneOffs(cli, target) : [])];
       const isListed = ({ State, Service }: Row) =>
-        services.selected.has(objectName(Service)) &&
+        (services.selected.has(objectName(Service)) || (wanted.length === 0 && flags.orphans)) &&
         (filters.length > 0 ? filters.includes(State) : flags.all || State !== "exited");
       const rows = [...containers.map((one) => containerRow(view, one)), ...stoppedRows(view, containers)]
         .filter(isListed)

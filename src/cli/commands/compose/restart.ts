@@ -1,12 +1,19 @@
 import type { Project } from "../../../compose/project.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
-import { findServices, listContainers, specOf } from "../../compose/containers.ts";
-import { isStopped, noteSharedPods, replacePods, resume, stopWorkloads, workloadOf } from "../../compose/lifecycle.ts";
-import { inspectImage, outdatedContainers, reachableHosts } from "../../compose/node_images.ts";
-import { fieldOf } from "../../compose/ownership.ts";
+import { findServices } from "../../compose/containers.ts";
+import {
+  isStopped,
+  noteSharedPods,
+  replacePods,
+  resume,
+  stopWorkloads,
+  withProjectLock,
+} from "../../compose/lifecycle.ts";
+import { pinnedImages } from "../../compose/pinned_images.ts";
 import { composeCommand, stopTimeoutOption } from "../../compose/project_flags.ts";
 import { startInOrder } from "../../compose/readiness.ts";
-import { findTarget, type ProjectObject, type Target } from "../../compose/target.ts";
+import { findTarget } from "../../compose/target.ts";
 
 export function define(cli: Cli) {
   return composeCommand("Replace the pods of services. Changes to the Compose file and newer images need up instead")
@@ -18,16 +25,19 @@ export function define(cli: Cli) {
       const target = await findTarget(cli, flags);
       const wanted = flags.deps && target.definition ? withDependents(target.definition.whole, given) : given;
       const select = () => findServices(cli, target, wanted, { isLimitedToFile: true });
-      let services = await select();
-      await noteSharedPods(cli, services);
-      const images = await runningImages(cli, target, services.selectedWorkloads);
-      if (flags.timeout !== undefined) {
-        await stopWorkloads(cli, target, services.selectedWorkloads, flags.timeout);
-        services = await select();
-      }
-      await startInOrder(cli, target, services.selectedWorkloads, async (workload) => {
-        await replacePods(cli, workload, images);
-        if (isStopped(workload)) await resume(cli, workload);
+      await withProjectLock(cli, target, async (signal) => {
+        let services = await select();
+        await noteSharedPods(cli, services);
+        const images = await pinnedImages(cli, target, services.selectedWorkloads);
+        if (flags.timeout !== undefined) {
+          await stopWorkloads(cli, target, services.selectedWorkloads, flags.timeout);
+          services = await select();
+        }
+        await startInOrder(cli, target, services.selectedWorkloads, async (workload) => {
+          signal?.throwIfAborted();
+          await replacePods(cli, workload, images);
+          if (isStopped(workload)) await resume(cli, workload);
+        });
       });
     });
 }
@@ -38,24 +48,4 @@ function withDependents({ services }: Project, given: readonly string[]): string
     for (const [other, service] of Object.entries(services))
       if (fieldOf(service, "depends_on", name, "restart") === true) found.add(other);
   return [...found];
-}
-
-/** A new pod would get the image that `pull` has put under the same tag, so it is pinned to the one that runs now. */
-async function runningImages(cli: Cli, target: Target, workloads: readonly ProjectObject[]) {
-  const containers = (await listContainers(cli, target)).filter(
-    (one) =>
-      specOf(one)?.imagePullPolicy !== "Always" &&
-      workloads.some(({ name, kind }) => name === workloadOf(one) && kind.kind !== "Job"),
-  );
-  const images = new Map<string, string>();
-  for (const { container, host } of await outdatedContainers(await reachableHosts(cli), containers)) {
-    const running = await inspectImage(host, container.imageId);
-    if (running === undefined || images.has(container.name)) continue;
-    // Other nodes can pull a digest, but not an ID.
-    images.set(container.name, running.RepoDigests?.[0] ?? running.Id);
-    await cli.warn(
-      `note: ${container.name} keeps its image, although ${specOf(container)?.image} is now another one. To update it, run: wherry compose up -d`,
-    );
-  }
-  return images;
 }

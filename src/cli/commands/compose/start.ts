@@ -1,9 +1,11 @@
 import type { Cli } from "../../cli.ts";
 import { findServices, listContainers } from "../../compose/containers.ts";
 import { dependenciesOf, isStopped, replacePods, resume, workloadOf } from "../../compose/lifecycle.ts";
+import { pinnedImages } from "../../compose/pinned_images.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { awaitWorkloads, startInOrder } from "../../compose/readiness.ts";
 import { findTarget, type ProjectObject } from "../../compose/target.ts";
+import { serviceNamesIn } from "../../compose/workload_fields.ts";
 
 export function define(cli: Cli) {
   return composeCommand("Start stopped or exited services, and the services that they depend on")
@@ -25,7 +27,12 @@ export function define(cli: Cli) {
         return own.length > 0 && own.every(({ pod }) => /^(Succeeded|Failed)$/.test(`${pod.status.phase}`));
       };
       const idle = [...needed].filter((one) => isStopped(one) || hasExited(one));
-      await startInOrder(cli, target, idle, (one) => (isStopped(one) ? resume(cli, one) : replacePods(cli, one)));
+      const images = await pinnedImages(cli, target, idle);
+      await startInOrder(cli, target, idle, async (workload) => {
+        const isPinned = serviceNamesIn(workload.object).some((name) => images.has(name));
+        if (isPinned || !isStopped(workload)) await replacePods(cli, workload, images);
+        if (isStopped(workload)) await resume(cli, workload);
+      });
       const timeoutMs = (flags.waitTimeout || Number.POSITIVE_INFINITY) * 1000;
       const names = [...needed].map(({ name }) => name);
       if (flags.wait) await awaitWorkloads(cli, target, names, { level: "healthy", timeoutMs });

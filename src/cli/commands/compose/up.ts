@@ -1,35 +1,36 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { z } from "zod";
 import { objectName } from "../../../compose/names.ts";
-import { podSpecOf } from "../../../deploy/manifest.ts";
-import { deploymentKind } from "../../../kinds/apps/deployment.ts";
+import type { Manifest } from "../../../deploy/manifest.ts";
 import type { Cli } from "../../cli.ts";
+import { renewalOf } from "../../compose/anonymous_volumes.ts";
 import { runAttached } from "../../compose/attached.ts";
 import { listContainers } from "../../compose/containers.ts";
 import { checkServices, withDependencies } from "../../compose/definition.ts";
 import {
   applyDeployment,
   checkDeployment,
+  checkHost,
+  composeContext,
   type Deployment,
   planDeployment,
   withReplicas,
 } from "../../compose/deployment.ts";
-import { checkNotWrittenByDocker, noteDockerProject } from "../../compose/import/docker_project.ts";
-import { checkNoImportInProgress } from "../../compose/import/record.ts";
+import { allowOption } from "../../compose/hazards.ts";
+import { noteDockerProject } from "../../compose/import/docker_project.ts";
 import { isStopped, resume, workloadOf } from "../../compose/lifecycle.ts";
 import { outdatedContainers, reachableHosts } from "../../compose/node_images.ts";
-import { serviceNamesIn } from "../../compose/ownership.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { awaitWorkloads } from "../../compose/readiness.ts";
-import { removeWorkloads } from "../../compose/removal.ts";
+import { checkRemoval, isClaim, remove } from "../../compose/take_down.ts";
 import { exists, findDefinedTarget, listObjects, workloadKinds } from "../../compose/target.ts";
-import { prepareImages } from "../../compose/up_images.ts";
+import { prepareImages, pullOption } from "../../compose/up_images.ts";
+import { serviceNamesIn } from "../../compose/workload_fields.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
 
 const unsupported = {
   "--no-start": "a pod starts as soon as it exists. To check the project, use --dry-run",
-  "-V, --renew-anon-volumes": "it would discard data. Use down -v SERVICE, which moves the volumes to the trash",
   "-t, --timeout <seconds>": "the cluster replaces the pods. Set stop_grace_period in the Compose file",
   "-w, --watch": "Wherry does not watch source files. Run up --build after a change",
   "--menu": "Wherry has no interactive menu",
@@ -63,14 +64,7 @@ function upCommand() {
     .option("--wait-timeout <seconds>", "How long --wait waits (default: no limit)", parseCount)
     .option("--build", "Build the images first (default: only those that are missing)")
     .option("--no-build", "Do not build images")
-    .addOption(
-      new Option("--pull <policy>", "When to pull images (default: policy)").choices([
-        "always",
-        "missing",
-        "never",
-        "policy",
-      ]),
-    )
+    .addOption(pullOption)
     .option("--quiet-pull", "Do not print the progress of pulls")
     .option("--force-recreate", "Replace the pods even if nothing has changed")
     .option("--always-recreate-deps", "Also replace the pods of the dependencies")
@@ -78,11 +72,17 @@ function upCommand() {
       new Option("--no-recreate", "Do not update services that exist").conflicts([
         "forceRecreate",
         "alwaysRecreateDeps",
+        "renewAnonVolumes",
       ]),
+    )
+    .option(
+      "-V, --renew-anon-volumes",
+      "Move the anonymous volumes and those of the images to the trash, and start with new ones",
     )
     .option("--no-deps", "Do not start the dependencies")
     .option("--remove-orphans", "Remove services that are no longer in the Compose file, but not their volumes")
     .option("--scale <service=number>", "Number of replicas, until the next up; repeatable", parseScale)
+    .addOption(allowOption)
     .option("--dry-run", "Print what would change, and change nothing")
     .addOption(whileAttached("--abort-on-container-exit", "Stop all services when a container exits"))
     .addOption(whileAttached("--abort-on-container-failure", "Stop all services when a container fails"))
@@ -128,43 +128,67 @@ export function define(cli: Cli) {
     const orphans = present.filter(({ name }) => !declared.includes(name));
     const removesOrphans = flags.removeOrphans ?? /^(1|true)$/i.test(environment.COMPOSE_REMOVE_ORPHANS ?? "");
 
-    await checkNoImportInProgress(cli, target);
-    const directories = deployment.workloads
-      .flatMap(({ object }) => podSpecOf(object)?.volumes ?? [])
-      .flatMap(({ hostPath }) => (hostPath?.type === "DirectoryOrCreate" ? hostPath.path : []));
-    await checkNotWrittenByDocker(cli, target.name, directories);
-    const { changes } = await checkDeployment(cli, deployment);
-    for (const note of planned.composed.notes) await cli.warn(`note: ${note}`);
-    if (cli.flags.namespace === undefined && target.namespace !== planned.composed.ownNamespace)
-      await cli.warn(`note: the project ${target.name} stays in the namespace ${target.namespace}, which has its data`);
-    if (!(await exists(cli, target))) await noteDockerProject(cli, target.name);
-    if (orphans.length > 0 && !removesOrphans)
-      await cli.warn(
-        `warning: found orphan services (${orphans.map(({ name }) => name).join(", ")}) that are no longer in the Compose file. To remove them, add --remove-orphans`,
-      );
+    const options = {
+      allow: flags.allow,
+      awaited: planned.workloads.filter(({ name }) => isKept(name)),
+      prunes: removesOrphans,
+    };
+    const workloadsOf = (chosen: readonly string[]) =>
+      planned.workloads
+        .filter(({ object }) => chosen.some((service) => serviceNamesIn(object).includes(objectName(service))))
+        .map(({ name }) => name);
+    const renewed = flags.renewAnonVolumes ? workloadsOf(flags.alwaysRecreateDeps ? services : named) : [];
+    const renewal = renewed.length > 0 ? await renewalOf(cli, deployment, renewed, flags.allow) : undefined;
+    const printNotes = async () => {
+      for (const note of planned.composed.notes) await cli.warn(`note: ${note}`);
+      if (cli.flags.namespace === undefined && target.namespace !== planned.composed.ownNamespace)
+        await cli.warn(
+          `note: the project ${target.name} stays in the namespace ${target.namespace}, which has its data`,
+        );
+      if (!(await exists(cli, target))) await noteDockerProject(cli, target.name);
+      if (orphans.length > 0 && !removesOrphans)
+        await cli.warn(
+          `warning: found orphan services (${orphans.map(({ name }) => name).join(", ")}) that are no longer in the Compose file. To remove them, add --remove-orphans`,
+        );
+    };
+    await checkHost(cli, deployment);
     if (flags.dryRun) {
-      for (const { object, action } of changes.filter(({ action }) => action !== "orphan"))
+      const { changes, notes } = await checkDeployment(cli, deployment, options);
+      const trashed = renewal ? (await checkRemoval(cli, renewal)).changes.filter(({ object }) => isClaim(object)) : [];
+      await printNotes();
+      for (const note of notes) await cli.warn(`note: ${note}`);
+      for (const { object, action } of [...trashed, ...changes].filter(({ action }) => action !== "orphan"))
         await cli.print(`${object.kind} ${object.name}: ${action}`);
-      for (const { kind, name } of removesOrphans ? orphans : []) await cli.print(`${kind.kind} ${name}: delete`);
       return;
     }
 
-    const hosts = await reachableHosts(cli);
-    await prepareImages(cli, hosts, { project, services }, flags);
-    const outdated = await outdatedContainers(hosts, await listContainers(cli, target));
     const forced = services.filter((name) => (named.includes(name) ? flags.forceRecreate : flags.alwaysRecreateDeps));
-    const recreated = planned.workloads
-      .filter(({ object }) => forced.some((service) => serviceNamesIn(object).includes(objectName(service))))
-      .map(({ name }) => name)
-      .concat(outdated.flatMap(({ container }) => workloadOf(container) ?? []));
-
+    const recreated = new Set([...workloadsOf(forced), ...renewed]);
+    const prepare = async () => {
+      await printNotes();
+      const hosts = await reachableHosts(cli);
+      await prepareImages(cli, hosts, { project, services }, { ...flags, pullsMissing: renewal !== undefined });
+      for (const { container } of await outdatedContainers(hosts, await listContainers(cli, target)))
+        recreated.add(workloadOf(container) ?? "");
+    };
     const start = async (signal?: AbortSignal) => {
-      // An orphan may hold a port that its renamed successor needs.
-      if (removesOrphans && orphans.length > 0) await removeWorkloads(cli, target, orphans);
-      // Applying a Deployment restores its replicas.
-      for (const workload of present.filter((one) => names.includes(one.name) && isStopped(one)))
-        if (workload.kind !== deploymentKind || isKept(workload.name)) await resume(cli, workload);
-      if (!(await applyDeployment(cli, deployment, { recreated, signal }))) throw new ExitError(1);
+      if (renewal !== undefined) {
+        await checkDeployment(cli, deployment, options);
+        await prepare();
+        await remove(await composeContext(cli), renewal);
+        await cli.warn(
+          `note: the earlier anonymous volumes are in the trash: see wherry undelete --list -n ${target.namespace}`,
+        );
+      }
+      const onPreviewed = async () => {
+        if (renewal === undefined) await prepare();
+        // The engine resumes the workloads that it applies.
+        for (const workload of present.filter((one) => names.includes(one.name) && isKept(one.name) && isStopped(one)))
+          await resume(cli, workload);
+      };
+      const mustRecreate = ({ name }: Manifest) => recreated.has(name);
+      if (!(await applyDeployment(cli, deployment, { ...options, mustRecreate, onPreviewed, signal })))
+        throw new ExitError(1);
     };
     if (flags.detach || flags.wait) {
       await start();

@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import type { CommandRunner } from "../../../env/command_runner.ts";
 import { readTar, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
 import { type Answer, type Situation, wherry } from "../../cluster.test_support.ts";
+import { storedObjects } from "../../compose/stored_objects.test_support.ts";
 import { commonLayers } from "../../images/layers.ts";
 import { progressText } from "../../images/progress.ts";
 import { unusedImages } from "../../images/unused.ts";
@@ -207,14 +208,9 @@ test("apply --build builds a compose file's images, brings them to the nodes, an
       return 0;
     },
   };
-  const answer: Answer = ({ method, path, body }) => {
-    if (path.startsWith("/api/v1/nodes")) return { items: [{ metadata: { name: "n1" }, status: {} }] };
-    if (method === "PATCH") return body;
-    if (/\/(jobs|daemonsets)\/web$/.test(path)) return undefined;
-    const metadata = { name: "web", labels: { "compose.wherry.io/project": "shop" } };
-    return path.endsWith("/deployments/web") ? { metadata } : { metadata, items: [] };
-  };
+  const { answer } = storedObjects({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } });
   const compose = "name: shop\nservices: {web: {image: 'shop:2', build: {context: app, args: {A: b c}}}}";
+  await wherry(["apply", "-f", "compose.yaml"], { answer, files: { "/home/me/compose.yaml": compose } });
   const { code, requests } = await wherry(["apply", "-f", "compose.yaml", "--build"], {
     programs,
     machine,

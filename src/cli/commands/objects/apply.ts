@@ -1,13 +1,14 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import type { AnyObject } from "../../../client/rest/object.ts";
-import { ApplyFailed, applyObject } from "../../../deploy/objects.ts";
+import { type Applied, ApplyFailed, applyObject } from "../../../deploy/objects.ts";
 import { serverSideApply } from "../../../deploy/patch/apply_on_server.ts";
 import type { Cli } from "../../cli.ts";
-import { ComposeApply } from "../../compose/apply.ts";
+import type { Deployment } from "../../compose/deployment.ts";
+import { allowOption } from "../../compose/hazards.ts";
 import { deployContext } from "../../deploy_context.ts";
-import { formatError, UsageError } from "../../errors.ts";
+import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { collect, type DryRun, dryRunOption, kustomizeOption, outputOption, validateOption } from "../../flags.ts";
-import { forEachManifest, type Manifest } from "../../objects/manifests.ts";
+import { type Manifest, readManifestsAndErrors } from "../../objects/manifests.ts";
 import { asList, outputFormat, printChange } from "../../output/formats.ts";
 
 export function define(cli: Cli) {
@@ -18,6 +19,7 @@ export function define(cli: Cli) {
     .option("-R, --recursive", "Read the directories given with -f recursively")
     .option("--profile <name>", "For a Compose file, also apply the services in this profile", collect)
     .option("--build", "For a Compose file, build its images with the local Docker and push them to the nodes")
+    .addOption(allowOption)
     .option("--server-side", "Use server-side apply: the server merges the changes and tracks field ownership")
     .option("--force-conflicts", "With --server-side, take ownership of fields that other managers own")
     .addOption(new Option("--field-manager <name>", "Field manager that owns the applied fields"))
@@ -37,33 +39,57 @@ export function define(cli: Cli) {
         error instanceof ApplyFailed ? formatError(error.cause, error.doing) : formatError(error);
       const isText = (await outputFormat(cli, { output })).type === "text";
       const shown: AnyObject[] = [];
-      const composed = new ComposeApply(cli, { profiles: profile, dryRun, builds: flags.build === true });
-      const files = { filename, recursive, compose: composed.options, isOffline: dryRun === "client" };
-      const manifests = await forEachManifest(
-        cli,
-        files,
-        textOf,
-        async (manifest) => {
-          if (isText && dryRun === "client" && composed.has(manifest)) {
-            // To be read, kept or handed on: no server is needed for that.
-            shown.push(manifest.object);
-            return;
+      const converted = new Set<unknown>();
+      const onConverted = (object: unknown) => void converted.add(object);
+      let project: Deployment | undefined;
+      const isOffline = dryRun === "client";
+      const onLocated = (deployment: Deployment) => {
+        project = deployment;
+      };
+      const { manifests, broken } = await readManifestsAndErrors(cli, {
+        ...{ filename, recursive, isOffline },
+        compose: { profiles: profile, isOffline, onLocated, onConverted },
+      });
+      const isConverted = ({ given }: Manifest) => converted.has(given);
+      const write = async (manifest: Manifest): Promise<Applied> =>
+        flags.serverSide === true
+          ? applyThere(cli, manifest, how, flags.forceConflicts === true)
+          : applyObject(await deployContext(cli), manifest, { ...how, resetsVariables: !manifests.includes(manifest) });
+      const show = async ({ object, word }: Applied) => {
+        if (isText) shown.push(object);
+        else await printChange(cli, object, flags.serverSide ? "serverside-applied" : word, { output, dryRun });
+      };
+      let failed = broken.length > 0;
+      const applyOthers = async () => {
+        for (const manifest of manifests)
+          try {
+            // A converted project can be printed without a server.
+            if (isText && isConverted(manifest)) shown.push(manifest.object);
+            else await show(await write(manifest));
+          } catch (error) {
+            failed = true;
+            await cli.warn(textOf(error));
           }
-          const { object, word } = await composed.apply(manifest, (wanted) =>
-            flags.serverSide === true
-              ? applyThere(cli, wanted, how, flags.forceConflicts === true)
-              : deployContext(cli).then((context) => applyObject(context, wanted, how)),
-          );
-          if (isText) shown.push(object);
-          else await printChange(cli, object, word, { output, dryRun });
-        },
-        (all) => composed.begin(all),
-      );
+      };
+      if (project === undefined) {
+        if (converted.size === 0) await cli.session();
+        await applyOthers();
+      } else {
+        const { applyProject } = await import("../../compose/apply.ts");
+        const options = {
+          isDry: dryRun !== "none",
+          builds: flags.build === true,
+          allow: flags.allow,
+          others: manifests,
+        };
+        if (!(await applyProject(cli, project, { ...options, applyOthers, write, show }))) failed = true;
+      }
+      for (const error of broken) await cli.warn(formatError(error));
+      if (failed) throw new ExitError(1);
       const [only] = shown;
-      // As kubectl has it: one object as it is, several in a list.
+      // As in kubectl, one object is printed as it is, and several in a list.
       if (only !== undefined)
         await printChange(cli, shown.length === 1 ? only : { ...asList(shown), metadata: {} }, "", { output, dryRun });
-      await composed.end(manifests);
     });
 }
 
@@ -78,10 +104,10 @@ async function applyThere(
   manifest: Manifest,
   { dryRun, manager, fieldValidation }: How,
   force: boolean,
-): Promise<{ readonly object: AnyObject; readonly word: string }> {
+): Promise<Applied> {
   if (dryRun === "client")
     throw new UsageError("--dry-run=client does not work with --server-side (did you mean --dry-run=server?)");
   const { api } = await cli.session();
   const object = await serverSideApply(api, manifest, { manager, fieldValidation, force, isDry: dryRun === "server" });
-  return { object, word: "serverside-applied" };
+  return { object, word: "configured" };
 }

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { parse } from "yaml";
 import { type Answer, wherry } from "../../cluster.test_support.ts";
+import { storedObjects as cluster } from "../../compose/stored_objects.test_support.ts";
 
 const text = `
 name: shop
@@ -11,29 +12,6 @@ volumes: {data: }
 `;
 const files = { "/home/me/compose.yaml": text };
 const label = { "compose.wherry.io/project": "shop" };
-
-/** A cluster that keeps what it is given; `status` is that of each object in it. */
-function cluster(
-  present: Readonly<Record<string, object>> = {},
-  status: object = { availableReplicas: 1, updatedReplicas: 1 },
-) {
-  const stored = new Map(Object.entries(present));
-  const answer: Answer = ({ method, path, body }) => {
-    const [resource = "", search = ""] = path.split("?");
-    if (method === "POST") {
-      const object = body as { readonly metadata: { readonly name: string } };
-      stored.set(`${resource}/${object.metadata.name}`, object);
-      return object;
-    }
-    if (method === "DELETE") return stored.delete(resource) ? { metadata: {} } : undefined;
-    if (search.includes("watch")) return new Response("");
-    if (search.includes("labelSelector"))
-      return { items: [...stored].flatMap(([key, object]) => (key.startsWith(`${resource}/`) ? [object] : [])) };
-    const object = stored.get(resource);
-    return object && { ...object, status };
-  };
-  return { answer, stored };
-}
 
 test("apply -f compose.yaml shows ordinary objects without a cluster, and says what has no meaning", async () => {
   const argv = ["apply", "-f", "compose.yaml", "--dry-run=client", "-o", "yaml"];
@@ -64,25 +42,23 @@ test("apply makes what others need first, and changes nothing the next time", as
 });
 
 test("apply waits for what a service depends on, but not for ever", async () => {
-  const { answer } = cluster({}, { availableReplicas: 0 });
+  const { answer } = cluster({}, { availableReplicas: 0, observedGeneration: 1, succeeded: 1 });
   const { code, out, err } = await wherry(["apply", "-f", "compose.yaml"], { files, answer });
   expect(code).toBe(1);
-  expect(err).toContain(
-    "waiting for db, which web depends on\nerror: db is still not healthy. For details, run: wherry why db -n default\n",
-  );
-  expect(out).toContain("deployment.apps/web created\n");
+  expect(err).toMatch(/web was not applied because db .*wherry why db -n default/);
+  expect(out).not.toContain("deployment.apps/web");
 });
 
 test("apply takes nothing from another project, nor from what was made by hand", async () => {
   const path = "/apis/apps/v1/namespaces/default/deployments/db";
   for (const [labels, owner] of [
-    [{ "compose.wherry.io/project": "blog" }, "belongs to the project blog"],
-    [{}, "was not created from a Compose file"],
+    [{ "compose.wherry.io/project": "blog" }, "the project blog"],
+    [{}, "add: --allow owner:"],
   ] as const) {
     const { answer } = cluster({ [path]: { metadata: { name: "db", labels } } });
     const { code, err, requests } = await wherry(["apply", "-f", "compose.yaml"], { files, answer });
     expect([code, err]).toEqual([2, expect.stringContaining(owner)]);
-    expect(requests.every(({ method }) => method === "GET")).toBe(true);
+    expect(requests.filter(({ method, path }) => method !== "GET" && !/dryRun|accessreviews/.test(path))).toEqual([]);
   }
 });
 
@@ -91,9 +67,11 @@ test("apply tells what is no longer in the file; delete removes it too, and volu
   const { answer, stored } = cluster({ "/apis/apps/v1/namespaces/default/deployments/old": old });
   const applied = await wherry(["apply", "-f", "compose.yaml"], { files, answer });
   expect(applied.err).toContain("wherry delete deployment.apps/old -n default");
-  const kept = await wherry(["delete", "-f", "compose.yaml", "--no-wait"], { files, answer });
+  const kept = await wherry(["delete", "-f", "compose.yaml"], { files, answer });
   expect([kept.code, kept.err]).toEqual([0, "volumes were not deleted: data (use --volumes to delete them)\n"]);
-  expect([...stored.keys()]).toEqual(["/api/v1/namespaces/default/persistentvolumeclaims/data"]);
+  expect([...stored.keys()].filter((key) => !key.includes("/configmaps/wherry-"))).toEqual([
+    "/api/v1/namespaces/default/persistentvolumeclaims/data",
+  ]);
   const asked = { files, answer, terminal: true, input: "yes\n" };
   expect((await wherry(["delete", "-f", "compose.yaml", "--no-wait"], asked)).out).toContain(
     "Also delete the volumes and all their data (data)?",
@@ -155,7 +133,7 @@ test("a compose file may have hundreds of aliases, and one that is laid over it 
   expect([err, out.match(/kind: Deployment/g)?.length]).toEqual(["", 150]);
 });
 
-test("COMPOSE_PROJECT_NAME names a new project, but one that was applied under the file's name keeps it", async () => {
+test("COMPOSE_PROJECT_NAME names a new project, but never takes over one that was applied under the file's name", async () => {
   const both = { ...files, "/home/me/.env": "COMPOSE_PROJECT_NAME=fromenv" };
   const projectOf = ({ stored }: ReturnType<typeof cluster>) =>
     JSON.stringify(stored.get("/apis/apps/v1/namespaces/default/deployments/db")).match(/project":"(\w+)"/)?.[1];
@@ -163,11 +141,17 @@ test("COMPOSE_PROJECT_NAME names a new project, but one that was applied under t
   await wherry(["apply", "-f", "compose.yaml"], { files: both, answer: fresh.answer });
   expect(projectOf(fresh)).toBe("fromenv");
   await wherry(["apply", "-f", "compose.yaml"], { files, answer: old.answer });
-  const answer: Answer = (request) => (request.path.includes("=fromenv") ? { items: [] } : old.answer(request));
-  const { code, out, err } = await wherry(["apply", "-f", "compose.yaml"], { files: both, answer });
-  expect([code, projectOf(old)]).toEqual([0, "shop"]);
-  expect(out).toContain("deployment.apps/db unchanged");
-  expect(err).toContain("the project was applied as shop and keeps that name");
+  const before = JSON.stringify([...old.stored]);
+  for (const line of [
+    "apply -f compose.yaml",
+    "delete -f compose.yaml --volumes",
+    "compose up -d",
+    "compose down -v",
+  ]) {
+    const { code, err } = await wherry(line.split(" "), { files: both, answer: old.answer });
+    expect([code, err]).toEqual([2, expect.stringContaining(".env names the project fromenv")]);
+  }
+  expect(JSON.stringify([...old.stored])).toBe(before);
 });
 
 test("a service with image volumes keeps the strategy Recreate when its named volume is removed", async () => {
@@ -180,7 +164,10 @@ test("a service with image volumes keeps the strategy Recreate when its named vo
   });
   await wherry(["apply", "-f", "compose.yaml"], { files, answer: stored });
   const changed = { "/home/me/compose.yaml": text.replace(', volumes: ["data:/data"]', "") };
-  const { requests, err } = await wherry(["apply", "-f", "compose.yaml"], { files: changed, answer: stored });
+  const { requests, err } = await wherry(["apply", "-f", "compose.yaml", "--allow", "data:db:/data"], {
+    files: changed,
+    answer: stored,
+  });
   const patch = requests.find(({ method, path }) => method === "PATCH" && path.includes("deployments/db"));
   expect(patch?.body).toHaveProperty("spec.template");
   expect(patch?.body).not.toHaveProperty("spec.strategy");
@@ -193,10 +180,37 @@ test("apply reports a missing namespace once, and changes nothing", async () => 
   expect([code, err.match(/does not exist/g)?.length, stored.size]).toEqual([1, 1, 0]);
 });
 
+test("every command finds the project that another one has deployed", async () => {
+  const commands = ["compose up -d", "apply -f compose.yaml"];
+  for (const [first = "", second = ""] of [commands, commands.toReversed()])
+    for (const removal of ["compose down -v", "delete -f compose.yaml --volumes"]) {
+      const { answer, stored } = cluster();
+      const own = { "/home/me/compose.yaml": text.replace("name: shop", "name: My.Shop") };
+      const run = async (line: string) => (await wherry(line.split(" "), { files: own, answer })).code;
+      const databases = () => [...stored.keys()].filter((key) => /(deployments\/db|claims\/data)$/.test(key));
+      expect([await run(first), await run(second), databases().length]).toEqual([0, 0, 2]);
+      expect([await run(removal), databases()]).toEqual([0, []]);
+    }
+});
+
+test("a hazard stops up and apply, and the flag that the error prints confirms it", async () => {
+  const moved = { "/home/me/compose.yaml": text.replaceAll("data:", "other:") };
+  for (const [line, failure] of [
+    ["compose up -d", 1],
+    ["apply -f compose.yaml", 2],
+  ] as const) {
+    const { answer } = cluster();
+    await wherry(line.split(" "), { files, answer });
+    const { code, err } = await wherry(line.split(" "), { files: moved, answer });
+    expect([code, err]).toEqual([failure, expect.stringMatching(/add: --allow data:db:\/data\n$/)]);
+    expect((await wherry([...line.split(" "), "--allow", "data:db:/data"], { files: moved, answer })).code).toBe(0);
+  }
+});
+
 test("delete without -n names the namespace in which the project runs", async () => {
-  const answer: Answer = ({ path }) => ({
-    items: path.startsWith("/api/v1/pods") ? [{ metadata: { name: "db-1", namespace: "shop" } }] : [],
+  const { answer } = cluster({
+    "/apis/apps/v1/namespaces/other/deployments/db": { metadata: { name: "db", labels: label } },
   });
   const { code, err } = await wherry(["delete", "-f", "compose.yaml"], { files, answer });
-  expect([code, err]).toEqual([1, expect.stringContaining("To delete it, add -n shop")]);
+  expect([code, err]).toEqual([2, expect.stringContaining("-n other")]);
 });

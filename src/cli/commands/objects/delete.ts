@@ -1,10 +1,9 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import type { Composed } from "../../../compose/objects.ts";
 import { isNotFound } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { waitForDeletion } from "../../client/wait_for_object.ts";
-import { composeObjectsToDelete } from "../../compose/apply.ts";
-import type { ComposeOptions } from "../../compose/files.ts";
+import type { Deployment } from "../../compose/deployment.ts";
+import { allowOption } from "../../compose/hazards.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import {
   allNamespacesOption,
@@ -35,6 +34,7 @@ export function define(cli: Cli) {
     .option("--all", "Select all objects of this type in the namespace")
     .option("--volumes", "For a Compose file, also delete its volumes, without asking for confirmation")
     .addOption(new Option("--no-volumes").hideHelp())
+    .addOption(allowOption)
     .option("--force", "Delete immediately, without waiting for containers to stop; implies --grace-period=0")
     .addOption(
       new Option("--grace-period <seconds>", "Time that containers get to shut down")
@@ -66,23 +66,40 @@ export function define(cli: Cli) {
         await cli.warn(
           "Warning: Immediate deletion does not wait for confirmation that the running resource has been terminated. The resource may continue to run on the cluster indefinitely.",
         );
-      let composed: Composed | undefined;
-      const compose: ComposeOptions = {
-        profiles: ["*"],
-        isLenient: true,
-        onRead: (read) => {
-          composed = read;
-        },
+      let project: Deployment | undefined;
+      const onLocated = (deployment: Deployment) => {
+        project = deployment;
       };
-      const read = await selectObjects(cli, args, "delete", { ...flags, compose });
-      const chosen = composed === undefined ? read : await composeObjectsToDelete(cli, composed, read, flags.volumes);
-      if (chosen.length === 0) return cli.print("No resources found");
+      const compose = { profiles: ["*"], isLenient: true, onLocated };
+      const chosen = await selectObjects(cli, args, "delete", { ...flags, compose });
+      const printing = { output: flags.output, force: force === true, dryRun };
+      let hadProject = false;
+      if (project !== undefined) {
+        if (flags.cascade === "orphan")
+          throw new UsageError(
+            "--cascade=orphan would leave a Compose project's pods without their policies and Secrets",
+          );
+        if (flags.wait === false || force === true)
+          await cli.warn(
+            "note: a Compose project's pods are always waited for, because its policies must outlive them",
+          );
+        const { deleteProject } = await import("../../compose/delete.ts");
+        hadProject = await deleteProject(cli, project, {
+          ...{ volumes: flags.volumes, allow: flags.allow, isDry: dryRun !== "none", timeoutMs: flags.timeout },
+          graceSeconds: grace < 0 ? undefined : grace,
+          show: async ({ apiVersion, kind: kindName, namespace, name }) => {
+            const kind = cli.kinds.byKind(apiVersion, kindName);
+            if (kind !== undefined) await printDeleted(cli, { kind, namespace, name }, printing);
+          },
+        });
+      }
+      if (chosen.length === 0 && !hadProject) return cli.print("No resources found");
       let failed = false;
       const waited: { readonly target: SelectedObject; readonly uid: string }[] = [];
       for (const target of chosen) {
         try {
           const uid = await deleteObject(cli, target, { grace, cascade: flags.cascade, dryRun });
-          await printDeleted(cli, target, { output: flags.output, force: force === true, dryRun });
+          await printDeleted(cli, target, printing);
           waited.push({ target, uid });
         } catch (error) {
           if (

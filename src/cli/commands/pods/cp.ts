@@ -18,6 +18,8 @@ interface Flags {
   readonly container?: string | undefined;
   /** False: new files get the modes and owners that the container's user gives. */
   readonly preserve: boolean;
+  /** The contents of a directory go into the destination, instead of the directory itself. */
+  readonly copiesContents?: boolean | undefined;
 }
 
 export function define(cli: Cli) {
@@ -56,7 +58,12 @@ function parseLocation(text: string): Location {
 
 type PodLocation = Location & { readonly pod: string };
 
-async function copyIn(cli: Cli, source: string, { namespace, pod, path }: PodLocation, flags: Flags): Promise<void> {
+export async function copyIn(
+  cli: Cli,
+  source: string,
+  { namespace, pod, path }: PodLocation,
+  flags: Flags,
+): Promise<void> {
   const { files, terminal, workingDirectory } = cli.env;
   const from = absolutePath(workingDirectory, source);
   if ((await files.kindOf(from)) === undefined) throw new Error(`${source} doesn't exist in local filesystem`);
@@ -68,7 +75,10 @@ async function copyIn(cli: Cli, source: string, { namespace, pod, path }: PodLoc
       throw error;
     },
   );
-  const to = isDirectory ? `${path.replace(/\/+$/, "")}/${baseName(from)}` : path.replace(/(?<=.)\/+$/, "");
+  const to =
+    isDirectory && !flags.copiesContents
+      ? `${path.replace(/\/+$/, "")}/${baseName(from)}`
+      : path.replace(/(?<=.)\/+$/, "");
   let failure: unknown;
   async function* archive(): AsyncGenerator<Uint8Array> {
     try {
@@ -99,7 +109,7 @@ async function copyIn(cli: Cli, source: string, { namespace, pod, path }: PodLoc
   if (failure !== undefined) throw failure;
 }
 
-async function copyOut(
+export async function copyOut(
   cli: Cli,
   { namespace, pod, path }: PodLocation,
   destination: string,
@@ -125,7 +135,7 @@ async function copyOut(
 }
 
 /** Ends as `streamPod` does. The container's engine says by 126 or 127 that there is no such program. */
-async function runTar(
+export async function runTar(
   cli: Cli,
   pod: string,
   flags: StreamFlags,

@@ -1,6 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { query, resourcePath } from "../../../client/rest/api_connection.ts";
 import { anyObject } from "../../../client/rest/object.ts";
+import { filesAnnotation } from "../../../compose/context.ts";
 import { goJson } from "../../../lib/json/go_json.ts";
 import type { Cli } from "../../cli.ts";
 import { podTemplateLines } from "../../describe/pod_template.ts";
@@ -34,6 +35,12 @@ export function define(cli: Cli) {
         const word = `skipped rollback (current template already matches revision ${target.number})`;
         return printChange(cli, anyObject(object), word, { output, dryRun });
       }
+      // Compose's secrets, configs and copied files keep their names when their contents change.
+      const filesOf = ({ metadata }: RolloutRevision["template"]) => metadata?.annotations?.[filesAnnotation];
+      if (filesOf(target.template) !== undefined && filesOf(target.template) !== filesOf(object.spec.template))
+        await cli.warn(
+          `warning: the secrets, configs or mounted files of ${object.metadata.name} have changed since revision ${target.number}, and are not rolled back. To get the earlier contents, restore those files and deploy the project again`,
+        );
       if (dryRun === "client") {
         const pods = ["Pod Template:", ...podTemplateLines(target.template, "  "), ""].join("\n");
         const word = type === "Deployment" ? pods : `will roll back to ${pods}`;

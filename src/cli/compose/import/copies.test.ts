@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { composedObjects } from "../../../compose/objects.ts";
 import { readProject } from "../../../compose/project.ts";
-import { isWorkloadObject } from "../ownership.ts";
+import { isWorkloadObject } from "../workload_fields.ts";
 import { planCopies } from "./copies.ts";
 
 const files = { readText: async () => undefined };

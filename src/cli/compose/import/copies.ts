@@ -2,7 +2,7 @@
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { objectName } from "../../../compose/names.ts";
 import { podSpecOf } from "../../objects/pod_owner.ts";
-import { containersIn } from "../ownership.ts";
+import { containersIn } from "../workload_fields.ts";
 import type { DockerContainer } from "./docker_project.ts";
 
 /** A claim that the pod's spec names, or one replica's volume for a VOLUME of the image. */

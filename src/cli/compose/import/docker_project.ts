@@ -4,6 +4,7 @@ import { sleep } from "../../../env/clock.ts";
 import type { Cli } from "../../cli.ts";
 import { readOutput } from "../../ssh.ts";
 import { dockerOutput } from "../node_images.ts";
+import { Config, HostConfig } from "./settings.ts";
 
 const label = (key: string) => `com.docker.compose.${key}`;
 const Texts = z.record(z.string(), z.string());
@@ -19,8 +20,8 @@ const Inspected = z.object({
     StartedAt: z.string(),
     Health: z.object({ Status: z.string() }).nullish(),
   }),
-  Config: z.object({ Env: z.array(z.string()).nullish(), Labels: Texts.nullish() }),
-  HostConfig: z.object({ RestartPolicy: z.object({ Name: z.string(), MaximumRetryCount: z.number() }) }),
+  Config,
+  HostConfig,
   Mounts: z.array(
     z.object({
       Type: z.string(),
@@ -65,6 +66,8 @@ function containerOf({
     exitCode: State.ExitCode,
     startedAt: State.StartedAt,
     restart: retries > 0 ? `${policy}:${retries}` : policy || "no",
+    config: Config,
+    hostConfig: HostConfig,
     mounts: Mounts,
     networks: Object.keys(NetworkSettings.Networks ?? {}),
   };

@@ -1,5 +1,5 @@
 /** Checks everything that an import needs, without changing anything. */
-import { z } from "zod";
+
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readList } from "../../../client/rest/object.ts";
 import { imageOf } from "../../../compose/container.ts";
@@ -8,10 +8,12 @@ import { objectName } from "../../../compose/names.ts";
 import type { Project } from "../../../compose/project.ts";
 import { bytes } from "../../../compose/units.ts";
 import { givenName } from "../../../compose/volumes.ts";
+import { listRecords } from "../../../deploy/record/store.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { localPathProvisioner } from "../../../kinds/storage/local_path.ts";
 import { storageClassKind } from "../../../kinds/storage/storage_class.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
 import { localDockerHost } from "../../images/docker_hosts.ts";
 import { readOutput } from "../../ssh.ts";
@@ -19,15 +21,25 @@ import { dockerName, environmentOf, serviceSpec } from "../canonical_form.ts";
 import { withDependencies } from "../definition.ts";
 import { checkDeployment, type Deployment, planDeployment, withReplicas } from "../deployment.ts";
 import { projectFiles } from "../files.ts";
+import { allowHint, unconfirmed } from "../hazards.ts";
 import { inspectImage } from "../node_images.ts";
-import { fieldOf, serviceNamesIn } from "../ownership.ts";
 import type { DefinedTarget } from "../target.ts";
+import { serviceNamesIn } from "../workload_fields.ts";
 import { type Copy, describeDestination, planCopies } from "./copies.ts";
 import { type DockerContainer, dockerContainers, dockerVolumes, projectVolumeNames, run } from "./docker_project.ts";
+import type { ImportRecord } from "./record.ts";
+import { Config, differencesOf } from "./settings.ts";
 
 export interface Host {
   readonly nodeName: string;
   readonly dataDir: string;
+}
+
+export interface PlanOptions {
+  readonly host: Host;
+  readonly allow: readonly string[] | undefined;
+  /** An earlier import of the same containers, which has replaced their restart policies. */
+  readonly earlier: ImportRecord | undefined;
 }
 
 export interface SizedCopy extends Copy {
@@ -75,11 +87,11 @@ export async function planImport(
   cli: Cli,
   target: DefinedTarget,
   all: readonly DockerContainer[],
-  host: Host,
+  { host, allow, earlier }: PlanOptions,
 ): Promise<ImportPlan> {
   const { project, services, containers, counts, deployment } = await importedServices(cli, target, all);
   const workloads = deployment.workloads.map(({ object }) => object);
-  const findings: Findings = { problems: [], notes: [...deployment.composed.notes] };
+  const findings: Findings = { problems: [], hazards: [], notes: [...deployment.composed.notes] };
   const { problems, notes } = findings;
   for (const { name, isOneOff } of all.filter((one) => one.isRunning && !containers.includes(one)))
     problems.push(
@@ -95,7 +107,7 @@ export async function planImport(
   for (const [name, count] of counts)
     notes.push(`${name} keeps its ${count} replicas until the next up. To keep them, set deploy.replicas in the file`);
   const tags = await checkImages(cli, project, services, containers, findings);
-  await checkVariables(cli, project, containers, findings);
+  await checkSettings(cli, project, containers, earlier !== undefined, findings);
   await checkNetworks(cli, project, containers, findings);
 
   const named = namedVolumes(target.definition.whole);
@@ -123,9 +135,25 @@ export async function planImport(
       notes.push(`the volume ${name} is not copied, because it is not in the Compose file`);
   const copies = await checkVolumes(cli, planned.copies, all, host, findings);
   const claims = await checkClaims(cli, deployment, copies, named, findings);
+  await checkSharedVolumes(cli, target, copies, findings);
+  const open = unconfirmed([...new Map(findings.hazards.map((one) => [one.id, one])).values()], allow);
+  problems.push(...open.map(({ text }) => text));
   if (problems.length > 0)
-    throw new Error(`cannot import ${target.name}, and nothing was changed:\n  ${problems.join("\n  ")}`);
-  await checkDeployment(cli, deployment);
+    throw new Error(
+      `cannot import ${target.name}, and nothing was changed:\n  ${problems.join("\n  ")}${allowHint(open)}`,
+    );
+  // The claims of external volumes are missing only until they are copied.
+  const toBeCopied = deployment.composed.services.flatMap(({ name, mounts }) =>
+    mounts
+      .filter(
+        ({ backing }) =>
+          backing.type === "claim" &&
+          backing.isExternal &&
+          claims.some(({ metadata }) => metadata?.name === backing.name),
+      )
+      .map(({ path }) => `data:${name}:${path}`),
+  );
+  await checkDeployment(cli, deployment, { allow: [...(allow ?? []), ...toBeCopied] });
 
   const isWell = (name: string) => {
     const own = containers.filter(({ service }) => objectName(service) === name);
@@ -139,6 +167,8 @@ export async function planImport(
 
 interface Findings {
   readonly problems: string[];
+  /** Problems that the user can accept with --allow. */
+  readonly hazards: { readonly id: string; readonly text: string }[];
   readonly notes: string[];
 }
 
@@ -178,26 +208,38 @@ async function checkImages(
 }
 
 /** The shell that started the project may have had variables that this one lacks, such as a database's password. */
-async function checkVariables(
+async function checkSettings(
   cli: Cli,
   project: Project,
   containers: readonly DockerContainer[],
-  { problems }: Findings,
+  wasImported: boolean,
+  { problems, hazards }: Findings,
 ) {
-  for (const { name, service, variables, imageId } of containers) {
-    const wanted = Object.entries(await environmentOf(project, projectFiles(cli), serviceSpec(project, service)));
+  const remedy = 'Export the variables that it was started with, use --env-file, or run "docker compose up -d" first';
+  for (const container of containers) {
+    const { name, service, variables, imageId } = container;
+    const spec = serviceSpec(project, service);
+    const wanted = Object.entries(await environmentOf(project, projectFiles(cli), spec));
     const text = await run(
       cli,
       `inspect the image of ${name}`,
       "docker",
       "image",
       "inspect",
-      "--format={{json .Config.Env}}",
+      "--format={{json .Config}}",
       imageId,
     )
       // The image may have been replaced, which checkImages reports.
-      .catch(() => JSON.stringify(variables));
-    const ofImage = z.array(z.string()).nullable().parse(JSON.parse(text)) ?? [];
+      .catch(() => JSON.stringify(container.config));
+    const image = Config.parse(JSON.parse(text) ?? {});
+    // An earlier import has set the restart policy.
+    for (const { key, values } of differencesOf(project, spec, container, image))
+      if (key !== "restart" || !wasImported)
+        hazards.push({
+          id: `changed:${objectName(service)}:${key}`,
+          text: `${name} differs from the files in ${key}${values ? ` (it has ${values.running}, and the files give ${values.file})` : ""}. ${remedy}`,
+        });
+    const ofImage = image.Env ?? [];
     const entries = wanted.flatMap(([key, value]) => (value === null ? [] : `${key}=${value}`));
     // Docker's client adds its proxy settings.
     const isExplained = (one: string) => !one.includes("=") || ofImage.includes(one) || /^\w+_proxy=/i.test(one);
@@ -207,7 +249,7 @@ async function checkVariables(
     ].map((one) => one.split("=")[0]);
     if (differing.length > 0)
       problems.push(
-        `${name} has other values than the files give for ${[...new Set(differing)].join(", ")}. Export the variables that it was started with, use --env-file, or run "docker compose up -d" first`,
+        `${name} has other values than the files give for ${[...new Set(differing)].join(", ")}. ${remedy}`,
       );
   }
 }
@@ -224,6 +266,29 @@ async function checkNetworks(cli: Cli, { name }: Project, containers: readonly D
       notes.push(
         `${others.map((one) => one.name).join(", ")} on the network ${network} and the imported services will no longer reach each other by name`,
       );
+  }
+}
+
+/** A volume that two projects share would become two volumes. */
+async function checkSharedVolumes(cli: Cli, target: DefinedTarget, copies: readonly Copy[], findings: Findings) {
+  const { api } = await cli.session();
+  const records = (await listRecords(api)).filter(({ id }) => id.name !== target.name);
+  for (const { volume } of copies) {
+    const others = (await dockerContainers(cli, `volume=${volume}`)).filter(({ project }) => project !== target.name);
+    const recorded = records.filter(({ services }) =>
+      services.some(({ mounts }) =>
+        mounts.some(({ identity }) => identity?.type === "volume" && identity.name === volume),
+      ),
+    );
+    const users = new Set([
+      ...others.map(({ project, name }) => project ?? name),
+      ...recorded.map(({ id }) => id.name),
+    ]);
+    if (users.size > 0)
+      findings.hazards.push({
+        id: `data:volume:${volume}`,
+        text: `the volume ${volume} is shared with ${[...users].join(", ")}, but ${target.name} would get a separate copy. To keep sharing the data, move it to a directory and use bind mounts`,
+      });
   }
 }
 

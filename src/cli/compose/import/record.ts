@@ -5,8 +5,8 @@ import { findObject } from "../../../client/rest/object.ts";
 import { objectName } from "../../../compose/names.ts";
 import { configMapKind } from "../../../kinds/core/config_map.ts";
 import { isForbidden } from "../../../kinds/meta/status_error.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
-import { fieldOf } from "../ownership.ts";
 import type { Target } from "../target.ts";
 
 const ImportRecord = z.object({

@@ -3,25 +3,22 @@ import { describeError } from "../../../env/log.ts";
 import { isConflict } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { findServices } from "../containers.ts";
-import { applyDeployment, type Deployment, ensureNamespace } from "../deployment.ts";
+import { applyDeployment, composeContext, type Deployment, ensureNamespace } from "../deployment.ts";
 import { reportStep } from "../lifecycle.ts";
 import { LogPrinter } from "../log_lines.ts";
 import { awaitWorkloads, startTimeoutMs } from "../readiness.ts";
-import { removeWorkloads } from "../removal.ts";
-import { listObjects, type Target, workloadKinds } from "../target.ts";
+import { remove } from "../take_down.ts";
+import type { Target } from "../target.ts";
 import { dockerContainers, projectContainers, run, startContainer } from "./docker_project.ts";
-import type { Host, ImportPlan } from "./plan.ts";
+import type { ImportPlan, PlanOptions } from "./plan.ts";
 import type { ImportRecord, RecordStore } from "./record.ts";
 import { createVolumes, discardVolumes, fillVolume } from "./volume_copy.ts";
 
-export interface ImportOptions {
-  readonly host: Host;
+export interface ImportOptions extends PlanOptions {
   /** For `docker stop`. */
   readonly stopSeconds: number | undefined;
   readonly waitMs: number | undefined;
   readonly signal: AbortSignal;
-  /** An earlier import of the same containers, which has replaced their restart policies. */
-  readonly earlier: ImportRecord | undefined;
 }
 
 /** A service without a health check counts as working once it has run for this long. */
@@ -127,9 +124,10 @@ export async function startServices(
   cli: Cli,
   deployment: Deployment,
   { expected }: ImportRecord,
-  { signal, waitMs = startTimeoutMs }: ImportOptions,
+  { signal, allow, waitMs = startTimeoutMs }: ImportOptions,
 ): Promise<void> {
-  if (!(await applyDeployment(cli, deployment, { signal }))) throw new Error("a service did not start");
+  if (!(await applyDeployment(cli, deployment, { signal, allow, isQuiet: true })))
+    throw new Error("a service did not start");
   await awaitWorkloads(cli, deployment.target, expected, {
     level: "healthy",
     stableMs,
@@ -146,7 +144,7 @@ export async function revertImport(cli: Cli, store: RecordStore, target: Target,
   await store.write({ ...record, phase: "reverting" }).catch((error: unknown) => {
     if (hasPods || isConflict(error)) throw error;
   });
-  if (hasPods) await removeWorkloads(cli, target, await listObjects(cli, target, workloadKinds));
+  if (hasPods) await remove(await composeContext(cli), { namespace: target.namespace, project: target.name });
   const present = await projectContainers(cli, target.name);
   const failures: unknown[] = [];
   for (const container of record.containers.filter(({ id }) => present.some((one) => one.id === id)))

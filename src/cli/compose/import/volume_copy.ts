@@ -2,19 +2,22 @@
 import { resourcePath } from "../../../client/rest/api_connection.ts";
 import { readList, readObject } from "../../../client/rest/object.ts";
 import { objectName } from "../../../compose/names.ts";
+import { removeAndWait } from "../../../deploy/objects.ts";
 import { nameSuffix } from "../../../env/random.ts";
 import { persistentVolumeKind } from "../../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { imageVolumeOf } from "../../../kinds/storage/image_volumes.ts";
 import { localPathLocation } from "../../../kinds/storage/local_path.ts";
 import { volumeAnnotations } from "../../../kinds/storage/volume_annotations.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import { clusterLabel, recordImageVolume } from "../../../volumes/move/image_volume.ts";
 import type { Cli } from "../../cli.ts";
 import { waitForObject } from "../../client/wait_for_object.ts";
 import { deleteObject } from "../../objects/delete.ts";
 import { volumeCluster } from "../../volumes/volume_cluster.ts";
-import { fieldOf } from "../ownership.ts";
-import { removeClaims } from "../removal.ts";
+import { composeContext } from "../deployment.ts";
+import { reportStep } from "../lifecycle.ts";
+import { remove } from "../take_down.ts";
 import { listObjects, projectSelector, type Target } from "../target.ts";
 import { dockerVolumes, run } from "./docker_project.ts";
 import type { Host, ImportPlan, SizedCopy } from "./plan.ts";
@@ -113,11 +116,13 @@ export async function importedClaims(cli: Cli, target: Target, named: readonly s
 export async function discardVolumes(cli: Cli, target: Target, named: readonly string[]): Promise<void> {
   const { namespace } = target;
   const { api } = await cli.session();
-  const names = await importedClaims(cli, target, named);
-  await removeClaims(
-    cli,
-    names.map((name) => ({ kind: persistentVolumeClaimKind, namespace, name })),
-  );
+  const context = await composeContext(cli);
+  await remove(context, { namespace, project: target.name, volumes: true });
+  // The engine keeps external volumes, but these are the import's own copies.
+  for (const name of await importedClaims(cli, target, named)) {
+    await removeAndWait(context, { kind: persistentVolumeClaimKind, namespace, name });
+    await reportStep(cli, "Volume", name, "Removed");
+  }
   // A volume that never got its claim is empty, and the node would prefer it to a later copy.
   for (const volume of await readList(api, persistentVolumeKind, undefined, {
     labelSelector: projectSelector(target.name),

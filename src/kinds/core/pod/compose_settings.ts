@@ -52,6 +52,8 @@ const ContainerSettings = z.object({
   /** Mount paths of volumes in memory that Docker provides instead, with their options. */
   tmpfs: z.record(z.string(), z.array(z.string().regex(tmpfsOption))).optional(),
   pidsLimit: positive.optional(),
+  /** The container starts only after a client has attached to it, or after a minute. */
+  awaitsAttach: z.boolean().optional(),
   /** Docker's init process runs as PID 1. */
   init: z.boolean().optional(),
   /** The image's CMD runs without its ENTRYPOINT. */

@@ -137,7 +137,7 @@ export class DockerProcesses {
       // A body, which the Engine does not read: without one the request's head is not sent before its first byte of input.
       const socket = await this.#connection.hijack(`/containers/${containerId}/attach`, { stream: true }, query);
       // The Engine attaches to an ended container too, and waits for its next start.
-      if ((await this.#options.inspect(containerId))?.State.Status !== "running") {
+      if (!/^(created|running)$/.test((await this.#options.inspect(containerId))?.State.Status ?? "")) {
         socket.destroy();
         throw new RuntimeError("InvalidArgument", `Cannot attach to the container ${containerId}: it is not running`);
       }

@@ -1,0 +1,90 @@
+import { objectName } from "../../../compose/names.ts";
+import type { Cli } from "../../cli.ts";
+import { type Container, listOneOffs, runningContainers } from "../../compose/containers.ts";
+import { isInLocalDocker } from "../../compose/node_images.ts";
+import { composeCommand, parseCount } from "../../compose/project_flags.ts";
+import { findTarget } from "../../compose/target.ts";
+import { ExitError, UsageError } from "../../errors.ts";
+import { absolutePath, baseName, directoryOf } from "../../path.ts";
+import { shellQuote } from "../../ssh.ts";
+import { copyIn, copyOut, runTar } from "../pods/cp.ts";
+
+interface Transfer {
+  readonly container: Container;
+  readonly isUpload: boolean;
+  /** A path, or "-" for a tar archive on standard input or output. */
+  readonly local: string;
+  readonly remote: string;
+}
+
+/** As in Docker, a local path with a colon must start with "/" or ".". */
+function parseLocation(text: string): { readonly service?: string; readonly path: string } {
+  const [, service, path = text] = /^([^/.:][^:]*):(.*)$/s.exec(text) ?? [];
+  return service === undefined ? { path } : { service, path };
+}
+
+export function define(cli: Cli) {
+  return composeCommand("Copy files to or from a service's running containers. Away from their node, they need tar")
+    .argument("<from>", "PATH or SERVICE:PATH, or - for a tar archive on standard input")
+    .argument("<to>", "PATH or SERVICE:PATH, or - for a tar archive on standard output")
+    .option("--index <number>", "Replica to use, counted from 1 (default: copy to all, and from the first)", parseCount)
+    .option("--all", "Also copy to the containers of run")
+    .option("-a, --archive", "Copy the files' owners; works only on the pod's node")
+    .option("-L, --follow-link", "Follow the source if it is a symbolic link; works only on the pod's node")
+    .addHelpText("after", "\nExample:\n  wherry compose cp db:/tmp/dump.sql .")
+    .action(async (source, destination, flags) => {
+      const [from, to] = [parseLocation(source), parseLocation(destination)];
+      const service = from.service ?? to.service;
+      if (from.service && to.service) throw new Error("copying between services is not supported");
+      if (service === undefined) throw new Error("unknown copy direction: write one of the paths as SERVICE:PATH");
+      if (from.path === "" || to.path === "") throw new UsageError("the source and the destination need a path");
+      const isUpload = to.service !== undefined;
+      const [local, remote] = isUpload ? [from.path, to.path] : [to.path, from.path];
+      const target = await findTarget(cli, flags);
+      const oneOffs = (flags.all ? await listOneOffs(cli, target) : []).filter(
+        ({ name, state }) => name === objectName(service) && state === "running",
+      );
+      const replicas = await runningContainers(cli, target, service, flags.index).catch((error: unknown) =>
+        oneOffs.length > 0 ? [] : Promise.reject(error),
+      );
+      const containers = [...replicas, ...oneOffs].slice(0, isUpload ? undefined : 1);
+      if (local === "-" && containers.length > 1)
+        throw new UsageError(
+          `standard input can be copied to only one container of ${service}. Choose it with --index`,
+        );
+      const dockerFlags = [...(flags.archive ? ["--archive"] : []), ...(flags.followLink ? ["--follow-link"] : [])];
+      const areLocal = await Promise.all(containers.map((one) => isInLocalDocker(cli, one)));
+      if (dockerFlags[0] !== undefined && areLocal.includes(false))
+        throw new Error(
+          `${dockerFlags[0]} needs Docker, so nothing was copied. Run the command as root on the node ${containers[areLocal.indexOf(false)]?.pod.spec.nodeName}`,
+        );
+      for (const [at, container] of containers.entries()) {
+        // Docker resolves a relative path against the root, and tar against the working directory.
+        const transfer = { container, isUpload, local, remote: remote.replace(/^\/?/, "/") };
+        await (areLocal[at] ? copyWithDocker(cli, transfer, dockerFlags) : copyWithTar(cli, transfer));
+      }
+    });
+}
+
+async function copyWithDocker(cli: Cli, { container, isUpload, local, remote }: Transfer, flags: readonly string[]) {
+  const paths = [`${container.id}:${remote}`, local];
+  const words = ["docker", "cp", ...flags, "--", ...(isUpload ? paths.reverse() : paths)];
+  if ((await cli.env.machine.run(words.map(shellQuote).join(" "))) !== 0) throw new ExitError(1);
+}
+
+/** Follows the rules of `docker cp`: a source goes into a directory that exists, and "SOURCE/." is its contents. */
+async function copyWithTar(cli: Cli, { container, isUpload, local, remote }: Transfer): Promise<void> {
+  const { files, terminal, workingDirectory } = cli.env;
+  const { name: pod, namespace } = container.pod.metadata;
+  const where = { namespace, container: container.name };
+  const copiesContents = /(^|\/)\.$/.test(isUpload ? local : remote);
+  const path = absolutePath("/", remote);
+  if (local === "-") {
+    const words = isUpload ? ["-xf", "-", "-C", path] : ["-cf", "-", "-C", directoryOf(path), baseName(path) || "."];
+    return runTar(cli, pod, { ...where, stdin: isUpload || undefined }, ["tar", ...words], terminal);
+  }
+  const flags = { container: container.name, preserve: true, copiesContents };
+  if (isUpload) return copyIn(cli, local, { namespace, pod, path }, flags);
+  const isInto = !copiesContents && (await files.kindOf(absolutePath(workingDirectory, local))) === "directory";
+  await copyOut(cli, { namespace, pod, path }, isInto ? `${local}/${baseName(path)}` : local, flags);
+}

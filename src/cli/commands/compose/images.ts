@@ -1,0 +1,58 @@
+import { Option } from "@commander-js/extra-typings";
+import type { Cli } from "../../cli.ts";
+import { dockerDuration } from "../../compose/container_rows.ts";
+import { findServices, listContainers, specOf } from "../../compose/containers.ts";
+import { inspectImage, reachableHosts } from "../../compose/node_images.ts";
+import { composeCommand } from "../../compose/project_flags.ts";
+import { findTarget } from "../../compose/target.ts";
+import { alignTabs } from "../../output/tab_writer.ts";
+
+export function define(cli: Cli) {
+  return composeCommand("List the images that the containers run. Sizes and dates need access to the nodes' Docker")
+    .argument("[service...]", "Services to list (default: all)")
+    .addOption(new Option("--format <format>", "Output format").choices(["table", "json"]).default("table"))
+    .option("-q, --quiet", "Print only the image IDs")
+    .addHelpText("after", "\nExample:\n  wherry compose images")
+    .action(async (wanted, flags) => {
+      const target = await findTarget(cli, flags);
+      const { selected } = await findServices(cli, target, wanted);
+      const containers = (await listContainers(cli, target)).filter((one) => selected.has(one.name) && one.imageId);
+      const shortId = (id: string) => id.replace(/^.*sha256:/, "");
+      if (flags.quiet) {
+        for (const id of new Set(containers.map(({ imageId }) => shortId(imageId)))) await cli.print(id);
+        return;
+      }
+      const hosts = containers.length === 0 ? [] : await reachableHosts(cli);
+      const rows = [];
+      for (const container of containers) {
+        const { pod, imageId } = container;
+        const host = hosts.find(({ name }) => name === pod.spec.nodeName);
+        const image = host && (await inspectImage(host, imageId));
+        const [, Repository = "", tag, digest] =
+          /^(.*?)(?::([^:/@]+))?(@.*)?$/.exec(specOf(container)?.image ?? "") ?? [];
+        rows.push({
+          ID: imageId,
+          ContainerName: pod.metadata.name,
+          Repository,
+          Tag: tag ?? (digest ? "" : "latest"),
+          Platform: image?.Os ? `${image.Os}/${image.Architecture}` : "",
+          Size: image?.Size ?? 0,
+          Created: image?.Created ?? null,
+        });
+      }
+      if (flags.format === "json") return cli.print(JSON.stringify(rows));
+      const lines = rows.map(({ ID, ContainerName, Repository, Tag, Platform, Size, Created }) => [
+        ...[ContainerName, Repository, Tag || "<none>", Platform || "N/A", shortId(ID).slice(0, 12)],
+        Size === 0 ? "N/A" : dockerSize(Size),
+        Created ? `${dockerDuration(cli.env.clock.now() - Date.parse(Created))} ago` : "N/A",
+      ]);
+      const header = ["CONTAINER", "REPOSITORY", "TAG", "PLATFORM", "IMAGE ID", "SIZE", "CREATED"];
+      const table = [header, ...lines].map((line) => line.join("\t")).join("\n");
+      await cli.print(alignTabs(table, { minWidth: 20, padding: 3 }));
+    });
+}
+
+function dockerSize(bytes: number): string {
+  const power = Math.min(4, Math.floor(Math.log10(bytes) / 3));
+  return `${Number((bytes / 1000 ** power).toPrecision(3))}${["B", "kB", "MB", "GB", "TB"][power]}`;
+}

@@ -1,0 +1,165 @@
+import { Option } from "@commander-js/extra-typings";
+import { parseEnvFile } from "../../../compose/env_file.ts";
+import { objectName } from "../../../compose/names.ts";
+import { resolvePath } from "../../../compose/project.ts";
+import { readService } from "../../../compose/service_spec.ts";
+import { longForm } from "../../../compose/short_syntax.ts";
+import { nameSuffix } from "../../../env/random.ts";
+import { BrokenPipe } from "../../../env/terminal.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import type { Cli } from "../../cli.ts";
+import { serviceSpec } from "../../compose/canonical_form.ts";
+import { projectFiles } from "../../compose/files.ts";
+import { allowOption } from "../../compose/hazards.ts";
+import { composeCommand } from "../../compose/project_flags.ts";
+import { oneOffPod, oneOffPolicy } from "../../compose/run/pod.ts";
+import { prepareRun } from "../../compose/run/prepare.ts";
+import {
+  awaitStarted,
+  createOneOff,
+  type OneOff,
+  removeOneOff,
+  runAttached,
+  StartError,
+} from "../../compose/run/session.ts";
+import { findDefinedTarget } from "../../compose/target.ts";
+import { pullOption } from "../../compose/up_images.ts";
+import { ExitError, UsageError } from "../../errors.ts";
+import { collect } from "../../flags.ts";
+import type { StreamOptions } from "../../streams/container_stream.ts";
+
+const unsupported = {
+  "--use-aliases": "a service's names lead only to its own pods. Use wherry compose up",
+  "--quiet-build": "Docker prints the build's progress. Redirect standard error instead",
+};
+const interruptedCode = 130;
+
+function runCommand() {
+  // The global flag --user selects a kubeconfig user.
+  const userOption = new Option("-u, --user <user>", "User to run as");
+  userOption.attributeName = () => "runAs";
+  return composeCommand(
+    "Start a service's dependencies, run a command in a new container of the service, and exit with its exit code",
+    unsupported,
+    { hasOwnP: true },
+  )
+    .passThroughOptions()
+    .argument("<service>", "Service whose image, variables, volumes and networks to use")
+    .argument("[command...]", "Command and its arguments (default: the service's)")
+    .option("--rm", "Remove the container when it exits (default: down removes it)")
+    .addOption(new Option("-d, --detach", "Exit when the container has started, and print its ID").conflicts("rm"))
+    .option("--no-deps", "Do not start the dependencies")
+    .option("-T, --no-tty", "Do not allocate a terminal (default: only if input and output are a terminal)")
+    .option("--entrypoint <command>", "Replace the image's entrypoint")
+    .option("-e, --env <name=value>", "Set an environment variable; repeatable", collect)
+    .option("--env-from-file <file>", "Set the environment variables of a file; repeatable", collect)
+    .option("-w, --workdir <directory>", "Directory to run the command in")
+    .addOption(userOption)
+    .option("-v, --volume <source:path>", "Mount a path of this node or a volume of the project; repeatable", collect)
+    .option("-p, --publish <port:port>", "Publish a port on the container's node; repeatable", collect)
+    .addOption(new Option("-P, --service-ports", "Publish the service's ports on that node").conflicts("publish"))
+    .option("-l, --label <name=value>", "Add a label, which becomes an annotation of the pod; repeatable", collect)
+    .option("--cap-add <name>", "Add a Linux capability; repeatable", collect)
+    .option("--cap-drop <name>", "Drop a Linux capability; repeatable", collect)
+    .option("--name <name>", "Name of the pod (default: SERVICE-run-RANDOM)")
+    .option("--build", "Build the images first (default: only those that are missing)")
+    .addOption(pullOption)
+    .option("--quiet-pull", "Do not print the progress of pulls")
+    .option("-q, --quiet", "Do not print the container's standard output")
+    .option("--remove-orphans", "Remove services that are no longer in the Compose file, but not their volumes")
+    .addOption(allowOption)
+    .addOption(new Option("-i, --interactive").hideHelp())
+    .addOption(new Option("--no-interactive").hideHelp())
+    .addOption(new Option("-t, --tty").hideHelp())
+    .addOption(new Option("--no-TTY").hideHelp().implies({ tty: false }))
+    .addHelpText(
+      "after",
+      "\nExamples:\n  wherry compose run --rm web ./manage.py migrate\n  wherry compose run --rm -T db psql -h db <shop.sql",
+    );
+}
+
+export function define(cli: Cli) {
+  const command = runCommand();
+  return command.action(async (service, given, flags) => {
+    const { terminal, environment, workingDirectory, random } = cli.env;
+    const words = given[0] === "--" ? given.slice(1) : given;
+    const resolve = (path: string) => resolvePath(workingDirectory, path, environment.HOME);
+    const { entrypoint, env, label: labels, volume: volumes, publish: ports } = flags;
+    const tree = longForm({ entrypoint, environment: env, labels, volumes, ports }, "run", resolve);
+    const own = readService(service, tree, () => undefined);
+    const target = await findDefinedTarget(cli, flags);
+    const project = await target.definition.enabled([service]);
+    const spec = serviceSpec(project, service);
+    const variables: Record<string, string> = {};
+    for (const path of flags.envFromFile ?? []) {
+      const text = await projectFiles(cli).readText(resolve(path));
+      if (text === undefined) throw new UsageError(`the environment file ${path} does not exist`);
+      Object.assign(variables, parseEnvFile(text, path, project.environment));
+    }
+    // A name without a value passes the shell's variable on.
+    for (const [name, given] of Object.entries(own.environment ?? {})) {
+      const value = given ?? project.environment[name];
+      if (value !== undefined) variables[name] = value;
+    }
+    if (own.ports?.some(({ published }) => !published))
+      throw new UsageError(
+        "--publish needs the port on the node too, as in 8080:80, because Wherry does not choose one",
+      );
+    const { workload, policy, mounts, node } = await prepareRun(cli, target, project, {
+      ...{ service, build: flags.build, pull: flags.pull, quietPull: flags.quietPull, allow: flags.allow },
+      startsDependencies: flags.deps,
+      isCopy: words.length === 0 && entrypoint === undefined,
+      volumes: own.volumes ?? [],
+      prunes: flags.removeOrphans,
+    });
+    const container = objectName(service);
+    const name = objectName(flags.name ?? `${container.slice(0, 46)}-run-${nameSuffix(random, 12)}`);
+    const user: unknown = command.getOptionValue("runAs");
+    const stdin = flags.interactive !== false;
+    const tty = flags.tty !== false && stdin && terminal.inputIsTerminal && terminal.outputIsTerminal;
+    const overrides = {
+      ...{ name, variables, mounts, node, command: words, workdir: flags.workdir },
+      entrypoint: own.entrypoint ?? undefined,
+      hasNoEntrypoint: spec.entrypoint?.join("") === "",
+      labels: Object.fromEntries(Object.entries(own.labels ?? {}).map(([key, value]) => [key, value ?? ""])),
+      user: typeof user === "string" ? user : undefined,
+      capAdd: flags.capAdd ?? [],
+      capDrop: flags.capDrop ?? [],
+      ports: ((flags.servicePorts ? spec.ports : own.ports) ?? []).filter(({ published }) => published),
+      attach: flags.detach ? undefined : { stdin, tty },
+    };
+    const { namespace } = target;
+    const pod = oneOffPod(workload, container, overrides);
+    await createOneOff(cli, namespace, pod, policy && oneOffPolicy(policy, overrides));
+    const shown = flags.quiet ? { ...cli, env: { ...cli.env, terminal: { ...terminal, write: async () => {} } } } : cli;
+    await supervise(shown, { kind: podKind, namespace, name, container }, overrides.attach, flags.rm === true);
+  });
+}
+
+/** A signal stops the container, which for a pod means to delete it. So does a failure to start. */
+async function supervise(cli: Cli, oneOff: OneOff, attach: StreamOptions | undefined, removes: boolean): Promise<void> {
+  const interrupt = new AbortController();
+  // The handler is removed at once, so that a second Ctrl-C exits.
+  const stopListening = cli.env.onSignal?.(["SIGINT", "SIGTERM"], () => {
+    stopListening?.();
+    interrupt.abort();
+  });
+  let code = 0;
+  try {
+    if (attach === undefined) await cli.print((await awaitStarted(cli, oneOff, interrupt.signal)).id);
+    else code = await runAttached(cli, oneOff, attach, interrupt.signal);
+  } catch (error) {
+    if (interrupt.signal.aborted || error instanceof StartError || error instanceof BrokenPipe)
+      await removeOneOff(cli, oneOff);
+    // A migration must not be cut off because its client has lost the connection.
+    else
+      await cli.warn(
+        `note: ${oneOff.name} may still run. To see its output, run: wherry logs -f ${oneOff.name} -n ${oneOff.namespace}`,
+      );
+    throw interrupt.signal.aborted ? new ExitError(interruptedCode) : error;
+  } finally {
+    stopListening?.();
+  }
+  if (removes) await removeOneOff(cli, oneOff);
+  if (code !== 0) throw new ExitError(code);
+}

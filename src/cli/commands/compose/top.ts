@@ -1,0 +1,43 @@
+import type { Cli } from "../../cli.ts";
+import { findServices, listContainers, listOneOffs } from "../../compose/containers.ts";
+import { dockerOutput, reachableHosts } from "../../compose/node_images.ts";
+import { composeCommand } from "../../compose/project_flags.ts";
+import { findTarget } from "../../compose/target.ts";
+import { alignTabs } from "../../output/tab_writer.ts";
+
+const columns = ["UID", "PID", "PPID", "C", "STIME", "TTY", "TIME", "CMD"];
+
+export function define(cli: Cli) {
+  return composeCommand("List the processes of the running containers. Needs access to the Docker of their nodes")
+    .argument("[service...]", "Services to list (default: all)")
+    .addHelpText("after", "\nExample:\n  wherry compose top web")
+    .action(async (wanted, flags) => {
+      const target = await findTarget(cli, flags);
+      const { selected, nameOf } = await findServices(cli, target, wanted);
+      const containers = [...(await listContainers(cli, target)), ...(await listOneOffs(cli, target))].filter(
+        ({ name, state }) => state === "running" && (wanted.length === 0 || selected.has(name)),
+      );
+      const hosts = containers.length === 0 ? [] : await reachableHosts(cli);
+      const lines: string[] = [];
+      const unreachable = new Set<string | undefined>();
+      for (const { name, index, id, pod } of containers) {
+        const host = hosts.find((one) => one.name === pod.spec.nodeName);
+        if (host === undefined) {
+          unreachable.add(pod.spec.nodeName);
+          continue;
+        }
+        const text = await dockerOutput(cli, host.docker(["top", id]), `list the processes of ${name}`);
+        for (const line of text.trim().split("\n").slice(1)) {
+          const fields = line.split(/\s+/);
+          const command = fields.splice(columns.length - 1).join(" ");
+          lines.push([nameOf(name), index || "-", ...fields, command].join("\t"));
+        }
+      }
+      const table = [["SERVICE", "#", ...columns].join("\t"), ...lines].join("\n");
+      if (lines.length > 0) await cli.print(alignTabs(table, { minWidth: 4, padding: 2 }));
+      if (unreachable.size > 0)
+        throw new Error(
+          `cannot list the processes on ${[...unreachable].join(", ")}, because Docker cannot be reached there. Run the command as root on that node, or use: wherry compose exec SERVICE ps`,
+        );
+    });
+}

@@ -1,0 +1,51 @@
+import { podKind } from "../../../kinds/core/pod.ts";
+import type { Cli } from "../../cli.ts";
+import { waitForObject } from "../../client/wait_for_object.ts";
+import { type Container, containerOf, findServices, listContainers, listOneOffs } from "../../compose/containers.ts";
+import { composeCommand } from "../../compose/project_flags.ts";
+import { takeDown } from "../../compose/take_down.ts";
+import { findTarget, type Target } from "../../compose/target.ts";
+import { ExitError } from "../../errors.ts";
+
+export function define(cli: Cli) {
+  return composeCommand("Wait until the containers of services exit, and exit with the last one's code")
+    .argument("[service...]", "Services to wait for (default: all)")
+    .option("--down-project", "Then remove the project's services, as down does")
+    .addHelpText("after", "\nExample:\n  wherry compose wait migrate")
+    .action(async (wanted, flags) => {
+      const target = await findTarget(cli, flags);
+      const { selected } = await findServices(cli, target, wanted);
+      const all = [...(await listContainers(cli, target)), ...(await listOneOffs(cli, target))].filter(
+        ({ name }) => wanted.length === 0 || selected.has(name),
+      );
+      const active = all.filter(({ state }) => state !== "exited");
+      const containers = active.length > 0 ? active : all.toSorted((a, b) => a.sinceMs - b.sinceMs);
+      if (containers.length === 0) throw new Error(`no containers for project "${target.name}"`);
+      let code = 0;
+      await Promise.all(
+        containers.map(async (container) => {
+          const exit = await exitOf(cli, target, container);
+          code = exit.code;
+          await cli.print(`container "${exit.id}" exited with status code ${exit.code}`);
+        }),
+      );
+      if (flags.downProject) await takeDown(cli, target, { services: [], removesOrphans: true });
+      if (code !== 0) throw new ExitError(code);
+    });
+}
+
+async function exitOf(cli: Cli, { namespace }: Target, first: Container) {
+  const { name, uid } = first.pod.metadata;
+  const hasExited = ({ state, restarts, exitCode }: Container) =>
+    exitCode !== undefined && (state === "exited" || state === "restarting" || restarts > first.restarts);
+  let last = first;
+  if (!hasExited(first))
+    await waitForObject(cli, { kind: podKind, namespace, name }, Number.POSITIVE_INFINITY, (found) => {
+      if (found?.metadata?.uid !== uid) return true;
+      // Sound: the server has validated the pod.
+      last = containerOf(found as unknown as Container["pod"], first.name, first.index);
+      return hasExited(last);
+    });
+  if (!hasExited(last)) throw new Error(`the pod ${name} was deleted before it reported an exit code`);
+  return { id: first.id || last.id, code: last.exitCode ?? 0 };
+}

@@ -1,0 +1,34 @@
+/** `up -V`. Anonymous volumes outlive `down` here, because a database may keep its data in one. */
+import { refOf } from "../../deploy/manifest.ts";
+import type { RemovalRequest } from "../../deploy/plan/plan.ts";
+import type { Cli } from "../cli.ts";
+import type { Deployment } from "./deployment.ts";
+import { explainingRejection } from "./hazards.ts";
+import { checkRemoval, deletedBy, isClaim } from "./take_down.ts";
+import { listObjects, workloadKinds } from "./target.ts";
+
+/** Removes those of the workloads that have anonymous volumes, with those volumes. Undefined if there are none. */
+export async function renewalOf(
+  cli: Cli,
+  { target, composed, workloads }: Deployment,
+  names: readonly string[],
+  allow: readonly string[] | undefined,
+): Promise<RemovalRequest | undefined> {
+  const present = await listObjects(cli, target, workloadKinds);
+  const requestFor = (chosen: readonly string[]): RemovalRequest => ({
+    ...{ namespace: target.namespace, project: target.name, volumes: true, onlyToTrash: true, allow },
+    workloads: [...present, ...workloads].filter(({ name }) => chosen.includes(name)).map(refOf),
+    declaredMounts: composed.services
+      .filter(({ workload }) => chosen.includes(workload))
+      .flatMap(({ mounts }) => mounts.filter(({ identity }) => identity?.type === "anonymous")),
+  });
+  const affected: string[] = [];
+  for (const name of names) {
+    const preview = await explainingRejection(checkRemoval(cli, requestFor([name])));
+    const kept = preview.kept.find(({ object, reason }) => isClaim(object) && !/Compose file|external/.test(reason));
+    if (kept !== undefined)
+      throw new Error(`nothing was changed: -V cannot replace the volume ${kept.object.name}, because ${kept.reason}`);
+    if (deletedBy(preview).some(isClaim)) affected.push(name);
+  }
+  return affected.length === 0 ? undefined : requestFor(affected);
+}

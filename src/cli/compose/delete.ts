@@ -1,0 +1,72 @@
+/** `wherry delete -f` of a Compose file: the removal of `compose down --remove-orphans`, with kubectl's output. */
+import { readLines } from "../../client/rest/watch.ts";
+import type { DeployEvent } from "../../deploy/context.ts";
+import type { ObjectRef } from "../../deploy/manifest.ts";
+import type { RemovalRequest } from "../../deploy/plan/plan.ts";
+import { previewRemoval } from "../../deploy/remove.ts";
+import { abortAfter } from "../../env/clock.ts";
+import type { Cli } from "../cli.ts";
+import { deployContext } from "../deploy_context.ts";
+import { listOneOffs } from "./containers.ts";
+import type { Deployment } from "./deployment.ts";
+import { explainingRejection } from "./hazards.ts";
+import { checkRemoval, deletedBy, isClaim, noteKeptVolumes, remove, removeOneOffs } from "./take_down.ts";
+
+export interface ProjectDeleteOptions {
+  /** Undefined: ask on a terminal. */
+  readonly volumes: boolean | undefined;
+  readonly allow: readonly string[] | undefined;
+  readonly isDry: boolean;
+  readonly graceSeconds: number | undefined;
+  /** 0 for no limit. */
+  readonly timeoutMs: number;
+  show(object: ObjectRef): Promise<void>;
+}
+
+/** Resolves to false if the project has nothing to delete. */
+export async function deleteProject(cli: Cli, deployment: Deployment, options: ProjectDeleteOptions): Promise<boolean> {
+  const { target, composed } = deployment;
+  const context = await deployContext(cli);
+  const declaredMounts = composed.services.flatMap(({ mounts }) => mounts);
+  const base: RemovalRequest = {
+    namespace: target.namespace,
+    project: target.name,
+    declaredMounts,
+    allow: options.allow,
+  };
+  const claims = deletedBy(await previewRemoval(context, { ...base, volumes: true })).filter(isClaim);
+  const names = claims.map(({ name }) => name).join(", ");
+  const volumes = options.volumes ?? (claims.length > 0 && (await agreesToDelete(cli, names)));
+  const request = { ...base, volumes };
+  const planned = deletedBy(await explainingRejection(checkRemoval(cli, request), 2));
+  if (!volumes && claims.length > 0)
+    await cli.warn(`volumes were not deleted: ${names} (use --volumes to delete them)`);
+  if (options.isDry) {
+    for (const object of planned) await options.show(object);
+    return planned.length > 0;
+  }
+  const report = (event: DeployEvent) => (event.type === "object" ? options.show(event.object) : context.report(event));
+  const limit = options.timeoutMs > 0 ? abortAfter(context.clock, options.timeoutMs) : undefined;
+  try {
+    await removeOneOffs(cli, await listOneOffs(cli, target));
+    await noteKeptVolumes(
+      cli,
+      await remove({ ...context, report, signal: limit?.signal }, request, options.graceSeconds),
+    );
+  } catch (error) {
+    if (!limit?.signal.aborted) throw error;
+    throw new Error(
+      `timed out waiting for the project ${target.name} to stop. To delete the rest, run the command again`,
+    );
+  } finally {
+    limit?.cancel();
+  }
+  return planned.length > 0;
+}
+
+async function agreesToDelete({ env: { terminal } }: Cli, names: string): Promise<boolean> {
+  if (!terminal.inputIsTerminal) return false;
+  await terminal.write(`Also delete the volumes and all their data (${names})? (yes/no) `);
+  for await (const line of readLines(terminal.input())) return line.trim() === "yes";
+  return false;
+}

@@ -1,0 +1,56 @@
+/** Reads the Compose files among the `-f` arguments of `apply`, `delete` and the other kubectl commands. */
+import { ComposeError } from "../../compose/compose_error.ts";
+import type { ComposedObject } from "../../compose/context.ts";
+import type { Source } from "../../compose/project.ts";
+import type { Cli } from "../cli.ts";
+import { UsageError } from "../errors.ts";
+import { absolutePath } from "../path.ts";
+import { readDefinition } from "./definition.ts";
+import { convert, type Deployment, planDeployment } from "./deployment.ts";
+import { locate, withGeneratedValues } from "./target.ts";
+
+export interface ComposeOptions {
+  readonly profiles: readonly string[];
+  /** The objects are not applied, so differences from Compose do not matter. */
+  readonly isLenient?: boolean;
+  /** The project is only converted, and is not looked for in the cluster. */
+  readonly isOffline?: boolean;
+  /** Called with each object of a project that is only converted. */
+  readonly onConverted?: (object: ComposedObject) => void;
+  /** Takes over the project. Its objects are then left out of the result. */
+  readonly onLocated?: (deployment: Deployment) => void;
+}
+
+/** `namespace` is the one that a new project gets. The result has the one in which the project is. */
+export async function readComposeObjects(
+  cli: Cli,
+  given: readonly Source[],
+  namespace: string | undefined,
+  { profiles, isLenient, isOffline, onConverted, onLocated }: ComposeOptions,
+): Promise<{ readonly objects: readonly ComposedObject[]; readonly namespace: string | undefined }> {
+  const { environment, workingDirectory } = cli.env;
+  const sources = given.map(({ path, text }) => ({
+    path: absolutePath(workingDirectory, path === "STDIN" || path.includes("://") ? "compose.yaml" : path),
+    text,
+  }));
+  try {
+    const definition = await readDefinition(cli, sources, { environment, profiles });
+    if (isOffline || namespace === undefined) {
+      const project = await (await definition.renamed(definition.givenName)).enabled();
+      const { objects, notes } = await convert(cli, project, { isLenient });
+      for (const note of isOffline ? notes : []) await cli.warn(`note: ${note}`);
+      for (const object of objects) onConverted?.(object);
+      return { objects, namespace };
+    }
+    const located = await locate(cli, definition, namespace);
+    // Only a deploy stores generated values.
+    const target = onLocated && !isLenient ? await withGeneratedValues(cli, located) : located;
+    const project = await target.definition.enabled();
+    const deployment = await planDeployment(cli, target, project, Object.keys(project.services), { isLenient });
+    onLocated?.(deployment);
+    return { objects: onLocated ? [] : deployment.composed.objects, namespace: target.namespace };
+  } catch (error) {
+    if (error instanceof ComposeError) throw new UsageError(error.message);
+    throw error;
+  }
+}

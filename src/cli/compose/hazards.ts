@@ -1,0 +1,48 @@
+/** How the command line shows hazards, and how a user confirms them. */
+import { Option } from "@commander-js/extra-typings";
+import { DeployError, HazardError } from "../../deploy/context.ts";
+import type { Hazard } from "../../deploy/plan/hazard.ts";
+import type { Preview } from "../../deploy/preview.ts";
+import type { Cli } from "../cli.ts";
+import { collect } from "../flags.ts";
+
+export const allowOption = new Option(
+  "--allow <hazard>",
+  "Accept the loss that an error has named with this ID; repeatable",
+).argParser(collect);
+
+type Identified = Pick<Hazard, "id">;
+
+export const unconfirmed = <T extends Identified>(hazards: readonly T[], allow: readonly string[] = []) =>
+  hazards.filter(({ id }) => !allow.includes(id));
+
+/** The last line of an error. Empty if there is nothing to confirm. */
+export const allowHint = (hazards: readonly Identified[]) =>
+  hazards.length === 0 ? "" : `\nTo go ahead anyway, add: ${hazards.map(({ id }) => `--allow ${id}`).join(" ")}`;
+
+/** Throws what an apply would reject with. */
+export function checkPreview({ problems, hazards }: Preview, allow: readonly string[] | undefined): void {
+  if (problems.length === 0) return;
+  const message = `nothing was changed:\n  ${problems.join("\n  ")}`;
+  const open = unconfirmed(hazards, allow);
+  throw open.length > 0 ? new HazardError(message, open) : new DeployError(message);
+}
+
+/** Adds the flags to a rejection of the engine. Compose's commands exit with 1 for it, and `apply` with 2 for a hazard. */
+export async function explainingRejection<T>(work: Promise<T>, hazardCode: 1 | 2 = 1): Promise<T> {
+  try {
+    return await work;
+  } catch (error) {
+    if (!(error instanceof DeployError)) throw error;
+    if (!(error instanceof HazardError)) throw new Error(error.message);
+    throw new (hazardCode === 2 ? DeployError : Error)(error.message + allowHint(error.hazards));
+  }
+}
+
+/** A confirmation in a script outlives its cause, so the log shows what each one covered. */
+export async function reportConfirmed(cli: Cli, { hazards }: Pick<Preview, "hazards">, allow: readonly string[] = []) {
+  for (const id of allow) {
+    const hazard = hazards.find((one) => one.id === id);
+    await cli.warn(hazard ? `warning: ${hazard.message} (allowed)` : `note: --allow ${id} matches no hazard`);
+  }
+}

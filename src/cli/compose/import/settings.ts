@@ -1,0 +1,166 @@
+/** Compares a container with its service in the files. The shell that started it may have had other variables. Pure. */
+import { z } from "zod";
+import type { Project } from "../../../compose/project.ts";
+import type { ServiceSpec } from "../../../compose/service_spec.ts";
+import { byteCount, seconds } from "../../../compose/units.ts";
+import { canonicalJson } from "../../../lib/json/fields.ts";
+import { dockerName } from "../canonical_form.ts";
+
+const [text, number, flag] = [z.string().nullish(), z.number().nullish(), z.boolean().nullish()];
+const texts = z.array(z.string()).nullish();
+const map = z.record(z.string(), z.string()).nullish();
+
+/** What an image and a container both have under `Config`. */
+export const Config = z.object({
+  ...{ Env: texts, Labels: map, Cmd: texts, Entrypoint: texts, User: text, WorkingDir: text, Hostname: text },
+  ...{ StopSignal: text, StopTimeout: number, Healthcheck: z.object({ Test: texts }).nullish() },
+});
+export type Config = z.infer<typeof Config>;
+
+export const HostConfig = z.object({
+  ...{ NetworkMode: text, PidMode: text, IpcMode: text, Privileged: flag, ReadonlyRootfs: flag, Init: flag },
+  ...{ CapAdd: texts, CapDrop: texts, GroupAdd: texts, SecurityOpt: texts, Sysctls: map, Tmpfs: map },
+  ...{ Dns: texts, DnsSearch: texts, ExtraHosts: texts, Memory: number, NanoCpus: number, PidsLimit: number },
+  ShmSize: number,
+  RestartPolicy: z.object({ Name: z.string(), MaximumRetryCount: z.number() }),
+  PortBindings: z.record(z.string(), z.array(z.object({ HostIp: text, HostPort: text })).nullish()).nullish(),
+  Devices: z.array(z.object({ PathOnHost: z.string() })).nullish(),
+  Ulimits: z.array(z.object({ Name: z.string(), Soft: z.number(), Hard: z.number() })).nullish(),
+});
+
+export interface ContainerSettings {
+  readonly config: Config;
+  readonly hostConfig: z.infer<typeof HostConfig>;
+  readonly mounts: readonly {
+    readonly Type: string;
+    readonly Destination: string;
+    readonly RW?: boolean | undefined;
+  }[];
+  readonly networks: readonly string[];
+}
+
+export interface Difference {
+  /** In the Compose file. */
+  readonly key: string;
+  /** Undefined for settings that may contain a password. */
+  readonly values: { readonly running: string; readonly file: string } | undefined;
+}
+
+type Maybe<T> = T | null | undefined;
+const setOf = (list: Maybe<readonly string[]>) => [...new Set(list ?? [])].sort();
+const pairsOf = (values: Maybe<Readonly<Record<string, string | null>>>) =>
+  setOf(Object.entries(values ?? {}).map(([key, value]) => `${key}=${value ?? ""}`));
+const capabilities = (list: Maybe<readonly string[]>) =>
+  setOf(list?.map((one) => one.toUpperCase().replace("CAP_", "")));
+const pathOf = (path: string) => path.replaceAll(/\/+/g, "/").replace(/(?<=.)\/$/, "");
+/** Docker stores another container's ID, or its default, in place of the file's value. */
+const modeOf = (mode: Maybe<string>) =>
+  /^(service|container):/.test(mode ?? "") ? "shared" : mode === "host" ? mode : "";
+/** Of a range, the file's long form has the first port. */
+const portOf = (ip: Maybe<string>, published: Maybe<string | number>, target: string) =>
+  `${ip || "0.0.0.0"}:${Number.parseInt(String(published), 10) || "any"}->${target}`;
+/** Docker stores the contents of a seccomp profile, and adds options for privileged containers. */
+const securityOptions = (list: Maybe<readonly string[]>) =>
+  setOf(list?.map((one) => one.replace(":", "=").replace(/=true$/, "")).filter((one) => !/^label=disable$/.test(one)));
+const mayBeSecret = ["command", "entrypoint", "healthcheck", "labels"];
+
+export function differencesOf(
+  project: Project,
+  spec: ServiceSpec,
+  running: ContainerSettings,
+  image: Config,
+): Difference[] {
+  const { config, hostConfig: host } = running;
+  const limits = spec.deploy?.resources?.limits;
+  const { test, disable } = spec.healthcheck ?? {};
+  const check = disable ? ["NONE"] : typeof test === "string" ? ["CMD-SHELL", test] : test;
+  const ownLabels = (labels: Maybe<Readonly<Record<string, string | null>>>) =>
+    pairsOf(labels).filter((one) => !/^(com\.docker\.|desktop\.docker\.io\/)/.test(one));
+  const keys = Object.keys(spec.networks ?? {});
+  const networks = (keys.length > 0 ? keys : ["default"]).map((key) =>
+    dockerName(project, key, project.networks[key] ?? {}),
+  );
+  const volumes = (spec.volumes ?? []).filter(({ type }) => type !== "tmpfs");
+  const mountOf = (path: string, isWritable: boolean) => `${pathOf(path)}:${isWritable ? "rw" : "ro"}`;
+  const listed = running.mounts.filter((one) =>
+    volumes.some(({ target }) => pathOf(target) === pathOf(one.Destination)),
+  );
+  const { Name: policy, MaximumRetryCount: retries } = host.RestartPolicy;
+  const words = (list: Maybe<readonly string[]>) => (list?.join("") ? list : []);
+  const compared: Record<string, readonly [running: unknown, file: unknown] | false> = {
+    ports: [
+      setOf(
+        Object.entries(host.PortBindings ?? {}).flatMap(([target, bindings]) =>
+          (bindings ?? []).map(({ HostIp, HostPort }) => portOf(HostIp, HostPort, target)),
+        ),
+      ),
+      setOf(spec.ports?.map((one) => portOf(one.host_ip, one.published, `${one.target}/${one.protocol}`))),
+    ],
+    entrypoint: [words(config.Entrypoint), words(spec.entrypoint ?? image.Entrypoint)],
+    command: [words(config.Cmd), words(spec.command?.length ? spec.command : spec.entrypoint?.length ? [] : image.Cmd)],
+    healthcheck: [config.Healthcheck?.Test ?? [], check?.length ? check : (image.Healthcheck?.Test ?? [])],
+    labels: !spec.label_file && [ownLabels(config.Labels), ownLabels({ ...image.Labels, ...spec.labels })],
+    user: [config.User ?? "", spec.user || (image.User ?? "")],
+    working_dir: [pathOf(config.WorkingDir || "/"), pathOf(spec.working_dir || image.WorkingDir || "/")],
+    hostname: !spec.network_mode && [config.Hostname?.replace(/^[\da-f]{12}$/, "") ?? "", spec.hostname ?? ""],
+    network_mode: [
+      host.NetworkMode === "none" ? "none" : modeOf(host.NetworkMode),
+      spec.network_mode === "none" ? "none" : modeOf(spec.network_mode),
+    ],
+    networks: !spec.network_mode && [setOf(running.networks), setOf(networks)],
+    volumes: [
+      setOf(listed.map(({ Destination, RW }) => mountOf(Destination, RW !== false))),
+      setOf(volumes.map(({ target, read_only: isReadOnly }) => mountOf(target, !isReadOnly))),
+    ],
+    tmpfs: [setOf(Object.keys(host.Tmpfs ?? {})), setOf(spec.tmpfs?.map((one) => one.split(":")[0] ?? ""))],
+    restart: !spec.deploy?.restart_policy && [
+      retries > 0 ? `${policy}:${retries}` : policy || "no",
+      spec.restart?.replace("false", "no").replace(/:0$/, "") || "no",
+    ],
+    privileged: [host.Privileged === true, spec.privileged === true],
+    read_only: [host.ReadonlyRootfs === true, spec.read_only === true],
+    init: [host.Init === true, spec.init === true],
+    pid: [modeOf(host.PidMode), modeOf(spec.pid)],
+    ipc: [modeOf(host.IpcMode), modeOf(spec.ipc)],
+    cap_add: [capabilities(host.CapAdd), capabilities(spec.cap_add)],
+    cap_drop: [capabilities(host.CapDrop), capabilities(spec.cap_drop)],
+    group_add: [setOf(host.GroupAdd), setOf(spec.group_add)],
+    security_opt: [securityOptions(host.SecurityOpt), securityOptions(spec.security_opt)],
+    sysctls: [pairsOf(host.Sysctls), pairsOf(spec.sysctls)],
+    devices: [
+      setOf(host.Devices?.map(({ PathOnHost }) => PathOnHost)),
+      setOf(spec.devices?.map(({ source }) => source).filter((source) => source.startsWith("/"))),
+    ],
+    dns: [setOf(host.Dns), setOf(spec.dns)],
+    dns_search: [setOf(host.DnsSearch), setOf(spec.dns_search)],
+    extra_hosts: [setOf(host.ExtraHosts?.map((one) => one.replace(/[:=]/, "="))), pairsOf(spec.extra_hosts)],
+    mem_limit: [host.Memory ?? 0, byteCount(limits?.memory ?? spec.mem_limit ?? 0, "mem_limit")],
+    cpus: [Math.round((host.NanoCpus ?? 0) / 1e6) / 1000, Number(Number(limits?.cpus ?? spec.cpus ?? 0).toFixed(3))],
+    pids_limit: [Math.max(0, host.PidsLimit ?? 0), Math.max(0, limits?.pids ?? spec.pids_limit ?? 0)],
+    // Without the key, the daemon's defaults apply.
+    shm_size: spec.shm_size !== undefined && [host.ShmSize, byteCount(spec.shm_size, "shm_size")],
+    ulimits: spec.ulimits !== undefined && [
+      setOf(
+        host.Ulimits?.filter(({ Name }) => spec.ulimits?.[Name] !== undefined).map(
+          (one) => `${one.Name}=${one.Soft}:${one.Hard}`,
+        ),
+      ),
+      setOf(
+        Object.entries(spec.ulimits).map(([name, one]) =>
+          typeof one === "number" ? `${name}=${one}:${one}` : `${name}=${one.soft}:${one.hard}`,
+        ),
+      ),
+    ],
+    stop_signal: [config.StopSignal ?? "", spec.stop_signal || (image.StopSignal ?? "")],
+    stop_grace_period: spec.stop_grace_period !== undefined && [
+      Math.max(1, config.StopTimeout ?? 10),
+      Math.max(1, seconds(spec.stop_grace_period, "stop_grace_period") ?? 0),
+    ],
+  };
+  const show = (value: unknown) => [value].flat().join(", ") || "none";
+  return Object.entries(compared).flatMap(([key, pair]) =>
+    pair === false || canonicalJson(pair[0]) === canonicalJson(pair[1])
+      ? []
+      : [{ key, values: mayBeSecret.includes(key) ? undefined : { running: show(pair[0]), file: show(pair[1]) } }],
+  );
+}

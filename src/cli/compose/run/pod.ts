@@ -1,0 +1,148 @@
+/** Derives a one-off pod, and the policy for it, from a service's workload. Pure. */
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { literal } from "../../../compose/environment.ts";
+import type { PortSpec } from "../../../compose/service_spec.ts";
+import { podTemplateOf } from "../../../deploy/plan/usage.ts";
+import { composeSettingsAnnotation, composeSettingsOf } from "../../../kinds/core/pod/compose_settings.ts";
+import { oneOffLabel } from "../../../kinds/meta/compose_label.ts";
+import { composeServiceLabel } from "../../../kinds/storage/image_volumes.ts";
+import { fieldOf, isRecord } from "../../../lib/record.ts";
+import { containersIn } from "../workload_fields.ts";
+
+/** The pod's own name, by which its policy selects it. */
+const runLabel = "compose.wherry.io/run";
+
+export interface ExtraMount {
+  readonly path: string;
+  readonly isReadOnly: boolean;
+  /** The source of a pod's volume, such as `{ hostPath }`. */
+  readonly source: Readonly<Record<string, unknown>>;
+}
+
+export interface Overrides {
+  readonly name: string;
+  /** Empty for the service's own. */
+  readonly command: readonly string[];
+  /** Empty for none. */
+  readonly entrypoint: readonly string[] | undefined;
+  /** The file has `entrypoint: []`, so that the container's `command` is the service's command. */
+  readonly hasNoEntrypoint: boolean;
+  readonly variables: Readonly<Record<string, string>>;
+  readonly labels: Readonly<Record<string, string>>;
+  readonly user: string | undefined;
+  readonly workdir: string | undefined;
+  readonly capAdd: readonly string[];
+  readonly capDrop: readonly string[];
+  readonly ports: readonly PortSpec[];
+  /** They replace the service's mounts at the same paths. */
+  readonly mounts: readonly ExtraMount[];
+  readonly node: string | undefined;
+  /** Undefined if the container is detached. */
+  readonly attach: { readonly stdin: boolean; readonly tty: boolean } | undefined;
+}
+
+export function oneOffPod(workload: AnyObject, service: string, how: Overrides): AnyObject {
+  const template = podTemplateOf(workload);
+  const given = containersIn(workload).find(({ name }) => name === service);
+  if (template === undefined || given === undefined) throw new Error(`the service ${service} has no container`);
+  const metadata = fieldOf(workload, "spec", "template", "metadata");
+  const stored = composeSettingsOf(isRecord(metadata) ? { metadata } : {});
+  // The service's names must resolve to the service, not to this pod.
+  const { ownHosts: _ownHosts, containers: all = {}, ...hosts } = stored ?? {};
+  const { staysExited: _stays, imageHealthCheck: _check, ...own } = all[service] ?? {};
+  const { readinessProbe: _ready, startupProbe: _startup, restartPolicy: _sidecar, ...container } = given;
+  const { runAsUser, runAsGroup, capabilities, ...security } = container.securityContext ?? {};
+
+  const command = how.command.map(literal);
+  const isBare = how.entrypoint ? how.entrypoint.length === 0 : how.hasNoEntrypoint;
+  const isOverridden = how.entrypoint !== undefined || command.length > 0;
+  const words = isBare
+    ? { command, args: undefined }
+    : { command: how.entrypoint?.map(literal) ?? container.command, args: command };
+  const extra = how.mounts.map((mount, at) => ({ ...mount, name: `run${at}` }));
+  const volumeMounts = [
+    ...(container.volumeMounts ?? []).filter(({ mountPath }) => !extra.some(({ path }) => path === mountPath)),
+    ...extra.map(({ name, path, isReadOnly }) => ({ name, mountPath: path, readOnly: isReadOnly })),
+  ];
+  // A hostPath volume also marks the pod for Pod Security.
+  const volumes = (template.spec.volumes ?? []).filter(
+    ({ name, persistentVolumeClaim }) => !persistentVolumeClaim || volumeMounts.some((one) => one.name === name),
+  );
+  const settings = {
+    ...own,
+    ...(isOverridden ? { noEntrypoint: isBare && command.length === 0 } : {}),
+    ...(how.user === undefined ? {} : { user: how.user }),
+    fill: [
+      ...(own.fill ?? []).filter((path) => !extra.some((one) => one.path === path)),
+      ...extra.filter(({ source }) => !source.hostPath).map(({ path }) => path),
+    ],
+    awaitsAttach: how.attach !== undefined,
+  };
+  const { [composeServiceLabel]: _name, ...labels } = template.labels;
+  const annotations = fieldOf(metadata, "annotations");
+  const { initContainers: _sidecars, ...spec } = template.spec;
+  const capability = (name: string) => name.toUpperCase().replace(/^CAP_/, "");
+  const [added, dropped] = [how.capAdd.map(capability), how.capDrop.map(capability)];
+  return {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: {
+      name: how.name,
+      labels: { ...labels, [oneOffLabel]: service, [runLabel]: how.name },
+      annotations: {
+        ...(isRecord(annotations) ? annotations : {}),
+        ...how.labels,
+        [composeSettingsAnnotation]: JSON.stringify({ ...hosts, containers: { [service]: settings } }),
+      },
+    },
+    spec: {
+      ...spec,
+      restartPolicy: "Never",
+      nodeSelector: { ...spec.nodeSelector, ...(how.node === undefined ? {} : { "kubernetes.io/hostname": how.node }) },
+      volumes: [...volumes, ...extra.map(({ name, source }) => ({ name, ...source }))],
+      containers: [
+        {
+          ...container,
+          ...(isOverridden ? words : {}),
+          workingDir: how.workdir ?? container.workingDir,
+          env: [
+            ...(container.env ?? []).filter(({ name }) => !Object.hasOwn(how.variables, name)),
+            ...Object.entries(how.variables).map(([name, value]) => ({ name, value: literal(value) })),
+          ],
+          ports: how.ports.map(({ target, published, host_ip: hostIP, protocol }) => ({
+            ...{ containerPort: target, hostPort: published, hostIP },
+            protocol: protocol.toUpperCase(),
+          })),
+          volumeMounts,
+          securityContext: {
+            ...security,
+            ...(how.user === undefined ? { runAsUser, runAsGroup } : {}),
+            capabilities: {
+              add: [...(capabilities?.add ?? []).filter((one) => !dropped.includes(one)), ...added],
+              drop: [...(capabilities?.drop ?? []).filter((one) => !added.includes(one)), ...dropped],
+            },
+          },
+          stdin: how.attach?.stdin,
+          stdinOnce: how.attach?.stdin,
+          tty: how.attach?.tty,
+        },
+      ],
+    },
+  };
+}
+
+/** The service's own policy does not select the pod. Only the ports that the command publishes are open to all. */
+export function oneOffPolicy(policy: AnyObject, { name, ports }: Pick<Overrides, "name" | "ports">): AnyObject {
+  const rules = [fieldOf(policy, "spec", "ingress") ?? []].flat().filter((rule) => fieldOf(rule, "from"));
+  const open = ports.map(({ target, protocol }) => ({ port: target, protocol: protocol.toUpperCase() }));
+  return {
+    apiVersion: "networking.k8s.io/v1",
+    kind: "NetworkPolicy",
+    metadata: { name },
+    spec: {
+      ...(isRecord(policy.spec) ? policy.spec : {}),
+      podSelector: { matchLabels: { [runLabel]: name } },
+      ingress: [...rules, ...(open.length === 0 ? [] : [{ ports: open }])],
+    },
+  };
+}

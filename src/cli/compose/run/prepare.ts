@@ -1,0 +1,122 @@
+/** Deploys what a one-off container needs: its dependencies, and the volumes, Secrets and ConfigMaps of its service. */
+import { objectName } from "../../../compose/names.ts";
+import type { Project } from "../../../compose/project.ts";
+import type { VolumeSpec } from "../../../compose/service_spec.ts";
+import type { Manifest } from "../../../deploy/manifest.ts";
+import { planDeploy } from "../../../deploy/plan/deploy.ts";
+import { type Hazard, hazardText } from "../../../deploy/plan/hazard.ts";
+import { selects, uses } from "../../../deploy/plan/usage.ts";
+import { observe } from "../../../deploy/record/observe.ts";
+import type { DeploymentRecord } from "../../../deploy/record/record.ts";
+import type { Cli } from "../../cli.ts";
+import { ExitError, UsageError } from "../../errors.ts";
+import { dockerName, serviceSpec } from "../canonical_form.ts";
+import { listContainers } from "../containers.ts";
+import { withDependencies } from "../definition.ts";
+import { applyDeployment, checkHost, planDeployment, selection } from "../deployment.ts";
+import { localNodeName } from "../files.ts";
+import { allowHint, unconfirmed } from "../hazards.ts";
+import { dependenciesOf } from "../lifecycle.ts";
+import { reachableHosts } from "../node_images.ts";
+import { awaitWorkloads, conditionLevels } from "../readiness.ts";
+import type { DefinedTarget } from "../target.ts";
+import { type ImageFlags, prepareImages } from "../up_images.ts";
+import type { ExtraMount } from "./pod.ts";
+
+export interface RunRequest extends ImageFlags {
+  readonly service: string;
+  readonly startsDependencies: boolean;
+  /** The container runs the service's own command. */
+  readonly isCopy: boolean;
+  readonly volumes: readonly VolumeSpec[];
+  readonly prunes: boolean | undefined;
+  readonly allow: readonly string[] | undefined;
+}
+
+const dependencyTimeoutMs = 3_600_000;
+
+export async function prepareRun(cli: Cli, target: DefinedTarget, project: Project, request: RunRequest) {
+  const { service, allow } = request;
+  const name = objectName(service);
+  const spec = serviceSpec(project, service);
+  if (spec.network_mode?.startsWith("service:"))
+    throw new Error(
+      `${service} uses the network of another service, which a new pod cannot join. Use: wherry compose exec ${service}`,
+    );
+  const services = request.startsDependencies ? withDependencies(project, [service]) : [service];
+  const whole = await planDeployment(cli, target, project, services);
+  await checkHost(cli, whole);
+  // The plan that `up` would have gives the claims that hold the service's data.
+  const options = { only: selection(whole), prunes: request.prunes, allow };
+  const { api } = await cli.session();
+  const plan = planDeploy(await observe(api, whole.bundle, options), whole.bundle, options);
+  const planned = plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
+  const own = whole.workloads.find((one) => one.name === name);
+  const workload = planned.find((one) => one.name === name && one.kind === own?.kind);
+  const hazards = plan.hazards.filter(({ kind }) => kind !== "restriction");
+  const mounts = whole.composed.services.find((one) => one.name === name)?.mounts ?? [];
+  const written = mounts.find(({ isWritable, identity }) => isWritable && identity?.type !== "anonymous");
+  const isRunning = async () =>
+    (await listContainers(cli, target)).some((one) => one.name === name && one.state === "running");
+  if (request.isCopy && written !== undefined && (await isRunning())) hazards.push(secondWriter(service, written.path));
+  const open = unconfirmed(hazards, allow);
+  if (open.length + plan.problems.length > 0 || own === undefined || workload === undefined)
+    throw new Error(
+      `nothing was changed:\n  ${[...plan.problems, ...open.map(hazardText)].join("\n  ")}${allowHint(open)}`,
+    );
+  // As in Compose, the container does not share the service's anonymous volumes.
+  const fresh = mounts
+    .filter(({ identity }) => identity?.type === "anonymous" && objectName(identity.service) === name)
+    .map(({ path }) => ({ path, isReadOnly: false, source: { emptyDir: {} } }));
+  const node = request.volumes.some(({ type }) => type === "bind") ? await localNodeName(cli) : undefined;
+  const given = request.volumes.map((volume) => extraMount(project, plan.record, node, volume));
+
+  const workloads = whole.workloads.filter((one) => one !== own);
+  const needs = (manifest: Manifest) => uses(own.object, manifest.object);
+  const deployment = { ...whole, workloads, alsoApplies: needs };
+  const onPreviewed = async () => prepareImages(cli, await reachableHosts(cli), { project, services }, request);
+  const isOk = await applyDeployment(cli, deployment, { prunes: request.prunes, allow, onPreviewed, isQuiet: true });
+  if (!isOk) throw new ExitError(1);
+  for (const [other, condition] of Object.entries(request.startsDependencies ? dependenciesOf(own) : {})) {
+    const level = conditionLevels[condition] ?? "started";
+    await awaitWorkloads(cli, target, [other], { level, timeoutMs: dependencyTimeoutMs });
+  }
+  const policy = whole.bundle.manifests.find(
+    ({ kind, object }) => kind.kind === "NetworkPolicy" && selects(object, own.object),
+  );
+  const kept = fresh.filter(({ path }) => !given.some((one) => one.path === path));
+  return { workload: workload.object, policy: policy?.object, mounts: [...kept, ...given], node };
+}
+
+const secondWriter = (service: string, path: string): Hazard => ({
+  id: `writer:${objectName(service)}:run`,
+  kind: "writer",
+  message: `a second copy of ${service} would write to ${path} beside the one that runs`,
+  remedy: `Give a command, use wherry compose exec, or first run: wherry compose stop ${service}`,
+});
+
+function extraMount(
+  project: Project,
+  record: DeploymentRecord | undefined,
+  node: string | undefined,
+  { type, source, target: path, read_only: isReadOnly = false }: VolumeSpec,
+): ExtraMount {
+  if (source === undefined) return { path, isReadOnly, source: { emptyDir: {} } };
+  if (type === "bind") {
+    if (node !== undefined) return { path, isReadOnly, source: { hostPath: { path: source } } };
+    throw new UsageError(
+      `--volume ${source} is a path of this host, which is not a node. Run the command on a node, or use standard input and output`,
+    );
+  }
+  const entry = project.volumes[source];
+  const wanted = entry === undefined ? source : dockerName(project, source, entry);
+  const { backing } =
+    record?.services
+      .flatMap(({ mounts }) => mounts)
+      .find(({ identity }) => identity?.type === "volume" && identity.name === wanted) ?? {};
+  if (backing?.type === "claim")
+    return { path, isReadOnly, source: { persistentVolumeClaim: { claimName: backing.name } } };
+  throw new UsageError(
+    `--volume ${source} is not a volume that a service of the project has. Add it to the Compose file`,
+  );
+}

@@ -1,0 +1,165 @@
+/** Creates a one-off pod, connects it to the terminal and removes it. */
+import { query, resourcePath } from "../../../client/rest/api_connection.ts";
+import { type AnyObject, anyObject, readObject } from "../../../client/rest/object.ts";
+import type { Target } from "../../../deploy/manifest.ts";
+import { deleteObject, removeAndWait } from "../../../deploy/objects.ts";
+import { sleep } from "../../../env/clock.ts";
+import type { WebSocketClientConnection } from "../../../env/http.ts";
+import { podKind } from "../../../kinds/core/pod.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { networkPolicyKind } from "../../../kinds/networking/network_policy.ts";
+import type { Cli } from "../../cli.ts";
+import { deployContext } from "../../deploy_context.ts";
+import { channelProtocols, type StreamOptions, streamContainer, streamQuery } from "../../streams/container_stream.ts";
+import { type Container, containerOf } from "../containers.ts";
+import { ignoreNotFound } from "../lifecycle.ts";
+
+export interface OneOff extends Target {
+  readonly container: string;
+}
+
+/** The container has not run. */
+export class StartError extends Error {}
+
+const [pollMs, confirmMs, transientMs, startTimeoutMs] = [150, 2000, 30_000, 30 * 60_000];
+const statusChannel = 3;
+
+/** The policy exists before the pod does, and the garbage collector deletes it after the pod. */
+export async function createOneOff(cli: Cli, namespace: string, pod: AnyObject, policy: AnyObject | undefined) {
+  const { api } = await cli.session();
+  const name = pod.metadata?.name ?? "";
+  if (policy) await api.json({ method: "POST", path: resourcePath(networkPolicyKind, namespace), body: policy });
+  const created = await api
+    .json({ method: "POST", path: resourcePath(podKind, namespace), body: pod })
+    .catch(async (error: unknown) => {
+      if (policy) await deleteObject(api, { kind: networkPolicyKind, namespace, name });
+      throw error;
+    });
+  if (policy === undefined) return;
+  const ownerReferences = [{ apiVersion: "v1", kind: "Pod", name, uid: anyObject(created).metadata?.uid }];
+  await api.json({
+    method: "PATCH",
+    path: resourcePath(networkPolicyKind, namespace, name),
+    contentType: "application/merge-patch+json",
+    body: { metadata: { ownerReferences } },
+  });
+}
+
+export async function removeOneOff(cli: Cli, oneOff: OneOff): Promise<void> {
+  await removeAndWait(await deployContext(cli), oneOff).catch(ignoreNotFound);
+}
+
+async function readContainer(cli: Cli, { namespace, name, container }: OneOff): Promise<Container> {
+  return containerOf(await readObject((await cli.session()).api, podKind, namespace, name), container, 0);
+}
+
+/** Polls until `step` has a result. Rejects if the container cannot start. */
+async function untilStarted<T>(
+  cli: Cli,
+  oneOff: OneOff,
+  signal: AbortSignal,
+  step: (container: Container) => Promise<T | undefined>,
+): Promise<T> {
+  const { clock } = cli.env;
+  const sinceMs = clock.monotonicMs();
+  for (;;) {
+    signal.throwIfAborted();
+    const container = await readContainer(cli, oneOff);
+    const { reason, pod } = container;
+    const { waiting, terminated } = pod.status.containerStatuses?.[0]?.state ?? {};
+    const waitedMs = clock.monotonicMs() - sinceMs;
+    const isStuck =
+      /^(ErrImage|ImagePullBackOff|InvalidImageName|StartError|ContainerCannotRun)/.test(
+        terminated?.reason ?? reason,
+      ) ||
+      (pod.status.phase === "Failed" && terminated === undefined) ||
+      waitedMs > (/^(Unschedulable|CreateContainer)/.test(reason) ? transientMs : startTimeoutMs);
+    if (isStuck) {
+      const unplaced = pod.status.conditions?.find((one) => one.reason === "Unschedulable")?.message;
+      const why = terminated?.message ?? waiting?.message ?? pod.status.message ?? unplaced ?? (reason || "timed out");
+      throw new StartError(`cannot start ${oneOff.name}: ${why}`);
+    }
+    const result = await step(container);
+    if (result !== undefined) return result;
+    await sleep(clock, pollMs, signal);
+  }
+}
+
+export const awaitStarted = (cli: Cli, oneOff: OneOff, signal: AbortSignal) =>
+  untilStarted(cli, oneOff, signal, async (container) => (container.state === "created" ? undefined : container));
+
+/**
+ * Undefined if the container is not ready for it. The node says so inside the stream, and standard input can be read
+ * only once, so the first message is awaited here.
+ */
+async function tryAttach(cli: Cli, { namespace, name, container }: OneOff, options: StreamOptions) {
+  const { api } = await cli.session();
+  const path = resourcePath(podKind, namespace, name, "attach");
+  const connection = await api
+    .webSocket(path, streamQuery(container, options), channelProtocols)
+    .catch((error: unknown) => {
+      if (!(error instanceof StatusError) || ![400, 404].includes(error.code)) throw error;
+    });
+  if (connection === undefined) return undefined;
+  const messages = connection.messages[Symbol.asyncIterator]();
+  const [first, confirmed] = [messages.next(), new AbortController()];
+  const early = await Promise.race([first, sleep(cli.env.clock, confirmMs, confirmed.signal)]);
+  confirmed.abort();
+  if (early !== undefined && (early.done || early.value[0] === statusChannel)) return void connection.close(1000);
+  async function* all() {
+    for (let next = await first; !next.done; next = await messages.next()) yield next.value;
+  }
+  const attached: WebSocketClientConnection = {
+    protocol: connection.protocol,
+    closed: connection.closed,
+    messages: all(),
+    send: (frame) => connection.send(frame),
+    close: (code, reason) => connection.close(code, reason),
+  };
+  return attached;
+}
+
+/** Resolves to the container's exit code. The node starts the container when this client has attached. */
+export async function runAttached(cli: Cli, oneOff: OneOff, options: StreamOptions, signal: AbortSignal) {
+  const { terminal, clock } = cli.env;
+  const { connection, state } = await untilStarted(cli, oneOff, signal, async ({ state, pod }) => {
+    const connection = state === "exited" || !pod.spec.nodeName ? undefined : await tryAttach(cli, oneOff, options);
+    return connection === undefined && state !== "exited" ? undefined : { connection, state };
+  });
+  if (state !== "created")
+    await cli.warn(
+      `warning: the container started before this command was attached, as it does on a node of an earlier release. Its complete output is in: wherry logs ${oneOff.name} -n ${oneOff.namespace}`,
+    );
+  const started = awaitStarted(cli, oneOff, signal);
+  if (connection === undefined) await printLog(cli, oneOff);
+  else {
+    // Docker sets a terminal's size only once the container runs.
+    const onResize: typeof terminal.onResize = (resize) => {
+      started.then(resize, () => undefined);
+      return terminal.onResize(resize);
+    };
+    const close = () => connection.close(1000);
+    signal.addEventListener("abort", close);
+    started.catch(close);
+    await streamContainer(connection, { ...terminal, onResize }, options).catch(async (error: unknown) => {
+      await started;
+      throw error;
+    });
+  }
+  await started;
+  for (;;) {
+    signal.throwIfAborted();
+    const { state, exitCode, pod } = await readContainer(cli, oneOff);
+    if (state === "exited" && exitCode !== undefined) return exitCode;
+    if (state === "exited")
+      throw new Error(`${oneOff.name} was terminated: ${pod.status.message ?? pod.status.reason}`);
+    await sleep(clock, pollMs, signal);
+  }
+}
+
+async function printLog(cli: Cli, { namespace, name, container }: OneOff): Promise<void> {
+  const { api } = await cli.session();
+  const path = resourcePath(podKind, namespace, name, "log");
+  for await (const chunk of await api.stream({ method: "GET", path, query: query({ container }), accept: "*/*" }))
+    await cli.env.terminal.write(chunk);
+}

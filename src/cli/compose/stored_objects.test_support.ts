@@ -1,0 +1,51 @@
+/** A cluster without controllers, which stores what it is given. */
+import { type AnyObject, anyObject } from "../../client/rest/object.ts";
+import { isRecord } from "../../lib/record.ts";
+import type { Answer } from "../cluster.test_support.ts";
+
+const resource = /^(\/api\/v1|\/apis\/[^/]+\/v1)(?:\/namespaces\/([^/]+))?\/([a-z]+)(?:\/([^/]+))?$/;
+
+function merged(target: unknown, patch: unknown): unknown {
+  if (!isRecord(patch) || !isRecord(target)) return patch;
+  const changes = Object.entries(patch).map(([key, value]) => [key, merged(target[key], value) ?? undefined]);
+  return { ...target, ...Object.fromEntries(changes) };
+}
+
+/** `present` has objects by their paths. `status` is that of every object; `succeeded` stands in for pods. */
+export function storedObjects(
+  present: Readonly<Record<string, object>> = {},
+  status: object = { availableReplicas: 1, updatedReplicas: 1, replicas: 1, observedGeneration: 1, succeeded: 1 },
+) {
+  const stored = new Map<string, AnyObject>();
+  const complete = (path: string, object: unknown) => {
+    const metadata = { uid: path, generation: 1, namespace: resource.exec(path)?.[2] };
+    return anyObject(merged(object, { metadata, status }));
+  };
+  for (const [path, object] of Object.entries(present)) stored.set(path, complete(path, object));
+  const answer: Answer = ({ method, path: whole, body }) => {
+    const [path = "", search = ""] = whole.split("?");
+    const [, group, namespace, plural, name] = resource.exec(path) ?? [];
+    const save = (key: string, object: unknown) => {
+      if (!search.includes("dryRun")) stored.set(key, complete(key, object));
+      return complete(key, object);
+    };
+    if (plural === "selfsubjectaccessreviews") return { status: { allowed: true } };
+    if (method === "POST") return save(`${path}/${anyObject(body).metadata?.name}`, body);
+    if (search.includes("watch")) return new Response("");
+    if (name === undefined) {
+      const terms = new URLSearchParams(search).get("labelSelector")?.split(",") ?? [];
+      const items = [...stored].flatMap(([key, object]) => {
+        const [, itsGroup, itsNamespace, itsPlural] = resource.exec(key) ?? [];
+        const labels = Object.entries(object.metadata?.labels ?? {}).flatMap((pair) => [pair[0], pair.join("=")]);
+        const isListed = itsGroup === group && itsPlural === plural && (namespace ?? itsNamespace) === itsNamespace;
+        return isListed && terms.every((term) => labels.includes(term)) ? [object] : [];
+      });
+      return { items };
+    }
+    const object = stored.get(path);
+    if (object === undefined) return path === "/api/v1/namespaces/default" ? { metadata: { name } } : undefined;
+    if (method === "DELETE" && !search.includes("dryRun")) stored.delete(path);
+    return method === "PUT" ? save(path, body) : method === "PATCH" ? save(path, merged(object, body)) : object;
+  };
+  return { answer, stored };
+}

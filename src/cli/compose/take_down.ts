@@ -1,0 +1,118 @@
+/** Hands a project's removal to the engine. Shared by `down`, `wait`, `up -V`, `import` and `delete -f`. */
+import { objectName } from "../../compose/names.ts";
+import type { Project } from "../../compose/project.ts";
+import type { DeployContext } from "../../deploy/context.ts";
+import { refOf } from "../../deploy/manifest.ts";
+import { removeAndWait } from "../../deploy/objects.ts";
+import type { RemovalRequest } from "../../deploy/plan/plan.ts";
+import type { Preview } from "../../deploy/preview.ts";
+import { applyRemoval, previewRemoval } from "../../deploy/remove.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import type { Cli } from "../cli.ts";
+import { deployContext } from "../deploy_context.ts";
+import { ExitError } from "../errors.ts";
+import { type Container, findServices, listOneOffs } from "./containers.ts";
+import { composeContext, convert } from "./deployment.ts";
+import { checkPreview, explainingRejection } from "./hazards.ts";
+import { checkGracePeriod, ignoreNotFound, reportStep } from "./lifecycle.ts";
+import type { Target } from "./target.ts";
+import { isWorkloadObject, serviceNamesIn } from "./workload_fields.ts";
+
+export interface DownOptions {
+  /** Empty for all. */
+  readonly services: readonly string[];
+  readonly volumes?: boolean | undefined;
+  readonly removesOrphans?: boolean | undefined;
+  readonly graceSeconds?: number | undefined;
+  readonly isDry?: boolean | undefined;
+  readonly allow?: readonly string[] | undefined;
+}
+
+export async function takeDown(cli: Cli, target: Target, options: DownOptions): Promise<void> {
+  const { services: wanted, volumes, removesOrphans, allow } = options;
+  const { name: project, namespace, definition } = target;
+  const { workloads, selectedWorkloads, selected } = await findServices(cli, target, wanted, { isLimitedToFile: true });
+  const declared = Object.keys(definition?.whole.services ?? {}).map(objectName);
+  const orphans = definition ? workloads.filter(({ name }) => !declared.includes(name)) : [];
+  const removed = [...new Set([...selectedWorkloads, ...(removesOrphans ? orphans : [])])];
+  for (const { name, object } of wanted.length > 0 ? selectedWorkloads : []) {
+    const others = serviceNamesIn(object).filter((one) => !selected.has(one));
+    if (others.length > 0)
+      throw new Error(
+        `nothing was removed, because ${others.join(", ")} would be removed too, with the pod of ${name}. Name them as well`,
+      );
+  }
+  checkGracePeriod(removed, options.graceSeconds);
+  const inFile = volumes && definition ? await declaredIn(cli, await definition.enabled(wanted), selected) : undefined;
+  const request: RemovalRequest = {
+    ...{ namespace, project, volumes, allow, declaredMounts: inFile?.mounts },
+    workloads: definition || wanted.length > 0 ? [...removed.map(refOf), ...(inFile?.workloads ?? [])] : undefined,
+  };
+  const oneOffs = (await listOneOffs(cli, target)).filter(({ name }) => wanted.length === 0 || selected.has(name));
+  const running = oneOffs.filter(({ state }) => state !== "exited" && !removesOrphans);
+  const over = oneOffs.filter((one) => !running.includes(one));
+  let preview = await explainingRejection(checkRemoval(cli, request));
+  if (deletedBy(preview).length + oneOffs.length === 0)
+    await cli.warn(`warning: no resource found to remove for the project "${project}"`);
+  if (options.isDry) {
+    for (const object of deletedBy(preview))
+      if (isWorkloadObject(object)) await reportStep(cli, "Service", object.name, "would be removed");
+      else if (isClaim(object)) await reportStep(cli, "Volume", object.name, "would be removed");
+    return;
+  }
+  await removeOneOffs(cli, over);
+  preview = await remove(await composeContext(cli), request, options.graceSeconds);
+  await noteKeptVolumes(cli, preview);
+  if (deletedBy(preview).some(isClaim))
+    await cli.warn(`note: to get a volume back from the trash, run: wherry undelete pvc NAME -n ${namespace}`);
+  const left = wanted.length > 0 ? [] : orphans.filter((one) => !removed.includes(one)).map(({ name }) => name);
+  if (left.length > 0)
+    await cli.warn(`note: ${left.join(", ")}: not in the Compose file, and not removed without --remove-orphans`);
+  for (const { pod } of running)
+    await cli.warn(`note: the one-off container ${pod.metadata.name} still runs. To stop it, add --remove-orphans`);
+}
+
+export const deletedBy = ({ changes }: Preview) =>
+  changes.flatMap(({ action, object }) => (action === "delete" ? [object] : []));
+
+export const isClaim = ({ kind }: { readonly kind: string }) => kind === "PersistentVolumeClaim";
+
+/** The workloads and the mounts that the files have for these services (default: all). */
+async function declaredIn(cli: Cli, project: Project, services?: ReadonlySet<string>) {
+  const composed = await convert(cli, project, { isLenient: true });
+  const chosen = composed.services.filter(({ name }) => services?.has(name) !== false);
+  const workloads = composed.objects
+    .filter((object) => isWorkloadObject(object) && chosen.some(({ workload }) => workload === object.metadata.name))
+    .map(({ apiVersion, kind, metadata }) => ({ apiVersion, kind, name: metadata.name }));
+  return { workloads, mounts: chosen.flatMap(({ mounts }) => mounts) };
+}
+
+/** Changes nothing. Rejects as the removal would. */
+export async function checkRemoval(cli: Cli, request: RemovalRequest): Promise<Preview> {
+  const preview = await previewRemoval(await deployContext(cli), request);
+  checkPreview(preview, request.allow);
+  return preview;
+}
+
+/** Rejects with ExitError if a step fails. The engine has then reported why. */
+export async function remove(context: DeployContext, request: RemovalRequest, graceSeconds?: number): Promise<Preview> {
+  const { isOk, preview } = await explainingRejection(applyRemoval(context, request, { graceSeconds }));
+  if (!isOk) throw new ExitError(1);
+  return preview;
+}
+
+export async function noteKeptVolumes(cli: Cli, { kept }: Preview): Promise<void> {
+  for (const { object, reason } of kept.filter(({ object }) => isClaim(object)))
+    await cli.warn(`note: the volume ${object.name} is kept, because ${reason}`);
+}
+
+export async function removeOneOffs(cli: Cli, containers: readonly Container[]): Promise<void> {
+  const context = await deployContext(cli);
+  await Promise.all(
+    containers.map(async ({ pod: { metadata } }) => {
+      const { namespace, name } = metadata;
+      await removeAndWait(context, { kind: podKind, namespace, name }).catch(ignoreNotFound);
+      await reportStep(cli, "Container", name, "Removed");
+    }),
+  );
+}

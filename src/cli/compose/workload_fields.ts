@@ -1,0 +1,20 @@
+/** Reads the fields of a project's workloads. Works on converted objects and on stored ones. */
+import type { AnyObject } from "../../client/rest/object.ts";
+import { composeSettingsOf } from "../../kinds/core/pod/compose_settings.ts";
+import { fieldOf, isRecord } from "../../lib/record.ts";
+import { podSpecOf } from "../objects/pod_owner.ts";
+
+export const isWorkloadObject = ({ kind = "" }: Pick<AnyObject, "kind">) =>
+  ["Deployment", "DaemonSet", "Job"].includes(kind);
+
+/** The services that run in the workload's pods, by their object names. Containers that a user added do not count. */
+export function serviceNamesIn(workload: AnyObject): string[] {
+  const template = fieldOf(workload, "spec", "template");
+  const names = Object.keys((isRecord(template) ? composeSettingsOf(template) : undefined)?.containers ?? {});
+  return names.length > 0 ? names : [workload.metadata?.name ?? ""];
+}
+
+export function containersIn(workload: AnyObject) {
+  const { initContainers = [], containers = [] } = podSpecOf(workload) ?? {};
+  return [...initContainers, ...containers];
+}

@@ -1,0 +1,40 @@
+/** Delays the start of a one-off container until its client has attached, so that none of its output is lost. */
+import { type Clock, sleep } from "../../env/clock.ts";
+import type { RuntimeStream } from "./runtime.ts";
+
+/** After this time the client is taken to be gone, and the container starts as a detached one would. */
+const attachTimeoutMs = 60_000;
+
+export class AttachGate {
+  readonly #clock: Clock;
+  readonly #waiting = new Map<string, { readonly id: string; readonly attached: AbortController }>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Resolves when a client has attached to the created container `id`, after a minute, or on abort. */
+  async wait(podUid: string, container: string, id: string, signal: AbortSignal): Promise<void> {
+    const [key, attached] = [`${podUid}/${container}`, new AbortController()];
+    this.#waiting.set(key, { id, attached });
+    await sleep(this.#clock, attachTimeoutMs, AbortSignal.any([signal, attached.signal]));
+    this.#waiting.delete(key);
+  }
+
+  /** Undefined if the container does not wait. The output begins with an empty chunk, which confirms the attachment. */
+  async attach(
+    podUid: string,
+    container: string,
+    open: (id: string) => Promise<RuntimeStream>,
+  ): Promise<RuntimeStream | undefined> {
+    const waiting = this.#waiting.get(`${podUid}/${container}`);
+    if (waiting === undefined) return undefined;
+    const stream = await open(waiting.id);
+    waiting.attached.abort();
+    async function* output(): RuntimeStream["output"] {
+      yield { stream: "stdout", bytes: new Uint8Array() };
+      yield* stream.output;
+    }
+    return { ...stream, output: output() };
+  }
+}
