@@ -71,7 +71,9 @@ export function domainOf(variable: string, values: Values): Domain | undefined {
   const others = Object.keys(values).filter((name) => domainId(name) === domainId(variable));
   const value = [variable, ...forms, ...others.sort()].map((name) => values[name]?.trim()).find(Boolean);
   if (value === undefined) return undefined;
-  const urls = value.split(/\s*,\s*/).map((one) => /^(?:(https?):\/\/)?([^/]*?)(?::\d+)?(\/.*?)?\/*$/is.exec(one) ?? []);
+  const urls = value
+    .split(/\s*,\s*/)
+    .map((one) => /^(?:(https?):\/\/)?([^/]*?)(?::\d+)?(\/.*?)?\/*$/is.exec(one) ?? []);
   const [, scheme, host = "", path = ""] = urls[0] ?? [];
   return {
     hosts: urls.map(([, , name = ""]) => name.toLowerCase()),

@@ -103,7 +103,9 @@ function coolifyRoutes({ project, note }: Context, service: string, { environmen
     if (declared === undefined) return [];
     const domain = domainOf(name, project.environment);
     if (domain === undefined) {
-      note(`services.${service}.environment: ${name} has no value, so the service gets no domain. Set it to a hostname`);
+      note(
+        `services.${service}.environment: ${name} has no value, so the service gets no domain. Set it to a hostname`,
+      );
       return [];
     }
     const { hosts, isPlain } = domain;
@@ -117,7 +119,11 @@ function coolifyRoutes({ project, note }: Context, service: string, { environmen
 export function routesOf(context: Context, service: string, spec: ServiceSpec): Route[] {
   const { specs, names, note } = context;
   const labels = labelsOf(spec);
-  const all = [...traefikRoutes(labels, [...specs.values()].map(labelsOf)), ...caddyRoutes(labels), ...coolifyRoutes(context, service, spec)];
+  const all = [
+    ...traefikRoutes(labels, [...specs.values()].map(labelsOf)),
+    ...caddyRoutes(labels),
+    ...coolifyRoutes(context, service, spec),
+  ];
   const [proxy] =
     [...specs].find(([, { ports }]) => ports?.some(({ published }) => published === 80 || published === 443)) ?? [];
   const declared = new Set([

@@ -41,7 +41,10 @@ async function convert(input: DeployInput, texts: ReadonlyMap<string, string>, f
     throw new DeployError(
       `services.${built[0]}.build: the cluster does not build images. Push the image to a registry and set image, or run wherry compose up --build on a host with Docker`,
     );
-  const { objects, notes, builds, services, declared, generalNotes } = await composedObjects(project, { files, directories: files });
+  const { objects, notes, builds, services, declared, generalNotes } = await composedObjects(project, {
+    files,
+    directories: files,
+  });
   const source = [...texts.keys()].join(", ");
   return {
     objects: objects.map((object) => ({ source, object })),

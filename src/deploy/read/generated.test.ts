@@ -53,15 +53,21 @@ test("a template is rejected until its secrets are generated, and they stay the 
     { spec: { rules: [{ host, http: { paths: [{ path: "/api" }] } }] } },
   ]);
   const json = JSON.stringify((await read(stored)).objects);
-  for (const text of [host, `user ${stored.SERVICE_USER_DB}`]) expect(json).toContain(Buffer.from(text).toString("base64"));
+  for (const text of [host, `user ${stored.SERVICE_USER_DB}`])
+    expect(json).toContain(Buffer.from(text).toString("base64"));
 });
 
 test("any form of a domain that the user sets replaces the generated one, and gets a certificate", async () => {
   const { variables } = await read({});
   const stored = generatedValues(variables, random, { address });
   const given = { SERVICE_FQDN_SHOP: "shop.example.com" };
-  expect(await routes(withGenerated(given, generatedValues(variables, random, { given, stored, address })))).toMatchObject(
-    Array(2).fill({ metadata: { annotations: { "wherry.io/tls": "auto" } }, spec: { rules: [{ host: "shop.example.com" }] } }),
+  expect(
+    await routes(withGenerated(given, generatedValues(variables, random, { given, stored, address }))),
+  ).toMatchObject(
+    Array(2).fill({
+      metadata: { annotations: { "wherry.io/tls": "auto" } },
+      spec: { rules: [{ host: "shop.example.com" }] },
+    }),
   );
 });
 

@@ -54,7 +54,8 @@ function selectDirectory(files: FileTree, directory: string, only: InputType | u
   const prefix = directory === "" ? "" : `${directory}/`;
   const present = (names: readonly string[]) => names.map((name) => prefix + name).filter((path) => files.has(path));
   const [main] = present(composeNames);
-  if (main !== undefined && only !== "manifests") return { type: "compose", paths: [main, ...present(overrideNames).slice(0, 1)], notes: [] };
+  if (main !== undefined && only !== "manifests")
+    return { type: "compose", paths: [main, ...present(overrideNames).slice(0, 1)], notes: [] };
   const below = [...files.keys()].filter((path) => path.startsWith(prefix)).sort();
   if (below.length === 0 && directory !== "") throw new DeployError(`the path ${directory} does not exist`);
   const candidates = below.filter(
@@ -66,10 +67,17 @@ function selectDirectory(files: FileTree, directory: string, only: InputType | u
       `${template} needs ${template.endsWith("Chart.yaml") ? "Helm" : "Kustomize"}, which Wherry does not run: deploy the rendered manifests instead`,
     );
   const composeFiles = main === undefined ? [] : present([...composeNames, ...overrideNames]);
-  const manifests = candidates.filter((path) => !composeFiles.includes(path) && looksLikeManifest(looseText(files, path)));
+  const manifests = candidates.filter(
+    (path) => !composeFiles.includes(path) && looksLikeManifest(looseText(files, path)),
+  );
   const skipped = candidates.filter((path) => !manifests.includes(path));
   if (manifests.length > 0 && only !== "compose") {
-    const notes = skipped.slice(0, 20).map((path) => `${path} is skipped, because ${composeFiles.includes(path) ? `this deployment ${typeTexts.manifests}` : "it has no apiVersion and no kind"}`);
+    const notes = skipped
+      .slice(0, 20)
+      .map(
+        (path) =>
+          `${path} is skipped, because ${composeFiles.includes(path) ? `this deployment ${typeTexts.manifests}` : "it has no apiVersion and no kind"}`,
+      );
     return { type: "manifests", paths: manifests, notes };
   }
   const composed = skipped.filter((path) => isCompose(looseText(files, path)));
