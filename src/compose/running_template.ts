@@ -24,7 +24,7 @@ function withTemplate<T extends object>(workload: T, template: Template): T {
 }
 
 /**
- * For a workload that mounts a volume with bind options. It stays on its node if the files are applied from another host.
+ * For a workload that mounts a volume with bind options. It stays on its node if it is applied from a laptop.
  * A template that was applied with DirectoryOrCreate and without a node is kept until something else in it changes, so
  * that an unchanged project does not restart. `applied` is the last applied workload, and `mounts` are those of its
  * services.

@@ -421,7 +421,7 @@ async function bind(
   found.add({ persistentVolumeClaim: { claimName: claim.name } }, mountOf);
 }
 
-/** The claim that replaces a directory. Services that mount the same directory share it. It is named after the first. */
+/** The claim that replaces a directory. The services that mount it share the claim, named after the first. */
 function claimForSource(context: Context, { service }: ServiceNames, { source = "", target }: VolumeSpec) {
   const where = `services.${service}.volumes: ${source}`;
   const binds = [...context.specs].flatMap(([owner, { volumes = [] }]) =>

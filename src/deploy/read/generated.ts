@@ -17,7 +17,7 @@ export interface GenerateOptions {
 }
 
 /**
- * All generated values, to be stored before they are deployed. A stored secret stays even if the files no longer use it,
+ * All generated values, to be stored before they are deployed. A stored secret stays even if no file uses it,
  * because a database may still have it.
  */
 export function generatedValues(
