@@ -2,11 +2,7 @@
 
 import { sourceSecretPrefix as prefix } from "../kinds/meta/source_secret.ts";
 
-export const sourceSecretType = "wherry.io/git-source";
-
-export const sourceSecrets = { namespace: "kube-system", fieldSelector: `type=${sourceSecretType}` } as const;
-
-export { secretOfSource } from "../kinds/meta/source_secret.ts";
+export { secretOfSource, sourceSecrets, sourceSecretType } from "../kinds/meta/source_secret.ts";
 
 export const sourceOfSecret = (secretName: string): string | undefined =>
   secretName.startsWith(prefix) ? secretName.slice(prefix.length) : undefined;

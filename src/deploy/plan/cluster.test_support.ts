@@ -76,9 +76,16 @@ export class Cluster {
     for (const path of this.objects.keys()) if (pattern.test(path)) this.objects.delete(path);
   }
 
-  down = () => this.remove(/\/(deployments|daemonsets|jobs|services|ingresses|networkpolicies|secrets)\//);
+  down = () =>
+    this.remove(/(?<!kube-system)\/(deployments|daemonsets|jobs|services|ingresses|networkpolicies|secrets)\//);
   /** As if an earlier release had deployed everything. */
   dropRecords = () => this.remove(/\/configmaps\/wherry-/);
+
+  /** As a restore from a backup does. */
+  renewUids(): void {
+    for (const [path, object] of this.objects)
+      this.objects.set(path, { ...object, metadata: { ...object.metadata, uid: `uid-${++this.#uids}` } });
+  }
 
   addImageVolume(service: string, path: string): void {
     const volume = { namespace: "shop", project: "shop", service, path, slot: "a", node: "n1", dockerVolume: "v" };
@@ -102,7 +109,7 @@ export class Cluster {
   async deploy(version: Version): Promise<Plan> {
     const plan = await this.plan(version);
     const { source } = version;
-    if (source !== undefined) this.put(`/api/v1/namespaces/kube-system/secrets/wherry-source-${source}`, {});
+
     const uids = new Map<string, string | undefined>();
     for (const step of plan.steps) {
       const { kind, namespace, name, object } = "target" in step ? step.target : step.manifest;
@@ -114,6 +121,15 @@ export class Cluster {
       uids.set(keyOf({ apiVersion: kind.apiVersion, kind: kind.kind, namespace, name }), stored.metadata?.uid);
     }
     const objects = plan.record?.objects.map((one) => ({ ...one, uid: uids.get(keyOf(one)) ?? one.uid })) ?? [];
+    if (source !== undefined && plan.record !== undefined) {
+      const { type, name, namespace } = plan.record.id;
+      const definition = JSON.stringify({ namespace, project: type === "compose" ? name : undefined });
+      const secret = {
+        metadata: { name: `wherry-source-${source}` },
+        stringData: { definition, status: JSON.stringify({ objects }) },
+      };
+      this.put(`/api/v1/namespaces/kube-system/secrets/${secret.metadata.name}`, secret);
+    }
     if (plan.record !== undefined) await writeRecord(this.api, { ...plan.record, objects });
     return { ...plan, record: plan.record && { ...plan.record, objects } };
   }
@@ -153,6 +169,7 @@ async function project(version: Version): Promise<Bundle> {
 /** A step of a history: a version to deploy, or another change to the cluster. */
 export type Event = Version | ((cluster: Cluster) => void);
 export const down: Event = (cluster) => cluster.down();
+export const restore: Event = (cluster) => cluster.renewUids();
 export const upgrade: Event = (cluster) => cluster.dropRecords();
 
 /** The plan of the last event, after the others have happened. */

@@ -18,8 +18,14 @@ const routed = (name: string, more = "") =>
 const files = (...services: string[]) => ({ services: services.join(", ") });
 const db = (name: string, more = "") => service(name, `volumes: ["data:/data"], ${more}`);
 
+const recreated = (image: string, type = "Recreate") => ({
+  manifests: [workload("db").replace("app:1", image).replace("spec: {", `spec: {strategy: {type: ${type}}, `)],
+});
+
 /** A title, a history, and the last plan's steps without those that apply inner Services, policies and claims. */
 const cases: [string, Event[], string[]][] = [
+  ["a manifest's new image", [recreated("app:1"), recreated("app:2")], ["pull db", "apply db"]],
+  ["a rolling update", [recreated("app:1", "RollingUpdate"), recreated("app:2", "RollingUpdate")], ["apply db"]],
   ["a removed port", [files(port("web")), files(service("web"))], ["delete web-published", "apply web"]],
   [
     "a port that moves to an address",

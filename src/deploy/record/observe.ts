@@ -36,6 +36,7 @@ import { type Listing, LiveObjects } from "./live_objects.ts";
 import { type DeploymentId, type DeploymentRecord, isSameOwner, type Owner } from "./record.ts";
 import { dataKey, mountsOf } from "./services.ts";
 import { listRecords, readRecord, recordName, released, writeRecord } from "./store.ts";
+import { unrecordedSources } from "./unrecorded_sources.ts";
 import { keyReferenceOf } from "./variables.ts";
 import { containersOf, isActive, isTopWorkload, listAt, targetKey } from "./workloads.ts";
 
@@ -82,7 +83,11 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
   const workloads = [...manifests, ...live.objects.filter((one) => named.has(targetKey(one)))];
   await live.get([...manifests, ...earlier, ...workloads.flatMap(settingsOf), ...namespaceToRead(id, stored)]);
   const { objects, unreadable } = live;
-  const record = id && currentRecord({ id, stored, objects, previous, owner });
+  const known = [...others, ...(stored ? [stored] : [])];
+  const unrecorded = await unrecordedSources(api, bundle, objects, known, previous);
+  const [ours, theirs] = [true, false].map((is) => unrecorded.filter((one) => isSameRecord(one.id, id) === is));
+  const record = id && currentRecord({ id, stored: stored ?? ours?.[0], objects, previous, owner });
+  others.push(...(theirs ?? []));
   return { record, others, objects, unreadable, elsewhere: await readElsewhere(api, bundle, objects, record) };
 }
 
@@ -109,6 +114,9 @@ export async function ensureRecord(api: RestClient, bundle: Bundle, options: Pla
   if (record !== undefined) await writeRecord(api, record);
 }
 
+const isSameRecord = (a: DeploymentId, b: DeploymentId | undefined) =>
+  a.namespace === b?.namespace && recordName(a) === recordName(b);
+
 /** Without a record, the namespace may have the project's exact name. */
 const namespaceToRead = (id: DeploymentId | undefined, stored: DeploymentRecord | undefined): Target[] =>
   id?.type === "compose" && stored === undefined
@@ -122,13 +130,13 @@ async function readRecords(
   owner: Owner | undefined,
 ) {
   const [own, listed] = await Promise.all([id && readRecord(api, id), listRecords(api, undefined, namespaces)]);
-  const isOwn = (other: DeploymentId) => other.namespace === id?.namespace && recordName(other) === recordName(id);
+
   const checked = async (record: DeploymentRecord) => {
     const isNear = record === own || namespacesOf(record.objects).some((one) => namespaces.includes(one));
     const isForeign = owner === undefined || !isSameOwner(owner, record.owner);
     return isNear && isForeign && (await isRemovedSource(api, record.owner)) ? released(record) : record;
   };
-  const others = Promise.all(listed.filter((record) => !isOwn(record.id)).map(checked));
+  const others = Promise.all(listed.filter((record) => !isSameRecord(record.id, id)).map(checked));
   return Promise.all([own && checked(own), others]).then(([stored, rest]) => ({ stored, others: rest }));
 }
 

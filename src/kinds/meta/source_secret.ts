@@ -1,4 +1,10 @@
+/** Where Git sources are stored. The deploy engine reads this too, to find out which source owns an object. */
+
+export const sourceSecretType = "wherry.io/git-source";
+export const sourceSecrets = { namespace: "kube-system", fieldSelector: `type=${sourceSecretType}` } as const;
 export const sourceSecretPrefix = "wherry-source-";
 
-/** Where a Git source is stored. */
-export const secretOfSource = (name: string) => ({ namespace: "kube-system", name: `${sourceSecretPrefix}${name}` });
+export const secretOfSource = (name: string) => ({
+  namespace: sourceSecrets.namespace,
+  name: `${sourceSecretPrefix}${name}`,
+});

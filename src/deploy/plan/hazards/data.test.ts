@@ -8,6 +8,7 @@ import {
   mounting,
   onClaim,
   planAfter,
+  restore,
   service,
   upgrade,
   workload,
@@ -29,7 +30,14 @@ const config = (file: string) => ({
 });
 const lost = ["data:db:/data"];
 
+const newClaim: Event = (cluster) => {
+  cluster.remove(/claims/);
+  cluster.put("/api/v1/namespaces/shop/persistentvolumeclaims/data", { metadata: { name: "data" } });
+};
+
 const cases: Case[] = [
+  ["a renamed volume, after a restore", [named, down, restore, otherKey], lost],
+  ["a renamed volume whose claim is another one now", [named, down, newClaim, otherKey], []],
   ["a renamed volume", [named, otherKey], lost],
   ["a renamed volume, after down", [named, down, otherKey], lost],
   ["a renamed volume, without a record", [named, upgrade, otherKey], lost],

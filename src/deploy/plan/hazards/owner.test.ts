@@ -5,6 +5,7 @@ import {
   type Event,
   hazardsAfter,
   mounting,
+  restore,
   secret,
   service,
   upgrade,
@@ -23,6 +24,9 @@ const namespace = (name: string) => ({
 });
 
 const cases: Case[] = [
+  ["a user over a source without a record", [{ ...app(), source: "git" }, upgrade, app()], ["owner:source:git"]],
+  ["a source over a source without a record", [source("a"), upgrade, source("b")], ["owner:source:a"]],
+  ["a source over a restored source", [source("a"), restore, source("b")], ["owner:source:a"]],
   ["a similar name", [db("my_app"), db("my-app")], ["owner:project:my_app"]],
   ["a similar name, after down", [db("my_app"), down, db("my-app")], ["owner:project:my_app"]],
   ["a similar name, without a record", [db("my_app"), upgrade, db("my-app")], ["owner:project:my_app"]],

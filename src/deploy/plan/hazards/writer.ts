@@ -1,9 +1,9 @@
 /** Data would get a second writer. The services of one file may share a volume, as under Compose. */
-import { fieldOf } from "../../../lib/record.ts";
+
 import type { Manifest } from "../../manifest.ts";
-import { isSamePort, portsOf } from "../../record/exposure.ts";
+
 import type { RecordedMount } from "../../record/record.ts";
-import { dataKey, isOnSameNode, mountsOf, servicesOf } from "../../record/services.ts";
+import { dataKey, isOnSameNode, mountsOf } from "../../record/services.ts";
 import {
   containersOf,
   findIn,
@@ -21,7 +21,6 @@ import type { Hazard } from "../hazard.ts";
 import { describeBacking } from "../keep_data.ts";
 import type { Leftovers } from "../leftovers.ts";
 import type { LiveObject } from "../plan.ts";
-import { selects } from "../usage.ts";
 
 export interface Handover {
   /** The workloads that must be gone, and the Services that must be closed, before the manifests are applied. */
@@ -43,81 +42,77 @@ function writes(workload: LiveObject | undefined, { backing, subPath }: Recorded
   );
 }
 
-/** `pruned` are the orphans that this deploy deletes. */
-export function handover(comparison: Comparison, leftovers: Leftovers, pruned: readonly LiveObject[]): Handover {
-  const { observed, bundle, selected, options } = comparison;
-  const stopped = new Set<LiveObject>();
-  const hazards: Hazard[] = [];
-  const running = [...observed.objects, ...(observed.elsewhere ?? [])].filter(
-    (one) =>
-      isTopWorkload(one) && isActive(one) && !isKind(one, "Pod", "CronJob") && !leftovers.superseded.includes(one),
-  );
-  const successorOf = (one: LiveObject) => bundle.manifests.find((manifest) => targetKey(manifest) === targetKey(one));
+export function orphanRemedy({ bundle, options }: Comparison, { kind, name, namespace }: LiveObject): string {
   const pruning = bundle.owner?.type === "source" ? "turn on pruning" : "remove the orphans (--remove-orphans)";
-  const orphanRemedy = (one: LiveObject) =>
-    `To stop ${one.name} first, ${options.prunes ? "" : `${pruning}, or `}run: wherry delete ${one.kind.singular}/${one.name} -n ${one.namespace} --cascade=foreground`;
-  for (const manifest of selected.filter((one) => isTopWorkload(one) && isActive(one) && !isKind(one, "CronJob"))) {
-    const live = comparison.liveOf(manifest);
-    const gained = writtenBy(manifest).filter(
-      (mount) => !(live && (isActive(live) || isKind(live, "Job")) && writes(live, mount, manifest.namespace)),
-    );
-    for (const other of running.filter((one) => one !== live)) {
-      const successor = successorOf(other);
-      const isOrphan = leftovers.orphans.includes(other);
-      const isOurs = other.namespace === bundle.namespace && isServiceOf(bundle.project, other);
-      const isMoved = isOurs && sharesService(manifest, other);
-      const mount = gained.find(
-        (one) =>
-          writes(other, one, manifest.namespace) &&
-          !writes(successor, one, manifest.namespace) &&
-          !isShareable(comparison, manifest, one),
+  const command = `wherry delete ${kind.singular}/${name} -n ${namespace} --cascade=foreground`;
+  return `To stop ${name} first, ${options.prunes ? "" : `${pruning}, or `}run: ${command}`;
+}
+
+const runsNow = (one: LiveObject) => isTopWorkload(one) && isActive(one) && !isKind(one, "CronJob");
+
+/** `pruned` are the orphans that this deploy deletes. */
+export function dataHandover(comparison: Comparison, leftovers: Leftovers, pruned: readonly LiveObject[]): Handover {
+  const { bundle, selected } = comparison;
+  const stopped: LiveObject[] = [];
+  const hazards = scaledVolumes(comparison);
+  for (const { manifest, other, successor, mount } of conflicts(comparison, leftovers)) {
+    const { kind, name, namespace } = other;
+    const isOurs = namespace === bundle.namespace && isServiceOf(bundle.project, other);
+    const both = mount ? `write to ${describeBacking(mount.backing)} (${mount.path})` : "run the same service";
+    const add = (rival: string, remedy: string) => {
+      const message = `${manifest.name} would start beside ${rival}, and both would ${both}`;
+      hazards.push(hazard("writer", [manifest.name, name], message, remedy));
+    };
+    if (pruned.includes(other) || (isOurs && successor && selected.includes(successor))) stopped.push(other);
+    else if (leftovers.orphans.includes(other))
+      add(`${name}, which is no longer in the files`, orphanRemedy(comparison, other));
+    else if (isOurs && (successor || !mount)) add(`the old version of ${name}`, `Deploy ${name} too`);
+    else if (!isOurs && !successor && !wasShared(comparison, manifest, other, mount))
+      add(
+        `the ${kind.kind} ${name}${projectOf(other) ? ` of the project ${projectOf(other)}` : ""} in the namespace ${namespace}`,
+        `If both are the same app, deploy it there (-n ${namespace}). Otherwise use other data, or mount it read-only`,
       );
-      if (mount === undefined && !isMoved) continue;
-      const data = mount === undefined ? "the same service" : `${describeBacking(mount.backing)} (${mount.path})`;
-      const add = (who: string, remedy: string) =>
-        hazards.push(
-          hazard(
-            "writer",
-            [manifest.name, other.name],
-            `${manifest.name} would start beside ${who}, and both would ${mount ? "write to" : "run"} ${data}`,
-            remedy,
-          ),
-        );
-      if (pruned.includes(other) || (isOurs && successor && selected.includes(successor))) stopped.add(other);
-      else if (isOrphan) add(`${other.name}, which is no longer in the files`, orphanRemedy(other));
-      else if (isOurs && (successor || isMoved)) add(`the old version of ${other.name}`, `Deploy ${other.name} too`);
-      else if (!isOurs && !successor && !wasShared(comparison, manifest, other, mount))
-        add(
-          `the ${other.kind.kind} ${other.name}${projectOf(other) ? ` of the project ${projectOf(other)}` : ""} in the namespace ${other.namespace}`,
-          `If both are the same app, deploy it there (-n ${other.namespace}). Otherwise use other data, or mount it read-only`,
-        );
-    }
   }
-  for (const [holder, wanting, port] of heldPorts(comparison, leftovers)) {
-    const workload = isKind(holder, "Service")
-      ? observed.objects.find((one) => isTopWorkload(one) && selects(holder.object, one.object))
-      : holder;
-    const successor = successorOf(holder);
-    // A Service that gives up a port is applied before the others.
-    if (successor !== undefined && selected.includes(successor)) continue;
-    const name = (workload ?? holder).name;
-    const remedy =
-      workload && leftovers.orphans.includes(workload)
-        ? orphanRemedy(workload)
-        : `Deploy ${name} too, or choose another port`;
-    const message = `${wanting.name} needs the port ${port}, which ${name} still has and would lose`;
-    const taken = hazard("writer", [wanting.name.replace(/-published$/, ""), name], message, remedy);
-    const isFree = pruned.includes(holder) || workload === undefined || (!isActive(workload) && workload !== holder);
-    if (!isFree) hazards.push(taken);
-    if (isFree || options.allow?.includes(taken.id)) stopped.add(holder);
-  }
-  return { stopped: [...stopped], hazards: [...hazards, ...scaledVolumes(comparison)] };
+  return { stopped, hazards };
+}
+
+interface Conflict {
+  readonly manifest: Manifest;
+  /** It runs now, and its next version, if the files have one, is `successor`. */
+  readonly other: LiveObject;
+  readonly successor: Manifest | undefined;
+  /** Undefined if both run the same service. */
+  readonly mount: RecordedMount | undefined;
+}
+
+/** The running workloads that write to data which an applied workload newly gets, and that are not meant to share it. */
+function conflicts(comparison: Comparison, { superseded }: Leftovers): Conflict[] {
+  const { observed, bundle, selected, liveOf } = comparison;
+  const running = [...observed.objects, ...(observed.elsewhere ?? [])].filter(
+    (one) => runsNow(one) && !isKind(one, "Pod") && !superseded.includes(one),
+  );
+  return selected.filter(runsNow).flatMap((manifest) => {
+    const { namespace } = manifest;
+    const live = liveOf(manifest);
+    const current = live && (isActive(live) || isKind(live, "Job")) ? live : undefined;
+    const gained = writtenBy(manifest).filter(
+      (one) => !writes(current, one, namespace) && !isShareable(comparison, manifest, one),
+    );
+    return running.flatMap((other): Conflict[] => {
+      if (other === live) return [];
+      const successor = bundle.manifests.find((one) => one.name === other.name && targetKey(one) === targetKey(other));
+      if (other.namespace === namespace && isServiceOf(bundle.project, other) && sharesService(manifest, other))
+        return [{ manifest, other, successor, mount: undefined }];
+      const mount = gained.find((one) => writes(other, one, namespace) && !writes(successor, one, namespace));
+      return mount === undefined ? [] : [{ manifest, other, successor, mount }];
+    });
+  });
 }
 
 /** A service that leaves another service's pod runs there until that pod has stopped. */
 function sharesService(manifest: Manifest, other: LiveObject): boolean {
-  const names = servicesOf(other, []).map(({ name }) => name);
-  return servicesOf(manifest, []).some(({ name }) => names.includes(name));
+  const names = containersOf(other.object).map(({ name }) => name);
+  return containersOf(manifest.object).some(({ name }) => names.includes(name));
 }
 
 /** NFS and ReadWriteMany claims are meant for several writers, unless one is a renamed copy of the other. */
@@ -137,30 +132,6 @@ function wasShared({ changes }: Comparison, manifest: Manifest, other: LiveObjec
       before?.mounts.some(({ backing, isWritable }) => isWritable && dataKey(backing, before.namespace) === key) &&
       !containersOf(other.object).some(({ image }) => image === before.image),
   );
-}
-
-/** The deployment's other objects that publish a port which an applied object newly needs. */
-function heldPorts({ observed, bundle, selected, liveOf }: Comparison, leftovers: Leftovers) {
-  const holders = observed.objects.filter(
-    (one) =>
-      (leftovers.orphans.includes(one) || (bundle.project !== undefined && projectOf(one) === bundle.project)) &&
-      (isKind(one, "Service") || (isTopWorkload(one) && isActive(one) && !isKind(one, "Pod"))) &&
-      ![...leftovers.closed, ...leftovers.superseded].includes(one),
-  );
-  return selected.flatMap((wanting) => {
-    const present = portsOf(liveOf(wanting)?.object ?? {});
-    const isAssigned =
-      !isKind(wanting, "Service") || fieldOf(liveOf(wanting)?.object, "status", "loadBalancer", "ingress");
-    const wanted = portsOf(wanting.object).filter((port) => !isAssigned || !present.includes(port));
-    return holders.flatMap((holder): [LiveObject, Manifest, string][] => {
-      const port = wanted.find((one) => portsOf(holder.object).some((held) => isSamePort(held, one)));
-      const isListed = bundle.manifests.some(
-        (one) =>
-          targetKey(one) === targetKey(holder) && port && portsOf(one.object).some((kept) => isSamePort(kept, port)),
-      );
-      return port === undefined || isListed ? [] : [[holder, wanting, port]];
-    });
-  });
 }
 
 /** In Docker, each replica has its own anonymous volume. */
