@@ -72,7 +72,11 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
   const given = request.volumes.map((volume) => extraMount(project, plan.record, node, volume));
 
   const workloads = whole.workloads.filter((one) => one !== own);
-  const needs = (manifest: Manifest) => uses(own.object, manifest.object);
+  const unused = mounts.flatMap(({ path, backing }) =>
+    backing.type === "claim" && fresh.some((one) => one.path === path) ? backing.name : [],
+  );
+  const needs = ({ kind, name, object }: Manifest) =>
+    uses(own.object, object) && !(kind.kind === "PersistentVolumeClaim" && unused.includes(name));
   const deployment = { ...whole, workloads, alsoApplies: needs };
   const onPreviewed = async () => prepareImages(cli, await reachableHosts(cli), { project, services }, request);
   const isOk = await applyDeployment(cli, deployment, { prunes: request.prunes, allow, onPreviewed, isQuiet: true });
