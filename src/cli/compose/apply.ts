@@ -14,6 +14,10 @@ import { buildImages } from "./build.ts";
 import { checkHost, type Deployment, selection } from "./deployment.ts";
 import { checkPreview, explainingRejection, reportConfirmed, unconfirmed } from "./hazards.ts";
 import { releaseHeldPorts } from "./held_ports.ts";
+import { listContainers } from "./containers.ts";
+import { workloadOf } from "./lifecycle.ts";
+import { outdatedContainers, reachableHosts } from "./node_images.ts";
+import { isWorkloadObject } from "./workload_fields.ts";
 import { readNamespace } from "./target.ts";
 
 export interface ProjectApplyOptions {
@@ -57,6 +61,7 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
     return true;
   }
   let built: ReadonlyMap<string, PushResult> = new Map();
+  const outdated = new Set<string | undefined>();
   const onPreviewed = async (result: Preview) => {
     await reportConfirmed(cli, result, allow);
     if (options.builds) built = await buildImages(cli, composed.builds);
@@ -65,6 +70,11 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
         await cli.warn(
           `note: ${image} is not built, so the nodes use the image they already have. Use --build to build it and push it to the nodes`,
         );
+    // If one service gets the image that was pulled under its tag, all do, as with `up`.
+    const startsPods = result.changes.some(({ object, action }) => isWorkloadObject(object) && action !== "unchanged");
+    const hosts = startsPods && (await cli.env.runningNode()) !== undefined ? await reachableHosts(cli) : [];
+    const containers = hosts.length === 0 ? [] : await listContainers(cli, target);
+    for (const { container } of await outdatedContainers(hosts, containers)) outdated.add(workloadOf(container));
     await releaseHeldPorts(cli, bundle.manifests.filter(only));
   };
   const write = async (manifest: Manifest) => {
@@ -73,7 +83,7 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
     return applied;
   };
   const report = (event: DeployEvent) => (event.type === "object" ? undefined : context.report(event));
-  const mustRecreate = (manifest: Manifest) => isRebuilt(cli, built, manifest);
+  const mustRecreate = (manifest: Manifest) => outdated.has(manifest.name) || isRebuilt(cli, built, manifest);
   const result = await explainingRejection(
     applyBundle({ ...context, report }, bundle, { only, allow, onPreviewed, write, mustRecreate }),
     2,

@@ -4,7 +4,7 @@ import { type AnyObject, findObject, readAnyList } from "../../client/rest/objec
 import { projectLabel } from "../../compose/context.ts";
 import { objectName } from "../../compose/names.ts";
 import { normalisedProjectName, projectNameAnnotation, projectNamespace } from "../../compose/namespace.ts";
-import { findProjectNamespace, projectNameIn } from "../../deploy/compose/project_namespace.ts";
+import { findProjectNamespace, projectNameIn, recordedNamespace } from "../../deploy/compose/project_namespace.ts";
 import { DeployError } from "../../deploy/context.ts";
 import { projectValues } from "../../deploy/generated_values.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
@@ -102,7 +102,7 @@ export async function findTarget(cli: Cli, flags: ProjectFlags): Promise<Target>
   return { name: exact, namespace: await namespaceOf(cli, exact, cli.flags.namespace), definition };
 }
 
-/** Where the project has workloads or volumes, with its exact name there. my_app and my-app have the same label. */
+/** Where the project has workloads, volumes or a record, with its exact name there. my_app and my-app have the same label. */
 async function deployments(
   cli: Cli,
   name: string,
@@ -113,7 +113,9 @@ async function deployments(
   const objects = await listObjects(cli, { name, namespace }, [...workloadKinds, persistentVolumeClaimKind]).catch(
     (error: unknown) => (isForbidden(error) ? [] : Promise.reject(error)),
   );
-  const found = [...new Set(objects.map((one) => one.namespace))].map(async (namespace) => ({
+  const used = new Set(objects.map((one) => one.namespace));
+  const recorded = used.size > 0 ? undefined : await recordedNamespace(api, name, namespace ? [namespace] : undefined);
+  const found = (recorded === undefined ? [...used] : [recorded]).map(async (namespace) => ({
     name: (await projectNameIn(api, namespace, name)) ?? name,
     namespace,
   }));

@@ -33,6 +33,19 @@ export async function projectNameIn(api: RestClient, namespace: string, name: st
   return exactName(api, namespace, name, await labelledObjects(api, namespace, name));
 }
 
+/** After `down`, only its record is left of a project whose data is in a host's directories. */
+export async function recordedNamespace(
+  api: RestClient,
+  name: string,
+  candidates: readonly string[] = [projectNamespace(name), "default"],
+): Promise<string | undefined> {
+  for (const namespace of candidates) {
+    const record = await readRecord(api, { type: "compose", name, namespace });
+    if (record !== undefined && !isOtherProject(record.id.name, name)) return namespace;
+  }
+  return undefined;
+}
+
 /**
  * The namespace for a project if the user chose none: the one named after it, unless the project already runs in
  * `default`, where `wherry apply` puts it. Rejects with DeployError if it has objects in another one.
@@ -46,6 +59,7 @@ export async function findProjectNamespace(api: RestClient, project: string): Pr
     const name = await exactName(api, namespace, project, objects);
     if (name === undefined || !isOtherProject(name, project)) used.add(namespace);
   }
+  if (used.size === 0 && (await recordedNamespace(api, project)) === "default") return "default";
   const [other, another] = used.has(own) ? [] : [...used].sort();
   if (another !== undefined)
     throw new DeployError(`the project ${project} runs in several namespaces (${[...used].join(", ")}): choose one`);

@@ -193,6 +193,19 @@ test("every command finds the project that another one has deployed", async () =
     }
 });
 
+test("a project whose data is in a host's directory keeps its namespace after down", async () => {
+  const own = { "/home/me/compose.yaml": 'name: shop\nservices: {db: {image: db, volumes: ["./data:/data"]}}' };
+  for (const [first, second, namespace] of [
+    ["compose up -d", "apply -f compose.yaml", "shop"],
+    ["apply -f compose.yaml", "compose up -d", "default"],
+  ] as const) {
+    const { answer, stored } = cluster({ "/api/v1/nodes/n1": { metadata: { name: "n1" } } });
+    for (const line of [first, "compose down", second])
+      await wherry(line.split(" "), { files: own, answer, runningNode: "/var/lib/wherry" });
+    expect([...stored.keys()]).toContain(`/apis/apps/v1/namespaces/${namespace}/deployments/db`);
+  }
+});
+
 test("a hazard stops up and apply, and the flag that the error prints confirms it", async () => {
   const moved = { "/home/me/compose.yaml": text.replaceAll("data:", "other:") };
   for (const [line, failure] of [

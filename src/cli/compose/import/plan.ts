@@ -254,11 +254,22 @@ async function checkSettings(
   }
 }
 
-async function checkNetworks(cli: Cli, { name }: Project, containers: readonly DockerContainer[], { notes }: Findings) {
+async function checkNetworks(cli: Cli, project: Project, containers: readonly DockerContainer[], findings: Findings) {
+  const { name } = project;
+  const { notes, hazards } = findings;
   const networks = new Set(
     containers.flatMap((one) => one.networks).filter((one) => !/^(host|none|bridge)$/.test(one)),
   );
   for (const network of networks) {
+    const entry = Object.entries(project.networks).find(([key, one]) => dockerName(project, key, one) === network)?.[1];
+    const words = ["network", "inspect", "--format={{.Internal}}", "--", network];
+    // The network of a stopped container may be gone.
+    const isInternal = (await run(cli, `inspect ${network}`, "docker", ...words).catch(() => "")).trim() === "true";
+    if (isInternal && String(entry?.internal) !== "true")
+      hazards.push({
+        id: `changed:network:${network}`,
+        text: `the network ${network} is internal, but not in the files, so its services could reach other hosts. Set internal: true`,
+      });
     const others = (await dockerContainers(cli, `network=${network}`)).filter(
       (one) => one.isRunning && one.project !== name,
     );

@@ -12,13 +12,13 @@ const running: ContainerSettings = {
     RestartPolicy: { Name: "", MaximumRetryCount: 0 },
     PortBindings: { "80/tcp": [{ HostIp: "127.0.0.1", HostPort: "8080" }] },
   },
-  mounts: [{ Type: "volume", Destination: "/data", RW: false }],
+  mounts: [{ Source: "/docker/data", Destination: "/data", RW: false }],
   networks: ["shop_default"],
 };
 
 async function differences(changes: object) {
   const web = { image: "a", ports: ["127.0.0.1:8080:80"], volumes: ["data:/data/:ro"], ...changes };
-  const text = JSON.stringify({ name: "shop", services: { web }, volumes: { data: {} } });
+  const text = JSON.stringify({ name: "shop", services: { web }, volumes: { data: {} }, secrets: { key: { file: "key" } } });
   const files = { readText: async () => undefined };
   const project = await readProject([{ path: "/shop/compose.yaml", text }], { environment: {}, profiles: [], files });
   return differencesOf(project, serviceSpec(project, "web"), running, image);
@@ -41,7 +41,7 @@ test.each(
       dns: "192.0.2.1",
     },
     ...{ extra_hosts: ["a:192.0.2.1"], mem_limit: "1g", cpus: 1, pids_limit: 5, shm_size: "1g", ulimits: { nproc: 1 } },
-    ...{ stop_signal: "SIGINT", stop_grace_period: "1m", network_mode: "host" },
+    ...{ stop_signal: "SIGINT", stop_grace_period: "1m", network_mode: "host", secrets: ["key"] },
   }),
 )("another %s is a difference", async (key, value) => {
   expect((await differences({ [key]: value })).map((one) => one.key)).toEqual([key]);

@@ -32,7 +32,7 @@ export interface ContainerSettings {
   readonly config: Config;
   readonly hostConfig: z.infer<typeof HostConfig>;
   readonly mounts: readonly {
-    readonly Type: string;
+    readonly Source: string;
     readonly Destination: string;
     readonly RW?: boolean | undefined;
   }[];
@@ -112,6 +112,12 @@ export function differencesOf(
       setOf(listed.map(({ Destination, RW }) => mountOf(Destination, RW !== false))),
       setOf(volumes.map(({ target, read_only: isReadOnly }) => mountOf(target, !isReadOnly))),
     ],
+    ...Object.fromEntries(
+      (["secrets", "configs"] as const).map((kind) => {
+        const files = setOf(spec[kind]?.flatMap(({ source }) => String(project[kind][source]?.file ?? "") || []));
+        return [kind, [files.filter((file) => running.mounts.some(({ Source }) => Source === file)), files] as const];
+      }),
+    ),
     tmpfs: [setOf(Object.keys(host.Tmpfs ?? {})), setOf(spec.tmpfs?.map((one) => one.split(":")[0] ?? ""))],
     restart: !spec.deploy?.restart_policy && [
       retries > 0 ? `${policy}:${retries}` : policy || "no",
