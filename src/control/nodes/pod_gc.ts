@@ -51,8 +51,8 @@ export function isAbandonedPull(pod: ObservedPod, nowMs: number): boolean {
   const { labels, creationTimestamp = "" } = pod.metadata;
   if (labels?.[imagePullLabel] === undefined) return false;
   const ageMs = nowMs - Date.parse(creationTimestamp);
-  const isStuck = pod.status.containerStatuses?.some(({ state }) => state?.waiting?.reason === "ImagePullBackOff");
-  return ageMs > (isPodTerminal(pod) || isStuck || !pod.spec.nodeName ? minPullAgeMs : maxPullAgeMs);
+  const isDone = pod.status.containerStatuses?.every(({ state }) => state?.waiting?.reason !== "ContainerCreating");
+  return ageMs > (isPodTerminal(pod) || isDone || !pod.spec.nodeName ? minPullAgeMs : maxPullAgeMs);
 }
 
 /** Removes such pods every 20 s. */

@@ -8,7 +8,7 @@ import { sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { sharesData, writableData } from "../../kinds/core/pod/writable_data.ts";
 import { podKind } from "../../kinds/core/pod.ts";
-import { imagePullLabel } from "../../kinds/meta/compose_label.ts";
+import { imagePulledReason, imagePullLabel } from "../../kinds/meta/compose_label.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { canonicalJson } from "../../lib/json/fields.ts";
 import { fieldOf } from "../../lib/record.ts";
@@ -25,7 +25,8 @@ type Spec = PodTemplate["spec"];
 const [pollMs, startTimeoutMs, pullTimeoutMs] = [250, 30_000, 15 * 60_000];
 const maxNodes = 10;
 const failedPull = /^(ErrImagePull|ImagePullBackOff|ErrImageNeverPull|InvalidImageName)$/;
-const failedStart = /^(Create|Run)Container/;
+/** A node of an earlier release tries to start the container. */
+const afterPull = new RegExp(`^(${imagePulledReason}|CreateContainer|RunContainer)`);
 /** A quota may require resources, and a LimitRange may reject these as too small. */
 const resourceChoices = [{ requests: { cpu: "1m", memory: "8Mi" }, limits: { cpu: "250m", memory: "32Mi" } }, {}];
 
@@ -141,7 +142,7 @@ async function awaitPull({ api, clock, signal }: DeployContext, path: string): P
     const elapsedMs = clock.monotonicMs() - startMs;
     if (elapsedMs >= pullTimeoutMs)
       throw new Error(`its image was not pulled within ${pullTimeoutMs / 60_000} minutes`);
-    const isPulled = (status: unknown) => fieldOf(status, "imageID") || failedStart.test(waiting(status, "reason"));
+    const isPulled = (status: unknown) => fieldOf(status, "imageID") || afterPull.test(waiting(status, "reason"));
     if (statuses.length > 0 && statuses.every(isPulled)) return undefined;
     if (/^(Succeeded|Failed)$/.test(String(fieldOf(pod, "status", "phase")))) {
       const message = fieldOf(pod, "status", "message");

@@ -11,6 +11,8 @@ export const stoppedKey = "compose.wherry.io/stopped";
 export const imagePullLabel = "wherry.io/image-pull";
 /** On a pod of `compose run`: its service. The pod lacks the service's own label, so that it gets no traffic. */
 export const oneOffLabel = "compose.wherry.io/one-off";
+/** Why a container of such a pod waits once its node has the image. */
+export const imagePulledReason = "ImagePulled";
 
 type Labels = Readonly<Record<string, string>> | null | undefined;
 

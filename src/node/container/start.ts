@@ -3,6 +3,7 @@
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { imagePulledReason, imagePullLabel } from "../../kinds/meta/compose_label.ts";
 import { withDevices } from "../devices/choice.ts";
 import type { ImageEvent } from "../images/puller.ts";
 import { type ContainerStart, instancesOf } from "../pod/actions.ts";
@@ -110,6 +111,8 @@ export class ContainerStarts {
       volumes,
     ]);
     if (!("image" in outcome)) return this.#waitFor(name, outcome.waiting, outcome.againMs);
+    if (pod.metadata.labels?.[imagePullLabel] !== undefined)
+      return this.#waitFor(name, { reason: imagePulledReason, message: "this pod only pulls images" }, undefined);
     const volumeStorage = new Map(storage);
     for (const volume of imageVolumesOf(pod, container)) {
       const path = await this.#imageVolume(pod, volume, event);
