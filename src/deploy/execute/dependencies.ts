@@ -19,17 +19,17 @@ const hintDelayMs = 20_000;
 
 /**
  * Waits for the `depends_on` conditions of a service, as `docker compose up` does. Only the workloads in `all` are
- * waited for. `leftOut` maps each service that was not applied to the service that caused it.
+ * waited for. `leftOut` has the services that have failed or were not applied, each with the cause.
  */
 export async function waitForDependencies(
   context: DeployContext,
   { object, namespace, name: dependent }: Pick<Manifest, "object" | "namespace" | "name">,
   all: readonly Workload[],
-  leftOut: ReadonlyMap<string, string>,
+  leftOut: ReadonlyMap<string, UnmetDependency>,
 ): Promise<"met" | UnmetDependency> {
   for (const [name, condition] of Object.entries(dependenciesOf(object))) {
-    const failed = leftOut.get(name);
-    if (failed !== undefined) return { failed };
+    const cause = leftOut.get(name);
+    if (cause !== undefined) return cause;
     const needed = all.find((one) => one.name === name && isWorkload(one));
     if (needed === undefined) continue;
     const hint = context.clock.schedule(hintDelayMs, () => {

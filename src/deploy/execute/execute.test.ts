@@ -3,6 +3,7 @@ import "yaml";
 import "../read/read.ts";
 import type { ApiRequest, RestClient } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, listItems } from "../../client/rest/object.ts";
+import { composeProjectLabel } from "../../kinds/meta/compose_label.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { identityClient } from "../../server/api/identity_client.ts";
@@ -271,5 +272,20 @@ test("manifests lose a removed stringData key, and a changed Job is replaced", a
     expect(Object.keys(anyObject((await cluster.list(paths.secrets))[0]?.data)).sort()).toEqual(["added", "current"]);
     await sim.clock.advance(5000);
     expect(cluster.starts.at(-1)).toBe("two");
+  });
+});
+
+test("a project does not overwrite an object that another one creates during its deploy", async () => {
+  await simulate(10, async (sim) => {
+    const cluster = await startCluster(sim);
+    await cluster.up(project({ db }));
+    const other = project({ web }).replace('"shop"', '"blog"');
+    const onChecked = async () => void (await cluster.begin(other));
+    const { errors } = await cluster.up(project({ db, web }), { onChecked });
+    expect(errors).toContainEqual(expect.stringContaining("another deployment has just created it"));
+    const owners = (await cluster.list(paths.deployments)).map(
+      ({ metadata }) => metadata?.labels?.[composeProjectLabel],
+    );
+    expect(owners).toEqual(["shop", "blog"]);
   });
 });

@@ -1,6 +1,8 @@
 /** Executes the steps of a checked plan. See "The executor" in ../DESIGN.md. */
 import { resourcePath } from "../../client/rest/api_connection.ts";
-import type { AnyObject } from "../../client/rest/object.ts";
+import { type AnyObject, findObject } from "../../client/rest/object.ts";
+import { composeProjectLabel } from "../../kinds/meta/compose_label.ts";
+import { isAlreadyExists } from "../../kinds/meta/status_error.ts";
 import { equalJson } from "../../lib/json/fields.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
@@ -8,14 +10,14 @@ import { waitUntilEstablished } from "../definitions.ts";
 import { type CheckedPlan, isHidden, keyOfStep, liveObject, targetOf } from "../dry_run.ts";
 import { failureTexts } from "../failure_text.ts";
 import { keyOf, type Manifest, refOf, type Target } from "../manifest.ts";
-import { type Applied, applyObject } from "../objects.ts";
+import { type Applied, applyObject, createObject } from "../objects.ts";
 import type { Step } from "../plan/plan.ts";
 import { podTemplateOf, selects, uses } from "../plan/usage.ts";
 import type { PreviewOptions } from "../preview_types.ts";
 import type { DeploymentRecord } from "../record/record.ts";
 import { deleteRecord, writeRecord } from "../record/store.ts";
 import { deleteAndWait, ownersOf, releaseClaim } from "./deletion.ts";
-import { waitForDependencies } from "./dependencies.ts";
+import { type UnmetDependency, waitForDependencies } from "./dependencies.ts";
 import { pullImages } from "./pull.ts";
 import { recordAt } from "./record_state.ts";
 import { resumptionOf } from "./stopped.ts";
@@ -51,8 +53,8 @@ class Execution {
   readonly #deleted = new Set<string>();
   /** The objects that could not be applied. */
   readonly #failed: Manifest[] = [];
-  /** Maps each service that was not applied to the service that caused it. */
-  readonly #failedServices = new Map<string, string>();
+  /** The services that have failed or were not applied, each with the cause. */
+  readonly #failedServices = new Map<string, UnmetDependency>();
   /** An object that could not be deleted. It may still write to data, or bypass a restriction. */
   #leftover: Target | undefined;
   #mayWriteRecord = true;
@@ -110,7 +112,8 @@ class Execution {
       if (step.type === "apply") this.#failed.push(step.manifest);
       if (step.type === "delete") this.#leftover ??= step.target;
       const { name, object } = targetOf(step);
-      if (podTemplateOf(object) !== undefined && !this.#failedServices.has(name)) this.#failedServices.set(name, name);
+      if (podTemplateOf(object) !== undefined && !this.#failedServices.has(name))
+        this.#failedServices.set(name, { failed: name });
       for (const text of failureTexts(targetOf(step), error)) {
         const outcome =
           step.type === "pull" ? `${text.replace(/\.\s*$/, "")}. The running version was left alone` : text;
@@ -148,7 +151,7 @@ class Execution {
     const applied =
       action === "unchanged" && live !== undefined && this.#options.write === undefined
         ? ({ object: live, before: live, word: "unchanged" } as const)
-        : await this.#write(manifest);
+        : await this.#write(manifest, action === "create" || action === "replace");
     this.#applied.set(keyOfStep(step), applied.object.metadata?.uid);
     const isStarted = await this.#run(manifest, applied, mustRestart === true);
     await context.report({
@@ -159,9 +162,23 @@ class Execution {
     if (manifest.kind.kind === "CustomResourceDefinition") await waitUntilEstablished(context, manifest);
   }
 
-  #write(manifest: Manifest): Promise<Applied> {
+  async #write(manifest: Manifest, isNew: boolean): Promise<Applied> {
+    const { api, manager } = this.#context;
     // The preview has reported the server's warnings.
-    const options = { resetsVariables: true, prunesStringData: true, warn: () => undefined };
+    const options = { manager, resetsVariables: true, prunesStringData: true, warn: () => undefined };
+    // The lock does not keep another project in the namespace from creating an object of this name.
+    if (isNew && this.#checked.isProject) {
+      const created =
+        this.#options.write === undefined &&
+        (await createObject(api, manifest, options).catch((error: unknown) =>
+          isAlreadyExists(error) ? undefined : Promise.reject(error),
+        ));
+      if (created) return { object: created, word: "created" };
+      const present = await findObject(api, resourcePath(manifest.kind, manifest.namespace, manifest.name));
+      const projectOf = ({ metadata }: AnyObject) => metadata?.labels?.[composeProjectLabel];
+      if (present !== undefined && projectOf(present) !== projectOf(manifest.object))
+        throw new Error("another deployment has just created it. Deploy the project in a separate namespace");
+    }
     return this.#options.write?.(manifest) ?? applyObject(this.#context, manifest, options);
   }
 
@@ -180,7 +197,8 @@ class Execution {
     const { name, namespace } = manifest;
     const needs = await waitForDependencies(this.#context, manifest, this.#manifests, this.#failedServices);
     if (needs === "met") return;
-    this.#failedServices.set(name, needs.failed);
+    // The other dependents need not wait for it again.
+    for (const service of [name, needs.failed]) this.#failedServices.set(service, needs);
     throw new Error(
       `${name} was not applied because ${needs.failed} ${needs.problem ?? "failed"}. For details, run: wherry why ${needs.failed} -n ${namespace}`,
     );

@@ -9,10 +9,10 @@ export const environmentLabel = "compose.wherry.io/environment";
 export const stoppedKey = "compose.wherry.io/stopped";
 /** On a pod that only pulls images for a deploy. It is not an app, and its containers are not meant to start. */
 export const imagePullLabel = "wherry.io/image-pull";
-/** On a pod of `compose run`: its service. The pod lacks the service's own label, so that it gets no traffic. */
-export const oneOffLabel = "compose.wherry.io/one-off";
 /** Why a container of such a pod waits once its node has the image. */
 export const imagePulledReason = "ImagePulled";
+/** On a pod of `compose run`: its service. The pod lacks the service's own label, so that it gets no traffic. */
+export const oneOffLabel = "compose.wherry.io/one-off";
 
 type Labels = Readonly<Record<string, string>> | null | undefined;
 
