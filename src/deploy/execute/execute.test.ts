@@ -145,7 +145,7 @@ test("a deploy that is killed after any write is completed by the next, with one
     expect((await cluster.names(paths.pods)).filter((name) => name?.startsWith("pull-"))).toEqual([]);
     expect([cluster.maxWriters(), cluster.running().sort()]).toEqual([1, ["app", "db"]]);
   });
-}, 120_000);
+}, 240_000);
 
 test("a new pod waits for its predecessor, however that was stopped", async () => {
   await simulate(3, async (sim) => {

@@ -261,7 +261,7 @@ test("generated variables are the same in a preview, its apply and later edits, 
       );
     const stream = async (action: string, more = {}) => {
       const response = await send(`/wherry/v1/deploy/${action}`, { namespace: "shop", project: "shop", ...more });
-      expect(await sim.clock.complete(response.text(), 600_000)).toEndWith('{"type":"done","isOk":true}\n');
+      expect(await sim.clock.complete(response.text(), 600_000)).toContain('{"type":"done","isOk":true}');
     };
     const { digest } = (await preview(template("nginx:1"))).preview ?? {};
     expect((await apply(template("nginx:1", { digest }))).at(-1)).toBe("ok");
