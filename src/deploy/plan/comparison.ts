@@ -80,10 +80,16 @@ export function serviceChanges(observed: Observed, bundle: Bundle): ServiceChang
   const isSame = (a: RecordedService, b: RecordedService) =>
     bundle.project === undefined ? serviceKey(a) === serviceKey(b) : a.name === b.name;
   const departed = earlier.filter((one) => !all.some(({ next }) => isSame(one, next)) && !isDeclared(bundle, one.name));
-  const added = all.filter(({ next }) => !earlier.some((one) => isSame(one, next)));
+  // A service may be renamed back to a name that the record still has.
+  const continues = ({ manifest, next }: (typeof all)[number]) =>
+    earlier.some(
+      (one) => isSame(one, next) && (!one.isRemoved || objects.some((live) => targetKey(live) === targetKey(manifest))),
+    );
+  const added = all.filter((one) => !continues(one)).map(({ next }) => next);
   return all.map(({ manifest, next }) => {
     const same = earlier.find((one) => isSame(one, next));
-    const before = same ?? renamedFrom(next, departed, added.length === 1);
+    const candidates = same === undefined ? departed : departed.filter(({ isRemoved }) => !isRemoved);
+    const before = (added.includes(next) ? renamedFrom(next, candidates, added) : undefined) ?? same;
     return { manifest, next, before, isRenamed: before !== same };
   });
 }
@@ -107,15 +113,15 @@ const dataOf = (service: RecordedService) =>
   ]);
 
 /** Nothing in the files marks a rename, so it is recognised by what the two services have in common. */
-function renamedFrom(next: RecordedService, departed: readonly RecordedService[], isOnlyNew: boolean) {
-  const isOnlyPair = isOnlyNew && departed.filter(({ isRemoved }) => !isRemoved).length === 1;
-  const score = (old: RecordedService) => {
-    const shares = (of: (service: RecordedService) => string[]) => of(old).some((key) => of(next).includes(key));
+function renamedFrom(next: RecordedService, departed: readonly RecordedService[], added: readonly RecordedService[]) {
+  const isOnlyPair = added.length === 1 && departed.filter(({ isRemoved }) => !isRemoved).length === 1;
+  const score = (old: RecordedService, candidate = next) => {
+    const shares = (of: (service: RecordedService) => string[]) => of(old).some((key) => of(candidate).includes(key));
     if (old.isRemoved) return shares(dataOf) ? 2 : 0;
-    const isSameWorkload = old.workload === next.workload && old.namespace === next.namespace;
+    const isSameWorkload = old.workload === candidate.workload && old.namespace === candidate.namespace;
     const evidence: readonly [boolean, number][] = [
       [shares(dataOf), 4],
-      [repositoryOf(old) === repositoryOf(next), 2],
+      [repositoryOf(old) === repositoryOf(candidate), 2],
       [isSameWorkload, 1],
       [shares(pathsOf), 1],
       [shares(settingsOf), 1],
@@ -123,5 +129,6 @@ function renamedFrom(next: RecordedService, departed: readonly RecordedService[]
     ];
     return evidence.reduce((sum, [isGiven, weight]) => sum + (isGiven ? weight : 0), 0);
   };
-  return departed.filter((old) => score(old) >= 2).sort((a, b) => score(b) - score(a))[0];
+  const isBestMatch = (old: RecordedService) => added.every((other) => score(old, other) <= score(old));
+  return departed.filter((old) => score(old) >= 2 && isBestMatch(old)).sort((a, b) => score(b) - score(a))[0];
 }

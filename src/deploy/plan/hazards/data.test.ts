@@ -59,6 +59,16 @@ const cases: Case[] = [
   ],
   ["a renamed service with an anonymous volume", [anonymous, { services: mounting("pg", "/data") }], ["data:pg:/data"]],
   ["a renamed service with an image volume", [bare, imageVolume, down, { services: service("pg") }], ["data:pg:/data"]],
+  [
+    "a service with an anonymous volume gets its earlier name back",
+    [anonymous, { services: mounting("pg", "/data"), prunes: true }, anonymous],
+    lost,
+  ],
+  [
+    "a rename, and a new service with the same image",
+    [anonymous, { services: `${mounting("pg", "/data")}, ${service("worker")}` }],
+    ["data:pg:/data"],
+  ],
   ["a named volume over an image volume", [bare, imageVolume, named], lost],
   [
     "an image volume that moves to another pod",
