@@ -59,7 +59,7 @@ function problemsOf(source: SourceView, isWanted: (object: SourceObject) => bool
     problems.push({
       id: "SourceOverridden",
       severity: "medium",
-      finding: `${first.what} does not run what the Git source ${name} says: ${first.message}${more}`,
+      finding: `the app ${first.what} does not run what the Git source ${name} says: ${first.message}${more}`,
       risk: "commits may have no effect on the app",
       command: overrides.length === 1 ? first.command : show,
     });
