@@ -227,3 +227,18 @@ test("deleting an app keeps a Service and an Ingress that another app is behind"
   expect(deletedBy(plan)).toEqual(["Ingress only-a", "Deployment a", "Deployment b", "Service a"]);
   expect(Object.keys(keptBy(plan))).toEqual(["Ingress both", "Service b"]);
 });
+
+test("the saved files of named manifests go with their last workload", () => {
+  const apps = ["api", "worker"].map((name) => workload(name, { labels: {} }));
+  const saved = live("Secret", "wherry-deploy-tools", { labels: { "wherry.io/deployed-files": "tools" } });
+  const others = [recordOf(apps, { id: { type: "manifests", name: "tools", namespace: "shop" } })];
+  const deleted = (removed: typeof apps, forgets: boolean) =>
+    deletedBy(
+      down(
+        [...apps, saved],
+        { project: undefined, workloads: removed.map(ref), forgets },
+        { record: undefined, others },
+      ),
+    ).includes("Secret wherry-deploy-tools");
+  expect([deleted(apps, true), deleted(apps, false), deleted(apps.slice(1), true)]).toEqual([true, false, false]);
+});

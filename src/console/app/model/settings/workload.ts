@@ -4,6 +4,7 @@ import type { PodSpec } from "../../../../kinds/core/pod/spec.ts";
 import { compareQuantities, tryParseQuantity } from "../../../../kinds/machinery/quantity.ts";
 import { stoppedKey } from "../../../../kinds/meta/compose_label.ts";
 import type { DeepReadonly } from "../../../../kinds/schema.ts";
+import type { App, ClusterObjects } from "../apps.ts";
 
 export type Spec = DeepReadonly<PodSpec>;
 export type Container = Spec["containers"][number];
@@ -135,6 +136,11 @@ export function isStopped({ spec }: Workload): boolean {
   return (
     spec?.replicas === 0 || spec?.suspend === true || spec?.template?.spec?.nodeSelector?.[stoppedKey] !== undefined
   );
+}
+
+export function isAppStopped({ uid, replicas, template }: App, cronJobs: ClusterObjects["cronJobs"]): boolean {
+  const cronJob = cronJobs.find(({ metadata }) => metadata.uid === uid);
+  return cronJob ? cronJob.spec.suspend === true : isStopped({ spec: { replicas, template: { spec: template } } });
 }
 
 /** Stops or starts the workload as `wherry compose stop` and `start` do, so that either can undo the other. */

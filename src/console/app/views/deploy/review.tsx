@@ -119,7 +119,9 @@ function Changes({ preview: { namespace, changes, notes, kept } }: { readonly pr
             {texts.kept(object, reason)}
           </p>
         ))}
-        {changed.some(({ action }) => action === "orphan") && <p class="quiet">{texts.orphans}</p>}
+        {changed.some(({ action, object }) => action === "orphan" && object.kind !== "PersistentVolumeClaim") && (
+          <p class="quiet">{texts.orphans}</p>
+        )}
       </Card>
     </>
   );

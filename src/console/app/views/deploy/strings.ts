@@ -121,7 +121,7 @@ export const strings = {
     trash:
       "By default, an administrator can restore them for seven days. If the trash is turned off, their data is lost.",
     savedFiles:
-      "The saved files and variables are deleted too, including generated passwords that a kept volume may need.",
+      "The saved files and variables are deleted too, including any password that you entered and that a kept volume needs.",
     noVolumes: "No volume is deleted.",
     source: (name: string) =>
       `The Git source ${name} creates it again at its next sync. Remove it from the repository, or remove the source.`,

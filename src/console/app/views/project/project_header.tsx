@@ -2,9 +2,9 @@ import type { Source } from "../../../../sources/source.ts";
 import { Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
 import { resourceOf, verbsOf } from "../../model/actions.ts";
-import type { App } from "../../model/apps.ts";
+import type { App, ClusterObjects } from "../../model/apps.ts";
 import { domainsOf, type Project, projectOf, workloadRef } from "../../model/projects.ts";
-import { isEditable, isStopped, stopPatch } from "../../model/settings/workload.ts";
+import { isAppStopped, isEditable, stopPatch } from "../../model/settings/workload.ts";
 import { strings as shared } from "../../strings.ts";
 import { confirmAction, Icon, PageHeader, useAction } from "../../ui/index.ts";
 import { confirmAndRemove } from "../deploy/removal.tsx";
@@ -20,6 +20,7 @@ interface ProjectHeaderProps {
   readonly project: Project;
   /** Set for a Compose project. Its label has hyphens where its name has underscores. */
   readonly exactName: string | undefined;
+  readonly cronJobs: ClusterObjects["cronJobs"];
   readonly sources: readonly Source[];
   readonly saved: SavedFiles | undefined;
   /** False until the project's origin is known, because the actions depend on it. */
@@ -33,16 +34,12 @@ async function forEachApp(apps: readonly App[], change: (app: App) => Promise<un
   if (failures.length > 0) throw new Error(strings.partial(failures));
 }
 
-const isIdle = (app: App) =>
-  app.word === "cronjob"
-    ? app.pods.length === 0
-    : isStopped({ spec: { replicas: app.replicas, template: { spec: app.template } } });
-
-export function ProjectHeader({ project, exactName, sources, saved, isReady }: ProjectHeaderProps) {
+export function ProjectHeader({ project, exactName, cronJobs, sources, saved, isReady }: ProjectHeaderProps) {
   const { name, namespace, origin, apps } = project;
   const { run, isBusy, failure } = useAction();
   const [source] = sources;
   const stoppable = apps.filter(({ word }) => isEditable(word));
+  const isIdle = (app: App) => isAppStopped(app, cronJobs);
   const editLink = source ? linkTo("sources", source.name, "edit") : saved?.editLink;
   const redeploy = async () => {
     if (saved !== undefined) return location.assign(`${saved.editLink}/redeploy`);
@@ -91,7 +88,7 @@ export function ProjectHeader({ project, exactName, sources, saved, isReady }: P
       <PageHeader
         back={{ title: shared.app.all, href: linkTo("apps") }}
         title={name}
-        subtitle={`${shared.apps.origins[origin]} ${shared.apps.inNamespace(namespace)}`}
+        subtitle={strings.subtitle(namespace)}
       >
         {editLink && (
           <a class="button primary" href={editLink}>

@@ -26,7 +26,7 @@ import { strings } from "./strings.ts";
 /** #/project/NAMESPACE/NAME */
 export function ProjectPage({ cluster, nowMs, rest: [namespace, name] }: ViewProps) {
   const project = projectsOf(cluster.apps).find(({ key }) => key === `${namespace}/${name}`);
-  if (project !== undefined) return <ProjectView key={project.key} project={project} nowMs={nowMs} />;
+  if (project !== undefined) return <ProjectView key={project.key} project={project} cluster={cluster} nowMs={nowMs} />;
   if (!cluster.loaded) return <p class="loading">{shared.loading}</p>;
   return (
     <Empty icon="search" title={strings.gone}>
@@ -40,7 +40,7 @@ interface ProjectProps {
   readonly nowMs: number;
 }
 
-function ProjectView({ project, nowMs }: ProjectProps) {
+function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps, "cluster">) {
   const { namespace } = project;
   const apps = project.apps.toSorted((a, b) => a.name.localeCompare(b.name));
   const origins = useOrigins(namespace);
@@ -58,6 +58,7 @@ function ProjectView({ project, nowMs }: ProjectProps) {
       <ProjectHeader
         project={project}
         exactName={isCompose ? (id?.name ?? project.name) : undefined}
+        cronJobs={cluster.objects.cronJobs}
         sources={sources}
         saved={saved.files}
         isReady={origins.loaded && saved.loaded}

@@ -1,5 +1,6 @@
 export const strings = {
   gone: "This project does not exist",
+  subtitle: (namespace: string) => `Project in the namespace ${namespace}`,
   edit: "Edit",
   redeploy: "Redeploy",
   restartText: (name: string) =>
@@ -26,6 +27,6 @@ export const strings = {
   backups: "Backups",
   noVolumes: "Its services have no volumes.",
   variables: "Variables",
-  ofProject: "For the files",
+  ofProject: "Used in the files",
   none: "None",
 } as const;

@@ -15,8 +15,8 @@ import {
   fieldProblem,
   fieldsPatch,
   fieldValue,
+  isAppStopped,
   isEditable,
-  isStopped,
   stopPatch,
 } from "../../model/settings/workload.ts";
 import { confirmAction, Field, Icon, Notice, useAction } from "../../ui/index.ts";
@@ -32,10 +32,7 @@ export const SettingsTab = (props: AppTabProps) => <Settings key={props.app.uid}
 
 function Settings({ app, cluster }: AppTabProps) {
   const managers = useManagers(app);
-  const cronJob = cluster.objects.cronJobs.find(({ metadata }) => metadata.uid === app.uid);
-  const stopped = cronJob
-    ? cronJob.spec.suspend === true
-    : isStopped({ spec: { replicas: app.replicas, template: { spec: app.template } } });
+  const stopped = isAppStopped(app, cluster.objects.cronJobs);
   return (
     <>
       {isEditable(app.word) ? <ManagedNotice {...managers} /> : <Notice tone="info">{strings.fixed(app.kind)}</Notice>}
