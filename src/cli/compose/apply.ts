@@ -11,14 +11,14 @@ import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import type { PushResult } from "../images/push_image.ts";
 import { buildImages } from "./build.ts";
+import { listContainers } from "./containers.ts";
 import { checkHost, type Deployment, selection } from "./deployment.ts";
 import { checkPreview, explainingRejection, reportConfirmed, unconfirmed } from "./hazards.ts";
 import { releaseHeldPorts } from "./held_ports.ts";
-import { listContainers } from "./containers.ts";
 import { workloadOf } from "./lifecycle.ts";
 import { outdatedContainers, reachableHosts } from "./node_images.ts";
-import { isWorkloadObject } from "./workload_fields.ts";
 import { readNamespace } from "./target.ts";
+import { isWorkloadObject } from "./workload_fields.ts";
 
 export interface ProjectApplyOptions {
   readonly isDry: boolean;
@@ -77,12 +77,18 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
     for (const { container } of await outdatedContainers(hosts, containers)) outdated.add(workloadOf(container));
     await releaseHeldPorts(cli, bundle.manifests.filter(only));
   };
+  const written = new Map<string, Applied>();
   const write = async (manifest: Manifest) => {
     const applied = await options.write(manifest);
-    await options.show(applied);
+    written.set(keyOf(refOf(manifest)), applied);
     return applied;
   };
-  const report = (event: DeployEvent) => (event.type === "object" ? undefined : context.report(event));
+  // The event also covers what follows the write, such as resuming a stopped service.
+  const report = (event: DeployEvent) => {
+    if (event.type !== "object") return context.report(event);
+    const applied = written.get(keyOf(event.object));
+    return applied && event.action !== "deleted" ? options.show({ ...applied, word: event.action }) : undefined;
+  };
   const mustRecreate = (manifest: Manifest) => outdated.has(manifest.name) || isRebuilt(cli, built, manifest);
   const result = await explainingRejection(
     applyBundle({ ...context, report }, bundle, { only, allow, onPreviewed, write, mustRecreate }),

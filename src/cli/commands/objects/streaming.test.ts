@@ -157,6 +157,15 @@ describe("rollout history and undo", () => {
     ]);
   });
 
+  test("undo warns that a Compose service's changed secrets are not rolled back", async () => {
+    const metadata = { annotations: { "compose.wherry.io/files": "earlier" } };
+    const earlier = { ...replicaSet(2, "b"), spec: { template: { ...template("b"), metadata } } };
+    const withFiles: Answer = (request) =>
+      request.path.includes("/replicasets") ? { items: [earlier, replicaSet(3, "c")] } : answer(request);
+    const undo = async (answer: Answer) => (await wherry(["rollout", "undo", "deployment/web"], { answer })).err;
+    expect([await undo(answer), await undo(withFiles)]).toEqual(["", expect.stringContaining("are not rolled back")]);
+  });
+
   test("undo to the revision that runs, or to one that is not there", async () => {
     const undo = (revision: number) =>
       wherry(["rollout", "undo", "deployment/web", `--to-revision=${revision}`], { answer });

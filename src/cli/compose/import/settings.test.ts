@@ -18,7 +18,12 @@ const running: ContainerSettings = {
 
 async function differences(changes: object) {
   const web = { image: "a", ports: ["127.0.0.1:8080:80"], volumes: ["data:/data/:ro"], ...changes };
-  const text = JSON.stringify({ name: "shop", services: { web }, volumes: { data: {} }, secrets: { key: { file: "key" } } });
+  const text = JSON.stringify({
+    name: "shop",
+    services: { web },
+    volumes: { data: {} },
+    secrets: { key: { file: "key" } },
+  });
   const files = { readText: async () => undefined };
   const project = await readProject([{ path: "/shop/compose.yaml", text }], { environment: {}, profiles: [], files });
   return differencesOf(project, serviceSpec(project, "web"), running, image);
