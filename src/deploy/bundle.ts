@@ -38,8 +38,6 @@ export interface Bundle {
   readonly declared: readonly string[];
   readonly generalNotes?: readonly string[] | undefined;
   readonly notes: readonly string[];
-  /** The relative paths that the project mounts and that were not among its files. */
-  readonly missingFiles?: readonly string[] | undefined;
 }
 
 /** Other objects cannot be created without these kinds, so they are applied first, in this order. */
@@ -115,7 +113,6 @@ export async function resolveBundle(
     services,
     declared,
     generalNotes,
-    missingFiles: read.missingFiles,
     notes: [...notes, ...read.notes],
   };
 }

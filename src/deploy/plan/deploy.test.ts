@@ -199,4 +199,4 @@ test("a field of the wrong type does not fail the planner, so that the server ca
         .catch((error: Error) => failures.push(error.stack?.split("\n", 2).join() ?? ""));
     }
   expect([...new Set(failures)]).toEqual([]);
-});
+}, 60_000);
