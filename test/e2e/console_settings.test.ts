@@ -173,8 +173,7 @@ test("a deletion without every permission changes nothing, and a project's volum
   await limited.keyboard.press("Enter");
   await open(`${app}/settings`, limited);
   await button("Delete app", limited).click();
-  await confirm("Delete app", "web", limited);
-  await shows(limited.getByRole("alert"), /Nothing was deleted.*cannot delete resource "deployments"/);
+  await shows(limited.getByRole("alert"), /Nothing was deleted.*the right to delete deployments/);
   expect(await objects()).toBe(before);
 
   await ui.page.getByRole("link", { name: "Open the project" }).click();

@@ -27,10 +27,12 @@ export function Browse({ namespace, group, plural, nowMs }: BrowseProps) {
   const [selector, setSelector] = useState("");
   const chosen = kinds.find((kind) => kind.group === group && kind.plural === plural);
   const isUnknown = chosen === undefined && isLoaded;
+  // The link can be clicked before the kinds are loaded.
+  const isCreatable = chosen?.verbs.includes("create") ?? !isLoaded;
   return (
     <div class="browse">
       <PageHeader title={texts.title}>
-        <a class="button" href={chosen?.verbs.includes("create") ? linkTo("create", group, plural) : linkTo("create")}>
+        <a class="button" href={isCreatable ? linkTo("create", group, plural) : linkTo("create")}>
           <Icon name="plus" />
           {texts.create}
         </a>
