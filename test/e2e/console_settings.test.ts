@@ -225,7 +225,8 @@ test("a volume that the user keeps outlives a StatefulSet that would delete it",
   await ui.page.getByLabel("Move the volumes to the trash: data-db-0").uncheck();
   await confirm("Delete app", "db");
   await ui.page.waitForURL(/#\/apps$/);
-  expect([await kubectl(["get", "statefulsets,pods", "-o", "name"]), await claim()]).toEqual(["", "Bound"]);
+  const left = await kubectl(["get", "statefulset/db", "pod/db-0", "--ignore-not-found", "-o", "name"]);
+  expect([left, await claim()]).toEqual(["", "Bound"]);
 });
 
 test("under a hostname, the console has a verified certificate and serves the API only to a session", async () => {
