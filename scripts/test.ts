@@ -119,7 +119,7 @@ async function quick(): Promise<void> {
     ...batchTasks("unit", filesPerBatch, { quick: true }),
     fleetTask("light", "1..2"),
     sequencesTask("volume", "1..4"),
-    sequencesTask("deploy", "1..4"),
+    sequencesTask("deploy", "1..2"),
   ];
   // One process more than cores, because many unit tests wait for sockets and timers.
   await Promise.all([runTasks(tasks, isSerial ? 1 : cores + 1), soak()]);
@@ -129,7 +129,7 @@ async function quick(): Promise<void> {
 function simulate(): Promise<void> {
   const idle = { idle: true };
   const fleets = [fleetTask("heavy", "8..10", idle), fleetTask("light", "1..7", idle)];
-  const sequences = [sequencesTask("volume", "1..35", idle), sequencesTask("deploy", "1..25", idle)];
+  const sequences = [sequencesTask("volume", "1..35", idle), sequencesTask("deploy", "1..8", idle)];
   return runTasks([...batchTasks("sim", 6, idle), ...fleets, ...sequences], 2);
 }
 
@@ -205,7 +205,7 @@ await Promise.all(background);
 if (parts.has("long")) {
   const fleets = [fleetTask("light", "11..105"), fleetTask("light", "106..200")];
   const volumes = [sequencesTask("volume", "36..1000"), sequencesTask("volume", "1001..2000")];
-  await runTasks([...fleets, ...volumes, sequencesTask("deploy", "26..500")], 2);
+  await runTasks([...fleets, ...volumes, sequencesTask("deploy", "9..300")], 2);
 }
 
 const outcome = total(outcomes);

@@ -94,7 +94,8 @@ export function drawPlan(seed: number, { deploys, isReal = false }: PlanLimits =
   const interruption = () => (random.chance(0.2) ? { killAfterMs: Math.round(4 * 1000 ** random.fraction()) } : {});
   const deploy = (entry: EntryPoint): Deploy => {
     const kill = interruption();
-    const choices = { prunes: random.chance(0.5), confirms: random.chance(0.6) };
+    // Only a deploy that goes ahead is compared with Docker Compose.
+    const choices = { prunes: random.chance(0.5), confirms: random.chance(isReal ? 0.85 : 0.6) };
     return { type: "deploy", entry, ...choices, ...kill, ...(kill.killAfterMs ? { repeats: random.chance(0.6) } : {}) };
   };
   const command = (): Operation => {

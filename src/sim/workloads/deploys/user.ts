@@ -133,13 +133,19 @@ export class User {
   async #throughRoute(project: Project, wantsPruning: boolean, { allow, killAfterMs }: Attempt): Promise<Outcome> {
     const files = Object.entries(filesOf(project, this.#site)).map(([path, text]) => ({ path, text }));
     const variables = project.password === undefined ? {} : { PASSWORD: project.password };
-    let request: object = { files, variables, ...(allow.length > 0 ? { allow } : {}) };
+    let prunes = wantsPruning;
+    const request = () => ({
+      files,
+      variables,
+      ...(allow.length > 0 ? { allow } : {}),
+      ...(prunes ? { prune: true } : {}),
+    });
     const requestPreview = async () =>
-      PreviewResponse.parse(JSON.parse(await this.#cluster.post(`${deployPath}/preview`, request)));
+      PreviewResponse.parse(JSON.parse(await this.#cluster.post(`${deployPath}/preview`, request())));
     let { preview, problem, message } = await requestPreview();
-    const prunes = wantsPruning && preview?.digest !== undefined;
-    if (prunes) {
-      request = { ...request, prune: true };
+    // Earlier releases reject the field.
+    if (prunes && message?.includes("prune")) {
+      prunes = false;
       ({ preview, problem, message } = await requestPreview());
     }
     const title = `POST ${deployPath}`;
@@ -149,7 +155,7 @@ export class User {
       this.#note(`${title}/preview ${hazards.join(" ")}`, output);
       return { status: "failed", output, hazards };
     }
-    const body = { ...request, digest: preview.digest };
+    const body = { ...request(), digest: preview.digest };
     return this.#withServerKill(killAfterMs, async () => {
       const output = await this.#cluster.post(`${deployPath}/apply`, body);
       this.#note(`${title}/apply prune=${prunes} ${allow.join(" ")}`, output);
