@@ -176,7 +176,7 @@ test("a deletion without every permission changes nothing, and a project's volum
   await shows(limited.getByRole("alert"), /Nothing was deleted.*the right to delete deployments/);
   expect(await objects()).toBe(before);
 
-  await ui.page.getByRole("link", { name: "Open the project" }).click();
+  await open("project/default/shop");
   await button("Delete").click();
   await shows(ui.page.getByRole("dialog"), /shop\.example\.com.*to the trash: files/s);
   await checkLayout("delete");
