@@ -18,7 +18,7 @@ function app(spec: object = {}, container: object = {}): Manifest {
 
 function drift(inGit: Manifest, live: Manifest | undefined) {
   const ref = refOf(inGit);
-  const bundle = { namespace: "shop", manifests: [secret, inGit], notes: [] };
+  const bundle = { namespace: "shop", manifests: [secret, inGit], notes: [], services: [], declared: [] };
   const changes = [{ object: ref, action: live ? "unchanged" : "create", fields: [] } as const];
   return driftOf("shop", bundle, changes, live ? [{ ref, object: live.object }] : []).drift;
 }

@@ -1,14 +1,24 @@
 import { describe, expect, test } from "bun:test";
+import type { Mount } from "../../compose/mounts.ts";
 import { allKinds } from "../../kinds/all.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
+import { refOf as ref } from "../manifest.ts";
+import type { DeploymentRecord } from "../record/record.ts";
+import type { LiveObject, Observed, Plan, RemovalRequest } from "./plan.ts";
 import { planRemoval } from "./removal.ts";
 import { removalSteps } from "./removal_steps.ts";
 
 const kinds = new KindRegistry(allKinds);
 const shop = { "compose.wherry.io/project": "shop" };
 
-function live(kindName, name, { metadata = {}, labels = shop, ...fields } = {}) {
+type Labels = Record<string, string>;
+type Fields = { metadata?: object; labels?: Labels; spec?: unknown };
+type Used = { claims?: string[]; secrets?: string[] };
+type WorkloadFields = Used & { kind?: string; labels?: Labels; spec?: object; needs?: string };
+
+function live(kindName: string, name: string, { metadata = {}, labels = shop, ...fields }: Fields = {}): LiveObject {
   const kind = kinds.byWord(kindName);
+  if (kind === undefined) throw new Error(`unknown kind ${kindName}`);
   const object = {
     apiVersion: kind.apiVersion,
     kind: kind.kind,
@@ -18,39 +28,51 @@ function live(kindName, name, { metadata = {}, labels = shop, ...fields } = {}) 
   return { kind, namespace: "shop", name, object };
 }
 
-const podSpec = ({ claims = [], secrets = [] }) => ({
+const podSpec = ({ claims = [], secrets = [] }: Used) => ({
   containers: [{ name: "main", envFrom: secrets.map((name) => ({ secretRef: { name } })) }],
   volumes: claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } })),
 });
-const workload = (name, { kind = "Deployment", labels = shop, spec = {}, needs, ...used } = {}) =>
+const workload = (
+  name: string,
+  { kind = "Deployment", labels = shop, spec = {}, needs, ...used }: WorkloadFields = {},
+) =>
   live(kind, name, {
     labels,
     metadata: needs ? { annotations: { "compose.wherry.io/depends-on": `{"${needs}":"service_started"}` } } : {},
     spec: { ...spec, template: { metadata: { labels: { app: name } }, spec: podSpec(used) } },
   });
-const podOf = (name, used) =>
+const podOf = (name: string, used: Used) =>
   live("Pod", `${name}-abc-1`, {
     labels: { app: name, "pod-template-hash": "abc" },
     metadata: { ownerReferences: [{ kind: "ReplicaSet", name: `${name}-abc`, uid: "set" }] },
     spec: podSpec(used),
   });
-const service = (name, app, type, labels = shop) =>
+const service = (name: string, app: string, type?: string, labels: Labels = shop) =>
   live("Service", name, { labels, spec: { type, selector: { app } } });
-const policy = (app, labels = shop) =>
+const policy = (app: string, labels: Labels = shop) =>
   live("NetworkPolicy", `${app}-networks`, { labels, spec: { podSelector: { matchLabels: { app } } } });
-const ingress = (name, backends, labels = shop) =>
+const ingress = (name: string, backends: string[], labels: Labels = shop) =>
   live("Ingress", name, {
     labels,
     spec: { rules: [{ http: { paths: backends.map((one) => ({ backend: { service: { name: one } } })) } }] },
   });
-const claim = (name, fields) => live("PersistentVolumeClaim", name, fields);
-const mount = (volume, name, isExternal = false) => ({
+const claim = (name: string, fields?: Fields) => live("PersistentVolumeClaim", name, fields);
+const mount = (volume: string, name: string, isExternal = false): Mount => ({
   path: "/data",
   isWritable: true,
   identity: { type: "volume", name: volume },
   backing: { type: "claim", name, isExternal },
 });
-const ref = ({ object: { apiVersion, kind }, name }) => ({ apiVersion, kind, namespace: "shop", name });
+const dbService = (mounts: Mount[]) => ({
+  name: "db",
+  workload: "db",
+  image: "postgres",
+  mounts,
+  ports: ["5432"],
+  routes: [],
+  restrictions: [],
+  variables: [],
+});
 
 const db = workload("db", { claims: ["data"], secrets: ["password"] });
 const web = workload("web", { needs: "db", secrets: ["password"] });
@@ -68,26 +90,32 @@ const project = [
   ingress("web-routes", ["web"]),
 ];
 
-const recordOf = (objects, fields = {}) => ({
+const recordOf = (objects: LiveObject[], fields: Partial<DeploymentRecord> = {}): DeploymentRecord => ({
   version: 1,
   id: { type: "compose", name: "shop", namespace: "shop" },
   owner: { type: "user" },
   objects: objects.filter(({ kind }) => kind.kind !== "Pod").map(ref),
-  services: [{ name: "db", workload: "db", mounts: [mount("shop_data", "data")], ports: ["5432"], routes: [] }],
+  services: [dbService([mount("shop_data", "data")])],
   ...fields,
 });
-const observed = (objects, fields = {}) => ({
+const observed = (objects: LiveObject[], fields: Partial<Observed> = {}): Observed => ({
   record: recordOf(objects),
   others: [],
   unreadable: [],
   objects,
   ...fields,
 });
-const title = ({ kind, name }) => `${kind.kind ?? kind} ${name}`;
-const deletedBy = ({ steps }) => steps.filter(({ type }) => type === "delete").map(({ target }) => title(target));
-const keptBy = ({ kept }) => Object.fromEntries(kept.map(({ object, reason }) => [title(object), reason]));
-const afterOf = ({ steps }, name) => steps.find(({ target }) => title(target) === name).after?.map(title) ?? [];
-const down = (objects, request = {}, fields = {}) =>
+const title = ({ kind, name }: { kind: string; name: string }) => `${kind} ${name}`;
+const deletions = ({ steps }: Pick<Plan, "steps">) => steps.filter((step) => step.type === "delete");
+const deletedBy = (plan: Pick<Plan, "steps">) => deletions(plan).map(({ target }) => title(ref(target)));
+const keptBy = ({ kept }: Pick<Plan, "kept">) =>
+  Object.fromEntries(kept.map(({ object, reason }) => [title(object), reason]));
+const afterOf = (plan: Pick<Plan, "steps">, name: string) =>
+  deletions(plan)
+    .find(({ target }) => title(ref(target)) === name)
+    ?.after?.map(title);
+const manifestOf = (one: LiveObject) => ({ ...one, source: "compose.yaml", given: one.object });
+const down = (objects: LiveObject[], request: Partial<RemovalRequest> = {}, fields: Partial<Observed> = {}) =>
   planRemoval(observed(objects, fields), { namespace: "shop", project: "shop", ...request });
 
 describe("removing a project", () => {
@@ -145,10 +173,10 @@ describe.each([
   ["its service", { workloads: [ref(db)] }],
   ["the app", { project: undefined, workloads: [ref(db)] }],
 ])("deleting the volumes of %s", (_, scope) => {
-  const replaced = (objects, other) => objects.map((one) => (title(one) === title(other) ? other : one));
-  const markedExternal = recordOf(project);
-  markedExternal.services[0].mounts = [mount("data", "data", true)];
-  test.each([
+  const replaced = (objects: LiveObject[], other: LiveObject) =>
+    objects.map((one) => (title(ref(one)) === title(ref(other)) ? other : one));
+  const markedExternal = recordOf(project, { services: [dbService([mount("data", "data", true)])] });
+  test.each<[string, LiveObject[], Partial<RemovalRequest>, Partial<Observed>, RegExp | undefined]>([
     ["its own", project, {}, {}, undefined],
     ["one whose key was renamed", project, { declaredMounts: [mount("shop_data", "pgdata")] }, {}, undefined],
     ["one that another app uses", [...project, workload("report", { labels: {}, claims: ["data"] })], {}, {}, /report/],
@@ -167,7 +195,7 @@ describe.each([
       "one whose users are unknown",
       project,
       {},
-      { unreadable: [{ kind: project[1].kind, namespace: "shop" }] },
+      { unreadable: [{ kind: podOf("db", {}).kind, namespace: "shop" }] },
       /list/,
     ],
   ])("%s", (_, objects, request, fields, reason) => {
@@ -205,21 +233,23 @@ describe("pruning beside an update", () => {
   const next = workload("db", { claims: ["data"] });
 
   test("keeps a Secret until the old pods are gone", () => {
-    expect(keptBy(removalSteps(observed(project.filter((one) => one !== web)), [secret], [next]))).toEqual({
+    expect(keptBy(removalSteps(observed(project.filter((one) => one !== web)), [secret], [manifestOf(next)]))).toEqual({
       "Secret password": "the Pod db-abc-1 uses it",
     });
-    expect(deletedBy(removalSteps(observed([next, secret]), [secret], [next]))).toEqual(["Secret password"]);
+    expect(deletedBy(removalSteps(observed([next, secret]), [secret], [manifestOf(next)]))).toEqual([
+      "Secret password",
+    ]);
   });
 
   test("removes an updated workload's policy only after the update", () => {
-    const plan = removalSteps(observed(project), [policy("db"), policy("web")], [db]);
+    const plan = removalSteps(observed(project), [policy("db"), policy("web")], [manifestOf(db)]);
     expect(deletedBy(plan)).toEqual(["NetworkPolicy db-networks"]);
     expect(afterOf(plan, "NetworkPolicy db-networks")).toEqual(["Deployment db"]);
   });
 });
 
 test("deleting an app keeps a Service and an Ingress that another app is behind", () => {
-  const [a, b] = ["a", "b"].map((name) => workload(name, { labels: {} }));
+  const [a, b] = [workload("a", { labels: {} }), workload("b", { labels: {} })];
   const canary = live("Deployment", "canary", { labels: {}, spec: b.object.spec });
   const routes = [ingress("both", ["a", "b"], {}), ingress("only-a", ["a"], {}), ingress("only-b", ["b"], {})];
   const objects = [a, b, canary, service("a", "a", undefined, {}), service("b", "b", undefined, {}), ...routes];
