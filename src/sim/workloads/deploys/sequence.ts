@@ -37,6 +37,8 @@ class Sequence {
   readonly #model: Model;
   readonly #neighbour: Plan["setup"]["neighbour"];
   readonly #compose: Comparison | undefined;
+  /** A source never prunes objects that existed before it was added. */
+  #sourceHasAdopted = false;
 
   constructor(model: Model, { setup }: Plan, compose: Comparison | undefined) {
     this.#model = model;
@@ -121,7 +123,10 @@ class Sequence {
     const { project, user, history, violations, running } = model;
     const { entry, prunes } = operation;
     const version = { project, entry };
-    const risks = [...history.risksOf(version, prunes), ...(this.#hasNameConflict ? ["a similar name"] : [])];
+    if (entry === "git" && user.source === undefined) this.#sourceHasAdopted = history.attempts.length > 0;
+    const canPrune = entry !== "git" || !this.#sourceHasAdopted;
+    const risks = history.risksOf(version, prunes && canPrune);
+    if (this.#hasNameConflict) risks.push("a similar name");
     const defects = this.#defectsOf(project);
     const lines = composeFile(project, model.site).trim().split("\n");
     user.transcript.push(...lines.slice(1).map((line) => `    | ${line}`), `    risks: ${risks.join(", ") || "none"}`);
@@ -144,7 +149,7 @@ class Sequence {
         return violations.report("source-overwritten", `${entry} has changed the project without a question`);
       if (risks.length + defects.length === 0 && outcome.allow.length > 0 && !outcome.wasKilled)
         violations.report("safe-edit-rejected", `it needed ${outcome.allow.join(", ")}`);
-      history.noteSuccess(version, outcome.prunes === true);
+      history.noteSuccess(version, outcome.prunes === true && canPrune);
       model.accepted = project;
       await this.#checkRunning(project, ["up", "-d", ...(outcome.prunes ? ["--remove-orphans"] : [])]);
       model.running = version;
