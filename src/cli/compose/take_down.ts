@@ -45,7 +45,7 @@ export async function takeDown(cli: Cli, target: Target, options: DownOptions): 
   checkGracePeriod(removed, options.graceSeconds);
   const inFile = volumes && definition ? await declaredIn(cli, await definition.enabled(wanted), selected) : undefined;
   const request: RemovalRequest = {
-    ...{ namespace, project, volumes, allow, declaredMounts: inFile?.mounts },
+    ...{ namespace, project, volumes, allow, declaredMounts: inFile?.mounts, keepsBindMounts: true },
     workloads: definition || wanted.length > 0 ? [...removed.map(refOf), ...(inFile?.workloads ?? [])] : undefined,
   };
   const oneOffs = (await listOneOffs(cli, target)).filter(({ name }) => wanted.length === 0 || selected.has(name));

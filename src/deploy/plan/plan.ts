@@ -86,6 +86,8 @@ export interface RemovalRequest {
   readonly volumes?: boolean | undefined;
   /** If the caller has the files: the mounts of the services to remove. Claims that are not among them stay. */
   readonly declaredMounts?: readonly Mount[] | undefined;
+  /** Keeps a claim that stands in for a bind mount, because Compose never deletes a directory. */
+  readonly keepsBindMounts?: boolean | undefined;
   /** Keeps a claim whose data would be deleted at once instead of going to the trash. */
   readonly onlyToTrash?: boolean | undefined;
   /** Also deletes the saved files and variables, and the record. */

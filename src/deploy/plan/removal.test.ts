@@ -145,6 +145,32 @@ describe("removing a project", () => {
     expect(down(project, { volumes: true }).record).toBeUndefined();
   });
 
+  const bind = (backing: Mount["backing"]): Mount => ({
+    ...{ path: "/data", isWritable: true, backing },
+    identity: { type: "path", source: "./data" },
+  });
+
+  test("remembers a directory if only other volumes are deleted", () => {
+    const directory = bind({ type: "hostPath", path: "/srv/data", node: "n1" });
+    const record = recordOf(project, { services: [dbService([directory])] });
+    const mountsAfter = (declared: Mount) =>
+      down(project, { volumes: true, declaredMounts: [declared] }, { record }).record?.services[0]?.mounts;
+    expect(mountsAfter({ ...mount("shop_cache", "cache"), path: "/cache" })).toEqual([directory]);
+    expect(mountsAfter(directory)).toBeUndefined();
+  });
+
+  test("can keep the claim of a bind mount, which the record or the files show", () => {
+    const bound = bind({ type: "claim", name: "data" });
+    const request = { volumes: true, keepsBindMounts: true };
+    const recorded = (mounts: Mount[]) => ({ record: recordOf(project, { services: [dbService(mounts)] }) });
+    for (const plan of [
+      down(project, request, recorded([bound])),
+      down(project, { ...request, declaredMounts: [bound] }, recorded([])),
+    ])
+      expect(keptBy(plan)["PersistentVolumeClaim data"]).toMatch(/bind mount/);
+    expect(deletedBy(down(project, request))).toContain("PersistentVolumeClaim data");
+  });
+
   test("one service takes only what no other service needs", () => {
     const plan = down(project, { workloads: [ref(db)] });
     expect(deletedBy(plan)).toEqual(["Deployment db", "Service db", "NetworkPolicy db-networks"]);

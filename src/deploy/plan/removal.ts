@@ -164,6 +164,8 @@ function whyClaimStays(scope: Scope, claim: LiveObject): string | undefined {
     return "it is an external volume";
   if (request.declaredMounts !== undefined && declared.length === 0 && imageVolumeOf(claim.object) === undefined)
     return "it is not in the Compose file";
+  if (request.keepsBindMounts && [...declared, ...recorded].some(({ identity }) => identity?.type === "path"))
+    return `it holds a bind mount's data. To delete it, run: wherry delete pvc ${claim.name} -n ${request.namespace}`;
   return request.onlyToTrash && !goesToTrash(claim.object) ? "its data would not go to the trash" : undefined;
 }
 
@@ -213,8 +215,9 @@ function nextRecord({ request, record, objects }: Scope, deleted: readonly LiveO
   const stillExists = (workload: string, mount: Mount) => {
     const { type } = mount.backing;
     if (type === "imageVolume") return claims.some(({ object }) => imageVolumeOf(object)?.service === workload);
-    // Nothing here deletes a host's directory. Its record goes when the user gives up the project's data.
-    if (type === "hostPath" || type === "nfs") return !request.volumes;
+    // Nothing here deletes a host's directory. Its record goes when the user gives up the data at that path.
+    if (type === "hostPath" || type === "nfs")
+      return !request.volumes || request.declaredMounts?.some(({ path }) => path === mount.path) === false;
     return claims.some((claim) => isOn(mount, claim));
   };
   const services = record.services.flatMap((service) => {

@@ -11,7 +11,7 @@ const unsupported = {
 export function define(cli: Cli) {
   return composeCommand("Remove a project's services. Its volumes and its namespace stay", unsupported)
     .argument("[service...]", "Services to remove (default: all)")
-    .option("-v, --volumes", "Also move the volumes to the trash, except external ones")
+    .option("-v, --volumes", "Also move the volumes to the trash, except external ones and those of bind mounts")
     .option(
       "--remove-orphans",
       "Also remove services that are no longer in the Compose file, and stop the containers of run",

@@ -1,7 +1,9 @@
 import type { Project } from "../../../compose/project.ts";
+import { checkStart } from "../../../deploy/start_check.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
 import { findServices } from "../../compose/containers.ts";
+import { allowOption, explainingRejection } from "../../compose/hazards.ts";
 import {
   isStopped,
   noteSharedPods,
@@ -20,6 +22,7 @@ export function define(cli: Cli) {
     .argument("[service...]", "Services to restart (default: all)")
     .option("--no-deps", "Do not restart services that depend on them with restart: true")
     .addOption(stopTimeoutOption)
+    .addOption(allowOption)
     .addHelpText("after", "\nExample:\n  wherry compose restart web")
     .action(async (given, flags) => {
       const target = await findTarget(cli, flags);
@@ -27,6 +30,8 @@ export function define(cli: Cli) {
       const select = () => findServices(cli, target, wanted, { isLimitedToFile: true });
       await withProjectLock(cli, target, async (signal) => {
         let services = await select();
+        const { api } = await cli.session();
+        await explainingRejection(checkStart(api, target, services.selectedWorkloads, flags.allow));
         await noteSharedPods(cli, services);
         const images = await pinnedImages(cli, target, services.selectedWorkloads);
         if (flags.timeout !== undefined) {

@@ -1,5 +1,7 @@
+import { checkStart } from "../../../deploy/start_check.ts";
 import type { Cli } from "../../cli.ts";
 import { findServices, listContainers } from "../../compose/containers.ts";
+import { allowOption, explainingRejection } from "../../compose/hazards.ts";
 import { dependenciesOf, isStopped, replacePods, resume, workloadOf } from "../../compose/lifecycle.ts";
 import { pinnedImages } from "../../compose/pinned_images.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
@@ -12,6 +14,7 @@ export function define(cli: Cli) {
     .argument("[service...]", "Services to start (default: all)")
     .option("--wait", "Wait until the services are running or healthy")
     .option("--wait-timeout <seconds>", "How long --wait waits (default: no limit)", parseCount)
+    .addOption(allowOption)
     .addHelpText("after", "\nExample:\n  wherry compose start worker")
     .action(async (wanted, flags) => {
       const target = await findTarget(cli, flags);
@@ -27,6 +30,7 @@ export function define(cli: Cli) {
         return own.length > 0 && own.every(({ pod }) => /^(Succeeded|Failed)$/.test(`${pod.status.phase}`));
       };
       const idle = [...needed].filter((one) => isStopped(one) || hasExited(one));
+      await explainingRejection(checkStart((await cli.session()).api, target, idle, flags.allow));
       const images = await pinnedImages(cli, target, idle);
       await startInOrder(cli, target, idle, async (workload) => {
         const isPinned = serviceNamesIn(workload.object).some((name) => images.has(name));

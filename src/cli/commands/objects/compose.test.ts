@@ -220,6 +220,20 @@ test("a hazard stops up and apply, and the flag that the error prints confirms i
   }
 });
 
+test("start and restart do not start a stopped service beside its renamed successor", async () => {
+  const on = (name: string) => ({
+    "/home/me/compose.yaml": `{name: shop, services: {${name}: {image: db, volumes: ["data:/data"]}}, volumes: {data: }}`,
+  });
+  const { answer, stored } = cluster();
+  await wherry(["compose", "up", "-d"], { files: on("db"), answer });
+  Object.assign(stored.get("/apis/apps/v1/namespaces/shop/deployments/db")?.spec ?? {}, { replicas: 0 });
+  await wherry(["compose", "up", "-d"], { files: on("pg"), answer });
+  for (const command of ["start", "restart"]) {
+    const { code, err } = await wherry(["compose", "-p", "shop", command], { answer });
+    expect([code, err]).toEqual([1, expect.stringContaining("--allow writer:db:pg")]);
+  }
+});
+
 test("delete without -n names the namespace in which the project runs", async () => {
   const { answer } = cluster({
     "/apis/apps/v1/namespaces/other/deployments/db": { metadata: { name: "db", labels: label } },

@@ -5,9 +5,10 @@ import type { VolumeSpec } from "../../../compose/service_spec.ts";
 import type { Manifest } from "../../../deploy/manifest.ts";
 import { planDeploy } from "../../../deploy/plan/deploy.ts";
 import { type Hazard, hazardText } from "../../../deploy/plan/hazard.ts";
+import { keepData } from "../../../deploy/plan/keep_data.ts";
 import { selects, uses } from "../../../deploy/plan/usage.ts";
 import { observe } from "../../../deploy/record/observe.ts";
-import type { DeploymentRecord } from "../../../deploy/record/record.ts";
+import type { RecordedMount } from "../../../deploy/record/record.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { dockerName, serviceSpec } from "../canonical_form.ts";
@@ -49,7 +50,8 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
   // The plan that `up` would have gives the claims that hold the service's data.
   const options = { only: selection(whole), prunes: request.prunes, allow };
   const { api } = await cli.session();
-  const plan = planDeploy(await observe(api, whole.bundle, options), whole.bundle, options);
+  const observed = await observe(api, whole.bundle, options);
+  const plan = planDeploy(observed, whole.bundle, options);
   const planned = plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
   const own = whole.workloads.find((one) => one.name === name);
   const workload = planned.find((one) => one.name === name && one.kind === own?.kind);
@@ -69,14 +71,22 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
     .filter(({ identity }) => identity?.type === "anonymous" && objectName(identity.service) === name)
     .map(({ path }) => ({ path, isReadOnly: false, source: { emptyDir: {} } }));
   const node = request.volumes.some(({ type }) => type === "bind") ? await localNodeName(cli) : undefined;
-  const given = request.volumes.map((volume) => extraMount(project, plan.record, node, volume));
+  // The record has only the services that were deployed, and the bundle only those that are enabled.
+  const known = [...keepData(observed, whole.bundle).bundle.services, ...(plan.record?.services ?? [])].flatMap(
+    (one): readonly RecordedMount[] => one.mounts,
+  );
+  const given = request.volumes.map((volume) => extraMount(project, known, node, volume));
+  const declared = whole.composed.services.flatMap((one) => one.mounts);
+  const extraClaims = request.volumes.flatMap((volume) => claimOf(project, declared, volume) ?? []);
 
   const workloads = whole.workloads.filter((one) => one !== own);
   const unused = mounts.flatMap(({ path, backing }) =>
     backing.type === "claim" && fresh.some((one) => one.path === path) ? backing.name : [],
   );
   const needs = ({ kind, name, object }: Manifest) =>
-    uses(own.object, object) && !(kind.kind === "PersistentVolumeClaim" && unused.includes(name));
+    kind.kind === "PersistentVolumeClaim"
+      ? extraClaims.includes(name) || (uses(own.object, object) && !unused.includes(name))
+      : uses(own.object, object);
   const deployment = { ...whole, workloads, alsoApplies: needs };
   const onPreviewed = async () => prepareImages(cli, await reachableHosts(cli), { project, services }, request);
   const isOk = await applyDeployment(cli, deployment, { prunes: request.prunes, allow, onPreviewed, isQuiet: true });
@@ -99,12 +109,20 @@ const secondWriter = (service: string, path: string): Hazard => ({
   remedy: `Give a command, use wherry compose exec, or first run: wherry compose stop ${service}`,
 });
 
+function claimOf(project: Project, mounts: readonly RecordedMount[], { source = "" }: VolumeSpec): string | undefined {
+  const entry = project.volumes[source];
+  const wanted = entry === undefined ? source : dockerName(project, source, entry);
+  const { backing } = mounts.find(({ identity }) => identity?.type === "volume" && identity.name === wanted) ?? {};
+  return backing?.type === "claim" ? backing.name : undefined;
+}
+
 function extraMount(
   project: Project,
-  record: DeploymentRecord | undefined,
+  known: readonly RecordedMount[],
   node: string | undefined,
-  { type, source, target: path, read_only: isReadOnly = false }: VolumeSpec,
+  volume: VolumeSpec,
 ): ExtraMount {
+  const { type, source, target: path, read_only: isReadOnly = false } = volume;
   if (source === undefined) return { path, isReadOnly, source: { emptyDir: {} } };
   if (type === "bind") {
     if (node !== undefined) return { path, isReadOnly, source: { hostPath: { path: source } } };
@@ -112,14 +130,8 @@ function extraMount(
       `--volume ${source} is a path of this host, which is not a node. Run the command on a node, or use standard input and output`,
     );
   }
-  const entry = project.volumes[source];
-  const wanted = entry === undefined ? source : dockerName(project, source, entry);
-  const { backing } =
-    record?.services
-      .flatMap(({ mounts }) => mounts)
-      .find(({ identity }) => identity?.type === "volume" && identity.name === wanted) ?? {};
-  if (backing?.type === "claim")
-    return { path, isReadOnly, source: { persistentVolumeClaim: { claimName: backing.name } } };
+  const claimName = claimOf(project, known, volume);
+  if (claimName !== undefined) return { path, isReadOnly, source: { persistentVolumeClaim: { claimName } } };
   throw new UsageError(
     `--volume ${source} is not a volume that a service of the project has. Add it to the Compose file`,
   );

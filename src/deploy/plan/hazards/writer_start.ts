@@ -1,0 +1,58 @@
+/** While a service was stopped, a copy of it may have taken its data: a renamed service, or another project. */
+import type { RecordedService } from "../../record/record.ts";
+import { dataKey, isOnSameNode, servicesOf } from "../../record/services.ts";
+import { isActive, isKind, isTopWorkload, projectOf, targetKey } from "../../record/workloads.ts";
+import { hazard } from "../comparison.ts";
+import type { Hazard } from "../hazard.ts";
+import { describeBacking } from "../keep_data.ts";
+import type { LiveObject, Observed } from "../plan.ts";
+
+const repositoryOf = ({ image }: RecordedService) => image.replace(/(:[^/]*)?(@.*)?$/, "");
+
+function writtenMounts(workload: LiveObject) {
+  return servicesOf(workload, []).flatMap((service) =>
+    service.mounts
+      .filter(({ isWritable }) => isWritable)
+      .map((mount) => ({ ...mount, key: dataKey(mount.backing, workload.namespace), image: repositoryOf(service) })),
+  );
+}
+
+/** `starting` are stopped services of the record's project. Different apps may share data. */
+export function startHazards({ record, objects }: Observed, starting: readonly LiveObject[]): Hazard[] {
+  const keys = starting.map(targetKey);
+  const running = objects.filter(
+    (one) => isTopWorkload(one) && !isKind(one, "Pod", "CronJob") && (isActive(one) || keys.includes(targetKey(one))),
+  );
+  const isOrphan = ({ name }: LiveObject) =>
+    record?.services.some(({ workload, isRemoved }) => workload === name && isRemoved) === true;
+  return starting.flatMap((workload) =>
+    running.flatMap((other) => {
+      const isOurs = other.namespace === workload.namespace && projectOf(other) === projectOf(workload);
+      if (isOurs && isOrphan(other) === isOrphan(workload)) return [];
+      // If both start, one hazard is enough.
+      if (keys.includes(targetKey(other)) && isOrphan(other)) return [];
+      const theirs = writtenMounts(other);
+      const mount = writtenMounts(workload).find((own) =>
+        theirs.some(
+          (one) =>
+            one.key === own.key &&
+            isOnSameNode(one.backing, own.backing) &&
+            (!one.subPath || !own.subPath || one.subPath === own.subPath) &&
+            (isOurs ? one.image === own.image || one.path === own.path : one.image === own.image),
+        ),
+      );
+      if (mount === undefined) return [];
+      const { kind, name, namespace } = isOurs && isOrphan(workload) ? workload : other;
+      const rival = isOurs ? other.name : `the ${kind.kind} ${name} in the namespace ${namespace}`;
+      const remedy = isOurs
+        ? `${name} is no longer in the files. To remove it, run: wherry delete ${kind.singular}/${name} -n ${namespace} --cascade=foreground`
+        : `Stop that ${kind.kind} first`;
+      const message = `${workload.name} would start beside ${rival}, and both would write to ${describeBacking(mount.backing)} (${mount.path})`;
+      return [hazard("writer", [workload.name, other.name], message, remedy)];
+    }),
+  );
+}
+
+export const writesToHost = (workload: LiveObject): boolean =>
+  writtenMounts(workload).some(({ backing }) => backing.type === "hostPath");
+export const writesData = (workload: LiveObject): boolean => writtenMounts(workload).length > 0;
