@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import {
   type Case,
+  Cluster,
   claim,
   down,
   type Event,
@@ -125,4 +126,16 @@ test.each(cases)("%s", async (_, history, expected) => {
 test("an anonymous volume that outlives down gets a note", async () => {
   expect((await planAfter([anonymous, down, anonymous])).notes).toEqual([expect.stringContaining("/data")]);
   expect((await planAfter([anonymous, anonymous])).notes).toEqual([]);
+});
+
+test.each([
+  [["a", "b"], ["data:db/main:/data"]],
+  [["a", "b", "b"], []],
+])("manifests with a claim in the namespaces %j in turn", async (namespaces, expected) => {
+  const cluster = new Cluster();
+  const load = cluster.bundle.bind(cluster);
+  cluster.bundle = async (version) => ({ ...(await load(version)), namespace: "shop" });
+  const manifests = [claim("v"), onClaim("db", "v")];
+  const history = namespaces.map((namespace) => ({ manifests, namespace, prunes: true }));
+  expect((await planAfter(history, cluster)).hazards.map(({ id }) => id)).toEqual(expected);
 });

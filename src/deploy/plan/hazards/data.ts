@@ -1,6 +1,6 @@
 /** A path would get other or empty data. */
 import { objectName } from "../../../compose/names.ts";
-import { type RecordedMount, titleOfRecord } from "../../record/record.ts";
+import { type RecordedMount, type RecordedService, titleOfRecord } from "../../record/record.ts";
 import { isSameBacking } from "../../record/services.ts";
 import { findIn, isKind, projectOf, replicasOf } from "../../record/workloads.ts";
 import { type Comparison, hazard, type ServiceChange, titleOfService } from "../comparison.ts";
@@ -30,6 +30,10 @@ const claimIn = ({ observed }: Comparison, { next }: ServiceChange, name: string
 const isImageVolumeClaim = ({ backing }: RecordedMount, workload: string) =>
   backing.type === "claim" && backing.name.startsWith(`${workload}.`);
 
+/** Claims of one name in two namespaces hold different data. */
+const isOutOfReach = ({ backing }: RecordedMount, from: RecordedService | undefined, to: RecordedService) =>
+  backing.type === "claim" && (from?.namespace ?? to.namespace) !== to.namespace;
+
 /** Whether the service stops seeing what it sees at `old.path`, and that cannot be had from the files again. */
 function isLost(
   { manifest, next, before, isRenamed }: ServiceChange,
@@ -48,6 +52,7 @@ function isLost(
       return mount !== undefined && !isImageVolumeClaim(mount, next.workload);
     default:
   }
+  if (isOutOfReach(old, before, next)) return true;
   if (mount !== undefined && isSameBacking(old.backing, mount.backing)) {
     const dropsFiles = old.identity !== undefined && !old.omitsFiles && mount.omitsFiles === true && !mount.isWritable;
     return old.subPath !== mount.subPath || dropsFiles;
@@ -71,15 +76,26 @@ function lostMount(comparison: Comparison, change: ServiceChange, old: RecordedM
   const { next, before = next, isRenamed } = change;
   const mount = next.mounts.find(({ path }) => path === old.path);
   if (!isLost(change, old, mount)) return undefined;
-  if (old.backing.type === "claim" && isMissing(comparison, change, old.backing.name)) return undefined;
+  const isMoved = isOutOfReach(old, before, next);
+  if (
+    old.backing.type === "claim" &&
+    isMissing(comparison, isMoved ? { ...change, next: before } : change, old.backing.name)
+  )
+    return undefined;
   // A new service may only resemble a removed one.
-  const isStillMounted = services.some((one) =>
-    one.next.mounts.some(({ backing }) => isSameBacking(backing, old.backing)),
+  const isStillMounted = services.some(
+    (one) =>
+      !isOutOfReach(old, before, one.next) &&
+      one.next.mounts.some(({ backing }) => isSameBacking(backing, old.backing)),
   );
   const holdsData = !["imageVolume", "copy"].includes(old.backing.type);
   if (isRenamed && holdsData && (mount === undefined ? old.identity?.type !== "anonymous" : isStillMounted))
     return undefined;
   const name = titleOfService(bundle, next);
+  if (isMoved) {
+    const message = `${name} would move from the namespace ${before.namespace} to ${next.namespace}, and ${describeBacking(old.backing)} at ${old.path} would stay behind`;
+    return at(comparison, change, old.path, message, "To keep the data, keep the namespace, or copy the data first");
+  }
   const subject = isRenamed ? `${name} seems to replace ${titleOfService(bundle, before)}, which` : name;
   const now = `${describeBacking(old.backing)}${old.subPath ? ` (${old.subPath})` : ""}`;
   const message = `${subject} uses ${now} at ${old.path}, and ${isRenamed ? `${name} ` : ""}would ${outcome(comparison, change, old, mount)}`;
