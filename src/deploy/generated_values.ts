@@ -62,7 +62,7 @@ export async function projectValues(
     readRecord(api, { type: "compose", ...project }),
     variables.some(({ generate }) => generate === "domain") ? nodeAddress(api) : undefined,
   ]);
-  const inUse = record?.services.flatMap((service) => service.variables);
+  const inUse = record?.services.flatMap((service) => [...service.variables, ...(service.interpolated ?? [])]);
   return generatedValues(variables, random, { given, stored: valuesOf(secret), address, inUse });
 }
 

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import {
   type Case,
+  Cluster,
   down,
   hazardsAfter,
   planAfter,
@@ -47,4 +48,19 @@ test.each(cases)("%s", async (_, history, expected) => {
 test("neither a hazard nor the record has a value", async () => {
   const { hazards, record } = await planAfter([app(part, "hunter2"), upgrade, app(part)]);
   expect(JSON.stringify([hazards, record, (await planAfter([app(part, "hunter2")])).record])).not.toContain("hunter2");
+});
+
+test.each([
+  ["SERVICE_PASSWORD_DB", "mine", true, true],
+  ["SERVICE_PASSWORD_DB", "mine", false, true],
+  ["SERVICE_FQDN_APP", "shop.example.com", true, true],
+  ["SERVICE_PASSWORD_DB", "generated", false, false],
+])("a generated %s after the value %s, with a record: %p", async (name, value, hasRecord, isHazard) => {
+  const cluster = new Cluster();
+  const version = (given: string) => ({ ...app(`{URL: "pg://$${name}/db"}`), environment: { [name]: given } });
+  await cluster.deploy(version(value));
+  if (!hasRecord) cluster.dropRecords();
+  const bundle = { ...(await cluster.bundle(version("generated"))), generated: { [name]: "generated" } };
+  const { hazards } = await cluster.plan({}, bundle);
+  expect(hazards.map(({ id }) => id)).toEqual(isHazard ? [`blank:app:${name}`] : []);
 });

@@ -1,5 +1,6 @@
 /** A value would become blank. A variable or a key that is removed from the files is an ordinary edit. */
 
+import { domainId, generatorOf } from "../../../compose/coolify.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { keyReferenceOf, valuesIn, variablesOf } from "../../record/variables.ts";
 import { containersOf, isKind, isTopWorkload, listAt } from "../../record/workloads.ts";
@@ -67,7 +68,22 @@ function blankVariables(
     if (value === undefined || !before.variables.includes(name) || isSameSecret(name)) return [];
     return value === "" || (mayBeCut && isCutFrom(value, present?.get(name) ?? "")) ? [name] : [];
   });
+  // A generated value fills in for a variable that is no longer set, so the loss does not show as an empty value.
+  const replaced = Object.entries(bundle.generated ?? {}).flatMap(([name, generated]) => {
+    const wasSet = (before.interpolated ?? before.variables).some((one) => domainId(one) === domainId(name));
+    const isReplaced = ([key, value]: readonly [string, string | undefined]) =>
+      value?.includes(generated) && present?.get(key) && !present.get(key)?.includes(generated);
+    return (wasSet || generatorOf(name) !== undefined) && [...values].some(isReplaced) ? [name] : [];
+  });
   return [
+    ...replaced.map((name) =>
+      hazard(
+        "blank",
+        [service, name],
+        `${service} would get a generated value for ${name} instead of the value that it has now`,
+        `Set ${name} to the current value`,
+      ),
+    ),
     ...lost.map((name) =>
       hazard(
         "blank",
