@@ -25,7 +25,7 @@ import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { Bundle } from "../bundle.ts";
-import type { ObjectRef, Target } from "../manifest.ts";
+import { keyOf, type ObjectRef, refOf, type Target } from "../manifest.ts";
 import { deploymentIdOf } from "../plan/comparison.ts";
 import { planDeploy } from "../plan/deploy.ts";
 import type { LiveObject, Observed, PlanOptions, RemovalRequest } from "../plan/plan.ts";
@@ -86,9 +86,27 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
   const known = [...others, ...(stored ? [stored] : [])];
   const unrecorded = await unrecordedSources(api, bundle, objects, known, previous);
   const [ours, theirs] = [true, false].map((is) => unrecorded.filter((one) => isSameRecord(one.id, id) === is));
-  const record = id && currentRecord({ id, stored: stored ?? ours?.[0], objects, previous, owner });
+  const trusted = stored && withoutForeign(stored, objects, [...manifests.map(refOf), ...(previous ?? [])]);
+  const record = id && currentRecord({ id, stored: trusted ?? ours?.[0], objects, previous, owner });
   others.push(...(theirs ?? []));
   return { record, others, objects, unreadable, elsewhere: await readElsewhere(api, bundle, objects, record) };
+}
+
+/**
+ * The editors of a record's namespace can write it, and can read what a deploy adds to it. An entry outside that
+ * namespace therefore needs the object's UID, unless the object is in `known`.
+ */
+function withoutForeign(
+  record: DeploymentRecord,
+  live: readonly LiveObject[],
+  known: readonly ObjectRef[],
+): DeploymentRecord {
+  const keys = new Set(known.map(keyOf));
+  const uids = new Map(live.map((one) => [targetKey(one), one.object.metadata?.uid]));
+  const objects = record.objects.filter(
+    (one) => one.namespace === record.id.namespace || keys.has(keyOf(one)) || one.uid === uids.get(keyOf(one)),
+  );
+  return { ...record, objects };
 }
 
 export async function observeRemoval(api: RestClient, { namespace, project }: RemovalRequest): Promise<Observed> {

@@ -32,7 +32,9 @@ export async function savedObjects(api: RestClient, saved: SavedName): Promise<O
   if (!isRecord(secret?.data)) return [];
   try {
     const value: unknown = JSON.parse(Buffer.from(String(secret.data[objectsKey]), "base64").toString());
-    return Array.isArray(value) ? Objects.parse(value.slice(0, 2 * limits.objects)) : [];
+    const objects = Array.isArray(value) ? Objects.parse(value.slice(0, 2 * limits.objects)) : [];
+    // The editors of this namespace can write the list.
+    return objects.filter(({ namespace }) => namespace === saved.namespace);
   } catch {
     return [];
   }
