@@ -6,6 +6,7 @@ import { sleep } from "../env/clock.ts";
 import { daemonSetKind } from "../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../kinds/apps/deployment.ts";
 import { jobKind } from "../kinds/batch/job.ts";
+import { sharesData } from "../kinds/core/pod/writable_data.ts";
 import { podKind } from "../kinds/core/pod.ts";
 import { composeProjectLabel } from "../kinds/meta/compose_label.ts";
 import { fieldOf } from "../lib/record.ts";
@@ -14,10 +15,12 @@ import { waitForDependencies } from "./execute/dependencies.ts";
 import { withLock } from "./execute/lock.ts";
 import { reportOutcomes } from "./execute/outcome.ts";
 import { startPatch, stopPatch } from "./execute/stopped.ts";
-import { stopTimeoutMs, waitForOldWriters } from "./execute/writers.ts";
-import { refOf } from "./manifest.ts";
+import { dataOf, stopTimeoutMs, waitForOldWriters } from "./execute/writers.ts";
+import { keyOf, refOf } from "./manifest.ts";
 import type { LiveObject } from "./plan/plan.ts";
 import { dependenciesOf, isOwnedBy } from "./plan/usage.ts";
+import { readRecord } from "./record/store.ts";
+import { isActive, targetKey } from "./record/workloads.ts";
 import type { ProjectRequest } from "./route/protocol.ts";
 
 const pollMs = 250;
@@ -38,7 +41,7 @@ export function stopProject(given: DeployContext, request: ProjectRequest): Prom
 /** Resolves to false if a service did not start, and rejects if a dependency is not met. */
 export async function startProject(given: DeployContext, request: ProjectRequest): Promise<boolean> {
   const started = await withLock(given, { namespace: request.namespace, name: request.project }, async (context) => {
-    const workloads = (await startOrder(context, request)).flat();
+    const workloads = await withoutReplaced(context, request, (await startOrder(context, request)).flat());
     const stopped = workloads.filter(({ object }) => startPatch(object) !== undefined);
     for (const workload of stopped) {
       const needs = await waitForDependencies(context, workload, workloads, new Map());
@@ -50,6 +53,31 @@ export async function startProject(given: DeployContext, request: ProjectRequest
     return stopped;
   });
   return reportOutcomes(given, started);
+}
+
+/** Leaves out each idle workload that has left the files, if it would write to the data of one that has not. */
+export async function withoutReplaced<T extends LiveObject>(
+  { api, report }: DeployContext,
+  { namespace, project }: ProjectRequest,
+  workloads: readonly T[],
+): Promise<T[]> {
+  const record = await readRecord(api, { type: "compose", name: project, namespace });
+  const orphans = new Set(record?.objects.filter(({ isOrphan }) => isOrphan).map(keyOf));
+  const isOrphan = (one: T) => orphans.has(targetKey(one));
+  const written = ({ kind, object }: T) => dataOf({ ...object, kind: kind.kind });
+  const kept: T[] = [];
+  for (const one of workloads) {
+    const successor =
+      isOrphan(one) && !isActive(one)
+        ? workloads.find((other) => !isOrphan(other) && sharesData(written(one), written(other)))
+        : undefined;
+    if (successor === undefined) kept.push(one);
+    else {
+      const text = `${one.name} is not started, because it is no longer in the files, and ${successor.name} has its data`;
+      await report({ type: "note", text });
+    }
+  }
+  return kept;
 }
 
 /** The project's workloads in groups, each of which depends only on earlier ones. */

@@ -281,3 +281,31 @@ test("generated variables are the same in a preview, its apply and later edits, 
     expect([await names(secrets), await names(deployments("shop"))]).toEqual([[], []]);
   });
 });
+
+test("a stopped project keeps one writer, its password and its saved files", async () => {
+  await simulate(8, async (sim) => {
+    const { apply, names, send } = await startCluster(sim);
+    const project = (service: string, variables: Record<string, string> = { SERVICE_PASSWORD_DB: "mine" }) =>
+      oneFile(
+        `name: shop\nservices: {${service}: {image: "nginx:1", volumes: ["data:/data"], environment: [PASSWORD=$SERVICE_PASSWORD_DB]}}`,
+        { variables },
+      );
+    const run = async (action: string) => {
+      const response = await send(`/wherry/v1/deploy/${action}`, { namespace: "shop", project: "shop" });
+      return sim.clock.complete(response.text(), 600_000);
+    };
+    await apply(project("db"));
+    await run("stop");
+    expect((await apply(project("pg"))).at(-1)).toBe("ok");
+    expect(await run("start")).toContain("db is not started");
+    expect(await names("/api/v1/namespaces/shop/pods")).toEqual([expect.stringMatching(/^pg-/)]);
+
+    const savedFiles = async () => (await send(`${secrets}/wherry-deploy-shop`)).text();
+    const before = await savedFiles();
+    expect((await apply(oneFile(configMap("a"), { name: "shop", namespace: "shop" }))).at(-1)).toBe("ok");
+    expect(await savedFiles()).toBe(before);
+
+    await run("remove");
+    expect((await apply(project("pg", {})))[0]).toContain("SERVICE_PASSWORD_DB has no value");
+  });
+});

@@ -13,6 +13,7 @@ import { readWithGenerated, readWithPlaceholders } from "../generated_values.ts"
 import { refOf } from "../manifest.ts";
 import { type Preview, type PreviewOptions, preview } from "../preview.ts";
 import type { Reader, ReadResult } from "../read/input.ts";
+import { readRecord } from "../record/store.ts";
 import { applyRemoval, previewRemoval } from "../remove.ts";
 import { startProject, stopProject } from "../stop_start.ts";
 import { addToHistory, logOf } from "./history.ts";
@@ -226,6 +227,10 @@ async function resolve(api: RestClient, read: ReadResult, request: DeployRequest
     throw new DeployError(`"${name}" is not a valid name: use lower-case letters, digits and hyphens`);
   const namespace = bundle.manifests.find((manifest) => manifest.namespace)?.namespace ?? bundle.namespace;
   const saved: SavedName | undefined = name ? { namespace, name } : undefined;
+  if (name && bundle.project === undefined && (await readRecord(api, { type: "compose", name, namespace }))) {
+    const note = `the files are not saved for later editing, because the Compose project ${name} has this name`;
+    return { bundle: { ...bundle, name, notes: [...bundle.notes, note] }, saved: undefined, previous: [] };
+  }
   const previous = saved !== undefined && bundle.project === undefined ? await savedObjects(api, saved) : [];
   return { bundle: bundle.project === undefined ? { ...bundle, name: saved?.name } : bundle, saved, previous };
 }

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { stoppedKey } from "../../../kinds/meta/compose_label.ts";
 import { type Case, claim, down, hazardsAfter, mounting, onClaim, service, upgrade } from "../cluster.test_support.ts";
 
 const on = (name: string, volume = "data:/data") => ({ services: mounting(name, volume) });
@@ -9,6 +10,15 @@ const media = { ...onNode, ...blog, services: service("tv", 'volumes: ["/srv/db:
 const uploads = (name: string) => ({ ...on(name), name, volumes: "data: {name: uploads}" });
 const scaled = (count: number) => ({ services: service("db", `volumes: [/data], scale: ${count}`) });
 const manifests = (name: string) => ({ manifests: [claim("a"), onClaim(name, "a")] });
+
+const stopped = (name: string) => ({
+  manifests: manifests(name).manifests.map((text) =>
+    text.replace(
+      `{name: ${name}}, spec: {`,
+      `{name: ${name}, annotations: {${stoppedKey}: "1"}}, spec: {replicas: 0, `,
+    ),
+  ),
+});
 
 const onFile = (name: string) => ({ ...on(name, "./app.db:/app.db"), node: "n1", files: { "app.db": "x" } });
 
@@ -43,6 +53,7 @@ const cases: Case[] = [
   ["another project on the claim", [uploads("a"), uploads("b")], ["writer:b:a"]],
   ["replicas on an anonymous volume", [scaled(1), scaled(2)], ["writer:db:/data"]],
   ["a renamed Deployment", [manifests("db"), manifests("pg")], ["writer:pg:db"]],
+  ["a renamed Deployment that was stopped", [stopped("db"), manifests("pg")], ["writer:pg:db"]],
   ["a renamed Deployment, with pruning", [manifests("db"), { ...manifests("pg"), prunes: true }], []],
 ];
 

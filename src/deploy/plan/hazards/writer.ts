@@ -1,5 +1,6 @@
 /** Data would get a second writer. The services of one file may share a volume, as under Compose. */
 
+import { stoppedKey } from "../../../kinds/meta/compose_label.ts";
 import type { Manifest } from "../../manifest.ts";
 
 import type { RecordedMount } from "../../record/record.ts";
@@ -86,10 +87,15 @@ interface Conflict {
 }
 
 /** The running workloads that write to data which an applied workload newly gets, and that are not meant to share it. */
-function conflicts(comparison: Comparison, { superseded }: Leftovers): Conflict[] {
+function conflicts(comparison: Comparison, { superseded, orphans }: Leftovers): Conflict[] {
   const { observed, bundle, selected, liveOf } = comparison;
+  // The console's Start resumes all stopped apps of manifests. For a project, see `withoutReplaced`.
+  const willResume = (one: LiveObject) =>
+    bundle.project === undefined &&
+    orphans.includes(one) &&
+    one.object.metadata?.annotations?.[stoppedKey] !== undefined;
   const running = [...observed.objects, ...(observed.elsewhere ?? [])].filter(
-    (one) => runsNow(one) && !isKind(one, "Pod") && !superseded.includes(one),
+    (one) => (runsNow(one) || willResume(one)) && !isKind(one, "Pod") && !superseded.includes(one),
   );
   return selected.filter(runsNow).flatMap((manifest) => {
     const { namespace } = manifest;
