@@ -266,3 +266,13 @@ test("a Service that selects no app is reported only if it is published", () => 
   expect(stray("ClusterIP").findings).toEqual([]);
   expect(stray("NodePort").findings).toMatchObject([{ id: "ServiceWithoutEndpoints", about: "shop/old" }]);
 });
+
+test.each([
+  [5, {}, "degraded"],
+  [0, {}, "starting"],
+  [5, { suspend: true }, "stopped"],
+])("a Job without pods after %d minutes, with %j, is %s", (minutes, spec, state) => {
+  const jobs = [{ metadata: meta("web", { creationTimestamp: at(minutes) }), spec: { template, ...spec }, status: {} }];
+  const { apps } = cluster({ ...cronJob, cronJobs: [], pods: [], jobs });
+  expect(apps.map(({ status }): string => status.state)).toEqual([state]);
+});

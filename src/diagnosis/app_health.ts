@@ -92,6 +92,11 @@ export function appHealth(input: HealthInput): Health {
   if (job?.failure !== undefined) return result("failed", job.failure);
   if (isBatch && worst !== undefined)
     return result(kind === "Pod" && hasFailed(worst) ? "failed" : "degraded", podProblem(worst));
+  const waiting = active.length === 0 && replicas !== 0 ? input.jobs?.find(hasNoPodYet) : undefined;
+  if (waiting !== undefined) {
+    const isNew = isWithinGrace(waiting.status.startTime ?? waiting.metadata.creationTimestamp, nowMs, firstPodMs);
+    return { ...(isNew ? result("starting") : result("degraded", "its pods are not created")), wanted: 1 };
+  }
   if (wanted === 0) return result(finished > 0 || job !== undefined ? "completed" : "stopped");
 
   // A new workload has no pods yet, and the Recreate strategy creates them only when the old ones are gone.
@@ -150,6 +155,15 @@ function podProblem(pod: Observed<Pod>): string {
     return "the registry is rate-limiting image pulls";
   const { status } = podSummary(pod);
   return status !== "Running" ? status : isReady(pod) ? "a container restarted recently" : "running, but not ready";
+}
+
+const firstPodMs = 60_000;
+
+/** A Job has no condition for pods that the API server rejects. */
+function hasNoPodYet({ spec, status }: Observed<Job>): boolean {
+  const isHeld = spec.suspend === true || spec.parallelism === 0 || spec.managedBy !== undefined;
+  const hasEnded = status.conditions?.some(({ status }) => status === "True");
+  return !isHeld && !hasEnded && !status.active && !status.succeeded && !status.failed;
 }
 
 /** The newest Job that has ended, because a successful run makes up for earlier failures. */
