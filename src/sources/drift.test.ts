@@ -30,6 +30,7 @@ test.each([
     "set env deployment/app -c main TOKEN-",
   ],
   ["a command", app({}, { command: ["sleep"] }), "/spec/template/spec/containers/0/command"],
+  ["a deletion", undefined, "source sync shop"],
   ["no replicas", app({ replicas: 0 }), "scale deployment/app --replicas=1"],
 ])("%s in the cluster is drift, although Git does not set the field", (_, live, command) => {
   expect(drift(app(), live)).toMatchObject([{ override: { command: expect.stringContaining(command) } }]);

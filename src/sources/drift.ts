@@ -25,7 +25,12 @@ export function driftOf(
     const [manifest, workload] = [byKey.get(keyOf(object)), live.get(keyOf(object))];
     if (action === "create") {
       const expires = fieldOf(manifest?.object, "spec", "ttlSecondsAfterFinished") !== undefined;
-      return object.kind === "Job" && expires ? [] : [{ object: plainObject(object), isMissing: true, fields: [] }];
+      if (object.kind === "Job" && expires) return [];
+      const isApp = /^(Deployment|StatefulSet|DaemonSet|CronJob)$/.test(object.kind);
+      const override = isApp
+        ? { message: "it was deleted", command: command(["source", "sync", sourceName]) }
+        : undefined;
+      return [{ object: plainObject(object), isMissing: true, fields: [], override }];
     }
     const paths = fields.slice(0, 10).map(({ path }) => path.slice(0, 200));
     const found = manifest && workload && overrideOf(sourceName, manifest, manifests, workload);

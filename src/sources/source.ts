@@ -134,7 +134,13 @@ const Drift = z.object({
 export type Drift = z.infer<typeof Drift>;
 
 /** A workload of the applied commit that does not run that commit, or not yet. */
-const Rollout = z.object({ object: SourceObject, isFailing: z.boolean(), message: z.string() });
+const Rollout = z.object({
+  object: SourceObject,
+  isFailing: z.boolean(),
+  message: z.string(),
+  /** A Job or a pod has failed, and is not tried again. */
+  isFinal: z.boolean().optional(),
+});
 export type Rollout = z.infer<typeof Rollout>;
 
 export const SourceStatus = z.object({

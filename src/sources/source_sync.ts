@@ -30,7 +30,7 @@ import { secretOfSource } from "./source_secrets.ts";
 import { objectText, shortCommit } from "./source_text.ts";
 import { authorizeSource } from "./source_user.ts";
 import { encodeValue, type StoredSource, typeOf } from "./stored_source.ts";
-import { type LiveWorkload, readWorkloads, rolloutsOf } from "./workloads.ts";
+import { type LiveWorkload, readWorkloads, rolloutsOf, vanishedFailures } from "./workloads.ts";
 
 export interface SyncContext extends SourceContext {
   /** The statuses of all other sources. */
@@ -99,7 +99,8 @@ export class SourceSync {
       await work();
     } catch (cause) {
       error = failureOf(cause, definition);
-      this.#update({ rollouts: undefined });
+      const failures = vanishedFailures(this.#status.rollouts, []);
+      this.#update({ rollouts: failures.length === 0 ? undefined : failures });
     }
     signal.throwIfAborted();
     error = this.#failure ?? error ?? this.#degradation(source);
@@ -200,6 +201,7 @@ export class SourceSync {
     this.#hasRecord = true;
     this.#update({
       objects: nextInventory(objects, changes, result.record?.objects ?? []),
+      rollouts: undefined,
       removed: driftOf(name, bundle, changes, []).removed,
       notes: [...loaded.notes, ...notes].slice(0, 50).map((note) => withoutSecrets(note, definition).slice(0, 1000)),
       applied: { commit, revision, at, error: result.isOk ? undefined : failureOf(failure, definition, commit) },
@@ -212,7 +214,8 @@ export class SourceSync {
     const nowMs = this.#context.clock.now();
     const appliedAt = this.#status.applied?.at ?? "";
     const workloads = await readWorkloads(api, appliedObjects(this.#status), nowMs);
-    const rollouts = rolloutsOf(workloads, appliedAt, nowMs).slice(0, 100);
+    const failures = vanishedFailures(this.#status.rollouts, workloads);
+    const rollouts = [...failures, ...rolloutsOf(workloads, appliedAt, nowMs)].slice(0, 100);
     this.#update({ rollouts: rollouts.length === 0 ? undefined : rollouts });
     return workloads;
   }

@@ -1,10 +1,11 @@
 /** Reads a source's workloads, and finds those that do not run its commit. Their health is defined in diagnosis/. */
 import { type RestClient, resourcePath } from "../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readList } from "../client/rest/object.ts";
+import { keyOf } from "../deploy/manifest.ts";
 import { type Health, hasProblem } from "../diagnosis/app_health.ts";
 import { type ClusterObjects, clusterApps } from "../diagnosis/apps.ts";
-import { crashed, isReady, isWithinGrace, statusesOf } from "../diagnosis/pod_view.ts";
 import type { RolloutStatus } from "../diagnosis/observation.ts";
+import { crashed, isReady, isWithinGrace, statusesOf } from "../diagnosis/pod_view.ts";
 import { daemonSetKind } from "../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../kinds/apps/deployment.ts";
 import { replicaSetKind } from "../kinds/apps/replica_set.ts";
@@ -70,12 +71,17 @@ export function rolloutsOf(workloads: readonly LiveWorkload[], appliedAt: string
     if (rollout?.state === "stalled") return [{ object, isFailing: true, message: rollout.reason }];
     if (health !== undefined && isBroken(health, nowMs)) {
       const isFailing = health.state === "failed" || !isWithinGrace(appliedAt, nowMs, settlingMs);
-      return [{ object, isFailing, message: health.reason ?? "" }];
+      return [{ object, isFailing, message: health.reason ?? "", ...(health.state === "failed" && { isFinal: true }) }];
     }
     if (rollout?.state === "progressing") return [{ object, isFailing: false, message: rollout.reason }];
     const isStarting = health?.state === "starting" && health.ready < health.wanted;
     return isStarting ? [{ object, isFailing: false, message: "its pods are starting" }] : [];
   });
+}
+
+/** A failed Job may delete itself, but the commit's work is still not done. */
+export function vanishedFailures(earlier: readonly Rollout[] = [], workloads: readonly LiveWorkload[]): Rollout[] {
+  return earlier.filter(({ object, isFinal }) => isFinal && !workloads.some(({ ref }) => keyOf(ref) === keyOf(object)));
 }
 
 /** An app is also degraded for a while after it has recovered, but it then runs the commit. */

@@ -27,7 +27,7 @@ export const strings = {
   project: (name: string) => `Project ${name}`,
   history: "History",
   notApplied: "Failed",
-  override: (message: string) => `No sync reverts this: ${message}. To revert it, run:`,
+  override: (message: string) => `The app does not run what Git says: ${message}. To revert it, run:`,
   keepCredentials:
     "Send the stored credentials to this URL even if it is on another server. Otherwise they are deleted.",
   failed: "The source cannot be synced.",

@@ -1,0 +1,15 @@
+import { expect, test } from "bun:test";
+import type { Health } from "../diagnosis/app_health.ts";
+import { rolloutsOf, vanishedFailures } from "./workloads.ts";
+
+function job(state: Health["state"]) {
+  const health = { state, ready: 0, wanted: 1, reason: "", pods: [], failingPods: [], unreachable: [] };
+  return { ref: { apiVersion: "batch/v1", kind: "Job", namespace: "shop", name: "migrate" }, object: {}, health };
+}
+
+test("a Job that has failed for good is still reported after it is deleted", () => {
+  const failed = rolloutsOf([job("failed")], "", 0);
+  expect(vanishedFailures(failed, [])).toMatchObject([{ isFailing: true }]);
+  expect(vanishedFailures(failed, [job("completed")])).toEqual([]);
+  expect(vanishedFailures(rolloutsOf([job("degraded")], "", 0), [])).toEqual([]);
+});
