@@ -22,6 +22,7 @@ import { dependenciesOf, isOwnedBy } from "./plan/usage.ts";
 import { readRecord } from "./record/store.ts";
 import { isActive, targetKey } from "./record/workloads.ts";
 import type { ProjectRequest } from "./route/protocol.ts";
+import { checkStart } from "./start_check.ts";
 
 const pollMs = 250;
 
@@ -43,6 +44,7 @@ export async function startProject(given: DeployContext, request: ProjectRequest
   const started = await withLock(given, { namespace: request.namespace, name: request.project }, async (context) => {
     const workloads = await withoutReplaced(context, request, (await startOrder(context, request)).flat());
     const stopped = workloads.filter(({ object }) => startPatch(object) !== undefined);
+    await checkStart(context.api, { namespace: request.namespace, name: request.project }, stopped);
     for (const workload of stopped) {
       const needs = await waitForDependencies(context, workload, workloads, new Map());
       if (needs !== "met")

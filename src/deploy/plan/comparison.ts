@@ -98,7 +98,7 @@ export function serviceChanges(observed: Observed, bundle: Bundle): ServiceChang
 export const isDeclared = ({ declared }: Bundle, name: string): boolean => declared.includes(name);
 
 /** An image that Compose builds is named after its service. */
-function repositoryOf({ image, name }: RecordedService): string {
+export function repositoryOf({ image, name }: RecordedService): string {
   const repository = image.replace(/(:[^/]*)?(@.*)?$/, "").replaceAll("_", "-");
   return repository.endsWith(`-${name}`) ? repository.slice(0, -name.length) : repository;
 }

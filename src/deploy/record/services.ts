@@ -3,12 +3,13 @@ import type { Backing } from "../../compose/mounts.ts";
 import { composeSettingsOf } from "../../kinds/core/pod/compose_settings.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
+import { lastApplied } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { backendNames, podTemplateOf, selects } from "../plan/usage.ts";
 import { accessRules, portsOf, routesOf } from "./exposure.ts";
 import type { RecordedMount, RecordedService } from "./record.ts";
 import { variablesOf } from "./variables.ts";
-import { type Container, containersOf, hostnameLabel, isKind, listAt, projectOf } from "./workloads.ts";
+import { type Container, containersOf, hostnameLabel, isKind, listAt, projectOf, replicasOf } from "./workloads.ts";
 
 /** Parts of the host itself, which are not a service's data. */
 const systemPaths =
@@ -130,6 +131,7 @@ export function servicesOf(workload: LiveObject, objects: readonly LiveObject[])
     ),
   ];
   const declared = projectOf(workload) === undefined ? undefined : composeContainers(workload);
+  const isScaled = (replicasOf(object) || replicasOf(lastApplied(object) ?? {})) > 1;
   return containersOf(object)
     .filter((container) => declared === undefined || Object.hasOwn(declared, container.name ?? ""))
     .map((container) => ({
@@ -138,6 +140,7 @@ export function servicesOf(workload: LiveObject, objects: readonly LiveObject[])
       namespace,
       image: String(container.image ?? ""),
       mounts: mountsOf(workload, container),
+      ...(isScaled ? { isScaled } : {}),
       ports: [workload, ...services].flatMap((one) => portsOf(one.object)).sort(),
       routes: ingresses.flatMap((one) => routesOf(one.object)).sort(),
       restrictions: restrictions.toSorted(),

@@ -34,6 +34,11 @@ const cases: Case[] = [
   ["a part of a value, without a record", [app(part, "hunter2"), upgrade, app(part)], ["blank:app:URL"]],
   ["a variable that is passed on", [app(passed, "hunter2"), app(passed)], blank],
   ["a variable that is passed on, without a record", [app(passed, "hunter2"), upgrade, app(passed)], blank],
+  [
+    "a shorter literal beside an optional variable, without a record",
+    [app('{N: "10", OPT: "$OPT"}'), upgrade, app('{N: "1", OPT: "$OPT"}')],
+    [],
+  ],
   ["a changed value", [app(whole, "hunter2"), app(whole, "x")], []],
   ["a removed variable", [app(whole, "hunter2"), app("{}")], []],
   ["a variable that was never set", [app(part), upgrade, app(part)], []],

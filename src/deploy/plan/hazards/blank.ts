@@ -66,7 +66,9 @@ function blankVariables(
   };
   const blank = [...values].flatMap(([name, value]) => {
     if (value === undefined || !before.variables.includes(name) || isSameSecret(name)) return [];
-    return value === "" || (mayBeCut && isCutFrom(value, present?.get(name) ?? "")) ? [name] : [];
+    // An interpolated value is in a Secret.
+    const isInterpolated = [old, container].some((one) => keyReferenceOf(entryOf(one, name)) !== undefined);
+    return value === "" || (mayBeCut && isInterpolated && isCutFrom(value, present?.get(name) ?? "")) ? [name] : [];
   });
   // A generated value fills in for a variable that is no longer set, so the loss does not show as an empty value.
   const replaced = Object.entries(bundle.generated ?? {}).flatMap(([name, generated]) => {

@@ -29,6 +29,12 @@ const config = (file: string) => ({
   files: { [file]: "x" },
   node: "n1",
 });
+const backup = service("backup", 'volumes: ["data:/source"]', "backup:1");
+const nested = (outer: string, inner: string) => ({
+  services: mounting("db", `${outer}:/data`, `${inner}:/data/sub`),
+  volumes: "data: {}, pg: {}",
+  node: "n1",
+});
 const lost = ["data:db:/data"];
 
 const newClaim: Event = (cluster) => {
@@ -50,6 +56,20 @@ const cases: Case[] = [
     [named, { ...otherKey, services: mounting("pg", "pg:/data") }],
     ["data:pg:/data"],
   ],
+  [
+    "a volume and its service are renamed, and a backup keeps the old volume",
+    [
+      { services: `${named.services}, ${backup}` },
+      { services: `${mounting("pg", "pg:/data")}, ${backup}`, volumes: "data: {}, pg: {}", prunes: true },
+    ],
+    ["data:pg:/data"],
+  ],
+  ["a volume inside a volume", [named, nested("data", "pg")], ["data:db:/data/sub"]],
+  ["a volume inside a volume, once confirmed", [named, nested("data", "pg"), down, nested("data", "pg")], []],
+  ["a directory inside a directory", [{ ...bound, node: "n1" }, nested("./data", "./sub")], ["data:db:/data/sub"]],
+  ["a directory in its own place", [{ ...bound, node: "n1" }, nested("./data", "./data/sub")], []],
+  ["a volume inside the checkout", [{ services: mounting("db", ".:/data"), node: "n1" }, nested(".", "pg")], []],
+  ["a file inside a volume", [named, { ...nested("data", "./a"), files: { a: "x" } }], []],
   ["a removed mount", [named, bare], lost],
   ["a moved mount", [named, { services: mounting("db", "data:/other") }], lost],
   ["an added mount", [bare, named], []],

@@ -3,7 +3,7 @@ import { objectName } from "../../../compose/names.ts";
 import { type RecordedMount, type RecordedService, titleOfRecord } from "../../record/record.ts";
 import { isSameBacking } from "../../record/services.ts";
 import { findIn, isKind, projectOf, replicasOf } from "../../record/workloads.ts";
-import { type Comparison, hazard, type ServiceChange, titleOfService } from "../comparison.ts";
+import { type Comparison, hazard, repositoryOf, type ServiceChange, titleOfService } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import { describeBacking, isSameIdentity } from "../keep_data.ts";
 import { uses } from "../usage.ts";
@@ -15,7 +15,11 @@ export function dataHazards(comparison: Comparison): Hazard[] {
     ...change.next.mounts.flatMap((mount) => missingClaim(comparison, change, mount) ?? []),
     ...(change.before?.mounts ?? []).flatMap((old) => lostMount(comparison, change, old) ?? []),
     ...change.next.mounts.flatMap(
-      (mount) => sharedVolume(comparison, change, mount) ?? leftClaim(comparison, change, mount) ?? [],
+      (mount) =>
+        sharedVolume(comparison, change, mount) ??
+        leftClaim(comparison, change, mount) ??
+        hiddenData(comparison, change, mount) ??
+        [],
     ),
   ]);
 }
@@ -82,12 +86,14 @@ function lostMount(comparison: Comparison, change: ServiceChange, old: RecordedM
     isMissing(comparison, isMoved ? { ...change, next: before } : change, old.backing.name)
   )
     return undefined;
-  // A new service may only resemble a removed one.
-  const isStillMounted = services.some(
-    (one) =>
-      !isOutOfReach(old, before, one.next) &&
-      one.next.mounts.some(({ backing }) => isSameBacking(backing, old.backing)),
-  );
+  // A new service may only resemble a removed one. A service that has always had the data, such as a backup, is no
+  // evidence of that if it only reads the data, or if the new service has the removed one's image.
+  const isOnOld = ({ backing }: RecordedMount) => isSameBacking(backing, old.backing);
+  const isStillMounted = services.some((one) => {
+    const own = isOutOfReach(old, before, one.next) ? undefined : one.next.mounts.find(isOnOld);
+    if (own === undefined || one.isRenamed || !one.before?.mounts.some(isOnOld)) return own !== undefined;
+    return !old.isWritable || (own.isWritable && repositoryOf(before) !== repositoryOf(next));
+  });
   const holdsData = !["imageVolume", "copy"].includes(old.backing.type);
   if (isRenamed && holdsData && (mount === undefined ? old.identity?.type !== "anonymous" : isStillMounted))
     return undefined;
@@ -144,6 +150,24 @@ function remedy(
   if (backing.type !== "claim" || bundle.project === undefined)
     return `To keep the data, mount ${describeBacking(backing)} there`;
   return `To keep the data, mount a volume with "name: ${identity?.type === "volume" ? identity.name : backing.name}" at ${old.path}`;
+}
+
+/** A new mount inside an existing one hides what the service has written there. */
+function hiddenData(comparison: Comparison, change: ServiceChange, mount: RecordedMount): Hazard | undefined {
+  const { path, backing, identity } = mount;
+  if (identity === undefined || !mount.isWritable || mount.isFile) return undefined;
+  const [old] = (change.before?.mounts ?? [])
+    .filter((one) => `${path}/`.startsWith(`${one.path}/`))
+    .sort((a, b) => b.path.length - a.path.length);
+  if (!old?.isWritable || old.path === path || isSameBacking(old.backing, backing)) return undefined;
+  const inner = path.slice(old.path.length);
+  if (old.backing.type === "hostPath") {
+    // Volumes such as /app/node_modules are meant to hide a part of the checkout.
+    const isMask = identity.type === "anonymous" || isSameIdentity(old.identity, { type: "path", source: "." });
+    if (isMask || isSameBacking({ ...old.backing, path: old.backing.path + inner }, backing)) return undefined;
+  }
+  const message = `${change.next.name} has ${describeBacking(old.backing)} at ${old.path}, and the new mount at ${path} would hide any files that it has there`;
+  return at(comparison, change, path, message, `If ${path} has files, copy them out with wherry compose cp first`);
 }
 
 /** The pod would not start. Docker refuses a missing external volume, too. */

@@ -1,6 +1,16 @@
 import { expect, test } from "bun:test";
 import { stoppedKey } from "../../../kinds/meta/compose_label.ts";
-import { type Case, claim, down, hazardsAfter, mounting, onClaim, service, upgrade } from "../cluster.test_support.ts";
+import {
+  type Case,
+  claim,
+  down,
+  type Event,
+  hazardsAfter,
+  mounting,
+  onClaim,
+  service,
+  upgrade,
+} from "../cluster.test_support.ts";
 
 const on = (name: string, volume = "data:/data") => ({ services: mounting(name, volume) });
 const port = (name: string, text = "80:80") => ({ services: service(name, `ports: ["${text}"]`) });
@@ -20,6 +30,8 @@ const stopped = (name: string) => ({
   ),
 });
 
+const stop: Event = ({ objects }) =>
+  void Object.assign(objects.get("/apis/apps/v1/namespaces/shop/deployments/db")?.spec ?? {}, { replicas: 0 });
 const onFile = (name: string) => ({ ...on(name, "./app.db:/app.db"), node: "n1", files: { "app.db": "x" } });
 
 const cases: Case[] = [
@@ -52,6 +64,9 @@ const cases: Case[] = [
   ["another project on another node", [onNode, { ...onNode, ...blog, node: "n2" }], []],
   ["another project on the claim", [uploads("a"), uploads("b")], ["writer:b:a"]],
   ["replicas on an anonymous volume", [scaled(1), scaled(2)], ["writer:db:/data"]],
+  ["replicas that get an anonymous volume", [{ services: service("db", "scale: 2") }, scaled(2)], ["writer:db:/data"]],
+  ["replicas on an anonymous volume, after down", [scaled(2), down, scaled(2)], []],
+  ["replicas on an anonymous volume, after stop and without a record", [scaled(2), upgrade, stop, scaled(2)], []],
   ["a renamed Deployment", [manifests("db"), manifests("pg")], ["writer:pg:db"]],
   ["a renamed Deployment that was stopped", [stopped("db"), manifests("pg")], ["writer:pg:db"]],
   ["a renamed Deployment, with pruning", [manifests("db"), { ...manifests("pg"), prunes: true }], []],

@@ -4,7 +4,7 @@ import { stoppedKey } from "../../../kinds/meta/compose_label.ts";
 import type { Manifest } from "../../manifest.ts";
 
 import type { RecordedMount } from "../../record/record.ts";
-import { dataKey, isOnSameNode, mountsOf } from "../../record/services.ts";
+import { dataKey, isOnSameNode, isSameBacking, mountsOf } from "../../record/services.ts";
 import {
   containersOf,
   findIn,
@@ -14,7 +14,6 @@ import {
   isTopWorkload,
   listAt,
   projectOf,
-  replicasOf,
   targetKey,
 } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
@@ -141,11 +140,12 @@ function wasShared({ changes }: Comparison, manifest: Manifest, other: LiveObjec
 }
 
 /** In Docker, each replica has its own anonymous volume. */
-function scaledVolumes({ changes, liveOf }: Comparison): Hazard[] {
-  return changes.flatMap(({ manifest, next }) => {
-    const live = liveOf(manifest);
-    if (replicasOf(manifest.object) < 2 || (live !== undefined && replicasOf(live.object) > 1)) return [];
+function scaledVolumes({ changes }: Comparison): Hazard[] {
+  return changes.flatMap(({ next, before }) => {
+    if (!next.isScaled) return [];
+    const shared = before?.isScaled ? before.mounts : [];
     return next.mounts
+      .filter(({ backing }) => !shared.some((one) => isSameBacking(one.backing, backing)))
       .filter(
         ({ identity, backing, isWritable }) => identity?.type === "anonymous" && backing.type === "claim" && isWritable,
       )
