@@ -171,6 +171,12 @@ describe("removing a project", () => {
     expect(deletedBy(down(project, request))).toContain("PersistentVolumeClaim data");
   });
 
+  test.each([true, false])("remembers a host's directory only if the service wrote to it (%p)", (isWritable) => {
+    const bind: Mount = { path: "/data", isWritable, backing: { type: "hostPath", path: "/srv/data" } };
+    const record = recordOf([db], { services: [dbService([bind])] });
+    expect(down([db], {}, { record }).record !== undefined).toBe(isWritable);
+  });
+
   test("one service takes only what no other service needs", () => {
     const plan = down(project, { workloads: [ref(db)] });
     expect(deletedBy(plan)).toEqual(["Deployment db", "Service db", "NetworkPolicy db-networks"]);

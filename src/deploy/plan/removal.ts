@@ -217,7 +217,10 @@ function nextRecord({ request, record, objects }: Scope, deleted: readonly LiveO
     if (type === "imageVolume") return claims.some(({ object }) => imageVolumeOf(object)?.service === workload);
     // Nothing here deletes a host's directory. Its record goes when the user gives up the data at that path.
     if (type === "hostPath" || type === "nfs")
-      return !request.volumes || request.declaredMounts?.some(({ path }) => path === mount.path) === false;
+      return (
+        mount.isWritable &&
+        (!request.volumes || request.declaredMounts?.some(({ path }) => path === mount.path) === false)
+      );
     return claims.some((claim) => isOn(mount, claim));
   };
   const services = record.services.flatMap((service) => {
