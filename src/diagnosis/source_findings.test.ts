@@ -5,7 +5,9 @@ const web = { apiVersion: "apps/v1", kind: "Deployment", namespace: "shop", name
 const db = { ...web, name: "db" };
 const commit = { id: "0123456789", subject: "", author: "", time: "" };
 const error = (reason: string) => ({ error: { reason, message: "first\nsecond", commit } });
-const drift = (override?: { message: string; command: string }) => ({ drift: [{ object: web, isMissing: false, fields: [], override }] });
+const drift = (override?: { message: string; command: string }) => ({
+  drift: [{ object: web, isMissing: false, fields: [], override }],
+});
 
 test.each([
   ["nothing", {}, [], []],

@@ -16,6 +16,7 @@ import {
 import type { Finding } from "../../diagnosis/finding.ts";
 import { diskFindings } from "../../diagnosis/host_findings.ts";
 import { isUnreachable } from "../../diagnosis/node_causes.ts";
+import { sourceFindings } from "../../diagnosis/source_findings.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
@@ -31,7 +32,6 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import { sourceFindings } from "../../diagnosis/source_findings.ts";
 import { readBackupObjects } from "../../volumes/backup/read_protection.ts";
 import { readNodeHealth } from "../../volumes/health/node_health.ts";
 import type { NodeCaller } from "../../volumes/operations/operation.ts";

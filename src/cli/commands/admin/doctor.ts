@@ -4,9 +4,9 @@ import { type ClusterSnapshot, clusterFindings, sharedPorts } from "../../../dia
 import { type Finding, severities } from "../../../diagnosis/finding.ts";
 import { isPodFinding } from "../../../diagnosis/health_findings.ts";
 import { beforeInstallFindings, hostFindings } from "../../../diagnosis/host_findings.ts";
+import { sourceFindings } from "../../../diagnosis/source_findings.ts";
 import type { HostDiagnostics } from "../../../env/host_inspector.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
-import { sourceFindings } from "../../../diagnosis/source_findings.ts";
 import type { Cli } from "../../cli.ts";
 import { localAgentFindings } from "../../doctor/agent_findings.ts";
 import { applyFixes } from "../../doctor/auto_fix.ts";

@@ -36,7 +36,9 @@ export function define(cli: Cli) {
 
 function statusCommand(cli: Cli, probes: ProbeCache) {
   return new Command()
-    .description("Show the health of the cluster: API, quorum, nodes, apps, sources, disks, backups, volumes and alerts")
+    .description(
+      "Show the health of the cluster: API, quorum, nodes, apps, sources, disks, backups, volumes and alerts",
+    )
     .option("-w, --watch", "Show a live view that also lists failing pods and recent warnings; press q to quit")
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]).conflicts("watch"))
     .addHelpText(

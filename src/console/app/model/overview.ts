@@ -5,8 +5,8 @@ import { type ClusterSnapshot, clusterFindings } from "../../../diagnosis/cluste
 import { type Finding, severities } from "../../../diagnosis/finding.ts";
 import { healthFindings, isPodFinding } from "../../../diagnosis/health_findings.ts";
 import type { ClosedRoute } from "../../../diagnosis/observation.ts";
-import type { Forecast } from "../../../kinds/metrics/forecast.ts";
 import { sourceFindings } from "../../../diagnosis/source_findings.ts";
+import type { Forecast } from "../../../kinds/metrics/forecast.ts";
 import type { Source } from "../../../sources/source.ts";
 import { forecastFindings } from "./forecast.ts";
 
