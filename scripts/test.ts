@@ -129,7 +129,8 @@ async function quick(): Promise<void> {
 function simulate(): Promise<void> {
   const idle = { idle: true };
   const fleets = [fleetTask("heavy", "8..10", idle), fleetTask("light", "1..7", idle)];
-  const sequences = [sequencesTask("volume", "1..35", idle), sequencesTask("deploy", "1..8", idle)];
+  const regressions = "197,244,316,416,422,604,816";
+  const sequences = [sequencesTask("volume", `1..35,${regressions}`, idle), sequencesTask("deploy", "1..8", idle)];
   return runTasks([...batchTasks("sim", 6, idle), ...fleets, ...sequences], 2);
 }
 
