@@ -156,10 +156,10 @@ export class Observer {
   #memberState(member: Member, { items, workloads, members }: ReplicaGroup): MemberState {
     const { name, volume, record } = member;
     // Volumes that no workload uses stay together, because they were written together.
-    const wanted =
-      workloads.length === 0
-        ? members
-        : (groupOfVolume(items, name)?.items ?? []).flatMap((item) => memberOf(item.volume) ?? []);
+    // Pods that are deleted together stop in any order, so the last one does not define the group.
+    const wanted = workloads.every(({ pod }) => pod?.metadata.deletionTimestamp !== undefined)
+      ? members
+      : (groupOfVolume(items, name)?.items ?? []).flatMap((item) => memberOf(item.volume) ?? []);
     return {
       name,
       record,
