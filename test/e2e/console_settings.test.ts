@@ -86,6 +86,8 @@ test("variables are saved without losing a concurrent change, and a rollback res
   await button("Save and restart").click();
   await shows(page.getByRole("alert"), "changed GREETING while you were editing");
   await button("Discard").click();
+  // The revision to roll back to exists only after the old pod has stopped.
+  await serves("theirs first");
 
   expect(await page.getByLabel("Value of PASSWORD").count()).toBe(0);
   await button("Show PASSWORD").click();
