@@ -7,7 +7,7 @@ function job(state: Health["state"]) {
   return { ref: { apiVersion: "batch/v1", kind: "Job", namespace: "shop", name: "migrate" }, object: {}, health };
 }
 
-test("a Job that has failed for good is still reported after it is deleted", () => {
+test("a Job that has failed permanently is still reported after it is deleted", () => {
   const failed = rolloutsOf([job("failed")], "", 0);
   expect(vanishedFailures(failed, [])).toMatchObject([{ isFailing: true }]);
   expect(vanishedFailures(failed, [job("completed")])).toEqual([]);

@@ -1,12 +1,13 @@
 /** Stops, starts and restarts a project's workloads without its files. */
+
 import { resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject } from "../../client/rest/object.ts";
-import { dependsOnAnnotation } from "../../compose/context.ts";
 import { deleteAndWait } from "../../deploy/execute/deletion.ts";
 import { withLock } from "../../deploy/execute/lock.ts";
 import { startPatch, stopPatch } from "../../deploy/execute/stopped.ts";
 import { waitForOldWriters } from "../../deploy/execute/writers.ts";
 import { deleteObject } from "../../deploy/objects.ts";
+import { dependenciesOf } from "../../deploy/plan/usage.ts";
 import { sleep } from "../../env/clock.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
@@ -45,15 +46,10 @@ export function isFinishedJob({ kind, object }: ProjectObject): boolean {
   return kind === jobKind && Array.isArray(conditions) && conditions.some(isEnd);
 }
 
-export function dependenciesOf({ object }: Pick<ProjectObject, "object">): Record<string, string> {
-  const needs: unknown = JSON.parse(object.metadata?.annotations?.[dependsOnAnnotation] ?? "{}");
-  return Object.fromEntries(Object.entries(needs ?? {}).map(([name, condition]) => [name, String(condition)]));
-}
-
 /** Groups in start order. A workload depends only on those of earlier groups. */
 export function inStartOrder(workloads: readonly ProjectObject[]): ProjectObject[][] {
   if (workloads.length === 0) return [];
-  const isWaiting = (one: ProjectObject) => workloads.some(({ name }) => name in dependenciesOf(one));
+  const isWaiting = (one: ProjectObject) => workloads.some(({ name }) => name in dependenciesOf(one.object));
   const first = workloads.filter((one) => !isWaiting(one));
   return first.length === 0 ? [[...workloads]] : [first, ...inStartOrder(workloads.filter(isWaiting))];
 }

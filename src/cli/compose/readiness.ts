@@ -1,13 +1,15 @@
 /** Waits until a project's services run, or are healthy. */
+
 import { objectName } from "../../compose/names.ts";
 import { seconds } from "../../compose/units.ts";
+import { dependenciesOf } from "../../deploy/plan/usage.ts";
 import { sleep } from "../../env/clock.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { type Container, healthOf, listContainers } from "./containers.ts";
-import { dependenciesOf, inStartOrder, isFinishedJob, isStopped, reportStep, workloadOf } from "./lifecycle.ts";
+import { inStartOrder, isFinishedJob, isStopped, reportStep, workloadOf } from "./lifecycle.ts";
 import { listObjects, type ProjectObject, type Target, workloadKinds } from "./target.ts";
 
 export interface Goal {
@@ -115,7 +117,7 @@ export async function startInOrder(
   start: (workload: ProjectObject) => Promise<void>,
 ): Promise<void> {
   const startOne = async (workload: ProjectObject) => {
-    for (const [name, condition] of Object.entries(dependenciesOf(workload))) {
+    for (const [name, condition] of Object.entries(dependenciesOf(workload.object))) {
       const level = conditionLevels[condition];
       if (level !== undefined && workloads.some((one) => one.name === name))
         await awaitWorkloads(cli, target, [name], { level, timeoutMs: startTimeoutMs });

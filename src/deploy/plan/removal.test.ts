@@ -183,7 +183,7 @@ describe("removing a project", () => {
     expect(keptBy(plan)).toEqual({ "Secret password": "the Deployment web uses it" });
   });
 
-  test("deletes the saved files and a user's route only if the project is deleted for good", () => {
+  test("deletes the saved files and a user's route only with `forgets`", () => {
     const saved = live("Secret", "wherry-deploy-shop", { labels: { "wherry.io/deployed-files": "shop" } });
     const objects = [...project, saved, ingress("own", ["web"], {})];
     const extra = deletedBy(down(objects, { forgets: true })).filter((one) => !deletedBy(down(objects)).includes(one));

@@ -2,7 +2,7 @@
 import type { AnyObject } from "../../client/rest/object.ts";
 import type { Mount } from "../../compose/mounts.ts";
 import { objectName } from "../../compose/names.ts";
-import { composeProjectLabel, environmentLabel } from "../../kinds/meta/compose_label.ts";
+import { environmentLabel } from "../../kinds/meta/compose_label.ts";
 import { labelValueOf, valuesLabel } from "../../kinds/meta/values_label.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { localPathProvisioner } from "../../kinds/storage/local_path.ts";
@@ -11,6 +11,7 @@ import { canonicalJson } from "../../lib/json/fields.ts";
 import { fieldOf } from "../../lib/record.ts";
 import { keyOf, refOf } from "../manifest.ts";
 import type { DeploymentRecord, RecordedService } from "../record/record.ts";
+import { projectOf } from "../record/workloads.ts";
 import { savedFilesLabel } from "../route/protocol.ts";
 import type { Hazard } from "./hazard.ts";
 import type { KeptObject, LiveObject, Observed, Plan, RemovalRequest } from "./plan.ts";
@@ -18,7 +19,6 @@ import { removalSteps } from "./removal_steps.ts";
 import { backendNames, belongsTo, podTemplateOf, selects, uses } from "./usage.ts";
 
 const labelOf = (object: AnyObject, key: string) => object.metadata?.labels?.[key];
-const projectOf = ({ object }: LiveObject) => labelOf(object, composeProjectLabel);
 const ofKinds = (objects: readonly LiveObject[], ...kinds: readonly string[]) =>
   objects.filter(({ kind }) => kinds.includes(kind.kind));
 
@@ -86,7 +86,7 @@ function attachedObjects({ request, objects, project, workloads, isWhole }: Scop
       workloads.some((workload) => isAttached(one, workload)) ||
       (isWhole && (projectOf(one) === project || (request.forgets === true && isSavedFiles(one)))),
   );
-  // A route that a user added goes only if the app is deleted for good, and if no other app is behind it.
+  // `down` keeps a route that a user added. Deleting the app removes it, unless it also routes to another app.
   if (project !== undefined && !request.forgets) return { deleted: attached, kept: [] };
   const others = objects.filter(
     (one) => one.object.metadata?.ownerReferences === undefined && !workloads.includes(one),

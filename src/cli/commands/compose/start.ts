@@ -1,8 +1,9 @@
+import { dependenciesOf } from "../../../deploy/plan/usage.ts";
 import { checkStart } from "../../../deploy/start_check.ts";
 import type { Cli } from "../../cli.ts";
 import { findServices, listContainers } from "../../compose/containers.ts";
 import { allowOption, explainingRejection } from "../../compose/hazards.ts";
-import { dependenciesOf, isStopped, replacePods, resume, workloadOf } from "../../compose/lifecycle.ts";
+import { isStopped, replacePods, resume, workloadOf } from "../../compose/lifecycle.ts";
 import { pinnedImages } from "../../compose/pinned_images.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { awaitWorkloads, startInOrder } from "../../compose/readiness.ts";
@@ -23,7 +24,7 @@ export function define(cli: Cli) {
         throw new Error(`the project ${target.name} has no container to start. Create them with: wherry compose up -d`);
       const needed = new Set(selectedWorkloads);
       for (const workload of needed)
-        for (const other of workloads) if (other.name in dependenciesOf(workload)) needed.add(other);
+        for (const other of workloads) if (other.name in dependenciesOf(workload.object)) needed.add(other);
       const containers = await listContainers(cli, target);
       const hasExited = ({ name }: ProjectObject) => {
         const own = containers.filter((one) => workloadOf(one) === name);

@@ -1,4 +1,5 @@
 /** Deploys what a one-off container needs: its dependencies, and the volumes, Secrets and ConfigMaps of its service. */
+
 import { objectName } from "../../../compose/names.ts";
 import type { Project } from "../../../compose/project.ts";
 import type { VolumeSpec } from "../../../compose/service_spec.ts";
@@ -6,7 +7,7 @@ import type { Manifest } from "../../../deploy/manifest.ts";
 import { planDeploy } from "../../../deploy/plan/deploy.ts";
 import { type Hazard, hazardText } from "../../../deploy/plan/hazard.ts";
 import { keepData } from "../../../deploy/plan/keep_data.ts";
-import { selects, uses } from "../../../deploy/plan/usage.ts";
+import { dependenciesOf, selects, uses } from "../../../deploy/plan/usage.ts";
 import { observe } from "../../../deploy/record/observe.ts";
 import type { RecordedMount } from "../../../deploy/record/record.ts";
 import type { Cli } from "../../cli.ts";
@@ -17,7 +18,6 @@ import { withDependencies } from "../definition.ts";
 import { applyDeployment, checkHost, planDeployment, selection } from "../deployment.ts";
 import { localNodeName } from "../files.ts";
 import { allowHint, unconfirmed } from "../hazards.ts";
-import { dependenciesOf } from "../lifecycle.ts";
 import { reachableHosts } from "../node_images.ts";
 import { awaitWorkloads, conditionLevels } from "../readiness.ts";
 import type { DefinedTarget } from "../target.ts";
@@ -91,7 +91,7 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
   const onPreviewed = async () => prepareImages(cli, await reachableHosts(cli), { project, services }, request);
   const isOk = await applyDeployment(cli, deployment, { prunes: request.prunes, allow, onPreviewed, isQuiet: true });
   if (!isOk) throw new ExitError(1);
-  for (const [other, condition] of Object.entries(request.startsDependencies ? dependenciesOf(own) : {})) {
+  for (const [other, condition] of Object.entries(request.startsDependencies ? dependenciesOf(own.object) : {})) {
     const level = conditionLevels[condition] ?? "started";
     await awaitWorkloads(cli, target, [other], { level, timeoutMs: dependencyTimeoutMs });
   }

@@ -38,7 +38,7 @@ const isImageVolumeClaim = ({ backing }: RecordedMount, workload: string) =>
 const isOutOfReach = ({ backing }: RecordedMount, from: RecordedService | undefined, to: RecordedService) =>
   backing.type === "claim" && (from?.namespace ?? to.namespace) !== to.namespace;
 
-/** Whether the service stops seeing what it sees at `old.path`, and that cannot be had from the files again. */
+/** Whether the service loses the data at `old.path`, and the project's files cannot re-create it. */
 function isLost(
   { manifest, next, before, isRenamed }: ServiceChange,
   old: RecordedMount,
