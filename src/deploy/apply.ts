@@ -10,12 +10,13 @@ import { type DeployContext, DeployError, HazardError } from "./context.ts";
 import type { CheckedPlan } from "./dry_run.ts";
 import { type ExecuteOptions, execute } from "./execute/execute.ts";
 import { withLock } from "./execute/lock.ts";
-import { isCompleted, isWorkload, reportOutcomes } from "./execute/outcome.ts";
+import { isCompleted, reportOutcomes } from "./execute/outcome.ts";
 import { storeValues } from "./generated_values.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
 import { createObject, deleteObject } from "./objects.ts";
 import { checkBundle, type Preview, type PreviewOptions } from "./preview.ts";
 import { type DeploymentRecord, recordLabel } from "./record/record.ts";
+import { isWorkload } from "./record/workloads.ts";
 
 export interface ApplyBundleOptions extends PreviewOptions, ExecuteOptions {
   /** Called after the first checks have passed, before anything is written. `mustRecreate` is called again after it. */
@@ -100,7 +101,8 @@ const manifestsOf = ({ plan }: CheckedPlan) =>
   plan.steps.flatMap((step) => (step.type === "apply" ? step.manifest : []));
 
 async function needsRecreation(checked: CheckedPlan, { mustRecreate }: PreviewOptions): Promise<boolean> {
-  for (const manifest of manifestsOf(checked).filter(isWorkload)) if (await mustRecreate?.(manifest)) return true;
+  for (const manifest of manifestsOf(checked).filter(({ kind }) => isWorkload(kind)))
+    if (await mustRecreate?.(manifest)) return true;
   return false;
 }
 

@@ -13,7 +13,6 @@ import { type DeployContext, DeployError } from "./context.ts";
 import { digestOf } from "./digest.ts";
 import { ownersOf } from "./execute/deletion.ts";
 import { hasFailed } from "./execute/dependencies.ts";
-import { isWorkload } from "./execute/outcome.ts";
 import { resumptionOf } from "./execute/stopped.ts";
 import { causeOf, failureTexts, missingRight } from "./failure_text.ts";
 import { type FieldChange, fieldChanges } from "./field_diff.ts";
@@ -24,6 +23,7 @@ import { type Hazard, hazardText } from "./plan/hazard.ts";
 import type { LiveObject, Observed, Plan, Step } from "./plan/plan.ts";
 import { podTemplateOf } from "./plan/usage.ts";
 import type { Change, Preview, PreviewOptions } from "./preview_types.ts";
+import { isWorkload } from "./record/workloads.ts";
 
 /** How the executor performs an `apply` step. */
 export interface Decision {
@@ -203,7 +203,7 @@ class DryRun {
       .filter(
         (one) => one.type !== "pull" && targetOf(one).name === manifest.name && keyOfStep(one) === keyOfStep(step),
       );
-    const mustRecreate = isWorkload(manifest) && (await this.#options.mustRecreate?.(manifest)) === true;
+    const mustRecreate = isWorkload(manifest.kind) && (await this.#options.mustRecreate?.(manifest)) === true;
     const isDeleted = earlier.some(({ type }) => type === "delete");
     if (live !== undefined && (isDeleted || this.#mustReplace(manifest, live, mustRecreate)))
       return this.#checkReplacement(manifest, live);

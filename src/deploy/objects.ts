@@ -9,6 +9,7 @@ import { lastApplied, lastAppliedAnnotation, withLastApplied } from "./patch/las
 import { withRemovedStringData } from "./patch/string_data.ts";
 import { withSwitchedVariables } from "./patch/switched_variables.ts";
 import { patchType, threeWayPatch } from "./patch/three_way_patch.ts";
+import { isWorkload } from "./record/workloads.ts";
 import { waitForDeletion } from "./wait.ts";
 
 /** How many times to try the patch if another client changes the object between the read and the patch. */
@@ -139,6 +140,6 @@ export async function deleteObject(
 
 /** Deletes the object, and waits until it is gone. For a workload, this includes its pods. */
 export async function removeAndWait(context: DeployContext, target: Target): Promise<void> {
-  const cascade = ["Deployment", "DaemonSet", "Job"].includes(target.kind.kind) ? "foreground" : "background";
+  const cascade = isWorkload(target.kind) ? "foreground" : "background";
   await waitForDeletion(context, target, await deleteObject(context.api, target, { cascade }), deletionTimeoutMs);
 }

@@ -1,10 +1,10 @@
 /** How the cluster differs from the applied commit. Pure. */
 import type { AnyObject } from "../client/rest/object.ts";
 import type { Bundle } from "../deploy/bundle.ts";
+import { stoppedBy } from "../deploy/execute/stopped.ts";
 import { keyOf, type Manifest, podSpecOf, refOf } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
 import { command } from "../diagnosis/command_text.ts";
-import { stoppedKey } from "../kinds/meta/compose_label.ts";
 import { fieldOf, isRecord } from "../lib/record.ts";
 import { plainObject } from "./inventory.ts";
 import type { Drift, SourceStatus } from "./source.ts";
@@ -59,13 +59,14 @@ function overrideOf(
   const actual = (...path: readonly string[]) => fieldOf(object, "spec", ...path);
   const remove = (path: string) => run("patch", target, "--type=json", "-p", JSON.stringify([{ op: "remove", path }]));
 
-  if (actual("replicas") === 0 && wanted("replicas") !== 0) {
+  const stop = stoppedBy(object) === stoppedBy(manifest.object) ? undefined : stoppedBy(object);
+  if (stop === "replicas") {
     const start = wanted("replicas") === undefined ? run("scale", target, "--replicas=1") : sync;
     return { field: "spec.replicas", message: "it is stopped", command: start };
   }
-  if (actual("suspend") === true && wanted("suspend") !== true)
+  if (stop === "suspend")
     return { field: "spec.suspend", message: "it is suspended", command: remove("/spec/suspend") };
-  if (actual("template", "spec", "nodeSelector", stoppedKey) !== undefined)
+  if (stop === "nodeSelector")
     return { field: "spec.template.spec.nodeSelector", message: "it is stopped", command: sync };
   if (rollout?.state === "held")
     return actual("paused") === true

@@ -5,6 +5,7 @@ import type { DeployEvent } from "../../deploy/context.ts";
 import { keyOf, type Manifest, podSpecOf, refOf } from "../../deploy/manifest.ts";
 import type { Applied } from "../../deploy/objects.ts";
 import { type Preview, preview } from "../../deploy/preview.ts";
+import { isWorkload } from "../../deploy/record/workloads.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { Cli } from "../cli.ts";
@@ -18,7 +19,6 @@ import { releaseHeldPorts } from "./held_ports.ts";
 import { workloadOf } from "./lifecycle.ts";
 import { outdatedContainers, reachableHosts } from "./node_images.ts";
 import { readNamespace } from "./target.ts";
-import { isWorkloadObject } from "./workload_fields.ts";
 
 export interface ProjectApplyOptions {
   readonly isDry: boolean;
@@ -71,7 +71,7 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
           `note: ${image} is not built, so the nodes use the image they already have. Use --build to build it and push it to the nodes`,
         );
     // If one service gets the image that was pulled under its tag, all do, as with `up`.
-    const startsPods = result.changes.some(({ object, action }) => isWorkloadObject(object) && action !== "unchanged");
+    const startsPods = result.changes.some(({ object, action }) => isWorkload(object) && action !== "unchanged");
     const hosts = startsPods && (await cli.env.runningNode()) !== undefined ? await reachableHosts(cli) : [];
     const containers = hosts.length === 0 ? [] : await listContainers(cli, target);
     for (const { container } of await outdatedContainers(hosts, containers)) outdated.add(workloadOf(container));

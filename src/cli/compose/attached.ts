@@ -2,8 +2,9 @@
 import type { Cli } from "../cli.ts";
 import { ExitError } from "../errors.ts";
 import { type Container, findServices, listContainers } from "./containers.ts";
-import { haveAllExited, stopWorkloads } from "./lifecycle.ts";
+import { haveAllExited } from "./lifecycle.ts";
 import { type LogOptions, LogPrinter } from "./log_lines.ts";
+import { changeServices } from "./stop_start.ts";
 import type { Target } from "./target.ts";
 
 export interface Attachment {
@@ -75,7 +76,7 @@ export async function runAttached(
   );
   const { workloads } = await findServices(cli, target, []);
   const running = workloads.filter(({ name }) => services.includes(name));
-  await stopWorkloads(cli, target, running);
+  await changeServices(cli, target, { action: "stop", workloads: running });
   if (cause === undefined) throw new ExitError(interruptedCode);
   // A service that had to be stopped counts as terminated by SIGTERM.
   throw new ExitError(exits.get(exitCodeFrom ?? cause.name) ?? 143);

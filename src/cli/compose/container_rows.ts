@@ -1,9 +1,11 @@
 /** The rows of `wherry compose ps`, with the field names and the wording of Docker Compose. */
+
+import { isFinished, isStopped } from "../../deploy/execute/stopped.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
 import { type Container, healthOf, type Services, specOf } from "./containers.ts";
-import { isFinishedJob, isStopped, workloadOf } from "./lifecycle.ts";
+import { workloadOf } from "./lifecycle.ts";
 import { startPeriodMs } from "./readiness.ts";
 import type { Target } from "./target.ts";
 import { containersIn, serviceNamesIn } from "./workload_fields.ts";
@@ -92,7 +94,7 @@ export function stoppedRows({ target, services, nowMs }: View, containers: reado
     .filter(({ name }) => !containers.some((one) => workloadOf(one) === name))
     .flatMap((workload) => {
       const { object } = workload;
-      const isOver = isStopped(workload) || isFinishedJob(workload);
+      const isOver = isStopped(object) || isFinished(object);
       return serviceNamesIn(object).map(
         (name): Row => ({
           ...{ Command: '""', CreatedAt: "", ExitCode: 0, Health: "", ID: "", Node: "", Ports: "", Publishers: [] },

@@ -11,6 +11,7 @@ import type { DeployContext } from "../../deploy/context.ts";
 import type { Manifest } from "../../deploy/manifest.ts";
 import { belongsToAny } from "../../deploy/plan/usage.ts";
 import { type Preview, preview } from "../../deploy/preview.ts";
+import { isWorkload } from "../../deploy/record/workloads.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { isRecord } from "../../lib/record.ts";
@@ -23,7 +24,7 @@ import { releaseHeldPorts } from "./held_ports.ts";
 import { checkNotWrittenByDocker } from "./import/docker_project.ts";
 import { checkNoImportInProgress } from "./import/record.ts";
 import { type DefinedTarget, exists, listObjects, readNamespace, workloadKinds } from "./target.ts";
-import { isWorkloadObject, serviceNamesIn } from "./workload_fields.ts";
+import { serviceNamesIn } from "./workload_fields.ts";
 
 export interface Deployment {
   readonly target: DefinedTarget;
@@ -70,7 +71,7 @@ export async function planDeployment(
   };
   const names = services.map(objectName);
   const workloads = bundle.manifests.filter(
-    ({ object }) => isWorkloadObject(object) && serviceNamesIn(object).some((name) => names.includes(name)),
+    ({ object }) => isWorkload(object) && serviceNamesIn(object).some((name) => names.includes(name)),
   );
   return { target, composed, bundle, workloads };
 }
@@ -88,7 +89,7 @@ export function withReplicas(project: Project, counts: ReadonlyMap<string, numbe
 
 /** Selects what the chosen workloads use, and what no workload uses. */
 export function selection({ bundle, workloads, alsoApplies }: Deployment): (manifest: Manifest) => boolean {
-  const all = bundle.manifests.map(({ object }) => object).filter(isWorkloadObject);
+  const all = bundle.manifests.map(({ object }) => object).filter(isWorkload);
   const chosen = workloads.map(({ object }) => object);
   return (manifest) =>
     belongsToAny(manifest.object, chosen) || !belongsToAny(manifest.object, all) || alsoApplies?.(manifest) === true;
@@ -160,8 +161,7 @@ export async function composeContext(cli: Cli, recreated: ReadonlySet<string> = 
     if (event.type !== "object") return context.report(event);
     const { object, action } = event;
     const isRecreated = recreated.has(object.name) && (action === "configured" || action === "unchanged");
-    if (isWorkloadObject(object))
-      return cli.warn(` Service ${object.name} ${isRecreated ? "Recreated" : steps[action]}`);
+    if (isWorkload(object)) return cli.warn(` Service ${object.name} ${isRecreated ? "Recreated" : steps[action]}`);
     const what = { PersistentVolumeClaim: "Volume", Ingress: "Ingress", Namespace: "Namespace" }[object.kind];
     return what === undefined || action === "unchanged"
       ? undefined

@@ -1,10 +1,12 @@
 /** Keeps a project on the release that ran: a new pod would get whatever image `pull` has put under the same tag. */
 import { z } from "zod";
+import { isStopped, lastImagesAnnotation } from "../../deploy/execute/stopped.ts";
+import type { LiveObject } from "../../deploy/plan/plan.ts";
 import type { Cli } from "../cli.ts";
 import { type Container, listContainers, specOf } from "./containers.ts";
-import { isStopped, lastImagesAnnotation, workloadOf } from "./lifecycle.ts";
+import { workloadOf } from "./lifecycle.ts";
 import { inspectImage, reachableHosts } from "./node_images.ts";
-import type { ProjectObject, Target } from "./target.ts";
+import type { Target } from "./target.ts";
 import { containersIn } from "./workload_fields.ts";
 
 const LastImages = z.object({
@@ -13,7 +15,7 @@ const LastImages = z.object({
 });
 
 /** A stopped workload has no pods, so `stop` has noted their images. Any later change makes that note void. */
-function imagesThatRan(workload: ProjectObject, containers: readonly Container[]) {
+function imagesThatRan(workload: LiveObject, containers: readonly Container[]) {
   const { name, object } = workload;
   const own = containers.filter(
     (one) =>
@@ -23,14 +25,14 @@ function imagesThatRan(workload: ProjectObject, containers: readonly Container[]
   );
   if (own.length > 0) return own.map(({ name, pod, imageId }) => ({ name, node: pod.spec.nodeName, id: imageId }));
   const text = object.metadata?.annotations?.[lastImagesAnnotation];
-  const noted = text !== undefined && isStopped(workload) ? LastImages.safeParse(JSON.parse(text)).data : undefined;
+  const noted = text !== undefined && isStopped(object) ? LastImages.safeParse(JSON.parse(text)).data : undefined;
   return noted !== undefined && Number(object.metadata?.generation ?? 0) <= noted.generation + 1
     ? noted.containers
     : [];
 }
 
 /** The image for each container, by its name, whose tag has moved or is pulled at every start. */
-export async function pinnedImages(cli: Cli, target: Target, workloads: readonly ProjectObject[]) {
+export async function pinnedImages(cli: Cli, target: Target, workloads: readonly LiveObject[]) {
   const images = new Map<string, string>();
   if (workloads.length === 0) return images;
   const [containers, hosts] = [await listContainers(cli, target), await reachableHosts(cli)];

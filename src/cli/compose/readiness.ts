@@ -2,14 +2,14 @@
 
 import { objectName } from "../../compose/names.ts";
 import { seconds } from "../../compose/units.ts";
-import { dependenciesOf } from "../../deploy/plan/usage.ts";
+import { isFinished, isStopped } from "../../deploy/execute/stopped.ts";
 import { sleep } from "../../env/clock.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { type Container, healthOf, listContainers } from "./containers.ts";
-import { inStartOrder, isFinishedJob, isStopped, reportStep, workloadOf } from "./lifecycle.ts";
+import { workloadOf } from "./lifecycle.ts";
 import { listObjects, type ProjectObject, type Target, workloadKinds } from "./target.ts";
 
 export interface Goal {
@@ -58,8 +58,8 @@ function verdictOf(
   nowMs: number,
 ): Verdict {
   const { kind, name, object } = workload;
-  if (isStopped(workload)) return "met";
-  if (isFinishedJob(workload))
+  if (isStopped(object)) return "met";
+  if (isFinished(object))
     return goal.level === "started" || fieldOf(object, "status", "completionTime")
       ? "met"
       : { problem: `${name} failed` };
@@ -107,25 +107,4 @@ export async function awaitWorkloads(cli: Cli, target: Target, names: readonly s
       throw failure(`${pending.join(", ")}: not ${goal.level} after ${goal.timeoutMs / 1000} s`, pending[0]);
     await sleep(clock, Math.min(round, 4) * pollMs, goal.signal);
   }
-}
-
-/** Calls `start` for each workload once its `depends_on` conditions are met, and waits until all have started. */
-export async function startInOrder(
-  cli: Cli,
-  target: Target,
-  workloads: readonly ProjectObject[],
-  start: (workload: ProjectObject) => Promise<void>,
-): Promise<void> {
-  const startOne = async (workload: ProjectObject) => {
-    for (const [name, condition] of Object.entries(dependenciesOf(workload.object))) {
-      const level = conditionLevels[condition];
-      if (level !== undefined && workloads.some((one) => one.name === name))
-        await awaitWorkloads(cli, target, [name], { level, timeoutMs: startTimeoutMs });
-    }
-    await reportStep(cli, "Service", workload.name, "Starting");
-    await start(workload);
-    await awaitWorkloads(cli, target, [workload.name], { level: "started", timeoutMs: startTimeoutMs });
-    await reportStep(cli, "Service", workload.name, "Started");
-  };
-  for (const group of inStartOrder(workloads)) await Promise.all(group.map(startOne));
 }

@@ -5,7 +5,9 @@ import type { DeployContext } from "../../deploy/context.ts";
 import { refOf } from "../../deploy/manifest.ts";
 import { removeAndWait } from "../../deploy/objects.ts";
 import type { RemovalRequest } from "../../deploy/plan/plan.ts";
+import { graceProblems } from "../../deploy/plan/run_state.ts";
 import type { Preview } from "../../deploy/preview.ts";
+import { isWorkload } from "../../deploy/record/workloads.ts";
 import { applyRemoval, previewRemoval } from "../../deploy/remove.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { Cli } from "../cli.ts";
@@ -14,9 +16,9 @@ import { ExitError } from "../errors.ts";
 import { type Container, findServices, listOneOffs } from "./containers.ts";
 import { composeContext, convert } from "./deployment.ts";
 import { checkPreview, explainingRejection } from "./hazards.ts";
-import { checkGracePeriod, ignoreNotFound, reportStep } from "./lifecycle.ts";
+import { ignoreNotFound, reportStep } from "./lifecycle.ts";
 import type { Target } from "./target.ts";
-import { isWorkloadObject, serviceNamesIn } from "./workload_fields.ts";
+import { serviceNamesIn } from "./workload_fields.ts";
 
 export interface DownOptions {
   /** Empty for all. */
@@ -42,7 +44,8 @@ export async function takeDown(cli: Cli, target: Target, options: DownOptions): 
         `nothing was removed, because ${others.join(", ")} would be removed too, with the pod of ${name}. Name them as well`,
       );
   }
-  checkGracePeriod(removed, options.graceSeconds);
+  const [problem] = graceProblems(removed, options.graceSeconds);
+  if (problem !== undefined) throw new Error(`nothing was changed, because ${problem}`);
   const inFile = volumes && definition ? await declaredIn(cli, await definition.enabled(wanted), selected) : undefined;
   const request: RemovalRequest = {
     ...{ namespace, project, volumes, allow, declaredMounts: inFile?.mounts, keepsBindMounts: true },
@@ -56,7 +59,7 @@ export async function takeDown(cli: Cli, target: Target, options: DownOptions): 
     await cli.warn(`warning: no resource found to remove for the project "${project}"`);
   if (options.isDry) {
     for (const object of deletedBy(preview))
-      if (isWorkloadObject(object)) await reportStep(cli, "Service", object.name, "would be removed");
+      if (isWorkload(object)) await reportStep(cli, "Service", object.name, "would be removed");
       else if (isClaim(object)) await reportStep(cli, "Volume", object.name, "would be removed");
     return;
   }
@@ -82,7 +85,7 @@ async function declaredIn(cli: Cli, project: Project, services?: ReadonlySet<str
   const composed = await convert(cli, project, { isLenient: true });
   const chosen = composed.services.filter(({ name }) => services?.has(name) !== false);
   const workloads = composed.objects
-    .filter((object) => isWorkloadObject(object) && chosen.some(({ workload }) => workload === object.metadata.name))
+    .filter((object) => isWorkload(object) && chosen.some(({ workload }) => workload === object.metadata.name))
     .map(({ apiVersion, kind, metadata }) => ({ apiVersion, kind, name: metadata.name }));
   return { workloads, mounts: chosen.flatMap(({ mounts }) => mounts) };
 }

@@ -4,9 +4,6 @@ import { composeSettingsOf } from "../../kinds/core/pod/compose_settings.ts";
 import { fieldOf, isRecord } from "../../lib/record.ts";
 import { podSpecOf } from "../objects/pod_owner.ts";
 
-export const isWorkloadObject = ({ kind = "" }: Pick<AnyObject, "kind">) =>
-  ["Deployment", "DaemonSet", "Job"].includes(kind);
-
 /** The services that run in the workload's pods, by their object names. Containers that a user added do not count. */
 export function serviceNamesIn(workload: AnyObject): string[] {
   const template = fieldOf(workload, "spec", "template");

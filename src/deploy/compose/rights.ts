@@ -8,25 +8,27 @@ import { eventKind } from "../../kinds/core/event.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import type { AnyKind } from "../../kinds/kind.ts";
 import { isRecord } from "../../lib/record.ts";
-import { isWorkload } from "../execute/outcome.ts";
 import { rightText } from "../failure_text.ts";
 import { type Manifest, podSpecOf } from "../manifest.ts";
+import { isWorkload } from "../record/workloads.ts";
 
 export type Right = readonly [verb: string, kind: AnyKind, namespace: string | undefined];
 
 /** The rights to wait for dependencies, and to see whether the containers start. */
 export function observationRights(manifests: readonly Manifest[]): Right[] {
   const hasDependencies = manifests.some(({ object }) => object.metadata?.annotations?.[dependsOnAnnotation]);
-  return manifests.filter(isWorkload).flatMap(({ kind, namespace, object }): Right[] => {
-    const hasHostPorts = podSpecOf(object)?.containers.some(({ ports }) => ports?.some(({ hostPort }) => hostPort));
-    const listed = [
-      podKind,
-      ...(kind === deploymentKind ? [replicaSetKind] : []),
-      ...(hasHostPorts ? [eventKind] : []),
-    ];
-    const watched: Right[] = hasDependencies ? [["watch", kind, namespace]] : [];
-    return [...listed.map((one): Right => ["list", one, namespace]), ...watched];
-  });
+  return manifests
+    .filter(({ kind }) => isWorkload(kind))
+    .flatMap(({ kind, namespace, object }): Right[] => {
+      const hasHostPorts = podSpecOf(object)?.containers.some(({ ports }) => ports?.some(({ hostPort }) => hostPort));
+      const listed = [
+        podKind,
+        ...(kind === deploymentKind ? [replicaSetKind] : []),
+        ...(hasHostPorts ? [eventKind] : []),
+      ];
+      const watched: Right[] = hasDependencies ? [["watch", kind, namespace]] : [];
+      return [...listed.map((one): Right => ["list", one, namespace]), ...watched];
+    });
 }
 
 /** A message for each right that the user does not have. */

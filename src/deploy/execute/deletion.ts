@@ -46,7 +46,12 @@ export async function deleteAndWait(context: DeployContext, target: LiveObject, 
 }
 
 /** A pod that is deleted before its controller has stopped would be replaced, so this follows the garbage collector. */
-async function shortenGrace(context: DeployContext, workload: LiveObject, graceSeconds: number, done: AbortSignal) {
+export async function shortenGrace(
+  context: DeployContext,
+  workload: LiveObject,
+  graceSeconds: number,
+  done: AbortSignal,
+) {
   const { api, clock } = context;
   const { namespace, object } = workload;
   // 0 would remove the pod from the API while its containers still run.

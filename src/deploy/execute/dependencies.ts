@@ -3,8 +3,9 @@ import { fieldOf } from "../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
 import type { Manifest } from "../manifest.ts";
 import { dependenciesOf } from "../plan/usage.ts";
+import { isWorkload } from "../record/workloads.ts";
 import { waitForObject } from "../wait.ts";
-import { awaitOutcome, isWorkload, type Workload, workloadOutcome } from "./outcome.ts";
+import { awaitOutcome, type Workload, workloadOutcome } from "./outcome.ts";
 
 export interface UnmetDependency {
   readonly failed: string;
@@ -30,7 +31,7 @@ export async function waitForDependencies(
   for (const [name, condition] of Object.entries(dependenciesOf(object))) {
     const cause = leftOut.get(name);
     if (cause !== undefined) return cause;
-    const needed = all.find((one) => one.name === name && isWorkload(one));
+    const needed = all.find((one) => one.name === name && isWorkload(one.kind));
     if (needed === undefined) continue;
     const hint = context.clock.schedule(hintDelayMs, () => {
       const text = `still waiting for ${name}, for up to ${timeoutOf(condition) / 60_000} minutes. For details, run: wherry why ${name} -n ${namespace}`;

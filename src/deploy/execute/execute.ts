@@ -20,6 +20,7 @@ import { deleteAndWait, ownersOf, releaseClaim } from "./deletion.ts";
 import { type UnmetDependency, waitForDependencies } from "./dependencies.ts";
 import { pullImages } from "./pull.ts";
 import { recordAt } from "./record_state.ts";
+import { restartedTemplate } from "./run_steps.ts";
 import { resumptionOf } from "./stopped.ts";
 import { waitForOldWriters } from "./writers.ts";
 
@@ -142,12 +143,12 @@ class Execution {
     const { observed, decisions } = this.#checked;
     const { action, mustRestart } = decisions.get(step) ?? { action: "change" };
     const live = liveObject(observed, manifest);
-    const isWorkload = podTemplateOf(manifest.object) !== undefined;
-    if (isWorkload && action !== "unchanged") this.#checkNeeds(manifest);
-    if (isWorkload) await this.#awaitDependencies(manifest);
+    const hasPods = podTemplateOf(manifest.object) !== undefined;
+    if (hasPods && action !== "unchanged") this.#checkNeeds(manifest);
+    if (hasPods) await this.#awaitDependencies(manifest);
     if (action === "replace" && live !== undefined && !this.#deleted.has(keyOfStep(step)))
       await deleteAndWait(context, { ...manifest, object: live }, this.#options.graceSeconds);
-    if (isWorkload && action !== "unchanged") await waitForOldWriters(context, manifest, live);
+    if (hasPods && action !== "unchanged") await waitForOldWriters(context, manifest, live);
     const applied =
       action === "unchanged" && live !== undefined && this.#options.write === undefined
         ? ({ object: live, before: live, word: "unchanged" } as const)
@@ -208,10 +209,8 @@ class Execution {
   async #run({ kind, namespace, name }: Manifest, { before, object }: Applied, mustRestart: boolean): Promise<boolean> {
     const { api, clock } = this.#context;
     const hasSamePods = equalJson(fieldOf(before, "spec", "template"), fieldOf(object, "spec", "template"));
-    // With fractions, so that a second restart within a second changes the template too.
-    const annotations = { "kubectl.kubernetes.io/restartedAt": new Date(clock.now()).toISOString() };
     const patches = [
-      mustRestart && hasSamePods ? { spec: { template: { metadata: { annotations } } } } : undefined,
+      mustRestart && hasSamePods ? { spec: { template: restartedTemplate(clock) } } : undefined,
       this.#checked.isProject ? resumptionOf(object)?.patch : undefined,
     ].filter((body) => body !== undefined);
     const [path, contentType] = [resourcePath(kind, namespace, name), "application/strategic-merge-patch+json"];

@@ -14,6 +14,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
 import { type Manifest, podSpecOf } from "../manifest.ts";
+import { isWorkload } from "../record/workloads.ts";
 
 /** "pending": too early to tell. `mayPass` marks a problem that often resolves itself within seconds. */
 export type Outcome = "ok" | "pending" | { readonly problem: string; readonly mayPass?: boolean };
@@ -24,8 +25,6 @@ const pollMs = 500;
 const [transientMs, timeoutMs] = [15_000, 60_000];
 const revisionAnnotation = "deployment.kubernetes.io/revision";
 const failedStarts = /^(ImagePullBackOff|ErrImageNeverPull|InvalidImageName|CreateContainer(Config)?Error)$/;
-
-export const isWorkload = ({ kind }: Pick<Manifest, "kind">) => ["Deployment", "DaemonSet", "Job"].includes(kind.kind);
 
 /** The pods of the workload's current version, or the outcome if there are none to look at. */
 async function currentPods(context: DeployContext, manifest: Workload): Promise<readonly Observed<Pod>[] | Outcome> {
@@ -140,10 +139,10 @@ export async function awaitOutcome(
 export async function reportOutcomes(context: DeployContext, manifests: readonly Workload[]): Promise<boolean> {
   const untilMs = context.clock.monotonicMs() + timeoutMs;
   const isPublished = ({ object }: Workload) => isRecord(object.spec) && object.spec.type === "LoadBalancer";
-  const watched = manifests.filter((manifest) => isWorkload(manifest) || isPublished(manifest));
+  const watched = manifests.filter((manifest) => isWorkload(manifest.kind) || isPublished(manifest));
   const outcomes = await Promise.all(
     watched.map((one) =>
-      awaitOutcome(context, () => (isWorkload(one) ? workloadOutcome : portsOutcome)(context, one), untilMs),
+      awaitOutcome(context, () => (isWorkload(one.kind) ? workloadOutcome : portsOutcome)(context, one), untilMs),
     ),
   );
   for (const [at, { name, namespace }] of watched.entries()) {

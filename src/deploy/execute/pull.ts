@@ -17,8 +17,7 @@ import { missingRight } from "../failure_text.ts";
 import type { Manifest } from "../manifest.ts";
 import { deleteObject } from "../objects.ts";
 import type { Observed } from "../plan/plan.ts";
-import { isOwnedBy, type PodTemplate, podTemplateOf } from "../plan/usage.ts";
-import { dataOf } from "./writers.ts";
+import { dataOf, isOwnedBy, type PodTemplate, podTemplateOf } from "../plan/usage.ts";
 
 type Spec = PodTemplate["spec"];
 

@@ -7,21 +7,17 @@ import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { statefulSetKind } from "../../kinds/apps/stateful_set.ts";
 import { jobKind } from "../../kinds/batch/job.ts";
-import { sharesData, writableData } from "../../kinds/core/pod/writable_data.ts";
+import { sharesData } from "../../kinds/core/pod/writable_data.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
-import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
+import { dataOf, isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import type { Workload } from "./outcome.ts";
+import { isFinished, isStopped } from "./stopped.ts";
 
 const [pollMs, marginMs] = [250, 120_000];
 const controllerKinds = [replicaSetKind, deploymentKind, daemonSetKind, statefulSetKind, jobKind];
-
-export function dataOf(object: AnyObject): string[] {
-  const template = podTemplateOf(object);
-  return template === undefined ? [] : writableData(template.spec);
-}
 
 const isDeleted = ({ metadata }: AnyObject) => metadata?.deletionTimestamp !== undefined;
 const phaseOf = (pod: AnyObject) => String(fieldOf(pod, "status", "phase"));
@@ -66,7 +62,7 @@ async function findOldWriter(
   const { items } = await readAnyList(context.api, podKind, namespace, {}).catch((error: unknown) =>
     isForbidden(error) ? { items: [] } : Promise.reject(error),
   );
-  const writers = items.filter((pod) => !/^(Succeeded|Failed)$/.test(phaseOf(pod)) && sharesData(dataOf(pod), data));
+  const writers = items.filter((pod) => !isFinished(pod) && sharesData(dataOf(pod), data));
   const isOwn = (pod: AnyObject) => live !== undefined && isOwnedBy(pod, live);
   // A pod on a lost node terminates for ever. It does not block the updates of a successor that already runs.
   const hasSuccessor = writers.some((pod) => isOwn(pod) && !isDeleted(pod) && phaseOf(pod) === "Running");
@@ -92,6 +88,5 @@ async function isAboutToStop({ api }: DeployContext, pod: AnyObject, data: reado
     if (owner === undefined || owner.metadata?.uid !== fieldOf(reference, "uid") || isDeleted(owner)) return true;
     object = owner;
   }
-  const isStopped = fieldOf(object, "spec", "replicas") === 0 || fieldOf(object, "spec", "suspend") === true;
-  return isStopped || (object.kind !== "StatefulSet" && !sharesData(dataOf(object), data));
+  return isStopped(object) || (object.kind !== "StatefulSet" && !sharesData(dataOf(object), data));
 }

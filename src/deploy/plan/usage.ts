@@ -3,6 +3,7 @@ import type { AnyObject } from "../../client/rest/object.ts";
 import { dependsOnAnnotation } from "../../compose/context.ts";
 import { podReferences } from "../../kinds/core/pod/references.ts";
 import type { PodSpec } from "../../kinds/core/pod/spec.ts";
+import { writableData } from "../../kinds/core/pod/writable_data.ts";
 import { matchesMap, matchesSelector } from "../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { composeProjectLabel, imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
@@ -31,6 +32,12 @@ export function podTemplateOf(object: AnyObject): PodTemplate | undefined {
   const [labels, spec] = [fieldOf(template, "metadata", "labels") ?? {}, fieldOf(template, "spec")];
   // Sound: the server validates these kinds, and rejects a manifest that has other types.
   return Array.isArray(fieldOf(spec, "containers")) ? ({ labels, spec } as PodTemplate) : undefined;
+}
+
+/** The data that the object's pods can write to, for `sharesData`. */
+export function dataOf(object: AnyObject): string[] {
+  const template = podTemplateOf(object);
+  return template === undefined ? [] : writableData(template.spec);
 }
 
 const nameOf = (object: AnyObject) => object.metadata?.name ?? "";

@@ -25,10 +25,13 @@ import { networkPolicyKind } from "../../kinds/networking/network_policy.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { Bundle } from "../bundle.ts";
+import { DeployError } from "../context.ts";
 import { keyOf, type ObjectRef, refOf, type Target } from "../manifest.ts";
 import { deploymentIdOf } from "../plan/comparison.ts";
 import { planDeploy } from "../plan/deploy.ts";
+import { writesToHost } from "../plan/hazards/writer_start.ts";
 import type { LiveObject, Observed, PlanOptions, RemovalRequest } from "../plan/plan.ts";
+import type { RunRequest } from "../plan/run_state.ts";
 import { podTemplateOf } from "../plan/usage.ts";
 import { savedFilesLabel } from "../route/protocol.ts";
 import { currentRecord } from "./derive.ts";
@@ -120,6 +123,24 @@ export async function observeRemoval(api: RestClient, { namespace, project }: Re
   await live.get(namespaceToRead(id, stored));
   const { objects, unreadable } = live;
   return { record: id && currentRecord({ id, stored, objects }), others, objects, unreadable };
+}
+
+/** Rejects if the caller may not list the project's workloads and pods. Its record is only read, never derived. */
+export async function observeRunState(api: RestClient, { namespace, project, action }: RunRequest): Promise<Observed> {
+  const live = new LiveObjects(api);
+  const [record] = await Promise.all([
+    readRecord(api, { type: "compose", name: project, namespace }),
+    live.list([...writerKinds, podKind].map((kind) => ({ kind, namespace }))),
+  ]);
+  const hidden = live.unreadable.find(({ kind }) => kind !== statefulSetKind);
+  if (hidden !== undefined)
+    throw new DeployError(
+      `nothing was changed, because you do not have the right to list ${hidden.kind.plural} in the namespace ${namespace}`,
+    );
+  const mayWriteToHost = (one: LiveObject) => isTopWorkload(one) && !isActive(one) && writesToHost(one);
+  if (action !== "stop" && live.objects.some(mayWriteToHost))
+    await live.list(writerKinds.map((kind) => ({ kind, namespace: undefined })));
+  return { record, others: [], objects: live.objects, unreadable: live.unreadable };
 }
 
 /** Stores a record for a bundle that is already applied, if it has none. It changes nothing else. */

@@ -1,7 +1,8 @@
 /** Reads the fields of workloads that records and plans compare. It works on manifests and on live objects. */
 import type { AnyObject } from "../../client/rest/object.ts";
-import { composeProjectLabel, stoppedKey } from "../../kinds/meta/compose_label.ts";
+import { composeProjectLabel } from "../../kinds/meta/compose_label.ts";
 import { fieldOf } from "../../lib/record.ts";
+import { isFinished, isStopped } from "../execute/stopped.ts";
 import { keyOf, refOf, type Target } from "../manifest.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { podTemplateOf } from "../plan/usage.ts";
@@ -9,6 +10,9 @@ import { podTemplateOf } from "../plan/usage.ts";
 export const targetKey = (target: Target): string => keyOf(refOf(target));
 export const projectOf = ({ object }: LiveObject): string | undefined => object.metadata?.labels?.[composeProjectLabel];
 export const isKind = ({ kind }: Target, ...kinds: readonly string[]): boolean => kinds.includes(kind.kind);
+/** Whether a Compose service can run as this kind. It takes a Target's `kind`, an ObjectRef or an object. */
+export const isWorkload = ({ kind = "" }: { readonly kind?: string | undefined }): boolean =>
+  ["Deployment", "DaemonSet", "Job"].includes(kind);
 export const listAt = (value: unknown, ...path: readonly string[]): unknown[] => [fieldOf(value, ...path) ?? []].flat();
 
 export function findIn<T extends Target>(
@@ -28,7 +32,7 @@ export function isTopWorkload(one: LiveObject): boolean {
 
 /** A project's bare pods, such as those of `compose run`, are not its services. */
 export const isServiceOf = (project: string | undefined, one: LiveObject): boolean =>
-  project !== undefined && projectOf(one) === project && isKind(one, "Deployment", "DaemonSet", "Job");
+  project !== undefined && projectOf(one) === project && isWorkload(one.kind);
 
 export function containersOf(object: AnyObject) {
   const { initContainers, containers } = podTemplateOf(object)?.spec ?? {};
@@ -44,12 +48,5 @@ export const replicasOf = (object: AnyObject): number =>
 
 /** False if it is stopped, has finished or is being deleted. */
 export function isActive({ object }: LiveObject): boolean {
-  const isFinished =
-    ["Succeeded", "Failed"].includes(String(fieldOf(object, "status", "phase"))) ||
-    listAt(object, "status", "conditions").some(
-      (one) => ["Complete", "Failed"].includes(String(fieldOf(one, "type"))) && fieldOf(one, "status") === "True",
-    );
-  const isStopped =
-    fieldOf(object, "spec", "suspend") === true || podTemplateOf(object)?.spec.nodeSelector?.[stoppedKey] !== undefined;
-  return !object.metadata?.deletionTimestamp && !isFinished && !isStopped && replicasOf(object) > 0;
+  return !object.metadata?.deletionTimestamp && !isFinished(object) && !isStopped(object);
 }

@@ -1,20 +1,11 @@
 import type { Project } from "../../../compose/project.ts";
-import { checkStart } from "../../../deploy/start_check.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
 import { findServices } from "../../compose/containers.ts";
-import { allowOption, explainingRejection } from "../../compose/hazards.ts";
-import {
-  isStopped,
-  noteSharedPods,
-  replacePods,
-  resume,
-  stopWorkloads,
-  withProjectLock,
-} from "../../compose/lifecycle.ts";
-import { pinnedImages } from "../../compose/pinned_images.ts";
+import { allowOption } from "../../compose/hazards.ts";
+import { noteSharedPods } from "../../compose/lifecycle.ts";
 import { composeCommand, stopTimeoutOption } from "../../compose/project_flags.ts";
-import { startInOrder } from "../../compose/readiness.ts";
+import { changeServices } from "../../compose/stop_start.ts";
 import { findTarget } from "../../compose/target.ts";
 
 export function define(cli: Cli) {
@@ -27,23 +18,11 @@ export function define(cli: Cli) {
     .action(async (given, flags) => {
       const target = await findTarget(cli, flags);
       const wanted = flags.deps && target.definition ? withDependents(target.definition.whole, given) : given;
-      const select = () => findServices(cli, target, wanted, { isLimitedToFile: true });
-      await withProjectLock(cli, target, async (signal) => {
-        let services = await select();
-        const { api } = await cli.session();
-        await explainingRejection(checkStart(api, target, services.selectedWorkloads, flags.allow));
-        await noteSharedPods(cli, services);
-        const images = await pinnedImages(cli, target, services.selectedWorkloads);
-        if (flags.timeout !== undefined) {
-          await stopWorkloads(cli, target, services.selectedWorkloads, flags.timeout);
-          services = await select();
-        }
-        await startInOrder(cli, target, services.selectedWorkloads, async (workload) => {
-          signal?.throwIfAborted();
-          await replacePods(cli, workload, images);
-          if (isStopped(workload)) await resume(cli, workload);
-        });
-      });
+      const services = await findServices(cli, target, wanted, { isLimitedToFile: true });
+      await noteSharedPods(cli, services);
+      const { timeout: graceSeconds, allow } = flags;
+      const workloads = services.selectedWorkloads;
+      await changeServices(cli, target, { action: "restart", workloads, graceSeconds, allow });
     });
 }
 

@@ -1,7 +1,8 @@
 import type { Cli } from "../../cli.ts";
 import { findServices } from "../../compose/containers.ts";
-import { noteSharedPods, stopWorkloads } from "../../compose/lifecycle.ts";
+import { noteSharedPods } from "../../compose/lifecycle.ts";
 import { composeCommand, stopTimeoutOption } from "../../compose/project_flags.ts";
+import { changeServices } from "../../compose/stop_start.ts";
 import { findTarget } from "../../compose/target.ts";
 
 export function define(cli: Cli) {
@@ -13,6 +14,7 @@ export function define(cli: Cli) {
       const target = await findTarget(cli, flags);
       const services = await findServices(cli, target, wanted, { isLimitedToFile: true });
       await noteSharedPods(cli, services);
-      await stopWorkloads(cli, target, services.selectedWorkloads, flags.timeout);
+      const workloads = services.selectedWorkloads;
+      await changeServices(cli, target, { action: "stop", workloads, graceSeconds: flags.timeout });
     });
 }

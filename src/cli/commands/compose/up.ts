@@ -1,8 +1,8 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { z } from "zod";
 import { objectName } from "../../../compose/names.ts";
+import { isStopped } from "../../../deploy/execute/stopped.ts";
 import type { Manifest } from "../../../deploy/manifest.ts";
-import { checkStart } from "../../../deploy/start_check.ts";
 import type { Cli } from "../../cli.ts";
 import { renewalOf } from "../../compose/anonymous_volumes.ts";
 import { runAttached } from "../../compose/attached.ts";
@@ -17,12 +17,13 @@ import {
   planDeployment,
   withReplicas,
 } from "../../compose/deployment.ts";
-import { allowOption, explainingRejection } from "../../compose/hazards.ts";
+import { allowOption } from "../../compose/hazards.ts";
 import { noteDockerProject } from "../../compose/import/docker_project.ts";
-import { isStopped, resume, workloadOf } from "../../compose/lifecycle.ts";
+import { workloadOf } from "../../compose/lifecycle.ts";
 import { outdatedContainers, reachableHosts } from "../../compose/node_images.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
-import { awaitWorkloads, startInOrder } from "../../compose/readiness.ts";
+import { awaitWorkloads } from "../../compose/readiness.ts";
+import { changeServices, checkServiceChange } from "../../compose/stop_start.ts";
 import { checkRemoval, isClaim, remove } from "../../compose/take_down.ts";
 import { exists, findDefinedTarget, listObjects, workloadKinds } from "../../compose/target.ts";
 import { prepareImages, pullOption } from "../../compose/up_images.ts";
@@ -154,8 +155,9 @@ export function define(cli: Cli) {
     };
     await checkHost(cli, deployment);
     // The engine resumes only the workloads that it applies.
-    const resumed = present.filter((one) => names.includes(one.name) && isKept(one.name) && isStopped(one));
-    await explainingRejection(checkStart((await cli.session()).api, target, resumed, flags.allow));
+    const stopped = present.filter(({ name, object }) => names.includes(name) && isKept(name) && isStopped(object));
+    const resumption = { action: "resume", workloads: stopped, allow: flags.allow } as const;
+    await checkServiceChange(cli, target, resumption);
     if (flags.dryRun) {
       const { changes, notes } = await checkDeployment(cli, deployment, options);
       const trashed = renewal ? (await checkRemoval(cli, renewal)).changes.filter(({ object }) => isClaim(object)) : [];
@@ -186,10 +188,7 @@ export function define(cli: Cli) {
       }
       const onPreviewed = async () => {
         if (renewal === undefined) await prepare();
-        await startInOrder(cli, target, resumed, (workload) => {
-          signal?.throwIfAborted();
-          return resume(cli, workload);
-        });
+        await changeServices(cli, target, resumption, signal);
       };
       const mustRecreate = ({ name }: Manifest) => recreated.has(name);
       if (!(await applyDeployment(cli, deployment, { ...options, mustRecreate, onPreviewed, signal })))

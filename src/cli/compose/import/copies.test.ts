@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { composedObjects } from "../../../compose/objects.ts";
 import { readProject } from "../../../compose/project.ts";
-import { isWorkloadObject } from "../workload_fields.ts";
+import { isWorkload } from "../../../deploy/record/workloads.ts";
 import { planCopies } from "./copies.ts";
 
 const files = { readText: async () => undefined };
@@ -22,7 +22,7 @@ async function plan(text: string, ...lines: string[]) {
     };
     return { name: `${service}-${number}`, service, number: Number(number), mounts: [mount] };
   });
-  return planCopies(containers, objects.filter(isWorkloadObject), []);
+  return planCopies(containers, objects.filter(isWorkload), []);
 }
 
 test("a volume that two services share is copied once, and a bind mount is not copied", async () => {

@@ -17,7 +17,7 @@ function writtenMounts(workload: LiveObject) {
   );
 }
 
-/** `starting` are stopped services of the record's project. Different apps may share data. */
+/** `starting` are stopped or finished services of the record's project. Different apps may share data. */
 export function startHazards({ record, objects }: Observed, starting: readonly LiveObject[]): Hazard[] {
   const keys = starting.map(targetKey);
   const running = objects.filter(
@@ -55,4 +55,3 @@ export function startHazards({ record, objects }: Observed, starting: readonly L
 
 export const writesToHost = (workload: LiveObject): boolean =>
   writtenMounts(workload).some(({ backing }) => backing.type === "hostPath");
-export const writesData = (workload: LiveObject): boolean => writtenMounts(workload).length > 0;

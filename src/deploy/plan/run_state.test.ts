@@ -1,9 +1,10 @@
 import { expect, test } from "bun:test";
-import { deploymentKind } from "../kinds/apps/deployment.ts";
-import { HazardError } from "./context.ts";
-import { Cluster, type Event, mounting, planAfter, service } from "./plan/cluster.test_support.ts";
-import { checkStart } from "./start_check.ts";
+import { HazardError } from "../context.ts";
+import { checkRunState } from "../stop_start.ts";
+import { Cluster, type Event, mounting, planAfter, service } from "./cluster.test_support.ts";
+import type { RunRequest } from "./run_state.ts";
 
+const shop = { namespace: "shop", project: "shop" };
 const pathOf = (name: string) => `/apis/apps/v1/namespaces/shop/deployments/${name}`;
 const stop =
   (name: string): Event =>
@@ -42,14 +43,43 @@ const cases: [string, Event[], string[], string[]][] = [
 test.each(cases)("starting %s", async (_, history, names, expected) => {
   const cluster = new Cluster();
   await planAfter(history, cluster);
-  const workloads = names.map((name) => ({
-    ...{ kind: deploymentKind, namespace: "shop", name },
-    object: cluster.objects.get(pathOf(name)) ?? {},
-  }));
   const hazards = (allow: string[]) =>
-    checkStart(cluster.api, { name: "shop", namespace: "shop" }, workloads, allow).then(
+    checkRunState(cluster.api, { ...shop, action: "start", workloads: names, allow }).then(
       (): string[] => [],
       (error: unknown) => (error instanceof HazardError ? error.hazards.map(({ id }) => id) : Promise.reject(error)),
     );
   expect([await hazards([]), await hazards(expected)]).toEqual([expected, []]);
+});
+
+const chain = { services: `${service("app", "depends_on: [db]")}, ${service("db")}, ${service("off", "scale: 0")}` };
+const renamed = [on("db"), stop("db"), on("pg"), stop("pg")];
+const plans: [string, Event[], Omit<RunRequest, keyof typeof shop>, string[]][] = [
+  ["stop", [chain], { action: "stop" }, ["stop app", "stop db"]],
+  ["start", [chain, stop("app"), stop("db")], { action: "start" }, ["start db", "start app"]],
+  ["start of what runs", [chain], { action: "start" }, []],
+  ["the console's Start after a rename", renamed, { action: "resume" }, ["start pg"]],
+  [
+    "restart with a timeout",
+    [chain],
+    { action: "restart", workloads: ["app", "db"], graceSeconds: 1 },
+    ["stop app", "stop db", "start db", "start app"],
+  ],
+];
+
+test.each(plans)("the steps of %s", async (_, history, request, expected) => {
+  const cluster = new Cluster();
+  await planAfter(history, cluster);
+  const { groups } = await checkRunState(cluster.api, { ...shop, ...request });
+  expect(groups.map((group) => group.map(({ type, target }) => `${type} ${target.name}`).join())).toEqual(expected);
+});
+
+test("a finished Job that has left the files does not run again beside its successor", async () => {
+  const cluster = new Cluster();
+  const finish: Event = ({ objects }) =>
+    void Object.assign(objects.get("/apis/batch/v1/namespaces/shop/jobs/db") ?? {}, {
+      status: { conditions: [{ type: "Complete", status: "True" }] },
+    });
+  await planAfter([{ services: service("db", 'volumes: ["data:/data"], restart: "no"') }, finish, on("pg")], cluster);
+  const restart = checkRunState(cluster.api, { ...shop, action: "restart", workloads: ["db"] });
+  await expect(restart).rejects.toThrow("db would start beside pg");
 });

@@ -1,0 +1,47 @@
+/** Hands `stop`, `start` and `restart` to the engine, and prints their progress as Compose does. */
+import type { DeployContext } from "../../deploy/context.ts";
+import type { RunRequest } from "../../deploy/plan/run_state.ts";
+import { changeRunState, checkRunState, type RunOptions } from "../../deploy/stop_start.ts";
+import type { Cli } from "../cli.ts";
+import { deployContext } from "../deploy_context.ts";
+import { explainingRejection } from "./hazards.ts";
+import { reportStep } from "./lifecycle.ts";
+import { pinnedImages } from "./pinned_images.ts";
+import { awaitWorkloads, startTimeoutMs } from "./readiness.ts";
+import type { ProjectObject, Target } from "./target.ts";
+
+export interface ServiceRequest extends Pick<RunRequest, "action" | "graceSeconds" | "allow"> {
+  readonly workloads: readonly ProjectObject[];
+}
+
+const requestOf = ({ name: project, namespace }: Target, request: ServiceRequest): RunRequest => ({
+  ...request,
+  project,
+  namespace,
+  workloads: request.workloads.map(({ name }) => name),
+});
+
+/** Changes nothing. Rejects if `changeServices` would. */
+export async function checkServiceChange(cli: Cli, target: Target, request: ServiceRequest): Promise<void> {
+  if (request.workloads.length > 0)
+    await explainingRejection(checkRunState((await cli.session()).api, requestOf(target, request)));
+}
+
+/** Resolves when the services have stopped, or when their containers have started. */
+export async function changeServices(cli: Cli, target: Target, request: ServiceRequest, signal?: AbortSignal) {
+  if (request.workloads.length === 0) return;
+  const context = await deployContext(cli);
+  const report: DeployContext["report"] = (event) => (event.type === "object" ? undefined : context.report(event));
+  const options: RunOptions = {
+    // `up` resumes, and takes the newest images.
+    imagesFor: request.action === "resume" ? undefined : (starting) => pinnedImages(cli, target, starting),
+    async around({ type, target: { name } }, perform, signal) {
+      await reportStep(cli, "Service", name, type === "stop" ? "Stopping" : "Starting");
+      await perform();
+      if (type === "start")
+        await awaitWorkloads(cli, target, [name], { level: "started", timeoutMs: startTimeoutMs, signal });
+      await reportStep(cli, "Service", name, type === "stop" ? "Stopped" : "Started");
+    },
+  };
+  await explainingRejection(changeRunState({ ...context, report, signal }, requestOf(target, request), options));
+}

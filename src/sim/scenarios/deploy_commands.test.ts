@@ -1,0 +1,81 @@
+/** The command line, the deploy route and Git sources, on a simulated server. */
+import { beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { deployPath } from "../../deploy/route/protocol.ts";
+import { loadLazyModules } from "../lazy_modules.test_support.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
+import { simulate } from "../simulation.ts";
+import { imageName } from "../workloads/deploys/project.ts";
+import { SimCluster } from "../workloads/deploys/sim_cluster.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+beforeAll(loadLazyModules);
+
+const checkout = { host: "laptop", project: "shop" } as const;
+const image = imageName("plain:1");
+const service = (name: string, more: object = {}) => ({
+  [name]: { image, restart: "always", environment: { PROJECT: "shop", SERVICE: name }, ...more },
+});
+const composeFile = (...services: object[]) => ({
+  "compose.yaml": `name: shop\nservices: ${JSON.stringify(Object.assign({}, ...services))}`,
+});
+
+class Shop {
+  readonly cluster: SimCluster;
+
+  constructor(cluster: SimCluster) {
+    this.cluster = cluster;
+  }
+
+  run(line: string) {
+    return this.cluster.wherry(checkout, line.split(" "), 600_000);
+  }
+
+  /** Resolves to the command's output, and fails the test unless it exits with 0. */
+  async must(line: string): Promise<string> {
+    const { code, stdout, stderr } = await this.run(line);
+    expect(code, `${line}: ${stdout}${stderr}`).toBe(0);
+    return stdout + stderr;
+  }
+
+  async containerIds(): Promise<string[]> {
+    return (await this.cluster.containers("shop")).map(({ id }) => id).sort();
+  }
+}
+
+const scenario = (title: string, work: (shop: Shop, cluster: SimCluster) => Promise<void>) =>
+  test(title, async () => {
+    await simulate(1, async (sim) => {
+      const cluster = new SimCluster(sim);
+      const running = cluster.start().then(() => work(new Shop(cluster), cluster));
+      await sim.clock.complete(running, 3_600_000);
+    });
+  });
+
+scenario("stop, start and restart wait for a deploy that has the project's lock", async (shop, cluster) => {
+  const job = service("init", { restart: "no", command: "sim exit 0" });
+  const web = service("web", { depends_on: { init: { condition: "service_completed_successfully" } } });
+  await cluster.checkOut(checkout, composeFile(job, web, service("agent", { deploy: { mode: "global" } })));
+  await shop.must("compose up -d");
+  const lease = { apiVersion: "coordination.k8s.io/v1", kind: "Lease", metadata: { name: "wherry-deploy-shop" } };
+  for (const [command, count] of [
+    ["stop", 0],
+    ["start", 2],
+    ["restart", 2],
+    ["restart -t 1", 2],
+    ["stop -t 1", 0],
+    ["up -d --no-recreate", 2],
+  ] as const) {
+    const before = await shop.containerIds();
+    await cluster.post("/apis/coordination.k8s.io/v1/namespaces/shop/leases", lease);
+    expect(await shop.must(`compose ${command}`)).toContain("waiting for another deploy of shop");
+    const after = await shop.containerIds();
+    expect([command, after.length, after.filter((id) => before.includes(id))]).toEqual([command, count, []]);
+  }
+  for (const [action, count] of [
+    ["stop", 0],
+    ["start", 2],
+  ] as const) {
+    const events = await cluster.post(`${deployPath}/${action}`, { namespace: "shop", project: "shop" });
+    expect([events, (await shop.containerIds()).length]).toEqual([expect.stringContaining('"isOk":true'), count]);
+  }
+});
