@@ -16,6 +16,7 @@ import { definedResources } from "./definitions.ts";
 import { locationOf } from "./location.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
 import type { DeployInput, Reader, ReadObject, ReadResult } from "./read/input.ts";
+import { withoutMembership } from "./record/membership.ts";
 import type { Owner } from "./record/record.ts";
 
 export interface Bundle {
@@ -165,6 +166,8 @@ function identify(kinds: KindRegistry, read: ReadObject, fallback: string): Mani
     throw new DeployError(`${locationOf(read, "kind")}: the cluster has no kind ${kindName} in ${apiVersion}. ${hint}`);
   }
   const namespace = kind.namespaced ? metadata?.namespace || fallback : undefined;
-  const object = namespace === undefined ? read.object : { ...read.object, metadata: { ...metadata, namespace } };
+  const object = withoutMembership(
+    namespace === undefined ? read.object : { ...read.object, metadata: { ...metadata, namespace } },
+  );
   return { ...read, kind, namespace, name: metadata?.name ?? "", object, given: read.object };
 }

@@ -23,6 +23,7 @@ import { type Hazard, hazardText } from "./plan/hazard.ts";
 import type { LiveObject, Observed, Plan, Step } from "./plan/plan.ts";
 import { podTemplateOf } from "./plan/usage.ts";
 import type { Change, Preview, PreviewOptions } from "./preview_types.ts";
+import { missingMembership } from "./record/membership.ts";
 import { isWorkload } from "./record/workloads.ts";
 
 /** How the executor performs an `apply` step. */
@@ -247,7 +248,7 @@ class DryRun {
     after: AnyObject,
     how: { readonly mustRestart: boolean; readonly mustWrite: boolean },
   ): Promise<Finding> {
-    const { project, bundle } = this.#subject;
+    const { project, bundle, plan } = this.#subject;
     if (before.metadata?.deletionTimestamp !== undefined)
       throw new DeployError("it is being deleted. Deploy again after it is gone");
     let fields: readonly FieldChange[] = fieldChanges(before, after);
@@ -257,7 +258,9 @@ class DryRun {
     if (resumption !== undefined) fields = [...fields, resumption.field];
     const mustRestart = how.mustRestart && manifest.kind.kind !== "Job";
     if (mustRestart || resumption !== undefined) this.#need("patch", manifest);
-    const mustWrite = how.mustWrite || fields.length > 0 || !equalJson(lastApplied(before), lastApplied(after));
+    const joins = missingMembership(plan.record?.id, manifest, before) !== undefined;
+    const mustWrite =
+      how.mustWrite || joins || fields.length > 0 || !equalJson(lastApplied(before), lastApplied(after));
     return {
       ...finding(manifest, fields.length === 0 ? "unchanged" : "change", fields),
       decision: { action: mustWrite || mustRestart ? "change" : "unchanged", mustRestart },

@@ -24,6 +24,8 @@ export interface ApplyOptions {
   readonly resetsVariables?: boolean;
   /** Removes a key that has left a Secret's `stringData`, where kubectl keeps it. */
   readonly prunesStringData?: boolean;
+  /** They are set, but not added to the last applied configuration, so other applies leave them alone. */
+  readonly annotations?: Readonly<Record<string, string>> | undefined;
   /** The object as it was just read, which saves a request. */
   readonly live?: AnyObject | undefined;
   /** Receives the server's warnings, and turns off the warning about an object that `apply` did not create. */
@@ -57,7 +59,7 @@ export async function applyObject(
   const { dryRun = "none", warn } = options;
   if (name === "") throw new Error(`error when applying "${source}": cannot use generate name with apply`);
   const { api } = context;
-  const modified = withLastApplied(object);
+  const modified = toWrite(object, options);
   const path = resourcePath(kind, namespace, name);
   for (let attempt = 1; ; attempt++) {
     const isKnown = attempt === 1 && options.live?.apiVersion === kind.apiVersion;
@@ -96,7 +98,13 @@ export async function createObject(
   options: ApplyOptions = {},
 ): Promise<AnyObject> {
   const path = resourcePath(kind, namespace);
-  return anyObject(await api.json({ method: "POST", path, body: withLastApplied(object), ...write(options) }));
+  return anyObject(await api.json({ method: "POST", path, body: toWrite(object, options), ...write(options) }));
+}
+
+function toWrite(object: AnyObject, { annotations }: ApplyOptions): AnyObject {
+  const applied = withLastApplied(object);
+  const { metadata } = applied;
+  return { ...applied, metadata: { ...metadata, annotations: { ...metadata?.annotations, ...annotations } } };
 }
 
 function write({ dryRun, manager = "kubectl-client-side-apply", fieldValidation = "Strict", warn }: ApplyOptions) {

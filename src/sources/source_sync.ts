@@ -4,7 +4,8 @@ import { DeployError, HazardError } from "../deploy/context.ts";
 import { keyOf } from "../deploy/manifest.ts";
 import { deploymentIdOf } from "../deploy/plan/comparison.ts";
 import { type Preview, type PreviewOptions, preview } from "../deploy/preview.ts";
-import { ensureRecord } from "../deploy/record/observe.ts";
+import { recordApplied } from "../deploy/record/adopt.ts";
+import { readRecord } from "../deploy/record/store.ts";
 import { command } from "../diagnosis/command_text.ts";
 import { rfc3339 } from "../env/clock.ts";
 import { secretKind } from "../kinds/core/secret.ts";
@@ -144,10 +145,12 @@ export class SourceSync {
   }
 
   /** Takes up a commit that an earlier leader or release has applied. Only a missing record is written. */
-  async #adopt(source: StoredSource, { api }: Attempt, loaded: LoadedCommit): Promise<void> {
+  async #adopt(source: StoredSource, attempt: Attempt, loaded: LoadedCommit): Promise<void> {
     this.#current = loaded;
     if (this.#hasRecord) return;
-    await ensureRecord(api, loaded.bundle, this.#options(source));
+    const { deployment } = this.#status;
+    if (deployment === undefined || (await readRecord(attempt.api, deployment)) === undefined)
+      await recordApplied(attempt, loaded.bundle, this.#options(source));
     this.#hasRecord = true;
     this.#update({ deployment: deploymentIdOf(loaded.bundle) });
   }

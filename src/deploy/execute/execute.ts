@@ -14,6 +14,7 @@ import { type Applied, applyObject, createObject } from "../objects.ts";
 import type { Step } from "../plan/plan.ts";
 import { podTemplateOf, selects, uses } from "../plan/usage.ts";
 import type { PreviewOptions } from "../preview_types.ts";
+import { missingMembership } from "../record/membership.ts";
 import type { DeploymentRecord } from "../record/record.ts";
 import { deleteRecord, writeRecord } from "../record/store.ts";
 import { deleteAndWait, ownersOf, releaseClaim } from "./deletion.ts";
@@ -165,8 +166,14 @@ class Execution {
 
   async #write(manifest: Manifest, isNew: boolean): Promise<Applied> {
     const { api, manager } = this.#context;
+    const { plan, observed } = this.#checked;
+    const annotations = missingMembership(
+      plan.record?.id,
+      manifest,
+      isNew ? undefined : liveObject(observed, manifest),
+    );
     // The preview has reported the server's warnings.
-    const options = { manager, resetsVariables: true, prunesStringData: true, warn: () => undefined };
+    const options = { manager, annotations, resetsVariables: true, prunesStringData: true, warn: () => undefined };
     // The lock does not keep another project in the namespace from creating an object of this name.
     if (isNew && this.#checked.isProject) {
       const created =

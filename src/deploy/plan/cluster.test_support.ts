@@ -11,6 +11,7 @@ import { fieldOf } from "../../lib/record.ts";
 import { type Bundle, composeBundle, loadBundle } from "../bundle.ts";
 import { keyOf } from "../manifest.ts";
 import { lastAppliedAnnotation, withLastApplied } from "../patch/last_applied.ts";
+import { appliedByAnnotation, missingMembership } from "../record/membership.ts";
 import { observe } from "../record/observe.ts";
 import { writeRecord } from "../record/store.ts";
 import { planDeploy } from "./deploy.ts";
@@ -117,7 +118,19 @@ export class Cluster {
       if (step.type === "delete") this.objects.delete(path);
       if (step.type !== "apply") continue;
       const status = fieldOf(object, "spec", "type") === "LoadBalancer" ? { loadBalancer: { ingress: [{}] } } : {};
-      const stored = this.put(path, { ...withLastApplied(object), status }, source ? "ann (Git)" : "ann (console)");
+      const [applied, live] = [withLastApplied(object), this.objects.get(path)];
+      const annotations = {
+        ...(live?.metadata?.annotations?.[appliedByAnnotation] && {
+          [appliedByAnnotation]: live.metadata.annotations[appliedByAnnotation],
+        }),
+        ...applied.metadata?.annotations,
+        ...missingMembership(plan.record?.id, step.manifest, live),
+      };
+      const stored = this.put(
+        path,
+        { ...applied, metadata: { ...applied.metadata, annotations }, status },
+        source ? "ann (Git)" : "ann (console)",
+      );
       uids.set(keyOf({ apiVersion: kind.apiVersion, kind: kind.kind, namespace, name }), stored.metadata?.uid);
     }
     const objects = plan.record?.objects.map((one) => ({ ...one, uid: uids.get(keyOf(one)) ?? one.uid })) ?? [];

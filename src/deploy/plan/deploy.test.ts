@@ -1,6 +1,5 @@
 import { expect, test } from "bun:test";
 import { findProjectNamespace } from "../compose/project_namespace.ts";
-import { writeRecord } from "../record/store.ts";
 import {
   Cluster,
   claim,
@@ -201,17 +200,3 @@ test("a field of the wrong type does not fail the planner, so that the server ca
     }
   expect([...new Set(failures)]).toEqual([]);
 }, 60_000);
-
-test.each([false, true])("an edited record does not reach into another namespace, with the UID: %p", async (hasUid) => {
-  const cluster = new Cluster();
-  const path = "/api/v1/namespaces/bank/secrets/keys";
-  const uid = cluster.put(path, { kind: "Secret", metadata: { name: "keys" } }, "ann (console)").metadata?.uid;
-  const version = { manifests: [workload("app")], prunes: true };
-  const { record } = await cluster.deploy(version);
-  if (record === undefined) throw new Error("no record");
-  const entry = { apiVersion: "v1", kind: "Secret", namespace: "bank", name: "keys", uid: hasUid ? uid : undefined };
-  await writeRecord(cluster.api, { ...record, objects: [...record.objects, entry] });
-  const plan = await cluster.deploy(version);
-  expect(cluster.objects.has(path)).toBe(true);
-  expect(JSON.stringify(plan.record).includes("bank")).toBe(hasUid);
-});

@@ -105,10 +105,6 @@ export function whyNotPruned({ observed, bundle, options }: Comparison, orphan: 
     isSource ? !isGitManager(manager) : bundle.project === undefined && !manager.endsWith(" (console)"),
   );
   if (stranger !== undefined) return `${stranger} has applied it since`;
-
-  // The editors of the record's namespace can list any object whose UID they know.
-  const isNear = [bundle, ...bundle.manifests].some(({ namespace }) => namespace && namespace === orphan.namespace);
-  if (!isSource && !isNear) return "it is not in a namespace of the files";
   const entry = (isSource ? options.previous : observed.record?.objects)?.find((one) => keyOf(one) === key);
   // A project never adopts objects without its label.
   if (bundle.project !== undefined && entry !== undefined) return undefined;

@@ -6,6 +6,7 @@ import { lastAppliedAnnotation } from "../patch/last_applied.ts";
 import type { LiveObject } from "../plan/plan.ts";
 import { isOwnedBy, podTemplateOf } from "../plan/usage.ts";
 import { appliersOf, isGitManager } from "./managers.ts";
+import { isMemberOf } from "./membership.ts";
 import { derivedProjectName } from "./project_name.ts";
 import type {
   DeploymentId,
@@ -48,8 +49,9 @@ export function currentRecord(sources: RecordSources): DeploymentRecord | undefi
     running.some((one) =>
       project === undefined ? serviceKey(one) === serviceKey(service) : one.name === service.name,
     );
+  const namespaces = new Set([id, ...recorded].map(({ namespace }) => namespace));
   const stopped = (stored?.services ?? [])
-    .filter((service) => !isRunning(service))
+    .filter((service) => !isRunning(service) && namespaces.has(service.namespace ?? id.namespace))
     .map((service) => ({
       ...service,
       mounts: service.mounts.filter(({ backing }) => exists(backing, service.namespace ?? id.namespace)),
@@ -85,22 +87,23 @@ export function currentRecord(sources: RecordSources): DeploymentRecord | undefi
 
 /** A project has the objects with its label, except those that a node or `wherry expose` has created. */
 function currentObjects({ id, stored, objects, previous = [] }: RecordSources, project: string | undefined) {
-  const listed = new Map<string, RecordedObject>([
-    ...previous.map(({ apiVersion, kind, namespace, name, uid }): [string, RecordedObject] => {
+  const earlier = new Map(
+    previous.map(({ apiVersion, kind, namespace, name, uid }): [string, RecordedObject] => {
       const object = { apiVersion, kind, namespace, name, uid, isAdopted: uid === undefined || undefined };
       return [keyOf(object), object];
     }),
-    ...(stored?.objects ?? []).map((one): [string, RecordedObject] => [keyOf(one), one]),
-  ]);
+  );
+  const listed = new Map(stored?.objects.map((one) => [keyOf(one), one]));
   return objects.flatMap((one): RecordedObject[] => {
-    const entry = listed.get(targetKey(one));
+    const isMember = isMemberOf(id, one);
+    const entry = (isMember ? listed.get(targetKey(one)) : undefined) ?? earlier.get(targetKey(one));
     const { uid, annotations } = one.object.metadata ?? {};
     if (project === undefined) {
       // An object with another UID was re-created, or restored from a backup.
       const isAdopted = entry?.isAdopted || (entry?.uid !== undefined && entry.uid !== uid) || undefined;
       return entry === undefined ? [] : [{ ...entry, uid, isAdopted }];
     }
-    if (projectOf(one) !== project || one.namespace !== id.namespace || imageVolumeOf(one.object)) return [];
+    if (!isMember || imageVolumeOf(one.object)) return [];
     const isApplied = annotations?.[lastAppliedAnnotation] !== undefined && !isKind(one, "ReplicaSet", "Pod");
     const isOurs = entry || isApplied || isServiceOf(project, one) || isKind(one, "PersistentVolumeClaim");
     return isOurs ? [{ ...refOf(one), ...entry, uid }] : [];

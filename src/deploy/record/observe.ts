@@ -26,9 +26,8 @@ import { KindRegistry } from "../../kinds/registry.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { Bundle } from "../bundle.ts";
 import { DeployError } from "../context.ts";
-import { keyOf, type ObjectRef, refOf, type Target } from "../manifest.ts";
+import type { ObjectRef, Target } from "../manifest.ts";
 import { deploymentIdOf } from "../plan/comparison.ts";
-import { planDeploy } from "../plan/deploy.ts";
 import { writesToHost } from "../plan/hazards/writer_start.ts";
 import type { LiveObject, Observed, PlanOptions, RemovalRequest } from "../plan/plan.ts";
 import type { RunRequest } from "../plan/run_state.ts";
@@ -36,9 +35,10 @@ import { podTemplateOf } from "../plan/usage.ts";
 import { savedFilesLabel } from "../route/protocol.ts";
 import { currentRecord } from "./derive.ts";
 import { type Listing, LiveObjects } from "./live_objects.ts";
+import { withMembersOnly } from "./membership.ts";
 import { type DeploymentId, type DeploymentRecord, isSameOwner, type Owner } from "./record.ts";
 import { dataKey, mountsOf } from "./services.ts";
-import { listRecords, readRecord, recordName, released, writeRecord } from "./store.ts";
+import { listRecords, readRecord, recordName, released } from "./store.ts";
 import { unrecordedSources } from "./unrecorded_sources.ts";
 import { keyReferenceOf } from "./variables.ts";
 import { containersOf, isActive, isTopWorkload, listAt, targetKey } from "./workloads.ts";
@@ -86,30 +86,17 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
   const workloads = [...manifests, ...live.objects.filter((one) => named.has(targetKey(one)))];
   await live.get([...manifests, ...earlier, ...workloads.flatMap(settingsOf), ...namespaceToRead(id, stored)]);
   const { objects, unreadable } = live;
-  const known = [...others, ...(stored ? [stored] : [])];
+  const known = withMembersOnly([...others, ...(stored ? [stored] : [])], objects);
   const unrecorded = await unrecordedSources(api, bundle, objects, known, previous);
-  const [ours, theirs] = [true, false].map((is) => unrecorded.filter((one) => isSameRecord(one.id, id) === is));
-  const trusted = stored && withoutForeign(stored, objects, [...manifests.map(refOf), ...(previous ?? [])]);
-  const record = id && currentRecord({ id, stored: trusted ?? ours?.[0], objects, previous, owner });
-  others.push(...(theirs ?? []));
-  return { record, others, objects, unreadable, elsewhere: await readElsewhere(api, bundle, objects, record) };
-}
-
-/**
- * The editors of a record's namespace can write it, and can read what a deploy adds to it. An entry outside that
- * namespace therefore needs the object's UID, unless the object is in `known`.
- */
-function withoutForeign(
-  record: DeploymentRecord,
-  live: readonly LiveObject[],
-  known: readonly ObjectRef[],
-): DeploymentRecord {
-  const keys = new Set(known.map(keyOf));
-  const uids = new Map(live.map((one) => [targetKey(one), one.object.metadata?.uid]));
-  const objects = record.objects.filter(
-    (one) => one.namespace === record.id.namespace || keys.has(keyOf(one)) || one.uid === uids.get(keyOf(one)),
-  );
-  return { ...record, objects };
+  const ours = unrecorded.find((one) => isSameRecord(one.id, id));
+  const record = id && currentRecord({ id, stored: stored ?? ours, objects, previous, owner });
+  return {
+    record,
+    others: [...withMembersOnly(others, objects), ...unrecorded.filter((one) => one !== ours)],
+    objects,
+    unreadable,
+    elsewhere: await readElsewhere(api, bundle, objects, record),
+  };
 }
 
 export async function observeRemoval(api: RestClient, { namespace, project }: RemovalRequest): Promise<Observed> {
@@ -122,7 +109,8 @@ export async function observeRemoval(api: RestClient, { namespace, project }: Re
   ]);
   await live.get(namespaceToRead(id, stored));
   const { objects, unreadable } = live;
-  return { record: id && currentRecord({ id, stored, objects }), others, objects, unreadable };
+  const record = id && currentRecord({ id, stored, objects });
+  return { record, others: withMembersOnly(others, objects), objects, unreadable };
 }
 
 /** Rejects if the caller may not list the project's workloads and pods. Its record is only read, never derived. */
@@ -141,16 +129,6 @@ export async function observeRunState(api: RestClient, { namespace, project, act
   if (action !== "stop" && live.objects.some(mayWriteToHost))
     await live.list(writerKinds.map((kind) => ({ kind, namespace: undefined })));
   return { record, others: [], objects: live.objects, unreadable: live.unreadable };
-}
-
-/** Stores a record for a bundle that is already applied, if it has none. It changes nothing else. */
-export async function ensureRecord(api: RestClient, bundle: Bundle, options: PlanOptions = {}): Promise<void> {
-  const id = deploymentIdOf(bundle);
-  if (id === undefined || (await readRecord(api, id)) !== undefined) return;
-  const observed = await observe(api, bundle, options);
-  const plan = planDeploy(observed, bundle, options);
-  const record = plan.hazards.length === 0 ? plan.record : observed.record;
-  if (record !== undefined) await writeRecord(api, record);
 }
 
 const isSameRecord = (a: DeploymentId, b: DeploymentId | undefined) =>

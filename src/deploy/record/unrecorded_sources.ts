@@ -1,4 +1,4 @@
-/** A source of an earlier release gets its record at a successful poll, so a paused or failing one has none. */
+/** A source has no record if a leader of an earlier release runs it, or if its user may not write one. */
 import * as z from "zod/mini";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { type AnyObject, readAnyList } from "../../client/rest/object.ts";
@@ -43,6 +43,11 @@ export async function unrecordedSources(
   if (!objects.some((one) => unlisted.has(targetKey(one)) && isFromGit(one))) return [];
   const { namespace, fieldSelector } = sourceSecrets;
   const list = await readAnyList(api, secretKind, namespace, { fieldSelector }).catch(undefinedIfHidden);
-  const known = [owner, ...records.map((record) => record.owner)];
-  return (list?.items ?? []).flatMap(recordOf).filter((record) => !known.some((one) => isSameOwner(one, record.owner)));
+  const sources = (list?.items ?? []).flatMap(recordOf).filter((record) => !isSameOwner(owner, record.owner));
+  return sources.map((source) =>
+    // Any record can name the source as its owner, so it does not hide the objects that it omits.
+    records.some((record) => isSameOwner(record.owner, source.owner))
+      ? { ...source, objects: source.objects.filter((one) => !listed.has(keyOf(one))) }
+      : source,
+  );
 }

@@ -1,9 +1,11 @@
 /** The command line, the deploy route and Git sources, on a simulated server. */
 import { beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import { deployPath } from "../../deploy/route/protocol.ts";
+import { DeploymentRecord } from "../../deploy/record/record.ts";
+import { type DeployRequest, deployPath } from "../../deploy/route/protocol.ts";
 import { loadLazyModules } from "../lazy_modules.test_support.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { simulate } from "../simulation.ts";
+import type { Files } from "../workloads/deploys/cluster.ts";
 import { imageName } from "../workloads/deploys/project.ts";
 import { SimCluster } from "../workloads/deploys/sim_cluster.ts";
 
@@ -35,6 +37,19 @@ class Shop {
     const { code, stdout, stderr } = await this.run(line);
     expect(code, `${line}: ${stdout}${stderr}`).toBe(0);
     return stdout + stderr;
+  }
+
+  /** Deploys as the console does, and resolves to the events. */
+  async deploy(texts: Files, request: Omit<DeployRequest, "files"> = {}): Promise<string> {
+    const files = Object.entries(texts).map(([path, text]) => ({ path, text }));
+    const events = await this.cluster.post(`${deployPath}/apply`, { ...request, files });
+    expect(events).toContain('"isOk":true');
+    return events;
+  }
+
+  async record(namespace: string, name: string): Promise<DeploymentRecord> {
+    const { data } = JSON.parse(await this.must(`get configmap wherry-${name} -n ${namespace} -o json`));
+    return DeploymentRecord.parse(JSON.parse(data["record.json"]));
   }
 
   async containerIds(): Promise<string[]> {
@@ -78,4 +93,25 @@ scenario("stop, start and restart wait for a deploy that has the project's lock"
     const events = await cluster.post(`${deployPath}/${action}`, { namespace: "shop", project: "shop" });
     expect([events, (await shop.containerIds()).length]).toEqual([expect.stringContaining('"isOk":true'), count]);
   }
+});
+
+const configMap = (name: string, namespace = "shop") =>
+  JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name, namespace }, data: { a: name } });
+
+scenario("the console prunes what it applied in any namespace, and nothing that is only listed", async (shop) => {
+  for (const name of ["shop", "bank"]) await shop.must(`create namespace ${name}`);
+  const deploy = (name: string, ...objects: string[]) =>
+    shop.deploy({ "a.yaml": objects.join("\n---\n") }, { name, prune: true });
+  await deploy("books", configMap("ledger", "bank"));
+  await deploy("app", configMap("a"), configMap("b", "bank"), configMap("old", "bank"));
+  const [record, theirs] = [
+    await shop.record("default", "manifests.app"),
+    await shop.record("default", "manifests.books"),
+  ];
+  await shop.must("delete configmap wherry-manifests.books -n default");
+  const data = { "record.json": JSON.stringify({ ...record, objects: [...record.objects, ...theirs.objects] }) };
+  await shop.must(`patch configmap wherry-manifests.app -n default -p ${JSON.stringify({ data })}`);
+  await deploy("app", configMap("a"), configMap("b", "bank"));
+  expect((await shop.must("get configmaps -n bank -o name")).match(/(?<=\/)\w+$/gm)).toEqual(["b", "ledger"]);
+  expect(await deploy("app", configMap("a"), configMap("b", "bank"))).not.toMatch(/configured|deleted/);
 });

@@ -66,9 +66,7 @@ export function rivalsFor({ others }: Observed, live: LiveObject): { record: Dep
   const key = targetKey(live);
   return others.flatMap((record) => {
     const entry = record.objects.find((one) => one.name === live.name && keyOf(one) === key && !one.isOrphan);
-    // UIDs change in a restore. A record in another namespace needs one, because anyone there can write it.
-    const isValid = entry && (entry.uid === live.object.metadata?.uid || record.id.namespace === live.namespace);
-    return isValid ? [{ record, takeovers: entry.takeovers ?? 0 }] : [];
+    return entry ? [{ record, takeovers: entry.takeovers ?? 0 }] : [];
   });
 }
 

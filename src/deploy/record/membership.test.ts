@@ -1,0 +1,57 @@
+import { expect, test } from "bun:test";
+import { Cluster, secret, type Version, workload } from "../plan/cluster.test_support.ts";
+import { appliedByAnnotation } from "./membership.ts";
+import type { DeploymentRecord } from "./record.ts";
+import { writeRecord } from "./store.ts";
+
+const ledger = workload("ledger", "env: [{name: PRIVATE_NAME, value: x}]").replace("app:1", "private:1");
+
+async function deploy(cluster: Cluster, version: Version): Promise<DeploymentRecord> {
+  const { record } = await cluster.deploy(version);
+  if (record === undefined) throw new Error("no record");
+  return record;
+}
+
+const cases = ["bank", "shop"].flatMap((namespace) =>
+  [undefined, "git"].flatMap((source) => [false, true].map((isNear) => ({ namespace, source, isNear }))),
+);
+
+test.each(cases)("an entry with the right UID does not claim an object: %j", async ({ namespace, source, isNear }) => {
+  const cluster = new Cluster();
+  // In another namespace, a deployment of the same name is another deployment.
+  const theirs = await deploy(cluster, {
+    name: namespace === "shop" ? "books" : "shop",
+    namespace,
+    manifests: [ledger],
+  });
+  cluster.dropRecords();
+  const version = { source, manifests: [workload("app"), secret("a: b")], prunes: true };
+  const bundle = async () => {
+    const read = await cluster.bundle(version);
+    return {
+      ...read,
+      manifests: read.manifests.map((one) => (isNear && one.name === "keys" ? { ...one, namespace } : one)),
+    };
+  };
+  const record = await deploy(cluster, version);
+  await writeRecord(cluster.api, { ...record, objects: [...record.objects, ...theirs.objects] });
+  const plan = await cluster.plan(version, await bundle());
+  expect(JSON.stringify(plan)).not.toMatch(/ledger|private/i);
+});
+
+test("a record cannot block the deploys of an object that it does not have", async () => {
+  const cluster = new Cluster();
+  const bank = { name: "books", namespace: "bank", manifests: [ledger] };
+  const { objects } = await deploy(cluster, bank);
+  const record = await deploy(cluster, { manifests: [workload("app")] });
+  await writeRecord(cluster.api, { ...record, objects: objects.map((one) => ({ ...one, takeovers: 9 })) });
+  expect((await cluster.plan({ ...bank, manifests: [workload("ledger")] })).hazards).toEqual([]);
+  expect((await cluster.plan({ ...bank, manifests: [secret("a: b")], prunes: true })).kept).toEqual([]);
+});
+
+test("the files cannot say which deployment an object belongs to", async () => {
+  const text = secret("a: b").replace("metadata: {", `metadata: {annotations: {${appliedByAnnotation}: other}, `);
+  expect(JSON.stringify((await new Cluster().bundle({ manifests: [text] })).manifests[0]?.object)).not.toContain(
+    "other",
+  );
+});
