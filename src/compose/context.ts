@@ -61,3 +61,7 @@ export { environmentLabel } from "../kinds/meta/compose_label.ts";
 export function selectorOf(context: Context, service: string): Readonly<Record<string, string>> {
   return { ...context.labels, "app.kubernetes.io/name": context.names.get(service) ?? service };
 }
+
+/** An argument that contains a credential is kept in a variable with this prefix. */
+export const hiddenArgumentPrefix = "WHERRY_SECRET_";
+export const isHiddenArgument = (variable: string): boolean => variable.startsWith(hiddenArgumentPrefix);

@@ -2,7 +2,7 @@
 // The simulator replaces scrypt, which is possible only on the default export.
 import crypto from "node:crypto";
 import { ComposeError } from "./compose_error.ts";
-import { type Context, environmentLabel } from "./context.ts";
+import { type Context, environmentLabel, hiddenArgumentPrefix } from "./context.ts";
 import { generatorOf } from "./coolify.ts";
 import { parseEnvFile, parseRawEnvFile } from "./env_file.ts";
 import { lookUp, Uses } from "./interpolation.ts";
@@ -30,6 +30,8 @@ export function slowDigest(input: string | Uint8Array, salt: string): Promise<st
 }
 
 export class Environment {
+  /** For `ServiceInfo.fromEnvFiles`. */
+  fromEnvFiles: readonly string[] | undefined;
   readonly #context: Context;
   readonly #service: string;
   readonly #values = new Map<string, { readonly value: string; readonly isSecret: boolean }>();
@@ -66,6 +68,10 @@ export class Environment {
       const parse = format === "raw" ? parseRawEnvFile : parseEnvFile;
       earlier = { ...earlier, ...parse(text ?? "", path, outer, { earlier, unset, used: uses.add }) };
     }
+    if (spec.env_file?.length)
+      environment.fromEnvFiles = Object.keys(earlier).filter(
+        (name) => earlier[name] !== "" && !Object.hasOwn(spec.environment ?? {}, name),
+      );
     // A name that has no value in `environment` or in the shell is unset, even if an env_file has it.
     for (const [name, value] of Object.entries({ ...earlier, ...Object.fromEntries(own) })) {
       if (value === undefined) continue;
@@ -97,7 +103,7 @@ export class Environment {
 
   /** Keeps `value` in the Secret, and returns the name of the variable that holds it. */
   hide(value: string): string {
-    const name = `WHERRY_SECRET_${++this.#hiddenCount}`;
+    const name = `${hiddenArgumentPrefix}${++this.#hiddenCount}`;
     this.#values.set(name, { value, isSecret: true });
     return name;
   }

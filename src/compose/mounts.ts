@@ -52,4 +52,6 @@ export interface ServiceInfo {
    * default counts as a value, except for a credential.
    */
   readonly variables: Readonly<Record<string, boolean>>;
+  /** The variables that get a value from an `env_file`. Undefined if the service has no `env_file`. */
+  readonly fromEnvFiles?: readonly string[] | undefined;
 }

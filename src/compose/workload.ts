@@ -52,8 +52,14 @@ export async function workloadOf(
     const isOwner = member === service;
     const environment = await Environment.read(context, files, member, own);
     const { mounts, settings: ofMounts, data } = await mountsOf(context, volumes, member, own);
-    const { variables } = environment;
-    services.push({ name: context.names.get(member) ?? member, workload: name, mounts: data, variables });
+    const { variables, fromEnvFiles } = environment;
+    services.push({
+      name: context.names.get(member) ?? member,
+      workload: name,
+      mounts: data,
+      variables,
+      ...(fromEnvFiles && { fromEnvFiles }),
+    });
     const parts = { environment, mounts, hostPorts: isOwner ? onHost : [], gatesStart: isOwner && isSidecar };
     containers.push(await containerOf(context, member, own, parts));
     settings[context.names.get(member) ?? member] = {

@@ -157,7 +157,7 @@ async function project(version: Version): Promise<Bundle> {
   const { name = "shop", namespace = "shop", directory = "/app", files = {}, environment = {}, node } = version;
   const { services, volumes = "data: {}", networks = "" } = version;
   const text = `name: ${name}\nservices: {${services}}\nvolumes: {${volumes}}\nnetworks: {${networks}}`;
-  const reader = { readText: async () => undefined };
+  const reader = { readText: async (path: string) => files[path.slice(directory.length + 1)] };
   const read = async (path: string) => {
     const wanted = path.slice(directory.length + 1);
     const found = Object.entries(files).filter(([file]) => `${file}/`.startsWith(`${wanted}/`));

@@ -60,7 +60,7 @@ export function nextServices({ manifests, services }: Bundle, { objects }: Obser
         ...service.mounts.filter(({ path }) => !info.mounts.some((mount) => mount.path === path)),
       ];
       const interpolated = Object.keys(info.variables).filter((name) => info.variables[name]);
-      return { manifest, next: { ...service, mounts, interpolated } };
+      return { manifest, next: { ...service, mounts, interpolated, fromEnvFiles: info.fromEnvFiles?.slice() } };
     }),
   );
 }

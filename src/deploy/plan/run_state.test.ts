@@ -31,6 +31,12 @@ const cases: [string, Event[], string[], string[]][] = [
     [],
   ],
   ["a copy in another project", [onNode, stop("db"), copy], ["db"], ["writer:db:db"]],
+  [
+    "a copy in the parent directory",
+    [onNode, stop("db"), { ...copy, services: mounting("db", "/srv:/data") }],
+    ["db"],
+    ["writer:db:db"],
+  ],
   ["a copy on another node", [onNode, stop("db"), { ...copy, node: "n2" }], ["db"], []],
   [
     "another app on the directory",

@@ -153,6 +153,7 @@ function withStoredFields(
     ...live,
     mounts: [...mounts, ...(omitted ?? [])],
     interpolated: stored?.interpolated,
+    fromEnvFiles: stored?.fromEnvFiles,
     isRemoved: stored?.isRemoved,
   };
 }

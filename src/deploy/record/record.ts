@@ -65,6 +65,8 @@ export const RecordedService = z.object({
   variables: z.array(z.string()),
   /** The same for the variables that its definition interpolates. Undefined if the record was derived. */
   interpolated: z.optional(z.array(z.string())),
+  /** The same for the variables that come from an `env_file`. */
+  fromEnvFiles: z.optional(z.array(z.string())),
   /** It has several replicas, or had them before it was stopped. */
   isScaled: z.optional(z.boolean()),
   /** An earlier deploy found that it had left the files. */

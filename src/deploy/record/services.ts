@@ -24,6 +24,19 @@ export function dataKey(backing: Backing, namespace: string | undefined): string
   return backing.type === "nfs" ? `nfs:${backing.server}:${backing.path}` : undefined;
 }
 
+type PlacedMount = Pick<RecordedMount, "backing" | "subPath"> & { readonly namespace: string | undefined };
+
+/** Whether everything that `inner` mounts is also visible through `outer`. */
+export function containsData(outer: PlacedMount, inner: PlacedMount): boolean {
+  const [above, below] = [outer, inner].map(({ backing, namespace, subPath = "" }) => {
+    const key = dataKey(backing, namespace);
+    return key && `${key}/${subPath}/`.replace(/\/+/g, "/");
+  });
+  return above !== undefined && below?.startsWith(above) === true && isOnSameNode(outer.backing, inner.backing);
+}
+
+export const overlapsData = (a: PlacedMount, b: PlacedMount): boolean => containsData(a, b) || containsData(b, a);
+
 /** A directory without a node may be on any node. */
 export function isOnSameNode(a: Backing, b: Backing): boolean {
   return a.type !== "hostPath" || b.type !== "hostPath" || !a.node || !b.node || a.node === b.node;

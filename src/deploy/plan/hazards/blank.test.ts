@@ -21,7 +21,24 @@ const keys = (values: string) => ({
 });
 const blank = ["blank:app:PASSWORD"];
 
+const filed = (text: string | undefined, more = "", path = "app.env") => ({
+  services: service("app", `volumes: ["data:/data"], env_file: [{path: ${path}, required: false}], ${more}`),
+  files: text === undefined ? {} : { [path]: text },
+});
+const both = "PASSWORD=hunter2\nA=b";
+
 const cases: Case[] = [
+  ["a variable that leaves an env_file", [filed(both), filed("A=b")], blank],
+  ["a variable that leaves an env_file, after down", [filed(both), down, filed("A=b")], blank],
+  ["a variable that leaves an env_file, without a record", [filed(both), upgrade, filed("A=b")], blank],
+  ["a variable that leaves .env as an env_file", [filed(both, "", ".env"), filed("A=b", "", ".env")], blank],
+  ["a variable that leaves .env", [{ ...app(whole), files: { ".env": both } }, app(whole)], blank],
+  ["a variable that is emptied in an env_file", [filed(both), filed("PASSWORD=\nA=b")], blank],
+  ["an optional env_file that is missing", [filed("PASSWORD=hunter2"), filed(undefined)], blank],
+  ["a variable that has left an env_file, once confirmed", [filed(both), filed("A=b"), filed("A=b")], []],
+  ["a variable that moves to the Compose file", [filed(both), filed("A=b", "environment: {PASSWORD: x}")], []],
+  ["an empty variable that leaves an env_file", [filed("PASSWORD=\nA=b"), filed("A=b")], []],
+  ["an env_file that is removed from the Compose file", [filed(both), app("{}")], []],
   ["an unset variable", [app(whole, "hunter2"), app(whole)], blank],
   ["an unset variable, after down", [app(whole, "hunter2"), down, app(whole)], blank],
   ["an unset variable, without a record", [app(whole, "hunter2"), upgrade, app(whole)], blank],

@@ -1,5 +1,6 @@
-/** A value would become blank. A variable or a key that is removed from the files is an ordinary edit. */
+/** A value would become blank. Removing a variable or a key from a Compose file or a manifest is an ordinary edit. */
 
+import { isHiddenArgument } from "../../../compose/context.ts";
 import { domainId, generatorOf } from "../../../compose/coolify.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import { keyReferenceOf, valuesIn, variablesOf } from "../../record/variables.ts";
@@ -77,7 +78,19 @@ function blankVariables(
       value?.includes(generated) && present?.get(key) && !present.get(key)?.includes(generated);
     return (wasSet || generatorOf(name) !== undefined) && [...values].some(isReplaced) ? [name] : [];
   });
+  // Without a record, a value in a Secret may have come from an env_file.
+  const mayBeFromFile = (name: string) => keyReferenceOf(entryOf(old, name)) !== undefined && !isHiddenArgument(name);
+  const wereInFiles = before.fromEnvFiles ?? (before.interpolated ? [] : before.variables.filter(mayBeFromFile));
+  const dropped = next.fromEnvFiles === undefined ? [] : wereInFiles.filter((name) => !values.has(name));
   return [
+    ...dropped.map((name) =>
+      hazard(
+        "blank",
+        [service, name],
+        `${service} was deployed with a value for the variable ${name}, which is not in its env_file now`,
+        `Add ${name} to the file`,
+      ),
+    ),
     ...replaced.map((name) =>
       hazard(
         "blank",

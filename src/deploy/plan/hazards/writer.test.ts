@@ -34,7 +34,18 @@ const stop: Event = ({ objects }) =>
   void Object.assign(objects.get("/apis/apps/v1/namespaces/shop/deployments/db")?.spec ?? {}, { replicas: 0 });
 const onFile = (name: string) => ({ ...on(name, "./app.db:/app.db"), node: "n1", files: { "app.db": "x" } });
 
+const inDirectory = (name: string, path: string) => ({ ...on(name, `${path}:/data`), node: "n1" });
+
 const cases: Case[] = [
+  ["another project in a subdirectory", [onNode, { ...inDirectory("pg", "/srv/db/pg"), ...blog }], ["writer:pg:db"]],
+  ["another project in the parent", [onNode, { ...inDirectory("pg", "/srv"), ...blog }], ["writer:pg:db"]],
+  ["another project in a directory with a longer name", [onNode, { ...inDirectory("pg", "/srv/db2"), ...blog }], []],
+  [
+    "a mount that widens to another project's directory",
+    [onNode, { ...inDirectory("pg", "/srv/pg"), ...blog }, { ...inDirectory("pg", "/srv"), ...blog }],
+    ["data:pg:/data", "writer:pg:db"],
+  ],
+  ["a nested directory, once confirmed", [onNode, { ...inDirectory("pg", "/srv"), ...blog }, onNode], []],
   ["a renamed service with a database file", [onFile("db"), onFile("pg")], ["writer:pg:db"]],
   ["a renamed service", [on("db"), on("pg")], ["writer:pg:db"]],
   ["a renamed service, without a record", [on("db"), upgrade, on("pg")], ["writer:pg:db"]],

@@ -4,7 +4,7 @@ import { stoppedKey } from "../../../kinds/meta/compose_label.ts";
 import type { Manifest } from "../../manifest.ts";
 
 import type { RecordedMount } from "../../record/record.ts";
-import { dataKey, isOnSameNode, isSameBacking, mountsOf } from "../../record/services.ts";
+import { containsData, dataKey, isSameBacking, mountsOf, overlapsData } from "../../record/services.ts";
 import {
   containersOf,
   findIn,
@@ -28,19 +28,13 @@ export interface Handover {
   readonly hazards: readonly Hazard[];
 }
 
-const writtenBy = (workload: LiveObject): RecordedMount[] =>
-  containersOf(workload.object)
-    .flatMap((container) => mountsOf(workload, container))
-    .filter(({ isWritable }) => isWritable);
-
-function writes(workload: LiveObject | undefined, { backing, subPath }: RecordedMount, namespace: string | undefined) {
-  return (workload === undefined ? [] : writtenBy(workload)).some(
-    (one) =>
-      dataKey(one.backing, workload?.namespace) === dataKey(backing, namespace) &&
-      isOnSameNode(one.backing, backing) &&
-      (!one.subPath || !subPath || one.subPath === subPath),
-  );
-}
+const writtenBy = (workload: LiveObject | undefined) =>
+  workload === undefined
+    ? []
+    : containersOf(workload.object)
+        .flatMap((container) => mountsOf(workload, container))
+        .filter(({ isWritable }) => isWritable)
+        .map((mount) => ({ ...mount, namespace: workload.namespace }));
 
 export function orphanRemedy({ bundle, options }: Comparison, { kind, name, namespace }: LiveObject): string {
   const pruning = bundle.owner?.type === "source" ? "turn on pruning" : "remove the orphans (--remove-orphans)";
@@ -101,14 +95,18 @@ function conflicts(comparison: Comparison, { superseded, orphans }: Leftovers): 
     const live = liveOf(manifest);
     const current = live && (isActive(live) || isKind(live, "Job")) ? live : undefined;
     const gained = writtenBy(manifest).filter(
-      (one) => !writes(current, one, namespace) && !isShareable(comparison, manifest, one),
+      (one) => !writtenBy(current).some((old) => containsData(old, one)) && !isShareable(comparison, manifest, one),
     );
     return running.flatMap((other): Conflict[] => {
       if (other === live) return [];
       const successor = bundle.manifests.find((one) => one.name === other.name && targetKey(one) === targetKey(other));
       if (other.namespace === namespace && isServiceOf(bundle.project, other) && sharesService(manifest, other))
         return [{ manifest, other, successor, mount: undefined }];
-      const mount = gained.find((one) => writes(other, one, namespace) && !writes(successor, one, namespace));
+      const mount = gained.find((one) => {
+        const isWrittenBy = (workload: LiveObject | undefined) =>
+          writtenBy(workload).some((its) => overlapsData(its, one));
+        return isWrittenBy(other) && !isWrittenBy(successor);
+      });
       return mount === undefined ? [] : [{ manifest, other, successor, mount }];
     });
   });

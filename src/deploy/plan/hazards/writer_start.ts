@@ -1,6 +1,6 @@
 /** While a service was stopped, a copy of it may have taken its data: a renamed service, or another project. */
 import type { RecordedService } from "../../record/record.ts";
-import { dataKey, isOnSameNode, servicesOf } from "../../record/services.ts";
+import { overlapsData, servicesOf } from "../../record/services.ts";
 import { isActive, isKind, isTopWorkload, projectOf, targetKey } from "../../record/workloads.ts";
 import { hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
@@ -13,7 +13,7 @@ function writtenMounts(workload: LiveObject) {
   return servicesOf(workload, []).flatMap((service) =>
     service.mounts
       .filter(({ isWritable }) => isWritable)
-      .map((mount) => ({ ...mount, key: dataKey(mount.backing, workload.namespace), image: repositoryOf(service) })),
+      .map((mount) => ({ ...mount, namespace: workload.namespace, image: repositoryOf(service) })),
   );
 }
 
@@ -35,9 +35,7 @@ export function startHazards({ record, objects }: Observed, starting: readonly L
       const mount = writtenMounts(workload).find((own) =>
         theirs.some(
           (one) =>
-            one.key === own.key &&
-            isOnSameNode(one.backing, own.backing) &&
-            (!one.subPath || !own.subPath || one.subPath === own.subPath) &&
+            overlapsData(one, own) &&
             (isOurs ? one.image === own.image || one.path === own.path : one.image === own.image),
         ),
       );
