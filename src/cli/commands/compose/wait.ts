@@ -2,15 +2,23 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import type { Cli } from "../../cli.ts";
 import { waitForObject } from "../../client/wait_for_object.ts";
 import { type Container, containerOf, findServices, listContainers, listOneOffs } from "../../compose/containers.ts";
-import { composeCommand } from "../../compose/project_flags.ts";
+import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { takeDown } from "../../compose/take_down.ts";
 import { findTarget, type Target } from "../../compose/target.ts";
 import { ExitError } from "../../errors.ts";
+
+/** As in timeout(1). A container that fails usually exits with 1. */
+const timeoutCode = 124;
 
 export function define(cli: Cli) {
   return composeCommand("Wait until the containers of services exit, and exit with the last one's code")
     .argument("[service...]", "Services to wait for (default: all)")
     .option("--down-project", "Then remove the project's services, as down does")
+    .option(
+      "--timeout <seconds>",
+      "Exit with 124 if a container still runs after this time (default: no limit)",
+      parseCount,
+    )
     .addHelpText("after", "\nExample:\n  wherry compose wait migrate")
     .action(async (wanted, flags) => {
       const target = await findTarget(cli, flags);
@@ -21,31 +29,43 @@ export function define(cli: Cli) {
       const active = all.filter(({ state }) => state !== "exited");
       const containers = active.length > 0 ? active : all.toSorted((a, b) => a.sinceMs - b.sinceMs);
       if (containers.length === 0) throw new Error(`no containers for project "${target.name}"`);
+      const timeoutMs = (flags.timeout || Number.POSITIVE_INFINITY) * 1000;
+      const late: string[] = [];
       let code = 0;
       await Promise.all(
         containers.map(async (container) => {
-          const exit = await exitOf(cli, target, container);
+          const exit = await exitOf(cli, target, container, timeoutMs);
+          if (exit === undefined) return void late.push(container.name);
           code = exit.code;
           await cli.print(`container "${exit.id}" exited with status code ${exit.code}`);
         }),
       );
+      if (late.length > 0) {
+        await cli.warn(
+          `error: still running after ${flags.timeout} s: ${[...new Set(late)].sort().join(", ")}. Nothing was stopped`,
+        );
+        throw new ExitError(timeoutCode);
+      }
       if (flags.downProject) await takeDown(cli, target, { services: [], removesOrphans: true });
       if (code !== 0) throw new ExitError(code);
     });
 }
 
-async function exitOf(cli: Cli, { namespace }: Target, first: Container) {
+/** Resolves to undefined if the time is over first. */
+async function exitOf(cli: Cli, { namespace }: Target, first: Container, timeoutMs: number) {
   const { name, uid } = first.pod.metadata;
   const hasExited = ({ state, restarts, exitCode }: Container) =>
     exitCode !== undefined && (state === "exited" || state === "restarting" || restarts > first.restarts);
   let last = first;
-  if (!hasExited(first))
-    await waitForObject(cli, { kind: podKind, namespace, name }, Number.POSITIVE_INFINITY, (found) => {
+  const isOver =
+    hasExited(first) ||
+    (await waitForObject(cli, { kind: podKind, namespace, name }, timeoutMs, (found) => {
       if (found?.metadata?.uid !== uid) return true;
       // Sound: the server has validated the pod.
       last = containerOf(found as unknown as Container["pod"], first.name, first.index);
       return hasExited(last);
-    });
+    }));
+  if (!isOver) return undefined;
   if (!hasExited(last)) throw new Error(`the pod ${name} was deleted before it reported an exit code`);
   return { id: first.id || last.id, code: last.exitCode ?? 0 };
 }
