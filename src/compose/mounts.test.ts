@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
 import { composedObjects } from "./objects.ts";
-import { type Project, readProject, withServices } from "./project.ts";
+import { type Project, readProject } from "./project.ts";
 import { withRunningTemplate } from "./running_template.ts";
+import { withServices } from "./selection.ts";
 
 interface Host {
   readonly directory?: string;

@@ -132,23 +132,6 @@ export async function readProject(sources: readonly Source[], options: ProjectOp
   };
 }
 
-/**
- * Also enables these services of inactive profiles, but not their dependencies. A running service that shares another's
- * pod needs this, or the pod would be replaced without it.
- */
-export function withServices(project: Project, names: readonly string[]): Project {
-  const entries = Object.entries(project.inactive ?? {});
-  const all = { ...project.services, ...Object.fromEntries(entries.filter(([name]) => names.includes(name))) };
-  return {
-    ...project,
-    // In the order of the files, which is the order of a pod's containers.
-    services: Object.fromEntries(
-      Object.entries(all).toSorted(([a], [b]) => (project.order?.indexOf(a) ?? 0) - (project.order?.indexOf(b) ?? 0)),
-    ),
-    inactive: Object.fromEntries(entries.filter(([name]) => !names.includes(name))),
-  };
-}
-
 /** Known before the rest is read, which may use it as a variable. The last file that says one counts. */
 async function nameIn(sources: readonly Source[], variables: Variables): Promise<string | undefined> {
   for (const { path, text } of sources.toReversed()) {

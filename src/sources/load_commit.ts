@@ -1,6 +1,7 @@
 /** Fetches a commit and converts its files to objects. Nothing in the cluster is changed. */
 import { type Bundle, readInThisProcess, resolveBundle } from "../deploy/bundle.ts";
 import { userManager } from "../deploy/change_author.ts";
+import { keepingGuests } from "../deploy/compose/running_services.ts";
 import { type DeployContext, DeployError } from "../deploy/context.ts";
 import { readWithGenerated } from "../deploy/generated_values.ts";
 import { limits } from "../deploy/read/input.ts";
@@ -68,7 +69,7 @@ export async function loadCommit(
       notes = tree.notes;
       const paths = tree.path === "" ? undefined : [tree.path];
       const input = { files: tree.files, paths, type, profiles: spec.profiles, defaultProject: name };
-      const reader = context.read ?? readInThisProcess;
+      const reader = keepingGuests(attempt.api, context.read ?? readInThisProcess, namespace);
       const readWith = (values: Draft["variables"]) => reader({ ...input, variables: values });
       const { read, generated } = await readWithGenerated(attempt.api, context.random, readWith, variables, namespace);
       // Unlike a Compose project, manifests may span several namespaces.

@@ -2,7 +2,6 @@
 import { parseEnvFile } from "../../compose/env_file.ts";
 import { normalisedProjectName } from "../../compose/namespace.ts";
 import { type Project, type ProjectOptions, readProject, type Source } from "../../compose/project.ts";
-import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { absolutePath, directoryOf } from "../path.ts";
 import { projectFiles } from "./files.ts";
@@ -125,23 +124,6 @@ export function profilesOf({ services }: Project, service: string): string[] {
   return Array.isArray(profiles) ? profiles.map(String) : [];
 }
 
-/** `wanted` and every service that they need, each after those that it needs. */
-export function withDependencies({ services }: Project, wanted: readonly string[]): string[] {
-  const [seen, ordered] = [new Set<string>(), new Set<string>()];
-  const visit = (name: string) => {
-    const service = services[name];
-    if (service === undefined || seen.has(name)) return;
-    seen.add(name);
-    const { depends_on: needs, links, volumes_from: lenders, network_mode: network } = service;
-    if (isRecord(needs)) Object.keys(needs).forEach(visit);
-    for (const entry of [links, lenders, String(network).startsWith("service:") ? network : []].flat())
-      if (typeof entry === "string") visit(entry.replace(/^service:/, "").split(":")[0] ?? "");
-    ordered.add(name);
-  };
-  wanted.forEach(visit);
-  return [...ordered];
-}
-
 async function searchUpwards(cli: Cli, directory: string): Promise<string[]> {
   const firstOf = async (names: readonly string[]) => {
     for (const path of names.map((name) => absolutePath(directory, name)))
@@ -165,3 +147,5 @@ async function readSource(cli: Cli, given: string): Promise<Source> {
   if (text === undefined) throw new Error(`the Compose file ${path} does not exist, or is a directory`);
   return { path, text };
 }
+
+export { withDependencies } from "../../compose/selection.ts";

@@ -4,9 +4,11 @@ import { readList } from "../../client/rest/object.ts";
 import { objectName } from "../../compose/names.ts";
 import { namespaceProject } from "../../compose/namespace.ts";
 import { type Composed, composedObjects } from "../../compose/objects.ts";
-import { type Project, withServices } from "../../compose/project.ts";
+import type { Project } from "../../compose/project.ts";
+import { inactiveGuests, withRunningGuests } from "../../compose/selection.ts";
 import { type ApplyBundleOptions, applyBundle } from "../../deploy/apply.ts";
 import { type Bundle, composeBundle, implicitNamespace } from "../../deploy/bundle.ts";
+import { runningServices } from "../../deploy/compose/running_services.ts";
 import type { DeployContext } from "../../deploy/context.ts";
 import type { Manifest } from "../../deploy/manifest.ts";
 import { belongsToAny } from "../../deploy/plan/usage.ts";
@@ -17,13 +19,12 @@ import { podKind } from "../../kinds/core/pod.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
-import { withDependencies } from "./definition.ts";
 import { localDirectories, projectFiles } from "./files.ts";
 import { checkPreview, explainingRejection, reportConfirmed } from "./hazards.ts";
 import { releaseHeldPorts } from "./held_ports.ts";
 import { checkNotWrittenByDocker } from "./import/docker_project.ts";
 import { checkNoImportInProgress } from "./import/record.ts";
-import { type DefinedTarget, exists, listObjects, readNamespace, workloadKinds } from "./target.ts";
+import { type DefinedTarget, exists, readNamespace } from "./target.ts";
 import { serviceNamesIn } from "./workload_fields.ts";
 
 export interface Deployment {
@@ -41,17 +42,6 @@ type Leniency = { readonly isLenient?: boolean | undefined };
 export const convert = (cli: Cli, project: Project, leniency: Leniency = {}) =>
   composedObjects(project, { files: projectFiles(cli), directories: localDirectories(cli) }, leniency);
 
-/** A service of an inactive profile that runs in the pod of another service stays in it, as Compose leaves it running. */
-async function withRunningGuests(cli: Cli, target: DefinedTarget, project: Project): Promise<Project> {
-  const guests = Object.entries(project.inactive ?? {})
-    .filter(([, { network_mode: mode }]) => String(mode).startsWith("service:"))
-    .map(([name]) => name);
-  if (guests.length === 0) return project;
-  const present = (await listObjects(cli, target, workloadKinds)).flatMap(({ object }) => serviceNamesIn(object));
-  const running = guests.filter((name) => present.includes(objectName(name)));
-  return withServices(project, withDependencies(target.definition.whole, running));
-}
-
 /** The whole project is converted, because a service's objects depend on the other services. */
 export async function planDeployment(
   cli: Cli,
@@ -60,7 +50,9 @@ export async function planDeployment(
   services: readonly string[],
   leniency: Leniency = {},
 ): Promise<Deployment> {
-  const composed = await convert(cli, await withRunningGuests(cli, target, project), leniency);
+  const hasGuests = inactiveGuests(project).length > 0;
+  const running = hasGuests ? await runningServices((await cli.session()).api, target.name, target.namespace) : [];
+  const composed = await convert(cli, withRunningGuests(project, running), leniency);
   const source = target.definition.paths.join(", ");
   // The commands print the notes themselves, before they build images or ask for confirmation.
   const bundle = {

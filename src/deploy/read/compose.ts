@@ -2,6 +2,7 @@ import { ComposeError } from "../../compose/compose_error.ts";
 import { normalisedProjectName } from "../../compose/namespace.ts";
 import { composedObjects } from "../../compose/objects.ts";
 import { type Project, readProject } from "../../compose/project.ts";
+import { inactiveGuests, withRunningGuests } from "../../compose/selection.ts";
 import { pasteMistake } from "../../lib/yaml/documents.ts";
 import { DeployError } from "../context.ts";
 import { locationOf } from "../location.ts";
@@ -35,7 +36,7 @@ export async function readCompose(input: DeployInput, paths: readonly string[]):
 }
 
 async function convert(input: DeployInput, texts: ReadonlyMap<string, string>, files: TreeFiles): Promise<ReadResult> {
-  const project = await namedProject(input, texts, files);
+  const project = withRunningGuests(await namedProject(input, texts, files), input.running ?? []);
   const built = Object.entries(project.services).find(([, { build, image }]) => build !== undefined && !image);
   if (built !== undefined)
     throw new DeployError(
@@ -52,6 +53,7 @@ async function convert(input: DeployInput, texts: ReadonlyMap<string, string>, f
     services,
     declared,
     generalNotes,
+    inactiveGuests: inactiveGuests(project),
     notes: [
       ...notes.map(withRelativePaths),
       ...builds.map(({ image }) => `${image} is not built here, so the nodes use the image that they have or can pull`),

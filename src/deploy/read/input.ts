@@ -21,6 +21,8 @@ export interface DeployInput {
   /** In place of the shell's environment. They override .env. */
   readonly variables?: Readonly<Record<string, string>> | undefined;
   readonly profiles?: readonly string[] | undefined;
+  /** The services that the project has in the cluster, for `withRunningGuests`. */
+  readonly running?: readonly string[] | undefined;
   /** Like `docker compose -p`. */
   readonly project?: string | undefined;
   /** The project's name if its files do not give one. */
@@ -58,6 +60,8 @@ export interface ReadResult {
   readonly services?: readonly ServiceInfo[] | undefined;
   readonly declared?: readonly string[] | undefined;
   readonly generalNotes?: readonly string[] | undefined;
+  /** If there are any, the objects depend on `DeployInput.running`. */
+  readonly inactiveGuests?: readonly string[] | undefined;
   readonly notes: readonly string[];
   readonly variables: readonly Variable[];
   /** Paths that the project refers to and that are not in the tree. */

@@ -7,6 +7,7 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { applyBundle } from "../apply.ts";
 import { type Bundle, readInThisProcess, resolveBundle } from "../bundle.ts";
 import { userManager } from "../change_author.ts";
+import { keepingGuests } from "../compose/running_services.ts";
 import { type DeployContext, DeployError, type DeployEvent } from "../context.ts";
 import { missingRight } from "../failure_text.ts";
 import { readWithGenerated, readWithPlaceholders } from "../generated_values.ts";
@@ -162,8 +163,9 @@ export class DeployService {
 
   /** Rejects with DeployError. `onRead` gets the result of each reading. */
   async #load({ api }: DeployContext, request: DeployRequest, seed: string, onRead?: (read: ReadResult) => void) {
+    const readInput = keepingGuests(api, this.#options.read ?? readInThisProcess, request.namespace);
     const reader = async (variables: Variables) => {
-      const read = await this.#reader(request)(variables);
+      const read = await readInput({ ...inputOf(request), variables });
       onRead?.(read);
       return read;
     };
@@ -175,7 +177,7 @@ export class DeployService {
     return { bundle: { ...bundle, generated }, saved, options };
   }
 
-  #reader(request: DeployRequest, defaultProject?: string): (variables: Variables) => Promise<ReadResult> {
+  #reader(request: DeployRequest, defaultProject: string): (variables: Variables) => Promise<ReadResult> {
     return (variables) => (this.#options.read ?? readInThisProcess)({ ...inputOf(request), variables, defaultProject });
   }
 

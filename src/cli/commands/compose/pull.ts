@@ -1,7 +1,8 @@
 import { Option } from "@commander-js/extra-typings";
+import { withDependencies } from "../../../compose/selection.ts";
 import type { Cli } from "../../cli.ts";
 import { serviceSpec } from "../../compose/canonical_form.ts";
-import { requireDefinition, withDependencies } from "../../compose/definition.ts";
+import { requireDefinition } from "../../compose/definition.ts";
 import { reportStep } from "../../compose/lifecycle.ts";
 import { pullImages } from "../../compose/node_images.ts";
 import { composeCommand } from "../../compose/project_flags.ts";

@@ -1,13 +1,14 @@
 import { InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { z } from "zod";
 import { objectName } from "../../../compose/names.ts";
+import { withDependencies } from "../../../compose/selection.ts";
 import { isStopped } from "../../../deploy/execute/stopped.ts";
 import type { Manifest } from "../../../deploy/manifest.ts";
 import type { Cli } from "../../cli.ts";
 import { renewalOf } from "../../compose/anonymous_volumes.ts";
 import { runAttached } from "../../compose/attached.ts";
 import { listContainers } from "../../compose/containers.ts";
-import { checkServices, withDependencies } from "../../compose/definition.ts";
+import { checkServices } from "../../compose/definition.ts";
 import {
   applyDeployment,
   checkDeployment,
