@@ -88,12 +88,25 @@ export class Poller {
     );
   }
 
+  async #runPaused(sync: SourceSync, source: StoredSource, signal: AbortSignal): Promise<void> {
+    const { clock, log } = this.#context;
+    for (let lastError = ""; !signal.aborted; await sleep(clock, followMs, signal)) {
+      const attempt = abortedWith(signal);
+      const error = await sync.takeUpPaused(source, attempt.signal).then(() => "", describeError);
+      attempt.abort();
+      if (error === "" || signal.aborted) return;
+      if (error !== lastError) log.warn("cannot record a paused Git source; retrying", { source: source.name, error });
+      lastError = error;
+    }
+  }
+
   async #run(sync: SourceSync, source: StoredSource, signal: AbortSignal): Promise<void> {
+    if (source.pausedBy !== undefined) return this.#runPaused(sync, source, signal);
     const { clock, log } = this.#context;
     let lastError = "";
     let nextPollMs = clock.monotonicMs();
     let rounds = 0;
-    while (!signal.aborted && source.pausedBy === undefined) {
+    while (!signal.aborted) {
       // The signals that requests derive from this one are released when it is aborted.
       const poll = abortedWith(signal);
       const isDue = nextPollMs <= clock.monotonicMs();

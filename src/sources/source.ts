@@ -143,6 +143,10 @@ const Rollout = z.object({
 });
 export type Rollout = z.infer<typeof Rollout>;
 
+/** A Job that deletes itself, and that has not been seen to succeed. */
+const AwaitedJob = z.object({ object: SourceObject, uid: z.string(), missingSinceMs: z.number().optional() });
+export type AwaitedJob = z.infer<typeof AwaitedJob>;
+
 export const SourceStatus = z.object({
   /** The revision of the source that was last handled. */
   revision: z.string().default(""),
@@ -158,6 +162,7 @@ export const SourceStatus = z.object({
   /** Identifies the source's record. It is set at the first poll. */
   deployment: z.object({ type: SourceType, name: z.string(), namespace: z.string() }).optional(),
   rollouts: z.array(Rollout).optional(),
+  awaitedJobs: z.array(AwaitedJob).optional(),
   drift: z.array(Drift).default([]),
   /** Objects that are no longer in the repository, but still exist. */
   removed: z.array(SourceObject).default([]),

@@ -13,6 +13,8 @@ import { canonicalJson } from "../lib/json/fields.ts";
 import { requireConfirmed, requireNoProblems, switchHazards } from "./commit_check.ts";
 import type { SourceContext } from "./context.ts";
 import { driftOf } from "./drift.ts";
+import { recordWithoutCommit, withCreatedUids } from "./earlier_release.ts";
+import { checkExpiringJobs, expiringJobs } from "./expiring_jobs.ts";
 import type { Commit } from "./git/git.ts";
 import { appliedObjects, nextInventory, previousObjects } from "./inventory.ts";
 import {
@@ -56,6 +58,8 @@ export class SourceSync {
   /** The last poll stopped before it had checked everything, so only the next poll can clear its error. */
   #hasPollFailed = false;
   #hasRecord = false;
+  /** What an earlier release has applied is taken up once. */
+  #isTakenUp = false;
 
   constructor(context: SyncContext, { status }: StoredSource) {
     this.#context = context;
@@ -74,6 +78,7 @@ export class SourceSync {
     this.#failure = undefined;
     this.#hasPollFailed = true;
     await this.#run(source, signal, async () => {
+      await this.#takeUp(source, attempt);
       this.#failure = await this.#deploy(source, attempt);
       await this.#measure(source, attempt, await this.#checkWorkloads(attempt));
       this.#hasPollFailed = false;
@@ -90,6 +95,24 @@ export class SourceSync {
       const workloads = await this.#checkWorkloads(attempt);
       if (wasProgressing && !this.isProgressing) await this.#measure(source, attempt, workloads);
     });
+  }
+
+  /** For a paused source. It changes nothing that runs. Rejects if it is to be tried again. */
+  async takeUpPaused(source: StoredSource, signal: AbortSignal): Promise<void> {
+    if (!this.#isFromEarlierRelease) return;
+    await authorizeSource(this.#context, source);
+    await this.#takeUp(source, attemptOf(this.#context, source.definition, signal));
+  }
+
+  get #isFromEarlierRelease(): boolean {
+    return !this.#isTakenUp && this.#status.deployment === undefined && this.#status.objects.length > 0;
+  }
+
+  async #takeUp(source: StoredSource, attempt: Attempt): Promise<void> {
+    if (!this.#isFromEarlierRelease) return;
+    this.#update({ objects: await withCreatedUids(attempt, this.#status.objects) });
+    await recordWithoutCommit(attempt, source, appliedObjects(this.#status), this.#options(source).previous ?? []);
+    this.#isTakenUp = true;
   }
 
   async #run(source: StoredSource, signal: AbortSignal, work: () => Promise<void>): Promise<void> {
@@ -144,7 +167,7 @@ export class SourceSync {
     return loaded;
   }
 
-  /** Takes up a commit that an earlier leader or release has applied. Only a missing record is written. */
+  /** Takes up a commit that an earlier leader or release has applied. Only its record is written. */
   async #adopt(source: StoredSource, attempt: Attempt, loaded: LoadedCommit): Promise<void> {
     this.#current = loaded;
     if (this.#hasRecord) return;
@@ -205,6 +228,7 @@ export class SourceSync {
     this.#update({
       objects: nextInventory(objects, changes, result.record?.objects ?? []),
       rollouts: undefined,
+      awaitedJobs: expiringJobs(bundle, changes, result.record?.objects ?? [], this.#status.awaitedJobs),
       removed: driftOf(name, bundle, changes, []).removed,
       notes: [...loaded.notes, ...notes].slice(0, 50).map((note) => withoutSecrets(note, definition).slice(0, 1000)),
       applied: { commit, revision, at, error: result.isOk ? undefined : failureOf(failure, definition, commit) },
@@ -218,8 +242,15 @@ export class SourceSync {
     const appliedAt = this.#status.applied?.at ?? "";
     const workloads = await readWorkloads(api, appliedObjects(this.#status), nowMs);
     const failures = vanishedFailures(this.#status.rollouts, workloads);
-    const rollouts = [...failures, ...rolloutsOf(workloads, appliedAt, nowMs)].slice(0, 100);
-    this.#update({ rollouts: rollouts.length === 0 ? undefined : rollouts });
+    const unknown = (this.#status.awaitedJobs ?? []).filter(
+      ({ object }) => !failures.some((one) => keyOf(one.object) === keyOf(object)),
+    );
+    const jobs = await checkExpiringJobs(api, unknown, workloads, nowMs);
+    const rollouts = [...failures, ...jobs.rollouts, ...rolloutsOf(workloads, appliedAt, nowMs)].slice(0, 100);
+    this.#update({
+      rollouts: rollouts.length === 0 ? undefined : rollouts,
+      awaitedJobs: jobs.awaited.length === 0 ? undefined : jobs.awaited,
+    });
     return workloads;
   }
 

@@ -31,7 +31,7 @@ export interface Version extends PlanOptions {
   /** By their paths in the project. "large" stands for more than can be copied. */
   readonly files?: Readonly<Record<string, string>>;
   readonly environment?: Readonly<Record<string, string>>;
-  readonly source?: string;
+  readonly source?: string | undefined;
 }
 
 export class Cluster {

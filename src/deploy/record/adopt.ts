@@ -1,15 +1,16 @@
 /** Gives a record to a source's deployment that an earlier release has applied. Nothing is restarted. */
 import { query, resourcePath } from "../../client/rest/api_connection.ts";
+import { objectName } from "../../compose/names.ts";
 import type { Bundle } from "../bundle.ts";
 import type { DeployContext } from "../context.ts";
 import { keyOf } from "../manifest.ts";
 import { planDeploy } from "../plan/deploy.ts";
-import type { Observed, PlanOptions } from "../plan/plan.ts";
+import type { LiveObject, Observed, PlanOptions } from "../plan/plan.ts";
 import { missingMembership } from "./membership.ts";
 import { observe } from "./observe.ts";
-import type { DeploymentRecord } from "./record.ts";
-import { undefinedIfHidden, writeRecord } from "./store.ts";
-import { targetKey } from "./workloads.ts";
+import type { DeploymentId, DeploymentRecord, Owner } from "./record.ts";
+import { readRecord, undefinedIfHidden, writeRecord } from "./store.ts";
+import { isTopWorkload, projectOf, targetKey } from "./workloads.ts";
 
 type Writer = Pick<DeployContext, "api" | "manager">;
 
@@ -18,6 +19,28 @@ export async function recordApplied(writer: Writer, bundle: Bundle, options: Pla
   const observed = await observe(writer.api, bundle, options);
   const plan = planDeploy(observed, bundle, options);
   await store(writer, observed, plan.hazards.length === 0 ? plan.record : observed.record);
+}
+
+/** The project that all of the workloads belong to. Its exact name is `expected`, if that fits their label. */
+export function runningProject(objects: readonly LiveObject[], expected: string | undefined): string | undefined {
+  const [label, ...others] = objects.filter(isTopWorkload).map(projectOf);
+  if (others.some((one) => one !== label)) return undefined;
+  return expected !== undefined && objectName(expected) === label ? expected : label;
+}
+
+/** Without the files: the record is derived from the objects in `previous`. An existing record is left alone. */
+export async function recordRunning(
+  writer: Writer,
+  id: DeploymentId,
+  owner: Owner,
+  previous: PlanOptions["previous"],
+): Promise<void> {
+  if ((await readRecord(writer.api, id)) !== undefined) return;
+  const { type, name, namespace } = id;
+  const names = type === "compose" ? { project: objectName(name), projectName: name } : { name };
+  const bundle = { ...names, namespace, owner, manifests: [], services: [], declared: [], notes: [] };
+  const observed = await observe(writer.api, bundle, { previous });
+  await store(writer, observed, observed.record);
 }
 
 async function store({ api, manager }: Writer, { objects }: Observed, record: DeploymentRecord | undefined) {

@@ -17,3 +17,14 @@ export function appliersOf(object: AnyObject): string[] {
     })
     .map((entry) => String(fieldOf(entry, "manager")));
 }
+
+/** Whether the manager has applied the object, and no other has set any of its content, as its creator would have. */
+export function isCreatedBy(object: AnyObject, manager: string | undefined): boolean {
+  const hasContent = (entry: unknown) =>
+    Object.keys(fieldOf(entry, "fieldsV1") ?? {}).some((key) => key !== "f:metadata" && key !== "f:status");
+  const authors = listAt(object, "metadata", "managedFields")
+    .filter((entry) => !fieldOf(entry, "subresource") && hasContent(entry))
+    .map((entry) => fieldOf(entry, "manager"));
+  const appliers = appliersOf(object);
+  return appliers.length > 0 && [...appliers, ...authors].every((one) => one === manager);
+}

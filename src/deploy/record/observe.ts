@@ -167,6 +167,13 @@ async function isRemovedSource(api: RestClient, owner: Owner): Promise<boolean> 
   );
 }
 
+/** Those of the objects that exist, and that the caller may read. */
+export async function observeObjects(api: RestClient, objects: readonly ObjectRef[]): Promise<LiveObject[]> {
+  const live = new LiveObjects(api);
+  await live.get(await targetsOf(api, objects));
+  return live.objects;
+}
+
 async function targetsOf(api: RestClient, objects: readonly ObjectRef[]): Promise<Target[]> {
   const kinds = new KindRegistry(allKinds);
   if (objects.some(({ apiVersion, kind }) => kinds.byKind(apiVersion, kind) === undefined))

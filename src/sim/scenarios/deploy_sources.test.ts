@@ -1,0 +1,122 @@
+/** Git sources and Compose projects after their first deploy. */
+import { expect } from "bun:test";
+import { deployPath } from "../../deploy/route/protocol.ts";
+import { checkout, composeFile, configMap, image, type Shop, scenario, service } from "./shop.test_support.ts";
+
+const manifests = (...objects: string[]) => ({ "app.yaml": objects.join("\n---\n") });
+const podOf = (container: object, more: object = {}) => ({
+  metadata: { labels: { app: "app" } },
+  spec: { containers: [{ name: "app", image, ...container }], ...more },
+});
+const deployment = (container: object = {}) =>
+  JSON.stringify({
+    ...{ apiVersion: "apps/v1", kind: "Deployment", metadata: { name: "app" } },
+    spec: {
+      selector: { matchLabels: { app: "app" } },
+      template: podOf({ env: [{ name: "PROJECT", value: "shop" }], ...container }),
+    },
+  });
+
+/** Leaves the source as an earlier release would have, after it was removed and added again. */
+async function asEarlierRelease(shop: Shop, name: string, record: string): Promise<void> {
+  const { deployment: _, objects, ...rest } = (await shop.source(name)).status;
+  const status = { ...rest, objects: objects.map((one) => ({ ...one, uid: undefined })) };
+  const data = { status: Buffer.from(JSON.stringify(status)).toString("base64") };
+  await shop.must(`patch secret wherry-source-${name} -n kube-system -p ${JSON.stringify({ data })}`);
+  await shop.must(`delete configmap wherry-${record} -n shop`);
+  await shop.must("annotate deployments,configmaps --all -n shop wherry.io/applied-by-");
+}
+
+scenario(
+  "a source of an earlier release prunes what it had created, but not what it had found",
+  async (shop, cluster) => {
+    await shop.must("create namespace shop");
+    await shop.must("create configmap found -n shop --from-literal a=by-hand");
+    const url = await cluster.push(
+      "app",
+      manifests(deployment(), ...["own", "found", "kept"].map((name) => configMap(name))),
+    );
+    await shop.must(`source add ${url} -n shop --prune --interval 24h`);
+    await asEarlierRelease(shop, "app", "manifests.app");
+    await cluster.push("app", manifests(configMap("kept")));
+    await cluster.restartServer();
+    await shop.must("source sync app");
+    const left = await shop.must("get deployments,configmaps -n shop -o name");
+    expect(left.match(/(?<=\/)\w+$/gm)).toEqual(["found", "kept"]);
+  },
+);
+
+for (const [state, record, files] of [
+  ["paused", "manifests.app", manifests(deployment())],
+  ["failing", "project.shop", composeFile(service("app"))],
+] as const)
+  scenario(`a ${state} source of an earlier release gets a record, and restarts nothing`, async (shop, cluster) => {
+    await shop.must(`source add ${await cluster.push("app", files)} -n shop --interval 24h`);
+    if (state === "paused") await shop.must("source pause app");
+    else await cluster.push("app", { "compose.yaml": "services: [" });
+    await asEarlierRelease(shop, "app", record);
+    const before = await shop.containerIds();
+    await cluster.restartServer();
+    await cluster.sleep(30_000);
+    const { owner, services } = await shop.record("shop", record);
+    expect([owner, services.map(({ name }) => name)]).toEqual([{ type: "source", name: "app" }, ["app"]]);
+    expect(await shop.containerIds()).toEqual(before);
+    const request = { namespace: "shop", workloads: [{ apiVersion: "apps/v1", kind: "Deployment", name: "app" }] };
+    expect(await cluster.post(`${deployPath}/preview-removal`, request)).toContain("owner:source:app");
+  });
+
+scenario("a source reports a Job that fails and deletes itself between two checks", async (shop, cluster) => {
+  const job = (code: string) =>
+    JSON.stringify({
+      ...{ apiVersion: "batch/v1", kind: "Job", metadata: { name: "migrate" } },
+      spec: {
+        ...{ ttlSecondsAfterFinished: 0, backoffLimit: 0 },
+        template: podOf({ args: ["sim", "sleep", "20000", "exit", code] }, { restartPolicy: "Never" }),
+      },
+    });
+  await shop.must(`source add ${await cluster.push("app", manifests(job("0")))} -n shop --interval 24h`);
+  await cluster.sleep(100_000);
+  expect((await shop.source("app")).state).toBe("Synced");
+  await cluster.push("app", manifests(job("1")));
+  await shop.run("source sync app");
+  await cluster.sleep(100_000);
+  expect(await shop.must("get jobs -n shop -o name")).not.toContain("migrate");
+  expect((await shop.source("app")).status.error?.message).toContain("backoff limit");
+});
+
+scenario(
+  "the console and a source leave a running service of an inactive profile in its pod",
+  async (shop, cluster) => {
+    const files = composeFile(service("vpn"), service("tool", { profiles: ["debug"], network_mode: "service:vpn" }));
+    await shop.deploy(files, { profiles: ["debug"] });
+    const before = await shop.containerIds();
+    await shop.deploy(files);
+    await shop.must(`source add ${await cluster.push("shop", files)} --prune`);
+    expect([before.length, await shop.containerIds()]).toEqual([2, before]);
+  },
+);
+
+scenario("the command that a source shows for an override restores the value from Git", async (shop, cluster) => {
+  const url = await cluster.push(
+    "app",
+    manifests(configMap("git"), deployment({ envFrom: [{ configMapRef: { name: "git" } }] })),
+  );
+  await shop.must(`source add ${url} -n shop --interval 24h`);
+  await shop.must("set env deployment/app -n shop a=edited");
+  await shop.run("source sync app");
+  const { state, status } = await shop.source("app");
+  expect(state).toBe("Drifted");
+  await shop.must(status.drift[0]?.override?.command.replace("wherry ", "") ?? "");
+  await shop.must("source sync app");
+  await cluster.sleep(40_000);
+  expect((await shop.source("app")).state).toBe("Synced");
+  expect((await cluster.containers("shop")).map(({ environment }) => environment.a)).toEqual(["git"]);
+});
+
+scenario("wait --timeout gives up on a service that still runs, and removes nothing", async (shop, cluster) => {
+  await cluster.checkOut(checkout, composeFile(service("task", { restart: "no", command: "sim sleep 30000 exit 3" })));
+  await shop.must("compose up -d");
+  const late = await shop.run("compose wait --timeout 5 --down-project");
+  expect([late.code, late.stderr]).toEqual([124, expect.stringContaining("still running after 5 s: task")]);
+  expect((await shop.run("compose wait --timeout 60")).code).toBe(3);
+});
