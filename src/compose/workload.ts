@@ -6,6 +6,7 @@ import {
 } from "../kinds/core/pod/compose_settings.ts";
 import { containerOf, fieldIfSet, settingsOf } from "./container.ts";
 import { type ComposedObject, type Context, dependsOnAnnotation, filesAnnotation, selectorOf } from "./context.ts";
+import { noteDockerDns } from "./docker_dns.ts";
 import { Environment, hasCredential } from "./environment.ts";
 import { hostAccessVolume } from "./host_access.ts";
 import type { ServiceInfo } from "./mounts.ts";
@@ -15,7 +16,8 @@ import { podSettings } from "./pod_settings.ts";
 import { hasHostIp, portsOf } from "./ports.ts";
 import type { ProjectFiles } from "./project.ts";
 import type { ServiceSpec } from "./service_spec.ts";
-import { mountsOf, noteDockerDns, PodVolumes } from "./volumes.ts";
+import { PodVolumes } from "./volumes/collected.ts";
+import { mountsOf } from "./volumes/container_mounts.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 

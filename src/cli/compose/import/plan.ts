@@ -8,7 +8,7 @@ import { objectName } from "../../../compose/names.ts";
 import type { Project } from "../../../compose/project.ts";
 import { withDependencies } from "../../../compose/selection.ts";
 import { bytes } from "../../../compose/units.ts";
-import { givenName } from "../../../compose/volumes.ts";
+import { givenName } from "../../../compose/volumes/identity.ts";
 import { listRecords } from "../../../deploy/record/store.ts";
 import { persistentVolumeClaimKind } from "../../../kinds/core/persistent_volume_claim.ts";
 import { localPathProvisioner } from "../../../kinds/storage/local_path.ts";

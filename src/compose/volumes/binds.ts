@@ -1,0 +1,133 @@
+/** Bind mounts: a path of the node, a copy of the files, or a claim. */
+import { sha256 } from "@noble/hashes/sha2.js";
+import { bytesToHex } from "@noble/hashes/utils.js";
+import type { Context } from "../context.ts";
+import { noteDockerDns } from "../docker_dns.ts";
+import { slowDigest } from "../environment.ts";
+import { filesToObject } from "../files_as_objects.ts";
+import { objectName } from "../names.ts";
+import type { VolumeSpec } from "../service_spec.ts";
+import type { Collected, Fields } from "./collected.ts";
+import { claimOf } from "./docker_volumes.ts";
+import { anonymous, nameFor, pathIdentity, type ServiceNames } from "./identity.ts";
+
+/** Parts of the machine itself, which are the same on each. */
+const hostPaths =
+  /^\/(?:dev|proc|run|sys|var\/run|lib\/modules|usr\/src|etc\/(?:localtime|timezone|machine-id))(?:\/|$)|^\/$/;
+
+/**
+ * On a node, files and directories are mounted where they are. From another host they are copied if they are small,
+ * and an empty directory becomes a claim.
+ */
+export async function bind(
+  context: Context,
+  found: Collected,
+  names: ServiceNames,
+  volume: VolumeSpec,
+  mountOf: Fields,
+): Promise<void> {
+  const { service } = names;
+  const { source = "", target, read_only: readOnly, bind: options, content: inline } = volume;
+  const identity = pathIdentity(context, source);
+  const where = `services.${service}.volumes: ${source}`;
+  if (source.endsWith("/docker.sock"))
+    context.note(
+      `${where} shows the node's containers, but without the names, labels and networks that Compose gives them`,
+    );
+  if (hostPaths.test(source)) return found.add({ hostPath: { path: source } }, mountOf);
+  const node = await context.directories.node();
+  const local = inline !== undefined && node === undefined ? undefined : await context.directories.read(source);
+  if (local === undefined && inline !== undefined) {
+    const file = { path: "", mode: inline.startsWith("#!") ? 0o700 : 0o600, bytes: Buffer.from(inline) };
+    found.report(volume, identity, { type: "copy" });
+    // The text may contain variables' values, so the mode selects a Secret.
+    return found.addCopy(filesToObject(context, copiedName(context, source), found.next(), [file]), target);
+  }
+  const files = local?.files === "large" ? undefined : local?.files;
+  for (const file of files ?? []) noteDockerDns(context, where, file.bytes);
+  const isFile = local?.kind === "file";
+  if (local === undefined && options?.create_host_path === false) context.reject(`${where} does not exist`);
+  // A writable file that is not text is a program's data, such as an SQLite database.
+  const isData = readOnly !== true && files?.some((one) => one.bytes.includes(0)) === true;
+  // A socket, a pipe or a symbolic link.
+  const isSpecial = isFile && files?.length === 0;
+  const mustStay = !isFile || isSpecial || files === undefined || isData || !found.isMobile;
+  if (node !== undefined && mustStay) {
+    found.pod.node = node;
+    found.pod.isSingle ||= readOnly !== true;
+    // An editor replaces the file, and the container would go on seeing the old one. A writable file changes by itself.
+    const content = isFile && readOnly === true ? files?.[0]?.bytes : undefined;
+    if (content !== undefined) found.pod.digests.push(await slowDigest(content, target));
+    const type = isSpecial ? {} : { type: isFile ? "File" : "DirectoryOrCreate" };
+    found.report(volume, identity, { type: "hostPath", path: source, node });
+    return found.add({ hostPath: { path: source, ...type } }, mountOf);
+  }
+  if (files !== undefined && files.length > 0) {
+    if (readOnly !== true)
+      context.note(`${where} is copied to the cluster with its current content, and is mounted read-only`);
+    if (files.some(({ mode }) => (mode & 0o004) === 0))
+      context.note(
+        `${where} is copied to the cluster, so it is owned by root and readable by all users of the container`,
+      );
+    found.report(volume, identity, { type: "copy" });
+    return found.addCopy(filesToObject(context, copiedName(context, source), found.next(), files), target);
+  }
+  if (local?.kind === "file") {
+    found.report(volume, identity, { type: "none" }, true);
+    return context.note(`${where} is too large to copy to the cluster, and is not mounted: add it to the image`);
+  }
+  if (local?.files === "large")
+    context.note(`${where} is too large to copy to the cluster, so its volume starts empty: fill it with wherry cp`);
+  else
+    context.note(
+      `${where} is not mounted from the server, because the file is not applied there: a volume that starts empty replaces it`,
+    );
+  const claim = claimForSource(context, names, volume);
+  claimOf(context, claim.name);
+  found.pod.isSingle = true;
+  const backing = { type: "claim", name: claim.name } as const;
+  found.report(volume, claim.isSeparate ? anonymous(names, target) : identity, backing, local?.files === "large");
+  found.add({ persistentVolumeClaim: { claimName: claim.name } }, mountOf);
+}
+
+export function propagationOf({ specs, note }: Context, service: string, { bind, target }: VolumeSpec): Fields {
+  const mode = bind?.propagation ?? "";
+  if (!/shared|slave/.test(mode)) return {};
+  if (mode.endsWith("shared") && specs.get(service)?.privileged === true) return { mountPropagation: "Bidirectional" };
+  if (mode.endsWith("shared"))
+    note(`services.${service}.volumes: mounts below ${target} reach the host only with privileged: true`);
+  return { mountPropagation: "HostToContainer" };
+}
+
+/** The claim that replaces a directory. The services that mount it share the claim, named after the first. */
+function claimForSource(context: Context, { service }: ServiceNames, { source = "", target }: VolumeSpec) {
+  const where = `services.${service}.volumes: ${source}`;
+  const binds = [...context.specs].flatMap(([owner, { volumes = [] }]) =>
+    volumes
+      .filter((one) => one.type === "bind" && !hostPaths.test(one.source ?? ""))
+      .map((one) => ({ owner, path: one.source ?? "", target: one.target })),
+  );
+  for (const { owner, path } of binds)
+    if (owner !== service && (path.startsWith(`${source}/`) || source.startsWith(`${path}/`)))
+      context.reject(
+        `${where} is shared with ${owner}, which mounts ${path}, but each service would get a separate volume. Use a named volume, or apply the file on the server`,
+      );
+  const same = binds.filter(({ path }) => path === source);
+  const [first = { owner: service, target }] = same;
+  // Stored projects have one claim for each path at which a single service mounts the directory.
+  const isSeparate = first.target !== target && same.every(({ owner }) => owner === service);
+  if (isSeparate)
+    context.note(
+      `${where} is mounted at ${first.target} and ${target}, which get separate volumes: use a named volume`,
+    );
+  const path = isSeparate ? target : first.target;
+  const name = nameFor(context, "volume", `${context.names.get(first.owner)}${path}`, `${path} of ${first.owner}`);
+  return { name, isSeparate };
+}
+
+/** After where it lies in the project: services that have the same files share one object. */
+function copiedName({ project: { name, directory } }: Context, path: string): string {
+  const own = path.startsWith(`${directory}/`) ? path.slice(directory.length + 1) : path;
+  const digest = bytesToHex(sha256(new TextEncoder().encode(own))).slice(0, 6);
+  return `${objectName(`${name}-${own.slice(own.lastIndexOf("/") + 1)}`).slice(0, 50)}-${digest}`;
+}

@@ -1,0 +1,69 @@
+/** The volumes of a pod, and the mounts of a container, while they are collected. */
+import { slowDigest } from "../environment.ts";
+import type { FileVolume } from "../files_as_objects.ts";
+import type { Backing, DataIdentity, Mount } from "../mounts.ts";
+import type { VolumeSpec } from "../service_spec.ts";
+import { cleanPath } from "./identity.ts";
+
+export type Fields = Readonly<Record<string, unknown>>;
+
+/** The volumes of one pod, which all of its containers add to. */
+export class PodVolumes {
+  readonly volumes: Fields[] = [];
+  readonly digests: string[] = [];
+  /** The node whose files the pod mounts. The pod must run there. */
+  node: string | undefined;
+  /** Only one pod at a time may use them. */
+  isSingle = false;
+}
+
+/** The mounts of one container. */
+export class Collected {
+  readonly pod: PodVolumes;
+  readonly mounts: Fields[] = [];
+  readonly data: Mount[] = [];
+  readonly fill: string[] = [];
+  readonly tmpfs: Record<string, string[]> = {};
+  readonly devices: Record<string, string> = {};
+  /** The service is meant to run on more than one node, so a mere file must not tie it to this one. */
+  isMobile = false;
+  /** The file chooses its nodes. */
+  isPlaced = false;
+
+  constructor(pod: PodVolumes) {
+    this.pod = pod;
+  }
+
+  next = () => `v${this.pod.volumes.length}`;
+
+  add(source: Fields, mountOf: Fields): void {
+    const same = this.pod.volumes.find(
+      (one) => !source.emptyDir && JSON.stringify({ ...one, name: "" }) === JSON.stringify({ name: "", ...source }),
+    );
+    const name = same === undefined ? this.next() : String(same.name);
+    if (same === undefined) this.pod.volumes.push({ name, ...source });
+    this.mounts.push({ name, ...mountOf });
+  }
+
+  report(
+    { target, read_only: readOnly, volume }: VolumeSpec,
+    identity: DataIdentity,
+    backing: Backing,
+    omitsFiles = false,
+  ): void {
+    this.data.push({
+      path: cleanPath(target),
+      ...(volume?.subpath === undefined || identity.type !== "volume" ? {} : { subPath: volume.subpath }),
+      isWritable: readOnly !== true && backing.type !== "copy" && backing.type !== "none",
+      identity,
+      backing,
+      ...(omitsFiles ? { omitsFiles } : {}),
+    });
+  }
+
+  async addCopy({ volume, subPath, digest }: FileVolume, mountPath: string): Promise<void> {
+    this.pod.volumes.push(volume);
+    this.mounts.push({ name: volume.name, mountPath, ...(subPath === undefined ? {} : { subPath }), readOnly: true });
+    this.pod.digests.push(volume.secret === undefined ? digest : await slowDigest(digest, mountPath));
+  }
+}

@@ -1,0 +1,65 @@
+/** A service's `configs` and `secrets`. */
+import { ComposeError } from "../compose_error.ts";
+import type { Context } from "../context.ts";
+import { noteDockerDns } from "../docker_dns.ts";
+import { filesToKind } from "../files_as_objects.ts";
+import type { FileSpec } from "../service_spec.ts";
+import type { Tree } from "../short_syntax.ts";
+import { bind } from "./binds.ts";
+import type { Collected } from "./collected.ts";
+import { givenName, isExternal, nameFor, pathIdentity } from "./identity.ts";
+
+/** A config or secret of the file, at its place in the container. */
+export async function mountFile(
+  context: Context,
+  found: Collected,
+  { service, kind }: { readonly service: string; readonly kind: "configs" | "secrets" },
+  { source, target, mode, uid = "0", gid = "0" }: FileSpec,
+): Promise<void> {
+  const where = `${kind}.${source}`;
+  const described = context.project[kind][source];
+  if (described === undefined) throw new ComposeError(`services.${service}.${kind}: ${where} is not declared`);
+  const isSecret = kind === "secrets";
+  const path = target === undefined ? (isSecret ? `/run/secrets/${source}` : `/${source}`) : target;
+  const mountPath = path.startsWith("/") ? path : isSecret ? `/run/secrets/${path}` : `/${path}`;
+  const name = nameFor(context, kind.slice(0, -1), givenName(described, source));
+  if (isExternal(described)) {
+    // Its only key, or one that is called as it is.
+    const volume = isSecret ? { secret: { secretName: name } } : { configMap: { name } };
+    return found.add(volume, { mountPath, subPath: source, readOnly: true });
+  }
+  const { file } = described;
+  const local = typeof file === "string" ? await context.directories.read(file) : undefined;
+  const only = local?.kind === "file" && local.files !== "large" ? local.files[0] : undefined;
+  const isPublic = (bits: number) => (bits & 0o004) !== 0;
+  // Compose mounts a file where it is, with its owner and mode. A copy is equivalent only if all users may read it.
+  const needsOriginal = local !== undefined && (only === undefined || (!isPublic(only.mode) && !found.isMobile));
+  if (typeof file === "string" && needsOriginal && (await context.directories.node()) !== undefined) {
+    const names = { service, name: context.names.get(service) ?? service };
+    const volume = { type: "bind", source: file, target: mountPath, read_only: true } as const;
+    return bind(context, found, names, volume, { mountPath, readOnly: true });
+  }
+  if (typeof file === "string")
+    found.report({ type: "bind", target: mountPath }, pathIdentity(context, file), { type: "copy" });
+  if (local?.files === "large") throw new ComposeError(`${where}: ${String(file)} is too large to copy to the cluster`);
+  const content = only?.bytes ?? inlineContent(context, described, where);
+  noteDockerDns(context, where, content);
+  const wanted = only?.mode ?? mode ?? 0o444;
+  const hasOwner = only !== undefined || uid !== "0" || gid !== "0";
+  const keepsMode = isPublic(wanted) || !hasOwner;
+  if (!keepsMode || (only === undefined && hasOwner))
+    context.note(`services.${service}.${kind}: ${source} is owned by root and readable by all users of the container`);
+  if (only === undefined) context.note(`services.${service}.${kind}: unlike with Compose, ${source} is read-only`);
+  const copy = filesToKind(context, { name, volumeName: found.next(), isSecret, keepsMode }, [
+    { path: "", mode: wanted, bytes: content },
+  ]);
+  await found.addCopy(copy, mountPath);
+}
+
+function inlineContent({ project }: Context, { file, environment, content }: Tree, where: string): Uint8Array {
+  if (typeof content === "string") return Buffer.from(content);
+  if (typeof environment !== "string") throw new ComposeError(`${where}: file ${String(file)} does not exist`);
+  const value = project.environment[environment];
+  if (value === undefined) throw new ComposeError(`${where}: the variable ${environment} is not set`);
+  return Buffer.from(value);
+}

@@ -1,0 +1,23 @@
+/** A service's `devices`. */
+import type { Context } from "../context.ts";
+import { isCdiDevice } from "../host_access.ts";
+import type { ServiceSpec } from "../service_spec.ts";
+import type { Collected } from "./collected.ts";
+
+export async function mountDevices(context: Context, found: Collected, service: string, { devices }: ServiceSpec) {
+  for (const { source, target = source, permissions } of devices ?? []) {
+    if (isCdiDevice(source)) continue;
+    if (!source.startsWith("/")) {
+      context.note(`services.${service}.devices: ${source} is not supported and is ignored: give the device's path`);
+      continue;
+    }
+    // A hostPath without a type would create a directory in place of a device that is unplugged.
+    const isDirectory = /^\/dev\/(dri|snd|dvb|input|net|vfio|bus\/usb(\/\d+)?)\/?$/.test(source);
+    const isBlock =
+      /^\/dev\/(disk\/|mapper\/(?!control)|(sd|vd|xvd|hd)[a-z]|(sr|md|loop|mmcblk|nbd|dm-)\d|nvme\d+n)/.test(source);
+    const type = isDirectory ? "Directory" : isBlock ? "BlockDevice" : "CharDevice";
+    found.add({ hostPath: { path: source, type } }, { mountPath: target });
+    found.devices[target] = permissions;
+    found.pod.node ??= found.isPlaced ? undefined : await context.directories.node();
+  }
+}

@@ -1,0 +1,24 @@
+/** Mounts in memory. */
+import { tmpfsOption } from "../../kinds/core/pod/compose_settings.ts";
+import type { Context } from "../context.ts";
+import { bytes } from "../units.ts";
+import type { Collected, Fields } from "./collected.ts";
+
+export function mountTmpfs(
+  context: Context,
+  found: Collected,
+  service: string,
+  target: string,
+  options: readonly string[],
+) {
+  for (const option of options.filter((one) => !tmpfsOption.test(one)))
+    context.note(`services.${service}.tmpfs: the option ${option} is not supported and is ignored`);
+  const size = options.map((option) => /^size=(\d+[kmg]?)$/i.exec(option)?.[1]).find(Boolean);
+  found.add({ emptyDir: memory(size, service) }, { mountPath: target });
+  found.tmpfs[target] = options.filter((option) => tmpfsOption.test(option));
+}
+
+const memory = (size: string | undefined, service: string): Fields => ({
+  medium: "Memory",
+  ...(size === undefined ? {} : { sizeLimit: bytes(size, `services.${service}`) }),
+});
