@@ -10,6 +10,7 @@ import type { RemovalRequest } from "./plan/plan.ts";
 import { planRemoval } from "./plan/removal.ts";
 import type { Preview, PreviewOptions } from "./preview.ts";
 import { observeRemoval } from "./record/observe.ts";
+import type { RecordedMount } from "./record/record.ts";
 
 export type RemovalOptions = Pick<PreviewOptions, "digest" | "graceSeconds">;
 
@@ -29,11 +30,19 @@ export async function applyRemoval(
     const checked = approved(await checkRemoval(locked, request, options), options.digest);
     for (const text of checked.preview.notes) await context.report({ type: "note", text });
     const record = await execute(locked, checked, options);
-    // A database that is kept still needs its password.
-    if (name !== undefined && request.forgets && !request.workloads && record === undefined && errors.length === 0)
-      await deleteValues(locked.api, { namespace, name });
+    const isForgotten = request.forgets && !request.workloads && record === undefined && errors.length === 0;
+    if (name !== undefined && isForgotten && !hadData(checked)) await deleteValues(locked.api, { namespace, name });
     return { isOk: errors.length === 0, errors, preview: checked.preview, record };
   });
+}
+
+/** A database needs its password even after the project is gone: a host's directory stays, and a claim is in the trash. */
+function hadData({ observed: { record } }: CheckedPlan): boolean {
+  const isData = ({ backing }: RecordedMount) => backing.type !== "copy" && backing.type !== "none";
+  const { objects = [], services = [] } = record ?? {};
+  return (
+    objects.some(({ kind }) => kind === "PersistentVolumeClaim") || services.some(({ mounts }) => mounts.some(isData))
+  );
 }
 
 async function checkRemoval(

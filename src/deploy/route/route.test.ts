@@ -251,7 +251,7 @@ test("an apply goes on after its client disconnects, and one user cannot start m
   });
 });
 
-test("generated variables are the same in a preview, its apply and later edits, and outlive a kept volume", async () => {
+test("generated variables are the same in a preview, its apply and later edits, and outlive a trashed volume", async () => {
   await simulate(7, async (sim) => {
     const { apply, preview, names, send } = await startCluster(sim);
     const template = (image: string, rest: Partial<DeployRequest> = {}) =>
@@ -278,7 +278,11 @@ test("generated variables are the same in a preview, its apply and later edits, 
     expect((await apply(template("nginx:1"))).at(-1)).toBe("ok");
     expect(await names(secrets)).toEqual(created);
     await stream("remove", { forgets: true, volumes: true });
-    expect([await names(secrets), await names(deployments("shop"))]).toEqual([[], []]);
+    expect([await names(secrets), await names(deployments("shop"))]).toEqual([["wherry-generated-shop"], []]);
+
+    await apply(oneFile('name: shop\nservices: {web: {image: "nginx:1", environment: [KEY=$SERVICE_PASSWORD_DB]}}'));
+    await stream("remove", { forgets: true, volumes: true });
+    expect(await names(secrets)).toEqual([]);
   });
 });
 
