@@ -122,6 +122,7 @@ ui.test(
 
     await ui.open("project/shop/shop");
     await button("Redeploy").click();
+    await page.getByText("differ from what runs").waitFor();
     await button("Deploy").click();
     await shows(page.getByRole("status"), "Deployed.");
     await page.getByRole("link", { name: "Open the project" }).click();

@@ -1,4 +1,5 @@
 /** The files of the Deploy form, and the request that they become. Pure. */
+import type { Preview } from "../../../../deploy/preview.ts";
 import type { DeployRequest, Inspection, RequestFile } from "../../../../deploy/route/protocol.ts";
 import { withEdits } from "../edited_fields.ts";
 
@@ -54,11 +55,18 @@ export function withFiles(files: readonly RequestFile[], added: readonly Request
   return [...new Map(all.map((file) => [fileName(file), file])).values()];
 }
 
-/** Undefined if there are no files. With `known`, the values of variables that the files no longer use are omitted. */
-export function requestOf(form: FileForm, known?: Inspection["variables"]): DeployRequest | undefined {
+/**
+ * Undefined if there are no files. With `known`, the variables that the files do not use are omitted, except those in
+ * `saved`: a removed service's volume stays, and the saved value may be the only copy of its password.
+ */
+export function requestOf(
+  form: FileForm,
+  known?: Inspection["variables"],
+  saved: FileForm["variables"] = {},
+): DeployRequest | undefined {
   const files = form.files.filter((file) => !isBlank(file)).map((file) => ({ ...file, path: fileName(file) }));
   if (files.length === 0) return undefined;
-  const isUsed = (name: string) => known?.some((variable) => variable.name === name) ?? true;
+  const isUsed = (name: string) => Object.hasOwn(saved, name) || (known?.some((one) => one.name === name) ?? true);
   const paths = files.map(({ path }) => path);
   return {
     files,
@@ -72,6 +80,10 @@ export function requestOf(form: FileForm, known?: Inspection["variables"]): Depl
     ...(form.prune ? { prune: true } : {}),
   };
 }
+
+/** Whether a deployment of unedited saved files would change what runs. */
+export const revertsChanges = (preview: Pick<Preview, "changes"> | undefined): boolean =>
+  preview?.changes.some(({ action, fields }) => action !== "create" && fields.length > 0) === true;
 
 export function formOf({ files, variables = {}, name = "", namespace = "", profiles = [] }: DeployRequest): FileForm {
   return { files, variables, name, namespace, profiles: profiles.join(", "), prune: false };

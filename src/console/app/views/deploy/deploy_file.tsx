@@ -10,6 +10,7 @@ import {
   positionOf,
   rebaseForm,
   requestOf,
+  revertsChanges,
 } from "../../model/deploy/file_form.ts";
 import { pathOf } from "../../model/paths.ts";
 import { Field, Icon, Notice, useAction } from "../../ui/index.ts";
@@ -57,6 +58,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
   const [problems, setProblems] = useState<readonly string[]>([]);
   const [hasNewVariables, setHasNewVariables] = useState(false);
   const [plan, setPlan] = useState<Plan>();
+  const isOutdated = useIsOutdated(plan === undefined ? readSaved : undefined);
   const action = useAction();
   const textarea = useRef<HTMLTextAreaElement>(null);
   /** The saved version on which the user's edits are based. */
@@ -80,11 +82,14 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
       setHasNewVariables(isNew);
       if (preview === undefined || preview.problems.length > 0) setProblems(preview?.problems ?? [problem]);
       else if (!isNew || recreate)
-        setPlan({ request: { ...request, ...requestOf(merged, variables), recreate }, preview });
+        setPlan({ request: { ...request, ...requestOf(merged, variables, latest.variables), recreate }, preview });
     });
   };
   useEffect(() => void (isRedeploy && showPreview(true)), []);
-  if (plan !== undefined) return <Review {...plan} nowMs={nowMs} back={() => setPlan(undefined)} />;
+  if (plan !== undefined) {
+    const reverts = plan.request.recreate ? revertsChanges(plan.preview) : isOutdated;
+    return <Review {...plan} reverts={reverts} nowMs={nowMs} back={() => setPlan(undefined)} />;
+  }
 
   const submit = (event: Event) => {
     event.preventDefault();
@@ -118,6 +123,7 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
   return (
     <form onSubmit={submit}>
       {requestOf(form) === undefined && <SavedList namespace={filter} />}
+      {isOutdated && <Notice tone="warning">{strings.review.reverts}</Notice>}
       <FileEditor
         files={form.files}
         selected={selected}
@@ -154,6 +160,20 @@ function FileFormView({ initial, readSaved, isRedeploy, nowMs, filter }: FileFor
       <PreviewButton action={action} problems={problems} extra={lineButton} />
     </form>
   );
+}
+
+/** Whether the saved files differ from what runs. It is checked each time that `readSaved` becomes defined. */
+function useIsOutdated(readSaved: (() => Promise<FileForm>) | undefined): boolean {
+  const [isOutdated, setOutdated] = useState(false);
+  useEffect(() => {
+    const check = async () => {
+      const request = readSaved && requestOf(await readSaved());
+      if (request !== undefined) setOutdated(revertsChanges((await previewFiles(request)).preview));
+    };
+    // The preview reports any failure.
+    check().catch(() => undefined);
+  }, [readSaved === undefined]);
+  return isOutdated;
 }
 
 /** Asks the server which variables and files the project needs, with one request at a time, when typing pauses. */

@@ -17,6 +17,8 @@ export interface Plan {
 }
 
 interface ReviewProps extends Plan {
+  /** The request is based on saved files that differ from what runs. */
+  readonly reverts?: boolean;
   readonly nowMs: number;
   readonly back: () => void;
 }
@@ -35,7 +37,7 @@ const rank = ({ action }: Change) => Object.keys(tones).indexOf(action);
 const titleOf = ({ object }: Change) => `${object.kind} ${object.name}`;
 
 /** Shows a preview, and applies it if the user agrees. */
-export function Review({ request, preview, nowMs, back }: ReviewProps) {
+export function Review({ request, preview, reverts, nowMs, back }: ReviewProps) {
   const [events, setEvents] = useState<readonly ApplyEvent[]>();
   const [remaining, setRemaining] = useState<Preview>();
   const { run, isBusy, failure } = useAction();
@@ -63,6 +65,7 @@ export function Review({ request, preview, nowMs, back }: ReviewProps) {
       {events === undefined ? (
         <form onSubmit={deploy}>
           <HazardChoices hazards={preview.hazards} />
+          {reverts && <Notice tone="warning">{texts.reverts}</Notice>}
           {request.recreate && <Notice tone="info">{texts.recreates}</Notice>}
           <Changes preview={preview} />
           <Failure failure={failure} />

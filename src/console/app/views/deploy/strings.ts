@@ -76,6 +76,8 @@ export const strings = {
     nothing: "The cluster already matches these files.",
     notes: "Notes",
     recreates: "The pods are replaced even if nothing has changed. Files outside volumes are lost.",
+    reverts:
+      "The saved files or variables differ from what runs. If the app was changed in another way, for example with wherry compose up, this deployment reverts that change.",
     hazardsTitle: "Deploy anyway?",
     hazards: "This would lose something. Confirm each item to continue.",
     kept: ({ kind, name }: { readonly kind: string; readonly name: string }, reason: string) =>

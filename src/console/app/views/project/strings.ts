@@ -27,6 +27,6 @@ export const strings = {
   backups: "Backups",
   noVolumes: "Its services have no volumes.",
   variables: "Variables",
-  ofProject: "Used in the files",
+  ofProject: "Set for the files",
   none: "None",
 } as const;
