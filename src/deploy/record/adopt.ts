@@ -18,7 +18,9 @@ type Writer = Pick<DeployContext, "api" | "manager">;
 export async function recordApplied(writer: Writer, bundle: Bundle, options: PlanOptions): Promise<void> {
   const observed = await observe(writer.api, bundle, options);
   const plan = planDeploy(observed, bundle, options);
-  await store(writer, observed, plan.hazards.length === 0 ? plan.record : observed.record);
+  // An earlier release left generated variables empty. If they were recorded as set, they would never be generated.
+  const isWhatRuns = plan.hazards.length === 0 && Object.keys(bundle.generated ?? {}).length === 0;
+  await store(writer, observed, isWhatRuns ? plan.record : observed.record);
 }
 
 /** The project that all of the workloads belong to. Its exact name is `expected`, if that fits their label. */

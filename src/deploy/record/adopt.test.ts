@@ -1,0 +1,18 @@
+import { expect, test } from "bun:test";
+import { Cluster, service } from "../plan/cluster.test_support.ts";
+import { recordApplied } from "./adopt.ts";
+import { readRecord } from "./store.ts";
+
+test("a generated variable that an earlier release left empty is not recorded as having a value", async () => {
+  const cluster = new Cluster();
+  const version = (value: string) => ({ services: service("db", `environment: ["PW=${value}"]`), source: "shop" });
+  await cluster.deploy(version(""));
+  cluster.dropRecords();
+  const generated = { SERVICE_PASSWORD_DB: "generated" };
+  const bundle = await cluster.bundle({ ...version("$SERVICE_PASSWORD_DB"), environment: generated });
+  const previous = [{ apiVersion: "apps/v1", kind: "Deployment", namespace: "shop", name: "db" }];
+  await recordApplied({ api: cluster.api }, { ...bundle, generated }, { previous });
+  const record = await readRecord(cluster.api, { type: "compose", name: "shop", namespace: "shop" });
+  expect(record?.owner).toEqual({ type: "source", name: "shop" });
+  expect(record?.services.map(({ variables, interpolated = [] }) => [...variables, ...interpolated])).toEqual([[]]);
+});
