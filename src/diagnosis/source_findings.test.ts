@@ -23,3 +23,9 @@ test.each([
   expect(["web", "db", "other"].filter(hasCause)).toEqual([...affected]);
   expect(sourceFindings([{ ...source, state: "Paused" }])).toEqual([]);
 });
+
+test("a finding includes the first item of an error's list", () => {
+  const error = { reason: "Invalid", message: "nothing was changed, because:\n  first\n  second", commit };
+  const [found] = sourceFindings([{ name: "shop", state: "", status: { drift: [], objects: [], error } }]);
+  expect(found?.finding).toEndWith("because: first");
+});

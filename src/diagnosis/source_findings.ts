@@ -76,12 +76,15 @@ function problemsOf(source: SourceView, isWanted: (object: SourceObject) => bool
   return problems;
 }
 
+/** A line that ends with a colon only introduces the next one. */
+const firstCause = (message: string) => message.replace(/:\n\s*/g, ": ").split("\n")[0];
+
 function errorProblem(name: string, error: NonNullable<SourceView["status"]["error"]>, command: string): Problem {
   const commit = error.commit && `the commit ${error.commit.id.slice(0, 7)}`;
   const problem = (id: Problem["id"], what: string, risk: string): Problem => ({
     id,
     severity: "medium",
-    finding: `the Git source ${name} ${what}: ${error.hazards?.[0]?.message ?? error.message.split("\n")[0]}`,
+    finding: `the Git source ${name} ${what}: ${error.hazards?.[0]?.message ?? firstCause(error.message)}`,
     risk,
     command,
   });

@@ -20,13 +20,13 @@ export class NeedsApproval extends SourceError {
   }
 }
 
-/** Ignores hazards. */
-export function requireNoProblems({ problems, hazards }: Preview): void {
+/** Ignores hazards. `switches` are named first, because a renamed project makes its workloads' selectors invalid. */
+export function requireNoProblems({ problems, hazards }: Preview, switches: readonly Hazard[] = []): void {
   const texts = hazards.map(hazardText);
   const real = problems.filter((problem) => !texts.some((text) => problem.includes(text)));
   if (real.length === 0) return;
   const isDenied = real.some((problem) => /is forbidden|do not have the right/.test(problem));
-  throw new SourceError(isDenied ? "Forbidden" : "Invalid", real.join("\n"));
+  throw new SourceError(isDenied ? "Forbidden" : "Invalid", [...switches.map(hazardText), ...real].join("\n"));
 }
 
 /** `wayOn` tells how to confirm the hazards. */

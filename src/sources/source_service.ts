@@ -229,9 +229,9 @@ export class SourceService {
       const statuses = others.map(({ status }) => status);
       const previous = previousObjects(source?.status.objects ?? [], statuses);
       const checked = await preview(attempt, bundle, { previous, prunes: draft.spec.prune, allow });
-      requireNoProblems(checked);
       const own =
         source === undefined ? unrecordedOwnerHazards(bundle, others) : switchHazards(source.status.deployment, bundle);
+      requireNoProblems(checked, own);
       const hazards = [...new Map([...own, ...checked.hazards].map((hazard) => [hazard.id, hazard])).values()];
       const ids = hazards.map(({ id }) => id);
       const flags = ids.map((id) => `--allow ${id}`).join(" ");

@@ -198,8 +198,8 @@ export class SourceSync {
     const allow = this.#allowed(source, commit);
     const options = { ...this.#options(source), allow };
     const checked = await preview(attempt, bundle, options);
-    requireNoProblems(checked);
     const switches = switchHazards(deployment, bundle);
+    requireNoProblems(checked, switches);
     const wayOn = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
     requireConfirmed([...switches, ...checked.hazards], allow, wayOn);
     const onChecked = async () => {

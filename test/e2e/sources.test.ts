@@ -225,6 +225,9 @@ test("a source keeps its type and its generated values, also at a new URL, and i
   await git.push("moved", { "compose.yaml": file("A=$SERVICE_PASSWORD_A, B=$SERVICE_PASSWORD_B") });
   expect((await synced("wiki")).state).toBe("Synced");
   expect(await values()).toEqual({ SERVICE_PASSWORD_A, SERVICE_PASSWORD_B: expect.any(String) });
+  await git.push("moved", { "compose.yaml": file("").replace("{", "{name: renamed, ") });
+  expect((await synced("wiki")).status.error?.message).toContain("the Compose project renamed instead of");
+  await git.push("moved", { "compose.yaml": file("A=$SERVICE_PASSWORD_A") });
   await node.mustWherry(["source", "remove", "wiki"]);
   const generated = await values();
   await node.mustWherry(["source", "add", git.url("moved"), "--name", "wiki"]);
