@@ -165,12 +165,18 @@ test.concurrent("a second copy of a project is separate, and down -v keeps a vol
   expect(await app.run("wherry get pvc/data -n twice -o jsonpath={.metadata.deletionTimestamp}")).toBe("");
 });
 
-test.concurrent.skipIf(compose === null)("up rejects a directory that Docker Compose still writes to", async () => {
+test.concurrent.skipIf(compose === null)("Wherry and Docker Compose never write to one directory", async () => {
   const app = await project("writer", { "compose.yaml": `services: {db: {${idle}, volumes: ["./data:/data"]}}` });
   await app.run("docker-compose up -d");
   const second = await app.try("wherry compose up -d");
+  await app.run("wherry compose import --yes; wherry compose stop; wherry compose run -d db");
+  await app.run("wherry compose import --cancel --yes");
+  const left = await app.run("wherry get pods -n writer -o name");
+  await app.run("docker-compose stop; wherry compose up -d; wherry compose stop; docker-compose start");
+  const third = await app.try("wherry compose start");
   await app.run("docker-compose down");
-  expect(second).toMatchObject(failure("runs under Docker Compose and writes to"));
+  const rejected = failure("runs under Docker Compose and writes to");
+  expect([second, left, third]).toMatchObject([rejected, "", rejected]);
 });
 
 test.concurrent("up without -d prints the logs, passes an exit code on, and stops the services on Ctrl-C", async () => {
@@ -261,6 +267,9 @@ volumes: {data: }`,
   expect(piped).toMatchObject({ ...failure("a c /tmp 12\n", 3), stdout: " 69 6e 0a ff\n" });
   await app.run("DOCKER_HOST=unix:///none wherry compose cp site/. db:/data; wherry compose cp db:/data copy");
   expect(await app.run("cat copy/index.html; wherry compose run --rm db wget -qO- db </dev/null")).toBe("open\nopen\n");
+  expect(await app.try("DOCKER_HOST=unix:///none wherry compose cp site/index.html db:/none/")).toMatchObject({
+    code: 1,
+  });
   const [twin, missing, listed] = await Promise.all([
     app.try("wherry compose run db"),
     app.try("wherry compose run task missing </dev/null"),

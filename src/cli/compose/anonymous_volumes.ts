@@ -17,6 +17,7 @@ export async function renewalOf(
   const present = await listObjects(cli, target, workloadKinds);
   const requestFor = (chosen: readonly string[]): RemovalRequest => ({
     ...{ namespace: target.namespace, project: target.name, volumes: true, onlyToTrash: true, allow },
+    keepsAttached: true,
     workloads: [...present, ...workloads].filter(({ name }) => chosen.includes(name)).map(refOf),
     declaredMounts: composed.services
       .filter(({ workload }) => chosen.includes(workload))

@@ -2,6 +2,7 @@
 
 import { objectName } from "../../compose/names.ts";
 import { seconds } from "../../compose/units.ts";
+import { isOnLostNode, lostNodeText } from "../../deploy/execute/outcome.ts";
 import { isFinished, isStopped } from "../../deploy/execute/stopped.ts";
 import { sleep } from "../../env/clock.ts";
 import { daemonSetKind } from "../../kinds/apps/daemon_set.ts";
@@ -68,6 +69,8 @@ function verdictOf(
   );
   const stuck = containers.find(({ reason }) => cannotStart.test(reason));
   if (stuck !== undefined) return { problem: `${stuck.name} cannot start (${stuck.reason})` };
+  const lost = containers.find(({ pod }) => isOnLostNode(pod));
+  if (lost !== undefined && goal.level !== "started") return { problem: `${name}: ${lostNodeText(lost.pod)}` };
   if (!isRolledOut(workload, new Set(containers.map(({ pod }) => pod)).size)) return "pending";
   if (goal.level === "started") return containers.some(({ state }) => state === "created") ? "pending" : "met";
   if (goal.level === "completed" && kind === jobKind) return "pending";

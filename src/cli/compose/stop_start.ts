@@ -1,10 +1,12 @@
 /** Hands `stop`, `start` and `restart` to the engine, and prints their progress as Compose does. */
 import type { DeployContext } from "../../deploy/context.ts";
 import type { RunRequest } from "../../deploy/plan/run_state.ts";
+import { servicesOf } from "../../deploy/record/services.ts";
 import { changeRunState, checkRunState, type RunOptions } from "../../deploy/stop_start.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import { explainingRejection } from "./hazards.ts";
+import { checkNotWrittenByDocker } from "./import/docker_project.ts";
 import { reportStep } from "./lifecycle.ts";
 import { pinnedImages } from "./pinned_images.ts";
 import { awaitWorkloads, startTimeoutMs } from "./readiness.ts";
@@ -21,15 +23,27 @@ const requestOf = ({ name: project, namespace }: Target, request: ServiceRequest
   workloads: request.workloads.map(({ name }) => name),
 });
 
+/** The project may have been started under Docker Compose again, which the engine cannot see. */
+async function checkDocker(cli: Cli, { name }: Target, { action, workloads }: ServiceRequest): Promise<void> {
+  if (action === "stop") return;
+  const directories = workloads
+    .flatMap((one) => servicesOf({ ...one, object: { ...one.object, kind: one.kind.kind } }, []))
+    .flatMap(({ mounts }) => mounts)
+    .flatMap(({ isWritable, backing }) => (isWritable && backing.type === "hostPath" ? backing.path : []));
+  await checkNotWrittenByDocker(cli, name, directories);
+}
+
 /** Changes nothing. Rejects if `changeServices` would. */
 export async function checkServiceChange(cli: Cli, target: Target, request: ServiceRequest): Promise<void> {
-  if (request.workloads.length > 0)
-    await explainingRejection(checkRunState((await cli.session()).api, requestOf(target, request)));
+  if (request.workloads.length === 0) return;
+  await checkDocker(cli, target, request);
+  await explainingRejection(checkRunState((await cli.session()).api, requestOf(target, request)));
 }
 
 /** Resolves when the services have stopped, or when their containers have started. */
 export async function changeServices(cli: Cli, target: Target, request: ServiceRequest, signal?: AbortSignal) {
   if (request.workloads.length === 0) return;
+  await checkDocker(cli, target, request);
   const context = await deployContext(cli);
   const report: DeployContext["report"] = (event) => (event.type === "object" ? undefined : context.report(event));
   const options: RunOptions = {

@@ -204,6 +204,27 @@ test("a port stays closed and dependents stay unchanged if a dependency fails or
   });
 }, 60_000);
 
+test("a new port or route never reaches the previous version", async () => {
+  await simulate(11, async (sim) => {
+    const cluster = await startCluster(sim);
+    await cluster.up(project({ migrate: job("exit", "0"), app: afterJob }));
+    const labels = { "traefik.http.routers.a.rule": "Host(`shop.test`)" };
+    const app = { ...afterJob, image: "nginx:2", ports: ["8080:80"], labels };
+    const entrances = async () => [
+      ...(await cluster.names(paths.services)).filter((name) => name === "app-published"),
+      ...(await cluster.names("/apis/networking.k8s.io/v1/namespaces/shop/ingresses")),
+    ];
+    expect((await cluster.up(project({ migrate: job("exit", "1"), app }))).isOk).toBe(false);
+    expect(await entrances()).toEqual([]);
+    await cluster.patch(`${paths.deployments}/app`, { spec: { paused: true } });
+    const text = project({ migrate: job("exit", "0"), app });
+    expect((await cluster.up(text)).errors).toContainEqual(expect.stringContaining("the previous version of app"));
+    expect(await entrances()).toEqual([]);
+    await cluster.patch(`${paths.deployments}/app`, { spec: { paused: false } });
+    expect([(await cluster.up(text)).errors, await entrances()]).toEqual([[], ["app-published", "app-routes"]]);
+  });
+}, 60_000);
+
 test("stopped services are resumed in order, and a changed Job does not run its old version", async () => {
   await simulate(6, async (sim) => {
     const cluster = await startCluster(sim);

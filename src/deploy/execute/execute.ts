@@ -21,6 +21,7 @@ import { deleteAndWait, ownersOf, releaseClaim } from "./deletion.ts";
 import { type UnmetDependency, waitForDependencies } from "./dependencies.ts";
 import { pullImages } from "./pull.ts";
 import { recordAt } from "./record_state.ts";
+import { waitForRollout } from "./rollout.ts";
 import { restartedTemplate } from "./run_steps.ts";
 import { resumptionOf } from "./stopped.ts";
 import { waitForOldWriters } from "./writers.ts";
@@ -147,6 +148,11 @@ class Execution {
     const hasPods = podTemplateOf(manifest.object) !== undefined;
     if (hasPods && action !== "unchanged") this.#checkNeeds(manifest);
     if (hasPods) await this.#awaitDependencies(manifest);
+    for (const workload of step.publishes ?? []) {
+      if (this.#failed.includes(workload))
+        throw new Error(`it was not applied, because it would publish the previous version of ${workload.name}`);
+      await waitForRollout(context, workload);
+    }
     if (action === "replace" && live !== undefined && !this.#deleted.has(keyOfStep(step)))
       await deleteAndWait(context, { ...manifest, object: live }, this.#options.graceSeconds);
     if (hasPods && action !== "unchanged") await waitForOldWriters(context, manifest, live);

@@ -61,9 +61,25 @@ const statusesOf = ({ status }: Observed<Pod>) => [
   ...(status.containerStatuses ?? []),
 ];
 
+/** A node sets both conditions alike. If it stops responding, only Ready is cleared, and the rest of the status is stale. */
+export function isOnLostNode({ spec, status }: Observed<Pod>): boolean {
+  const holds = (type: string) => status.conditions?.some((one) => one.type === type && one.status === "True");
+  return holds("ContainersReady") === true && !holds("Ready") && !spec.readinessGates?.length;
+}
+
+export const lostNodeText = ({ spec }: Observed<Pod>) => `its node ${spec.nodeName} is not responding`;
+
+/** A new pod is not created while its predecessor may still run on a lost node. */
+async function predecessorOutcome({ api }: DeployContext, { namespace, name, object }: Workload): Promise<Outcome> {
+  const labelSelector = `${projectLabel}=${object.metadata?.labels?.[projectLabel]},app.kubernetes.io/name=${name}`;
+  const lost = (await readList(api, podKind, namespace, { labelSelector })).find(isOnLostNode);
+  return lost === undefined ? "pending" : { problem: lostNodeText(lost), mayPass: true };
+}
+
 /** Whether the workload's containers have started, as `docker compose up -d` waits for. */
 export async function workloadOutcome(context: DeployContext, manifest: Workload): Promise<Outcome> {
   const pods = await currentPods(context, manifest);
+  if (pods === "pending") return predecessorOutcome(context, manifest);
   if (typeof pods === "string" || "problem" in pods) return pods;
   const isRejected = ({ status }: Observed<Pod>) => status.message?.startsWith("Pod was rejected") === true;
   const live = pods.filter((pod) => !isRejected(pod));
@@ -81,7 +97,9 @@ export async function workloadOutcome(context: DeployContext, manifest: Workload
   const hasStarted = (pod: Observed<Pod>) =>
     statusesOf(pod).length > 0 &&
     statusesOf(pod).every(({ state, lastState }) => !state?.waiting || lastState?.terminated);
-  if (!live.some(hasStarted)) return "pending";
+  const reachable = live.filter((pod) => !isOnLostNode(pod));
+  if (live[0] !== undefined && reachable.length === 0) return { problem: lostNodeText(live[0]), mayPass: true };
+  if (!reachable.some(hasStarted)) return "pending";
   const hasHostPorts = podSpecOf(manifest.object)?.containers.some(({ ports }) =>
     ports?.some(({ hostPort }) => hostPort),
   );

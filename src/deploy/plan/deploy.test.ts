@@ -37,6 +37,8 @@ const cases: [string, Event[], string[]][] = [
     [files(port("web")), files(port("gate"), port("web", "81:80"))],
     ["apply web-published", "apply gate-published", "apply gate", "apply web"],
   ],
+  ["a new port", [files(service("web")), files(port("web"))], ["apply web", "apply web-published"]],
+  ["a new route", [files(service("web")), files(routed("web"))], ["apply web", "apply web-routes"]],
   [
     "a route that gets a middleware",
     [files(routed("web")), files(routed("web", "traefik.http.routers.a.middlewares: x"))],

@@ -8,10 +8,12 @@ import { isKind, projectOf, targetKey } from "../record/workloads.ts";
 import { type Comparison, serviceChanges } from "./comparison.ts";
 import { blankHazards } from "./hazards/blank.ts";
 import { dataHazards, reusedVolumeNotes } from "./hazards/data.ts";
+import { nodeHazards } from "./hazards/data_node.ts";
 import { inUseHazards } from "./hazards/in_use.ts";
 import { ownerHazards } from "./hazards/owner.ts";
 import { restrictionHazards } from "./hazards/restriction.ts";
 import { dataHandover } from "./hazards/writer.ts";
+import { deployedOneOffHazards } from "./hazards/writer_one_off.ts";
 import { portHandover } from "./hazards/writer_ports.ts";
 import { keepData } from "./keep_data.ts";
 import { leftoversOf, whyNotPruned } from "./leftovers.ts";
@@ -42,6 +44,8 @@ export function planDeploy(observed: Observed, given: Bundle, options: PlanOptio
   const hazards = [
     ...ownerHazards(comparison),
     ...dataHazards(comparison),
+    ...nodeHazards(comparison),
+    ...deployedOneOffHazards(comparison),
     ...handovers.flatMap((one) => one.hazards),
     ...blankHazards(comparison),
     ...restrictionHazards(comparison, deleted),

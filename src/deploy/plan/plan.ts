@@ -33,9 +33,10 @@ export type Step =
   | { readonly type: "pull"; readonly manifest: Manifest }
   /**
    * Creates or patches an object. A workload first waits for its `depends_on`, and until no pod of a deleted workload
-   * is left on its data. An object that cannot be patched, such as a Job, is replaced.
+   * is left on its data. An object that cannot be patched, such as a Job, is replaced. A Service or an Ingress
+   * is applied only once the workloads in `publishes` have no pods of an earlier version.
    */
-  | { readonly type: "apply"; readonly manifest: Manifest }
+  | { readonly type: "apply"; readonly manifest: Manifest; readonly publishes?: readonly Manifest[] | undefined }
   /**
    * Deletes the object with this UID, and waits until it is gone, for a workload with its pods. With `after`, the step
    * is skipped unless every step for those objects has succeeded.
@@ -90,6 +91,8 @@ export interface RemovalRequest {
   readonly keepsBindMounts?: boolean | undefined;
   /** Keeps a claim whose data would be deleted at once instead of going to the trash. */
   readonly onlyToTrash?: boolean | undefined;
+  /** Keeps the Services, routes, policies and settings, because the workloads are about to be created again. */
+  readonly keepsAttached?: boolean | undefined;
   /** Also deletes the saved files and variables, and the record. */
   readonly forgets?: boolean | undefined;
   readonly allow?: readonly string[] | undefined;

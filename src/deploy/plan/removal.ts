@@ -38,7 +38,7 @@ interface Scope {
 export function planRemoval(observed: Observed, request: RemovalRequest): Plan {
   const scope = scopeOf(observed, request);
   const claims = request.volumes ? claimsToDelete(scope) : { deleted: [], kept: [] };
-  const attached = attachedObjects(scope);
+  const attached = request.keepsAttached ? { deleted: [], kept: [] } : attachedObjects(scope);
   const candidates = [...scope.workloads, ...attached.deleted, ...savedManifests(scope, observed), ...claims.deleted];
   const { steps, kept } = removalSteps(observed, candidates, [], { releasesClaims: true });
   const deleted = steps.flatMap((step) => (step.type === "delete" ? [step.target] : []));

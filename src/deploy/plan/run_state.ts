@@ -6,6 +6,7 @@ import { isFinished, isStopped, startPatch, stopPatch } from "../execute/stopped
 import { keyOf } from "../manifest.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 import { isActive, isKind, isServiceOf, listAt, targetKey } from "../record/workloads.ts";
+import { oneOffHazards } from "./hazards/writer_one_off.ts";
 import { startHazards } from "./hazards/writer_start.ts";
 import type { LiveObject, Observed, Plan } from "./plan.ts";
 import { dataOf, dependenciesOf, isOwnedBy, podTemplateOf } from "./usage.ts";
@@ -61,6 +62,7 @@ export function planRunState(observed: Observed, request: RunRequest): RunPlan {
   const starting = action === "stop" ? [] : chosen.filter((one) => isResumed(one) || replacesPods(one));
   // A service that its file scales to zero stays without pods.
   const awaited = chosen.filter((one) => isResumed(one) || !isStopped(one.object));
+  const idle = starting.filter((one) => awaited.includes(one) && !isActive(one));
   const stop = (target: LiveObject): RunStep => ({ type: "stop", target, images: podsOf(target).flatMap(imagesOf) });
   const start = (target: LiveObject): RunStep => ({ type: "start", target, replacesPods: replacesPods(target) });
   return {
@@ -71,10 +73,7 @@ export function planRunState(observed: Observed, request: RunRequest): RunPlan {
       ...inStartOrder(starting).map((group) => group.map(start)),
     ],
     awaited,
-    hazards: startHazards(
-      observed,
-      starting.filter((one) => awaited.includes(one) && !isActive(one)),
-    ),
+    hazards: [...startHazards(observed, idle), ...oneOffHazards(observed.objects, idle)],
     problems: [
       ...(own.length > 0 || request.workloads
         ? []

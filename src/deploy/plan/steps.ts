@@ -6,6 +6,7 @@ import { containersOf, isActive, isKind, isTopWorkload } from "../record/workloa
 import type { Comparison } from "./comparison.ts";
 import { isEntrance, type Leftovers } from "./leftovers.ts";
 import type { LiveObject, Step } from "./plan.ts";
+import { belongsTo } from "./usage.ts";
 
 export type Deletion = Extract<Step, { readonly type: "delete" }>;
 
@@ -40,7 +41,7 @@ export function orderedSteps(
     ...early.filter((one) => !isTopWorkload(one)).map(deletion),
     ...narrowed.map(application),
     ...early.filter(isTopWorkload).map(deletion),
-    ...inApplyOrder(selected.filter((one) => !narrowed.includes(one))).map(application),
+    ...publishingLast(comparison, inApplyOrder(selected.filter((one) => !narrowed.includes(one)))),
     ...late.map((step) => ({ ...step, after: [...selected.map(refOf), ...(step.after ?? [])] })),
   ];
 }
@@ -48,11 +49,28 @@ export function orderedSteps(
 const deletion = (target: LiveObject): Deletion => ({ type: "delete", target });
 const application = (manifest: Manifest): Step => ({ type: "apply", manifest });
 
+const exposureOf = ({ object }: LiveObject) => [...portsOf(object), ...routesOf(object)];
+
+/** A new port or route of a project follows the update of its service, because the old version may lack a login. */
+function publishingLast({ bundle, liveOf }: Comparison, manifests: readonly Manifest[]): Step[] {
+  if (bundle.project === undefined) return manifests.map(application);
+  const updated = manifests.filter((one) => isTopWorkload(one) && liveOf(one) !== undefined);
+  const steps = manifests.map((manifest) => {
+    const live = liveOf(manifest);
+    const opens = isEntrance(manifest) && exposureOf(manifest).some((one) => !live || !exposureOf(live).includes(one));
+    return { manifest, publishes: opens ? updated.filter(({ object }) => belongsTo(manifest.object, object)) : [] };
+  });
+  const position = ({ manifest, publishes }: (typeof steps)[number]) =>
+    Math.max(manifests.indexOf(manifest), ...publishes.map((one) => manifests.indexOf(one) + 0.5));
+  return steps
+    .toSorted((a, b) => position(a) - position(b))
+    .map((step) => (step.publishes.length === 0 ? application(step.manifest) : { type: "apply", ...step }));
+}
+
 /** Whether applying it takes a port or a route away. */
 function closesSomething(manifest: Manifest, live: LiveObject | undefined): boolean {
   if (live === undefined || !isKind(manifest, "Service", "Ingress")) return false;
-  const open = ({ object }: LiveObject) => [...portsOf(object), ...routesOf(object)];
-  return open(live).some((one) => !open(manifest).includes(one));
+  return exposureOf(live).some((one) => !exposureOf(manifest).includes(one));
 }
 
 /** Policies come before the first workload or entrance. The rest keeps its order. */

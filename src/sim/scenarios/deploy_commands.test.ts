@@ -95,6 +95,36 @@ scenario("stop, start and restart wait for a deploy that has the project's lock"
   }
 });
 
+scenario("a one-off copy of a service is a writer, and another command is not", async (shop, cluster) => {
+  const file = composeFile(service("db", { volumes: ["data:/data"] }))["compose.yaml"];
+  await cluster.checkOut(checkout, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
+  for (const command of ["up -d", "stop", "run -d db sim sleep 9999000", "start", "stop", "run -d db"])
+    await shop.must(`compose ${command}`);
+  for (const command of ["up -d", "start", "restart", "run -d db"])
+    expect([command, (await shop.run(`compose ${command}`)).stderr]).toEqual([
+      command,
+      expect.stringContaining("--allow writer:db:run"),
+    ]);
+  await shop.must("compose run -d db sim sleep 1000");
+});
+
+scenario("run publishes no port of a service that has only internal networks", async (shop, cluster) => {
+  const file = composeFile(service("db", { ports: ["5432:5432"], networks: ["back"] }))["compose.yaml"];
+  await cluster.checkOut(checkout, { "compose.yaml": `${file}\nnetworks: {back: {internal: true}}` });
+  for (const flag of ["-P", "-p 5433:5432"])
+    expect(await shop.must(`compose run -d ${flag} db`)).toContain("no ports are published");
+  expect(await shop.must("get pods -n shop -o json")).not.toContain("hostPort");
+});
+
+scenario("up -V keeps the service's address", async (shop, cluster) => {
+  await cluster.checkOut(checkout, composeFile(service("db", { volumes: ["/data"] })));
+  const uid = () => shop.must("get service db -n shop -o jsonpath={.metadata.uid}");
+  await shop.must("compose up -d");
+  const before = await uid();
+  expect(await shop.must("compose up -d -V")).toContain("Volume db-data Removed");
+  expect(await uid()).toBe(before);
+});
+
 const configMap = (name: string, namespace = "shop") =>
   JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name, namespace }, data: { a: name } });
 

@@ -84,7 +84,12 @@ async function copyWithTar(cli: Cli, { container, isUpload, local, remote }: Tra
     return runTar(cli, pod, { ...where, stdin: isUpload || undefined }, ["tar", ...words], terminal);
   }
   const flags = { container: container.name, preserve: true, copiesContents };
-  if (isUpload) return copyIn(cli, local, { namespace, pod, path }, flags);
+  if (isUpload) {
+    // A file is copied to "DIRECTORY/" only if that exists.
+    const isInto = remote.endsWith("/") && (await files.kindOf(absolutePath(workingDirectory, local))) === "file";
+    const to = isInto ? absolutePath(path, baseName(local)) : path;
+    return copyIn(cli, local, { namespace, pod, path: to }, flags);
+  }
   const isInto = !copiesContents && (await files.kindOf(absolutePath(workingDirectory, local))) === "directory";
   await copyOut(cli, { namespace, pod, path }, isInto ? `${local}/${baseName(path)}` : local, flags);
 }

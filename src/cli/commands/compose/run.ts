@@ -105,11 +105,12 @@ export function define(cli: Cli) {
       throw new UsageError(
         "--publish needs the port on the node too, as in 8080:80, because Wherry does not choose one",
       );
-    const { workload, policy, mounts, node } = await prepareRun(cli, target, project, {
+    const { workload, policy, ...placed } = await prepareRun(cli, target, project, {
       ...{ service, build: flags.build, pull: flags.pull, quietPull: flags.quietPull, allow: flags.allow },
       startsDependencies: flags.deps,
       isCopy: words.length === 0 && entrypoint === undefined,
       volumes: own.volumes ?? [],
+      ports: ((flags.servicePorts ? spec.ports : own.ports) ?? []).filter(({ published }) => published),
       prunes: flags.removeOrphans,
     });
     const container = objectName(service);
@@ -118,14 +119,13 @@ export function define(cli: Cli) {
     const stdin = flags.interactive !== false;
     const tty = flags.tty !== false && stdin && terminal.inputIsTerminal && terminal.outputIsTerminal;
     const overrides = {
-      ...{ name, variables, mounts, node, command: words, workdir: flags.workdir },
+      ...{ name, variables, ...placed, command: words, workdir: flags.workdir },
       entrypoint: own.entrypoint ?? undefined,
       hasNoEntrypoint: spec.entrypoint?.join("") === "",
       labels: Object.fromEntries(Object.entries(own.labels ?? {}).map(([key, value]) => [key, value ?? ""])),
       user: typeof user === "string" ? user : undefined,
       capAdd: flags.capAdd ?? [],
       capDrop: flags.capDrop ?? [],
-      ports: ((flags.servicePorts ? spec.ports : own.ports) ?? []).filter(({ published }) => published),
       attach: flags.detach ? undefined : { stdin, tty },
     };
     const { namespace } = target;

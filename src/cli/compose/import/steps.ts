@@ -2,12 +2,12 @@
 import { describeError } from "../../../env/log.ts";
 import { isConflict } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
-import { findServices } from "../containers.ts";
+import { findServices, listOneOffs } from "../containers.ts";
 import { applyDeployment, composeContext, type Deployment, ensureNamespace } from "../deployment.ts";
 import { reportStep } from "../lifecycle.ts";
 import { LogPrinter } from "../log_lines.ts";
 import { awaitWorkloads, startTimeoutMs } from "../readiness.ts";
-import { remove } from "../take_down.ts";
+import { remove, removeOneOffs } from "../take_down.ts";
 import type { Target } from "../target.ts";
 import { dockerContainers, projectContainers, run, startContainer } from "./docker_project.ts";
 import type { ImportPlan, PlanOptions } from "./plan.ts";
@@ -144,6 +144,8 @@ export async function revertImport(cli: Cli, store: RecordStore, target: Target,
   await store.write({ ...record, phase: "reverting" }).catch((error: unknown) => {
     if (hasPods || isConflict(error)) throw error;
   });
+  // They may write to the bind mounts, and they keep the copies from being removed.
+  if (hasPods) await removeOneOffs(cli, await listOneOffs(cli, target));
   if (hasPods) await remove(await composeContext(cli), { namespace: target.namespace, project: target.name });
   const present = await projectContainers(cli, target.name);
   const failures: unknown[] = [];

@@ -1,13 +1,15 @@
 /** Deploys what a one-off container needs: its dependencies, and the volumes, Secrets and ConfigMaps of its service. */
 
 import { objectName } from "../../../compose/names.ts";
+import { hasHostIp } from "../../../compose/ports.ts";
 import type { Project } from "../../../compose/project.ts";
-import type { VolumeSpec } from "../../../compose/service_spec.ts";
+import type { PortSpec, VolumeSpec } from "../../../compose/service_spec.ts";
 import type { Manifest } from "../../../deploy/manifest.ts";
 import { planDeploy } from "../../../deploy/plan/deploy.ts";
 import { type Hazard, hazardText } from "../../../deploy/plan/hazard.ts";
 import { keepData } from "../../../deploy/plan/keep_data.ts";
 import { dependenciesOf, selects, uses } from "../../../deploy/plan/usage.ts";
+import { isolates } from "../../../deploy/record/exposure.ts";
 import { observe } from "../../../deploy/record/observe.ts";
 import type { RecordedMount } from "../../../deploy/record/record.ts";
 import type { Cli } from "../../cli.ts";
@@ -30,6 +32,7 @@ export interface RunRequest extends ImageFlags {
   /** The container runs the service's own command. */
   readonly isCopy: boolean;
   readonly volumes: readonly VolumeSpec[];
+  readonly ports: readonly PortSpec[];
   readonly prunes: boolean | undefined;
   readonly allow: readonly string[] | undefined;
 }
@@ -55,7 +58,9 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
   const planned = plan.steps.flatMap((step) => (step.type === "apply" ? [step.manifest] : []));
   const own = whole.workloads.find((one) => one.name === name);
   const workload = planned.find((one) => one.name === name && one.kind === own?.kind);
-  const hazards = plan.hazards.filter(({ kind }) => kind !== "restriction");
+  const hazards = plan.hazards.filter(
+    ({ kind, id }) => kind !== "restriction" && (request.isCopy || id !== `writer:${name}:run`),
+  );
   const mounts = whole.composed.services.find((one) => one.name === name)?.mounts ?? [];
   const written = mounts.find(({ isWritable, identity }) => isWritable && identity?.type !== "anonymous");
   const isRunning = async () =>
@@ -70,7 +75,17 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
   const fresh = mounts
     .filter(({ identity }) => identity?.type === "anonymous" && objectName(identity.service) === name)
     .map(({ path }) => ({ path, isReadOnly: false, source: { emptyDir: {} } }));
-  const node = request.volumes.some(({ type }) => type === "bind") ? await localNodeName(cli) : undefined;
+  const policy = whole.bundle.manifests.find(
+    ({ kind, object }) => kind.kind === "NetworkPolicy" && selects(object, own.object),
+  );
+  // Only a service without a route to the host has an egress policy, and Docker publishes no ports for it.
+  const ports = policy !== undefined && isolates(policy.object, "Egress") ? [] : request.ports;
+  if (ports.length < request.ports.length)
+    await cli.warn(
+      `note: no ports are published, as in Docker, because ${service} has no network that is not internal`,
+    );
+  const needsThisHost = request.volumes.some(({ type }) => type === "bind") || ports.some(hasHostIp);
+  const node = needsThisHost ? await localNodeName(cli) : undefined;
   // The record has only the services that were deployed, and the bundle only those that are enabled.
   const known = [...keepData(observed, whole.bundle).bundle.services, ...(plan.record?.services ?? [])].flatMap(
     (one): readonly RecordedMount[] => one.mounts,
@@ -95,11 +110,8 @@ export async function prepareRun(cli: Cli, target: DefinedTarget, project: Proje
     const level = conditionLevels[condition] ?? "started";
     await awaitWorkloads(cli, target, [other], { level, timeoutMs: dependencyTimeoutMs });
   }
-  const policy = whole.bundle.manifests.find(
-    ({ kind, object }) => kind.kind === "NetworkPolicy" && selects(object, own.object),
-  );
   const kept = fresh.filter(({ path }) => !given.some((one) => one.path === path));
-  return { workload: workload.object, policy: policy?.object, mounts: [...kept, ...given], node };
+  return { workload: workload.object, policy: policy?.object, mounts: [...kept, ...given], node, ports };
 }
 
 const secondWriter = (service: string, path: string): Hazard => ({

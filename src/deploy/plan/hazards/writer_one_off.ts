@@ -1,0 +1,50 @@
+/** A container of `compose run` that has the service's own command is a copy of the service. Other commands are not. */
+import type { AnyObject } from "../../../client/rest/object.ts";
+import { sharesData } from "../../../kinds/core/pod/writable_data.ts";
+import { oneOffLabel } from "../../../kinds/meta/compose_label.ts";
+import { equalJson } from "../../../lib/json/fields.ts";
+import { isFinished } from "../../execute/stopped.ts";
+import { containersOf, isActive, isKind, isTopWorkload, projectOf } from "../../record/workloads.ts";
+import { type Comparison, hazard } from "../comparison.ts";
+import type { Hazard } from "../hazard.ts";
+import type { LiveObject } from "../plan.ts";
+import { dataOf } from "../usage.ts";
+
+/** The image identifies a service that has been renamed. */
+function isCopyOf(pod: AnyObject, workload: AnyObject): boolean {
+  const [own] = containersOf(pod);
+  return containersOf(workload).some(
+    ({ name, image, command = [], args = [] }) =>
+      (name === own?.name || image === own?.image) && equalJson([command, args], [own?.command ?? [], own?.args ?? []]),
+  );
+}
+
+/** `starting` are workloads that do not run now. */
+export function oneOffHazards(objects: readonly LiveObject[], starting: readonly LiveObject[]): Hazard[] {
+  const pods = objects.filter(
+    (one) => isKind(one, "Pod") && isActive(one) && one.object.metadata?.labels?.[oneOffLabel] !== undefined,
+  );
+  return starting.flatMap((workload) => {
+    const { name, namespace, object } = workload;
+    const copy = pods.find(
+      (pod) =>
+        pod.namespace === namespace &&
+        projectOf(pod) === projectOf(workload) &&
+        sharesData(dataOf(pod.object), dataOf(object)) &&
+        isCopyOf(pod.object, object),
+    );
+    if (copy === undefined) return [];
+    const message = `${name} would start beside its one-off copy ${copy.name}, and both would write to the same data`;
+    const remedy = `To stop the copy first, run: wherry delete pod ${copy.name} -n ${namespace}`;
+    return [hazard("writer", [name, "run"], message, remedy)];
+  });
+}
+
+export function deployedOneOffHazards({ observed, selected, liveOf }: Comparison): Hazard[] {
+  const starting = selected.filter((manifest) => {
+    const live = liveOf(manifest);
+    // A finished Job does not run again unless it has changed.
+    return isTopWorkload(manifest) && isActive(manifest) && !(live && (isActive(live) || isFinished(live.object)));
+  });
+  return oneOffHazards(observed.objects, starting);
+}
