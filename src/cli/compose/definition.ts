@@ -147,5 +147,3 @@ async function readSource(cli: Cli, given: string): Promise<Source> {
   if (text === undefined) throw new Error(`the Compose file ${path} does not exist, or is a directory`);
   return { path, text };
 }
-
-export { withDependencies } from "../../compose/selection.ts";

@@ -1,70 +1,7 @@
 /** The command line, the deploy route and Git sources, on a simulated server. */
-import { beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import { DeploymentRecord } from "../../deploy/record/record.ts";
-import { type DeployRequest, deployPath } from "../../deploy/route/protocol.ts";
-import { loadLazyModules } from "../lazy_modules.test_support.ts";
-import { simulationTimeoutMs } from "../limits.test_support.ts";
-import { simulate } from "../simulation.ts";
-import type { Files } from "../workloads/deploys/cluster.ts";
-import { imageName } from "../workloads/deploys/project.ts";
-import { SimCluster } from "../workloads/deploys/sim_cluster.ts";
-
-setDefaultTimeout(simulationTimeoutMs);
-beforeAll(loadLazyModules);
-
-const checkout = { host: "laptop", project: "shop" } as const;
-const image = imageName("plain:1");
-const service = (name: string, more: object = {}) => ({
-  [name]: { image, restart: "always", environment: { PROJECT: "shop", SERVICE: name }, ...more },
-});
-const composeFile = (...services: object[]) => ({
-  "compose.yaml": `name: shop\nservices: ${JSON.stringify(Object.assign({}, ...services))}`,
-});
-
-class Shop {
-  readonly cluster: SimCluster;
-
-  constructor(cluster: SimCluster) {
-    this.cluster = cluster;
-  }
-
-  run(line: string) {
-    return this.cluster.wherry(checkout, line.split(" "), 600_000);
-  }
-
-  /** Resolves to the command's output, and fails the test unless it exits with 0. */
-  async must(line: string): Promise<string> {
-    const { code, stdout, stderr } = await this.run(line);
-    expect(code, `${line}: ${stdout}${stderr}`).toBe(0);
-    return stdout + stderr;
-  }
-
-  /** Deploys as the console does, and resolves to the events. */
-  async deploy(texts: Files, request: Omit<DeployRequest, "files"> = {}): Promise<string> {
-    const files = Object.entries(texts).map(([path, text]) => ({ path, text }));
-    const events = await this.cluster.post(`${deployPath}/apply`, { ...request, files });
-    expect(events).toContain('"isOk":true');
-    return events;
-  }
-
-  async record(namespace: string, name: string): Promise<DeploymentRecord> {
-    const { data } = JSON.parse(await this.must(`get configmap wherry-${name} -n ${namespace} -o json`));
-    return DeploymentRecord.parse(JSON.parse(data["record.json"]));
-  }
-
-  async containerIds(): Promise<string[]> {
-    return (await this.cluster.containers("shop")).map(({ id }) => id).sort();
-  }
-}
-
-const scenario = (title: string, work: (shop: Shop, cluster: SimCluster) => Promise<void>) =>
-  test(title, async () => {
-    await simulate(1, async (sim) => {
-      const cluster = new SimCluster(sim);
-      const running = cluster.start().then(() => work(new Shop(cluster), cluster));
-      await sim.clock.complete(running, 3_600_000);
-    });
-  });
+import { expect } from "bun:test";
+import { deployPath } from "../../deploy/route/protocol.ts";
+import { checkout, composeFile, configMap, scenario, service } from "./shop.test_support.ts";
 
 scenario("stop, start and restart wait for a deploy that has the project's lock", async (shop, cluster) => {
   const job = service("init", { restart: "no", command: "sim exit 0" });
@@ -124,9 +61,6 @@ scenario("up -V keeps the service's address", async (shop, cluster) => {
   expect(await shop.must("compose up -d -V")).toContain("Volume db-data Removed");
   expect(await uid()).toBe(before);
 });
-
-const configMap = (name: string, namespace = "shop") =>
-  JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name, namespace }, data: { a: name } });
 
 scenario("the console prunes what it applied in any namespace, and nothing that is only listed", async (shop) => {
   for (const name of ["shop", "bank"]) await shop.must(`create namespace ${name}`);

@@ -3,6 +3,7 @@
 import { objectName } from "../../../compose/names.ts";
 import { hasHostIp } from "../../../compose/ports.ts";
 import type { Project } from "../../../compose/project.ts";
+import { withDependencies } from "../../../compose/selection.ts";
 import type { PortSpec, VolumeSpec } from "../../../compose/service_spec.ts";
 import type { Manifest } from "../../../deploy/manifest.ts";
 import { planDeploy } from "../../../deploy/plan/deploy.ts";
@@ -16,7 +17,6 @@ import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { dockerName, serviceSpec } from "../canonical_form.ts";
 import { listContainers } from "../containers.ts";
-import { withDependencies } from "../definition.ts";
 import { applyDeployment, checkHost, planDeployment, selection } from "../deployment.ts";
 import { localNodeName } from "../files.ts";
 import { allowHint, unconfirmed } from "../hazards.ts";
