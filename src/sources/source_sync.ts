@@ -13,7 +13,7 @@ import { canonicalJson } from "../lib/json/fields.ts";
 import { requireConfirmed, requireNoProblems, switchHazards } from "./commit_check.ts";
 import type { SourceContext } from "./context.ts";
 import { driftOf } from "./drift.ts";
-import { recordWithoutCommit, withCreatedUids } from "./earlier_release.ts";
+import { earlierDeployment, recordWithoutCommit, withCreatedUids } from "./earlier_release.ts";
 import { checkExpiringJobs, expiringJobs } from "./expiring_jobs.ts";
 import type { Commit } from "./git/git.ts";
 import { appliedObjects, nextInventory, previousObjects } from "./inventory.ts";
@@ -60,6 +60,8 @@ export class SourceSync {
   #hasRecord = false;
   /** What an earlier release has applied is taken up once. */
   #isTakenUp = false;
+  /** The Compose project that was found running then. */
+  #earlierProject: string | undefined;
 
   constructor(context: SyncContext, { status }: StoredSource) {
     this.#context = context;
@@ -111,7 +113,8 @@ export class SourceSync {
   async #takeUp(source: StoredSource, attempt: Attempt): Promise<void> {
     if (!this.#isFromEarlierRelease) return;
     this.#update({ objects: await withCreatedUids(attempt, this.#status.objects) });
-    await recordWithoutCommit(attempt, source, appliedObjects(this.#status), this.#options(source).previous ?? []);
+    const { previous = [] } = this.#options(source);
+    this.#earlierProject = await recordWithoutCommit(attempt, source, appliedObjects(this.#status), previous);
     this.#isTakenUp = true;
   }
 
@@ -198,7 +201,7 @@ export class SourceSync {
     const allow = this.#allowed(source, commit);
     const options = { ...this.#options(source), allow };
     const checked = await preview(attempt, bundle, options);
-    const switches = switchHazards(deployment, bundle);
+    const switches = switchHazards(deployment ?? earlierDeployment(this.#earlierProject, bundle), bundle);
     requireNoProblems(checked, switches);
     const wayOn = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
     requireConfirmed([...switches, ...checked.hazards], allow, wayOn);

@@ -1,0 +1,13 @@
+import { expect, test } from "bun:test";
+import { Cluster, service } from "../deploy/plan/cluster.test_support.ts";
+import { switchHazards } from "./commit_check.ts";
+import { earlierDeployment } from "./earlier_release.ts";
+
+test.each([
+  ["my-shop", "my_shop", []],
+  ["my-shop", "store", ["data:deployment:store"]],
+  [undefined, "store", []],
+])("if an earlier release ran the project %s, a first commit named %s has the hazards %j", async (ran, name, ids) => {
+  const bundle = await new Cluster().bundle({ name, services: service("db") });
+  expect(switchHazards(earlierDeployment(ran, bundle), bundle).map(({ id }) => id)).toEqual([...ids]);
+});
