@@ -183,6 +183,8 @@ export async function wherry(argv: readonly string[], situation: Situation = {})
       kindOf: async () => undefined,
       async *walk() {},
       write: () => Promise.reject(new Error("no files here")),
+      link: () => Promise.reject(new Error("no files here")),
+      removeLink: () => Promise.reject(new Error("no files here")),
       makeDirectory: () => Promise.reject(new Error("no files here")),
     },
     machine: situation.machine ?? {

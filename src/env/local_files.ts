@@ -11,6 +11,10 @@ export interface LocalFiles {
   walk(path: string): AsyncIterable<LocalEntry>;
   /** Replaces the file. */
   write(path: string, content: AsyncIterable<Uint8Array>, mode: number): Promise<void>;
+  /** Creates a symbolic link in place of any file or link. Rejects if a directory is there. */
+  link(path: string, target: string): Promise<void>;
+  /** Does nothing unless the path is a symbolic link. */
+  removeLink(path: string): Promise<void>;
   /** And its parents; no error when it is there. */
   makeDirectory(path: string): Promise<void>;
 }

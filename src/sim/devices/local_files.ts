@@ -34,6 +34,8 @@ export function simLocalFiles(host: SimPodFiles): LocalFiles {
     async write(path, content, mode) {
       await host.writeFile(path, Buffer.concat(await Array.fromAsync(content)), mode);
     },
+    link: () => Promise.reject(new Error("the simulator has no symbolic links")),
+    removeLink: async () => {},
     makeDirectory: (path) => host.makeDirectory(path, 0o755),
   };
 }

@@ -1,6 +1,7 @@
 import { objectName } from "../../../compose/names.ts";
 import type { Cli } from "../../cli.ts";
 import { type Container, listOneOffs, runningContainers } from "../../compose/containers.ts";
+import { unpackDownload } from "../../compose/download.ts";
 import { isInLocalDocker } from "../../compose/node_images.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { findTarget } from "../../compose/target.ts";
@@ -90,6 +91,8 @@ async function copyWithTar(cli: Cli, { container, isUpload, local, remote }: Tra
     const to = isInto ? absolutePath(path, baseName(local)) : path;
     return copyIn(cli, local, { namespace, pod, path: to }, flags);
   }
-  const isInto = !copiesContents && (await files.kindOf(absolutePath(workingDirectory, local))) === "directory";
-  await copyOut(cli, { namespace, pod, path }, isInto ? `${local}/${baseName(path)}` : local, flags);
+  // With "/.", tar follows a link to a directory, and rejects a file.
+  const source = path !== "/" && /\/\.?$/.test(remote) ? `${path}/.` : path;
+  const download = { workingDirectory, local, name: copiesContents ? "" : baseName(path) };
+  await copyOut(cli, { namespace, pod, path: source }, flags, (entries) => unpackDownload(files, entries, download));
 }

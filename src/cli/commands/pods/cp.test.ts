@@ -37,6 +37,8 @@ function machine() {
       for await (const chunk of content) text += new TextDecoder().decode(chunk);
       written[path] = text;
     },
+    link: () => Promise.reject(new Error("cp creates no links")),
+    removeLink: () => Promise.reject(new Error("cp removes no links")),
     makeDirectory: async (path) => {
       written[path] ??= "folder";
     },

@@ -1,7 +1,7 @@
 import { Command } from "@commander-js/extra-typings";
 import { bodyChunks } from "../../../env/http.ts";
 import type { Terminal } from "../../../env/terminal.ts";
-import { readTar, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
+import { type ReadEntry, readTar, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { absolutePath, baseName, directoryOf } from "../../path.ts";
@@ -40,7 +40,8 @@ export function define(cli: Cli) {
       if (from.pod !== undefined && to.pod !== undefined)
         throw new UsageError("one of src or dest must be a local file specification");
       if (to.pod !== undefined) await copyIn(cli, from.path, { ...to, pod: to.pod }, flags);
-      else if (from.pod !== undefined) await copyOut(cli, { ...from, pod: from.pod }, to.path, flags);
+      else if (from.pod !== undefined)
+        await copyOut(cli, { ...from, pod: from.pod }, flags, (entries) => unpackEntries(cli, entries, to.path));
     });
 }
 
@@ -109,11 +110,14 @@ export async function copyIn(
   if (failure !== undefined) throw failure;
 }
 
+/** `inside` has the components of its path below the copied path. None of them is "..". */
+export type CopiedEntry = ReadEntry & { readonly inside: readonly string[] };
+
 export async function copyOut(
   cli: Cli,
   { namespace, pod, path }: PodLocation,
-  destination: string,
   flags: Flags,
+  unpack: (entries: AsyncIterable<CopiedEntry>) => Promise<void>,
 ): Promise<void> {
   const { terminal } = cli.env;
   const archive = new TransformStream<Uint8Array, Uint8Array>();
@@ -125,7 +129,7 @@ export async function copyOut(
   // Told below, after what came has been written.
   packing.catch(() => undefined);
   try {
-    await unpackEntries(cli, bodyChunks(archive.readable), path, destination);
+    await unpack(entriesWithin(bodyChunks(archive.readable), path));
   } catch (error) {
     // Why the container's tar ended says more than that it did.
     if (error instanceof TruncatedArchive) await packing;
@@ -151,14 +155,7 @@ export async function runTar(
   }
 }
 
-async function unpackEntries(
-  cli: Cli,
-  archive: AsyncIterable<Uint8Array>,
-  path: string,
-  destination: string,
-): Promise<void> {
-  const { files, workingDirectory } = cli.env;
-  const to = absolutePath(workingDirectory, destination);
+export async function* entriesWithin(archive: AsyncIterable<Uint8Array>, path: string): AsyncGenerator<CopiedEntry> {
   const root = path.split("/").filter((part) => part !== "" && part !== ".");
   for await (const entry of readTar(archive)) {
     const parts = entry.path.split("/").filter((part) => part !== "" && part !== ".");
@@ -166,6 +163,15 @@ async function unpackEntries(
     // The container is not trusted with any place but the one that was named.
     if (root.some((part, at) => parts[at] !== part) || inside.includes(".."))
       throw new Error(`tar contents corrupted: "${entry.path}" is not within ${path}`);
+    yield { ...entry, inside };
+  }
+}
+
+/** Skips symbolic links, as kubectl does. */
+async function unpackEntries(cli: Cli, entries: AsyncIterable<CopiedEntry>, destination: string): Promise<void> {
+  const { files, workingDirectory } = cli.env;
+  const to = absolutePath(workingDirectory, destination);
+  for await (const { inside, ...entry } of entries) {
     const target = [to, ...inside].join("/");
     if (entry.type === "symlink")
       await cli.warn(`warning: skipping symlink: "${[destination, ...inside].join("/")}" -> "${entry.target}"`);

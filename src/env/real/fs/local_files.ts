@@ -1,22 +1,31 @@
 import { createReadStream, createWriteStream } from "node:fs";
-import { lstat, mkdir, readdir, readlink, stat } from "node:fs/promises";
+import { lstat, mkdir, readdir, readlink, stat, symlink, unlink } from "node:fs/promises";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import type { LocalEntry, LocalFiles } from "../../local_files.ts";
 
+function ignoreMissing(error: unknown): undefined {
+  if (error instanceof Error && "code" in error && (error.code === "ENOENT" || error.code === "ENOTDIR"))
+    return undefined;
+  throw error;
+}
+
 export const realLocalFiles: LocalFiles = {
   async kindOf(path) {
-    const found = await stat(path).catch((error: unknown) => {
-      if (error instanceof Error && "code" in error && (error.code === "ENOENT" || error.code === "ENOTDIR"))
-        return undefined;
-      throw error;
-    });
+    const found = await stat(path).catch(ignoreMissing);
     return found && (found.isDirectory() ? "directory" : "file");
   },
   walk: (path) => walk(path, ""),
   async write(path, content, mode) {
     await pipeline(Readable.from(content), createWriteStream(path, { mode }));
+  },
+  async link(path, target) {
+    await unlink(path).catch(ignoreMissing);
+    await symlink(target, path);
+  },
+  async removeLink(path) {
+    if ((await lstat(path).catch(ignoreMissing))?.isSymbolicLink()) await unlink(path);
   },
   async makeDirectory(path) {
     await mkdir(path, { recursive: true });

@@ -1,0 +1,66 @@
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import { mkdir, mkdtemp, readdir, readFile, readlink, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { realLocalFiles } from "../../env/real/fs/local_files.ts";
+import { tarEnd, tarHeader, tarPadding } from "../../lib/tar.ts";
+import { entriesWithin } from "../commands/pods/cp.ts";
+import { unpackDownload } from "./download.ts";
+
+let home = "";
+beforeEach(async () => {
+  home = await mkdtemp(`${tmpdir()}/wherry-download-`);
+  for (const name of ["out", "private"]) await mkdir(`${home}/${name}`);
+  await writeFile(`${home}/private/key`, "mine");
+});
+afterEach(() => rm(home, { recursive: true }));
+
+const file = (path: string) => [
+  tarHeader({ path, type: "file", mode: 0o644, size: 4 }),
+  Buffer.from("ahoy"),
+  tarPadding(4),
+];
+const directory = (path: string) => [tarHeader({ path, type: "directory", mode: 0o755, size: 0 })];
+const link = (path: string, target: string) => [tarHeader({ path, type: "symlink", mode: 0, size: 0, target })];
+
+/** Copies the container's /a. */
+function copy(local: string, ...entries: Uint8Array[][]): Promise<void> {
+  async function* archive() {
+    yield* [...entries.flat(), tarEnd];
+  }
+  return unpackDownload(realLocalFiles, entriesWithin(archive(), "/a"), { workingDirectory: home, local, name: "a" });
+}
+
+test("a file needs its directory, and a directory needs only its parent", async () => {
+  for (const local of ["new/", "new/.", "new/a", "private/key/"])
+    await expect(copy(local, file("a"))).rejects.toThrow("no such directory");
+  await expect(copy("new/b", directory("a"))).rejects.toThrow("no such directory");
+  await expect(copy("private/key", directory("a"))).rejects.toThrow("to the file");
+  expect((await readdir(home)).sort()).toEqual(["out", "private"]);
+  await copy("new/", directory("a"), file("a/b"));
+  await copy("out/", file("a"));
+  await copy("named", file("a"));
+  for (const path of ["new/b", "out/a", "named"]) expect(await readFile(`${home}/${path}`, "utf8")).toBe("ahoy");
+});
+
+test("links are copied as links, also over an earlier copy", async () => {
+  await copy("out", directory("a"), file("a/b"), link("a/c", "b"));
+  await copy("out", directory("a"), link("a/b", "/missing"), link("a/c", "../d"));
+  await copy("single", link("a", "b"));
+  const targets = await Promise.all(["out/a/b", "out/a/c", "single"].map((path) => readlink(`${home}/${path}`)));
+  expect(targets).toEqual(["/missing", "../d", "b"]);
+});
+
+test("nothing is written through a link of this copy or of an earlier one", async () => {
+  for (const [first, second] of [
+    [link("a/b", `${home}/private`), file("a/b/key")],
+    [link("a/b", `${home}/private`), link("a/b/key", "other")],
+    [link("a/b", `${home}/private/key`), file("a/b")],
+    [link("a", `${home}/private`), file("a/key")],
+    [link("a", `${home}/private/key`), file("a")],
+  ] as const)
+    for (const archives of [[[first, second]], [[first], [second]]]) {
+      for (const entries of archives) await copy("out", ...entries);
+      expect(await readFile(`${home}/private/key`, "utf8")).toBe("mine");
+      await rm(`${home}/out/a`, { recursive: true });
+    }
+});

@@ -1,0 +1,62 @@
+/** Unpacks a container's files by the rules of `docker cp`. */
+import type { LocalFiles } from "../../env/local_files.ts";
+import type { CopiedEntry } from "../commands/pods/cp.ts";
+import { absolutePath, baseName, directoryOf } from "../path.ts";
+
+export interface Download {
+  readonly workingDirectory: string;
+  /** The destination, as the user wrote it. */
+  readonly local: string;
+  /** The name that the source gets in an existing directory. Empty if only its contents are copied. */
+  readonly name: string;
+}
+
+/**
+ * A link can point anywhere, and may come from this archive or from an earlier one. So nothing is written through a link
+ * in the copy: it is replaced instead.
+ */
+export async function unpackDownload(
+  files: LocalFiles,
+  entries: AsyncIterable<CopiedEntry>,
+  download: Download,
+): Promise<void> {
+  let destination: Destination | undefined;
+  for await (const { inside, type, content, mode, target = "" } of entries) {
+    destination ??= await destinationOf(files, download, type === "directory" || inside.length > 0);
+    const parts = [...destination.parts, ...inside];
+    if (parts.length === 0 && type !== "directory")
+      throw new Error(`cannot replace the directory ${download.local} with a file`);
+    let path = destination.directory;
+    for (const part of parts) {
+      path = absolutePath(path, part);
+      await files.removeLink(path);
+    }
+    if (type !== "directory" && (await files.kindOf(path)) === "directory")
+      throw new Error(`cannot replace the directory ${path} with a file`);
+    await files.makeDirectory(type === "directory" ? path : directoryOf(path));
+    if (type === "symlink") await files.link(path, target);
+    else if (type === "file") await files.write(path, content, mode & 0o777);
+  }
+}
+
+interface Destination {
+  /** It exists, and the user has named it, so links in its path are followed. */
+  readonly directory: string;
+  /** The copy's name in it, unless only contents are copied. */
+  readonly parts: readonly string[];
+}
+
+async function destinationOf(
+  files: LocalFiles,
+  { workingDirectory, local, name }: Download,
+  isDirectory: boolean,
+): Promise<Destination> {
+  const path = absolutePath(workingDirectory, local);
+  const kind = await files.kindOf(path);
+  if (kind === "directory") return { directory: path, parts: name === "" ? [] : [name] };
+  if (isDirectory && kind === "file") throw new Error(`cannot copy a directory to the file ${local}`);
+  const directory = !isDirectory && /\/\.?$/.test(local) ? path : directoryOf(path);
+  if ((await files.kindOf(directory)) !== "directory")
+    throw new Error(`no such directory: ${directory}. Create it first`);
+  return { directory, parts: [baseName(path)] };
+}
