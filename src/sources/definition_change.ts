@@ -1,5 +1,6 @@
 /** Merges a request into a source's definition, and checks its credentials. Pure. */
 import { StatusError } from "../kinds/meta/status_error.ts";
+import { equalJson } from "../lib/json/fields.ts";
 import { parseRepositoryUrl } from "./git/repository_url.ts";
 import type { Draft } from "./load_commit.ts";
 import type { Credentials, SourceChange } from "./source.ts";
@@ -58,3 +59,8 @@ function checkCredentials(url: string, { username, token, ca, sshKey, knownHosts
   if (transport !== "https" && ca !== undefined) throw invalid("a CA certificate applies only to an https URL");
   if (username !== undefined && token === undefined) throw invalid("a user name requires a token");
 }
+
+/** Whether both deploy the same objects from the same commit. The interval and the credentials do not affect that. */
+export const deploysAlike = (a: Draft, b: Draft): boolean =>
+  equalJson({ ...a.spec, intervalSeconds: 0 }, { ...b.spec, intervalSeconds: 0 }) &&
+  equalJson(a.variables, b.variables);

@@ -12,7 +12,7 @@ import {
   unrecordedOwnerHazards,
 } from "./commit_check.ts";
 import { onSources, type SourceContext, type User } from "./context.ts";
-import { withChange } from "./definition_change.ts";
+import { deploysAlike, withChange } from "./definition_change.ts";
 import { parseRepositoryUrl } from "./git/repository_url.ts";
 import { previousObjects } from "./inventory.ts";
 import { attemptOf, type Draft, failureOf, loadCommit, newestCommit } from "./load_commit.ts";
@@ -232,10 +232,15 @@ export class SourceService {
       const own =
         source === undefined ? unrecordedOwnerHazards(bundle, others) : switchHazards(source.status.deployment, bundle);
       requireNoProblems(checked, own);
-      const hazards = [...new Map([...own, ...checked.hazards].map((hazard) => [hazard.id, hazard])).values()];
+      // Such a change does not cause the commit's hazards. They stay unconfirmed, so the commit goes on waiting.
+      const isUnrelated = source !== undefined && allow.length === 0 && deploysAlike(source.definition, draft);
+      const found = isUnrelated ? [] : [...own, ...checked.hazards];
+      const hazards = [...new Map(found.map((hazard) => [hazard.id, hazard])).values()];
       const ids = hazards.map(({ id }) => id);
       const flags = ids.map((id) => `--allow ${id}`).join(" ");
       requireConfirmed(hazards, allow, `Nothing was changed. To accept that, add: ${flags}`);
+      // The stored project must not change before the commit that renames it is approved.
+      if (isUnrelated && own.length > 0) return { ...source.definition, ...draft, namespace, approval: undefined };
       const approval = ids.length === 0 ? undefined : { commit: commit.id, revision, hazards: ids };
       return { ...draft, namespace, project, type: project === undefined ? "manifests" : "compose", approval };
     } catch (error) {

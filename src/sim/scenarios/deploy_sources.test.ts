@@ -120,3 +120,17 @@ scenario("wait --timeout gives up on a service that still runs, and removes noth
   expect([late.code, late.stderr]).toEqual([124, expect.stringContaining("still running after 5 s: task")]);
   expect((await shop.run("compose wait --timeout 60")).code).toBe(3);
 });
+
+scenario("a source's interval can change while a commit waits, and that approves nothing", async (shop, cluster) => {
+  const db = (directory: string) => composeFile(service("db", { volumes: [`./${directory}:/data`] }));
+  await shop.must(`source add ${await cluster.push("app", db("data"))} --interval 24h`);
+  const before = await shop.containerIds();
+  await cluster.push("app", db("other"));
+  await shop.run("source sync app");
+  expect((await shop.run("source set app --interval 1h")).stdout).toContain("configured");
+  expect((await shop.run("source set app --interval 2h -e A=b")).stderr).toContain("--allow data:");
+  const { spec, status } = await shop.source("app");
+  expect([spec.intervalSeconds, status.error?.reason]).toEqual([3600, "NeedsApproval"]);
+  expect(await shop.containerIds()).toEqual(before);
+  await shop.must(`source approve app ${status.error?.commit?.id}`);
+});
