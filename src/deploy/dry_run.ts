@@ -159,6 +159,10 @@ class DryRun {
     try {
       if (step.type === "apply") return await this.#checkApply(step);
       if (step.type === "delete") return await this.#checkDelete(step.target);
+      if (step.type === "close") {
+        const live = liveObject(this.#subject.observed, step.manifest);
+        await applyObject(this.#context, step.manifest, { ...this.#dryRun(step.manifest), live });
+      }
       if (step.type === "release")
         for (const owner of [step.target, ...ownersOf(this.#subject.observed, step.ownerUids)])
           if (owner === step.target || owner.kind.kind === "StatefulSet") this.#need("patch", owner);

@@ -1,6 +1,7 @@
 /** The rows of `wherry compose ps`, with the field names and the wording of Docker Compose. */
 
 import { isFinished, isStopped } from "../../deploy/execute/stopped.ts";
+import { closedTarget } from "../../deploy/record/exposure.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
@@ -52,6 +53,7 @@ export function publishersOf({ published }: Pick<View, "published">, container: 
     .filter(({ spec }) => spec.type === "LoadBalancer" && spec.selector?.[composeServiceLabel] === container.name)
     .filter(({ status }) => status.loadBalancer?.ingress?.length)
     .flatMap(({ spec }) => spec.ports ?? [])
+    .filter(({ targetPort }) => targetPort !== closedTarget)
     .map(({ port, targetPort, protocol }) => publisher("0.0.0.0", Number(targetPort), port, protocol));
   const onHost = (specOf(container)?.ports ?? []).flatMap(({ hostIP, hostPort, containerPort, protocol }) =>
     hostPort ? [publisher(hostIP || "0.0.0.0", containerPort, hostPort, protocol)] : [],

@@ -76,12 +76,6 @@ export async function bind(
     found.report(volume, identity, { type: "none" }, true);
     return context.note(`${where} is too large to copy to the cluster, and is not mounted: add it to the image`);
   }
-  if (local?.files === "large")
-    context.note(`${where} is too large to copy to the cluster, so its volume starts empty: fill it with wherry cp`);
-  else
-    context.note(
-      `${where} is not mounted from the server, because the file is not applied there: a volume that starts empty replaces it`,
-    );
   const claim = claimForSource(context, names, volume);
   claimOf(context, claim.name);
   found.pod.isSingle = true;

@@ -21,7 +21,7 @@ import { deleteAndWait, ownersOf, releaseClaim } from "./deletion.ts";
 import { type UnmetDependency, waitForDependencies } from "./dependencies.ts";
 import { pullImages } from "./pull.ts";
 import { recordAt } from "./record_state.ts";
-import { waitForRollout } from "./rollout.ts";
+import { isUpToDate, waitForRollout } from "./rollout.ts";
 import { restartedTemplate } from "./run_steps.ts";
 import { resumptionOf } from "./stopped.ts";
 import { waitForOldWriters } from "./writers.ts";
@@ -106,6 +106,7 @@ class Execution {
       if (step.type === "delete" && !(await this.#isDue(step))) return false;
       if (step.type === "delete") await this.#delete(step);
       else if (step.type === "apply") await this.#apply(step);
+      else if (step.type === "close") await this.#close(step);
       else if (step.type === "release") await releaseClaim(context, step.target, ownersOf(observed, step.ownerUids));
       else await pullImages(context, step.manifest, liveObject(observed, step.manifest), observed);
       this.#succeeded.add(step);
@@ -137,6 +138,14 @@ class Execution {
     this.#deleted.add(keyOfStep(step));
     if (!isHidden(step.target.object))
       await this.#context.report({ type: "object", object: refOf(step.target), action: "deleted" });
+  }
+
+  async #close(step: StepOf<"close">): Promise<void> {
+    const applies = this.#checked.plan.steps.filter((one) => one.type === "apply");
+    const opening = applies.find((one) => keyOfStep(one) === keyOfStep(step));
+    const isSafe = opening?.publishes?.every((workload) => isUpToDate(this.#checked, workload));
+    if (opening !== undefined && isSafe && (await this.#start(opening))) return;
+    await this.#write(step.manifest, false);
   }
 
   async #apply(step: StepOf<"apply">): Promise<void> {

@@ -2,7 +2,8 @@
 import type { AnyObject } from "../../client/rest/object.ts";
 import { fieldOf } from "../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
-import type { Manifest } from "../manifest.ts";
+import { type CheckedPlan, liveObject } from "../dry_run.ts";
+import { keyOf, type Manifest, refOf } from "../manifest.ts";
 import { waitForObject } from "../wait.ts";
 import { awaitOutcome, workloadOutcome } from "./outcome.ts";
 
@@ -17,6 +18,17 @@ function hasOnlyCurrentPods(workload: AnyObject | undefined): boolean {
       ? [count("currentNumberScheduled"), count("updatedNumberScheduled")]
       : [count("replicas"), count("updatedReplicas")];
   return count("observedGeneration") === workload.metadata?.generation && all === updated;
+}
+
+/** A service's routing labels are also annotations of its pods, but they do not change what the pods do. */
+const inertField = /^spec\.(replicas$|template\.metadata\.annotations\W+(traefik\.|caddy))/;
+
+/** Whether the workload's pods are already of the version that the plan applies. */
+export function isUpToDate({ observed, decisions, preview }: CheckedPlan, workload: Manifest): boolean {
+  const [, decision] = [...decisions].find(([step]) => step.type === "apply" && step.manifest === workload) ?? [];
+  const change = preview.changes.find(({ object }) => keyOf(object) === keyOf(refOf(workload)));
+  if (change === undefined || change.action === "replace" || decision?.mustRestart) return false;
+  return change.fields.every(({ path }) => inertField.test(path)) && hasOnlyCurrentPods(liveObject(observed, workload));
 }
 
 /** Rejects if the workload still has pods of an earlier version after five minutes, or if its new pods cannot start. */

@@ -35,7 +35,12 @@ const cases: [string, Event[], string[]][] = [
   [
     "a port that moves to another service",
     [files(port("web")), files(port("gate"), port("web", "81:80"))],
-    ["apply web-published", "apply gate-published", "apply gate", "apply web"],
+    ["close web-published", "apply gate-published", "apply gate", "apply web", "apply web-published"],
+  ],
+  [
+    "a new route to the image's port",
+    [files(service("web")), files(routed("web").replace('expose: ["80"], ', ""))],
+    ["apply web", "apply web-routes"],
   ],
   ["a new port", [files(service("web")), files(port("web"))], ["apply web", "apply web-published"]],
   ["a new route", [files(service("web")), files(routed("web"))], ["apply web", "apply web-routes"]],

@@ -7,7 +7,7 @@ import { keyOf, refOf } from "../manifest.ts";
 import { isKind, projectOf, targetKey } from "../record/workloads.ts";
 import { type Comparison, serviceChanges } from "./comparison.ts";
 import { blankHazards } from "./hazards/blank.ts";
-import { dataHazards, reusedVolumeNotes } from "./hazards/data.ts";
+import { dataHazards, emptyVolumeNotes, reusedVolumeNotes } from "./hazards/data.ts";
 import { nodeHazards } from "./hazards/data_node.ts";
 import { inUseHazards } from "./hazards/in_use.ts";
 import { ownerHazards } from "./hazards/owner.ts";
@@ -62,7 +62,12 @@ export function planDeploy(observed: Observed, given: Bundle, options: PlanOptio
     steps,
     hazards: hazards.filter((one, index) => hazards.findIndex(({ id }) => id === one.id) === index),
     problems: [],
-    notes: [...notes, ...reusedVolumeNotes(comparison), ...sharedNameNotes(comparison)],
+    notes: [
+      ...notes,
+      ...emptyVolumeNotes(comparison),
+      ...reusedVolumeNotes(comparison),
+      ...sharedNameNotes(comparison),
+    ],
     kept,
     record: nextRecord(comparison, orphans, deleted),
   };

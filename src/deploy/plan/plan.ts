@@ -32,6 +32,11 @@ export type Step =
   /** Gets the workload's images onto its node while the old version still runs. A failure ends the deploy. */
   | { readonly type: "pull"; readonly manifest: Manifest }
   /**
+   * Applies a Service or an Ingress that replaces a port or a route, with the new one still closed. A later `apply` step
+   * opens it. If the workloads that it publishes are up to date, that step runs instead of this one.
+   */
+  | { readonly type: "close"; readonly manifest: Manifest }
+  /**
    * Creates or patches an object. A workload first waits for its `depends_on`, and until no pod of a deleted workload
    * is left on its data. An object that cannot be patched, such as a Job, is replaced. A Service or an Ingress
    * is applied only once the workloads in `publishes` have no pods of an earlier version.
@@ -70,6 +75,8 @@ export interface PlanOptions {
   readonly only?: ((manifest: Manifest) => boolean) | undefined;
   /** Also removes what has left the files, except volumes: `--remove-orphans`, or a source's `prune`. */
   readonly prunes?: boolean | undefined;
+  /** How the user turns on `prunes`, for the remedy of a hazard (default: the flag, or the source's setting). */
+  readonly howToPrune?: string | undefined;
   /** The IDs of the hazards that the user has confirmed. */
   readonly allow?: readonly string[] | undefined;
   /** The objects that were applied before, from a list that the caller trusts. Those that it created have a `uid`. */

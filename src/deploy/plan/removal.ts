@@ -13,6 +13,7 @@ import { keyOf, refOf } from "../manifest.ts";
 import type { DeploymentRecord, RecordedService } from "../record/record.ts";
 import { projectOf } from "../record/workloads.ts";
 import { savedFilesLabel } from "../route/protocol.ts";
+import { objectsIn } from "../route/saved_files.ts";
 import type { Hazard } from "./hazard.ts";
 import type { KeptObject, LiveObject, Observed, Plan, RemovalRequest } from "./plan.ts";
 import { removalSteps } from "./removal_steps.ts";
@@ -108,13 +109,17 @@ function attachedObjects({ request, objects, project, workloads, isWhole }: Scop
 /** The saved files of each named set of manifests that loses its last workload. */
 function savedManifests({ request, objects, project, workloads }: Scope, { others }: Observed): LiveObject[] {
   if (!request.forgets || project !== undefined) return [];
-  const names = others.flatMap(({ id, objects: recorded }) => {
-    const keys = new Set(recorded.map(keyOf));
+  return ofKinds(objects, "Secret").filter(({ object }) => {
+    const name = labelOf(object, savedFilesLabel);
+    if (name === undefined) return false;
+    const record = others.find(
+      ({ id }) => id.type === "manifests" && id.namespace === request.namespace && id.name === name,
+    );
+    // Manifests that an earlier release applied have no record.
+    const keys = new Set((record?.objects ?? objectsIn(object, request.namespace)).map(keyOf));
     const own = objects.filter((one) => podTemplateOf(one.object) && keys.has(keyOf(refOf(one))));
-    const isGone = own.length > 0 && own.every((one) => workloads.includes(one));
-    return isGone && id.type === "manifests" && id.namespace === request.namespace ? [id.name] : [];
+    return own.length > 0 && own.every((one) => workloads.includes(one));
   });
-  return ofKinds(objects, "Secret").filter(({ object }) => names.includes(labelOf(object, savedFilesLabel) ?? ""));
 }
 
 function claimsToDelete(scope: Scope): Selection {

@@ -1,12 +1,12 @@
 /** Puts the steps of a deploy in order. See "The plan" in ../DESIGN.md. */
 import { fieldOf } from "../../lib/record.ts";
 import { type Manifest, refOf } from "../manifest.ts";
-import { portsOf, routesOf } from "../record/exposure.ts";
 import { containersOf, isActive, isKind, isTopWorkload } from "../record/workloads.ts";
 import type { Comparison } from "./comparison.ts";
+import { closesSomething, opensSomething, withoutOpenings } from "./entrances.ts";
 import { isEntrance, type Leftovers } from "./leftovers.ts";
 import type { LiveObject, Step } from "./plan.ts";
-import { belongsTo } from "./usage.ts";
+import { backendNames, selects } from "./usage.ts";
 
 export type Deletion = Extract<Step, { readonly type: "delete" }>;
 
@@ -17,7 +17,7 @@ export function orderedSteps(
   removals: readonly Deletion[],
   inTheWay: readonly LiveObject[],
 ): Step[] {
-  const { bundle, selected, liveOf } = comparison;
+  const { bundle, selected } = comparison;
   const pruned = removals.map(({ target }) => target).filter((one) => orphans.includes(one));
   // Compose removes orphans first. Other orphans outlast a failed deploy, unless they are in the way.
   const isLikeCompose = bundle.project !== undefined && bundle.owner?.type !== "source";
@@ -34,14 +34,15 @@ export function orderedSteps(
     ...removals.filter(({ target }) => !closed.includes(target)),
     ...policies.map(deletion),
   ].filter(({ target }) => !early.includes(target));
-  const narrowed = selected.filter((manifest) => closesSomething(manifest, liveOf(manifest)));
+  const closing = selected.flatMap((manifest) => closingStep(comparison, manifest) ?? []);
+  const remaining = selected.filter((one) => !closing.some((step) => step.type === "apply" && step.manifest === one));
   const pulled = selected.filter((manifest) => needsPull(comparison, manifest, early));
   return [
     ...pulled.map((manifest): Step => ({ type: "pull", manifest })),
     ...early.filter((one) => !isTopWorkload(one)).map(deletion),
-    ...narrowed.map(application),
+    ...closing,
     ...early.filter(isTopWorkload).map(deletion),
-    ...publishingLast(comparison, inApplyOrder(selected.filter((one) => !narrowed.includes(one)))),
+    ...publishingLast(comparison, inApplyOrder(remaining)),
     ...late.map((step) => ({ ...step, after: [...selected.map(refOf), ...(step.after ?? [])] })),
   ];
 }
@@ -49,17 +50,20 @@ export function orderedSteps(
 const deletion = (target: LiveObject): Deletion => ({ type: "delete", target });
 const application = (manifest: Manifest): Step => ({ type: "apply", manifest });
 
-const exposureOf = ({ object }: LiveObject) => [...portsOf(object), ...routesOf(object)];
+/** The existing workloads of a project to which the manifest opens a port or a route. */
+function publishedBy({ bundle, selected, liveOf }: Comparison, manifest: Manifest): Manifest[] {
+  const { object } = manifest;
+  if (bundle.project === undefined || !isEntrance(manifest) || !opensSomething(object, liveOf(manifest)?.object))
+    return [];
+  const backends = selected.filter((one) => isKind(one, "Service") && backendNames(object).includes(one.name));
+  return selected
+    .filter((one) => isTopWorkload(one) && liveOf(one) !== undefined)
+    .filter((workload) => [manifest, ...backends].some((service) => selects(service.object, workload.object)));
+}
 
 /** A new port or route of a project follows the update of its service, because the old version may lack a login. */
-function publishingLast({ bundle, liveOf }: Comparison, manifests: readonly Manifest[]): Step[] {
-  if (bundle.project === undefined) return manifests.map(application);
-  const updated = manifests.filter((one) => isTopWorkload(one) && liveOf(one) !== undefined);
-  const steps = manifests.map((manifest) => {
-    const live = liveOf(manifest);
-    const opens = isEntrance(manifest) && exposureOf(manifest).some((one) => !live || !exposureOf(live).includes(one));
-    return { manifest, publishes: opens ? updated.filter(({ object }) => belongsTo(manifest.object, object)) : [] };
-  });
+function publishingLast(comparison: Comparison, manifests: readonly Manifest[]): Step[] {
+  const steps = manifests.map((manifest) => ({ manifest, publishes: publishedBy(comparison, manifest) }));
   const position = ({ manifest, publishes }: (typeof steps)[number]) =>
     Math.max(manifests.indexOf(manifest), ...publishes.map((one) => manifests.indexOf(one) + 0.5));
   return steps
@@ -67,10 +71,13 @@ function publishingLast({ bundle, liveOf }: Comparison, manifests: readonly Mani
     .map((step) => (step.publishes.length === 0 ? application(step.manifest) : { type: "apply", ...step }));
 }
 
-/** Whether applying it takes a port or a route away. */
-function closesSomething(manifest: Manifest, live: LiveObject | undefined): boolean {
-  if (live === undefined || !isKind(manifest, "Service", "Ingress")) return false;
-  return exposureOf(live).some((one) => !exposureOf(manifest).includes(one));
+/** Undefined unless applying the manifest takes a port or a route away. */
+function closingStep(comparison: Comparison, manifest: Manifest): Step | undefined {
+  const live = comparison.liveOf(manifest)?.object;
+  if (live === undefined || !isKind(manifest, "Service", "Ingress") || !closesSomething(manifest.object, live))
+    return undefined;
+  if (publishedBy(comparison, manifest).length === 0) return application(manifest);
+  return { type: "close", manifest: { ...manifest, object: withoutOpenings(manifest.object, live) } };
 }
 
 /** Policies come before the first workload or entrance. The rest keeps its order. */

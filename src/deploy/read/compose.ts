@@ -57,9 +57,6 @@ async function convert(input: DeployInput, texts: ReadonlyMap<string, string>, f
     notes: [
       ...notes.map(withRelativePaths),
       ...builds.map(({ image }) => `${image} is not built here, so the nodes use the image that they have or can pull`),
-      ...[...files.missingMounts].map(
-        (path) => `${path} is not among the files, so an empty volume is mounted instead`,
-      ),
     ],
     variables: [],
     missingFiles: [],

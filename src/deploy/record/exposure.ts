@@ -17,6 +17,9 @@ export function portsOf(object: AnyObject): string[] {
     .map((one) => portText(fieldOf(one, "hostIP"), fieldOf(one, "hostPort"), fieldOf(one, "protocol")));
 }
 
+/** The `targetPort` of a Service's port that is not open yet. No container has it, so the port has no endpoints. */
+export const closedTarget = "wherry-closed";
+
 /** Whether a host cannot publish both. */
 export function isSamePort(a: string, b: string): boolean {
   const number = (port: string) => port.slice(port.lastIndexOf(":") + 1);

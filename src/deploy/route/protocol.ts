@@ -14,6 +14,8 @@ export const maxRequestBytes = 900_000;
 /** On the Secret that keeps the last DeployRequest of a deployment: the deployment's name. */
 export const savedFilesLabel = "wherry.io/deployed-files";
 export const savedRequestKey = "request.json";
+/** In that Secret: the objects of a set of manifests, as a list of ObjectRef. */
+export const savedObjectsKey = "objects.json";
 export const savedFilesSecret = (name: string) => `wherry-deploy-${name}`;
 
 /** On the Secret that has a project's generated variables, one in each key: the value of the project's label. */

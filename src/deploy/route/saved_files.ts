@@ -8,9 +8,8 @@ import { equalJson } from "../../lib/json/fields.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { ObjectRef } from "../manifest.ts";
 import { limits } from "../read/input.ts";
-import { type DeployRequest, savedFilesLabel, savedFilesSecret, savedRequestKey } from "./protocol.ts";
+import { type DeployRequest, savedFilesLabel, savedFilesSecret, savedObjectsKey, savedRequestKey } from "./protocol.ts";
 
-const objectsKey = "objects.json";
 const Objects = z.array(
   z.object({ apiVersion: z.string(), kind: z.string(), namespace: z.string().optional(), name: z.string() }),
 );
@@ -29,12 +28,17 @@ export async function savedObjects(api: RestClient, saved: SavedName): Promise<O
     if (!isForbidden(error)) throw error;
     return undefined;
   });
+  return objectsIn(secret, saved.namespace);
+}
+
+/** The objects that a Secret with saved files lists. */
+export function objectsIn(secret: AnyObject | undefined, ownNamespace: string): ObjectRef[] {
   if (!isRecord(secret?.data)) return [];
   try {
-    const value: unknown = JSON.parse(Buffer.from(String(secret.data[objectsKey]), "base64").toString());
+    const value: unknown = JSON.parse(Buffer.from(String(secret.data[savedObjectsKey]), "base64").toString());
     const objects = Array.isArray(value) ? Objects.parse(value.slice(0, 2 * limits.objects)) : [];
     // The editors of this namespace can write the list.
-    return objects.filter(({ namespace }) => namespace === saved.namespace);
+    return objects.filter(({ namespace }) => namespace === ownNamespace);
   } catch {
     return [];
   }
@@ -53,7 +57,7 @@ export async function saveFiles(
     throw new Error(`the Secret ${name} exists and is used for something else`);
   const request = { files, paths, variables, profiles, name: deployment, namespace };
   const before = isRecord(present?.data) ? present.data : {};
-  const data = { ...before, [savedRequestKey]: encoded(request), [objectsKey]: encoded(objects) };
+  const data = { ...before, [savedRequestKey]: encoded(request), [savedObjectsKey]: encoded(objects) };
   if (equalJson(before, data)) return;
   const body: AnyObject = {
     apiVersion: "v1",

@@ -44,6 +44,7 @@ const [maxRequests, maxRequestsOfUser] = [8, 3];
 /** The API server responds with 504 after a minute. */
 const previewTimeoutMs = 55_000;
 const applyTimeoutMs = 30 * 60_000;
+const howToPrune = "go back and select the option to delete what is no longer in the files";
 
 export class DeployService {
   readonly #options: DeployServiceOptions;
@@ -173,7 +174,7 @@ export class DeployService {
     const { read, generated } = await readWithGenerated(api, seededRandom(seed), reader, variables, namespace);
     const { bundle, saved, previous } = await resolve(api, read, request);
     const { allow, prune: prunes, recreate = false } = request;
-    const options: PreviewOptions = { previous, allow, prunes, mustRecreate: () => recreate };
+    const options: PreviewOptions = { previous, allow, prunes, howToPrune, mustRecreate: () => recreate };
     return { bundle: { ...bundle, generated }, saved, options };
   }
 

@@ -1,7 +1,7 @@
 /** The command line, the deploy route and Git sources, on a simulated server. */
 import { expect } from "bun:test";
 import { deployPath } from "../../deploy/route/protocol.ts";
-import { checkout, composeFile, configMap, scenario, service } from "./shop.test_support.ts";
+import { checkout, composeFile, configMap, image, type Shop, scenario, service } from "./shop.test_support.ts";
 
 scenario("stop, start and restart wait for a deploy that has the project's lock", async (shop, cluster) => {
   const job = service("init", { restart: "no", command: "sim exit 0" });
@@ -78,4 +78,89 @@ scenario("the console prunes what it applied in any namespace, and nothing that 
   await deploy("app", configMap("a"), configMap("b", "bank"));
   expect((await shop.must("get configmaps -n bank -o name")).match(/(?<=\/)\w+$/gm)).toEqual(["b", "ledger"]);
   expect(await deploy("app", configMap("a"), configMap("b", "bank"))).not.toMatch(/configured|deleted/);
+});
+
+const afterMigration = { depends_on: { migrate: { condition: "service_completed_successfully" } } };
+const migration = (script: string) => service("migrate", { restart: "no", command: `sim ${script}` });
+const publishedAt = (port: number, more: object = {}) =>
+  service("web", {
+    ports: [`${port}:80`, "9000:90"],
+    labels: { "traefik.http.routers.a.rule": `Host(\`p${port}.test\`)` },
+    ...more,
+  });
+const areOpen = async ({ cluster }: Shop, ...ports: number[]) => {
+  await cluster.sleep(5000);
+  const endpoints = ports.flatMap((port) => [{ address: "node", port } as const, { host: `p${port}.test` }]);
+  return Promise.all(endpoints.map(async (one) => (await cluster.respondent(one)) !== undefined));
+};
+
+scenario("a port or route that replaces another never reaches the previous version", async (shop, cluster) => {
+  await cluster.checkOut(checkout, composeFile(migration("exit 0"), publishedAt(8080, afterMigration)));
+  await shop.must("compose up -d");
+  await shop.must("annotate -n shop service/web-published ingress/web-routes added=by-hand");
+  const next = publishedAt(8081, { ...afterMigration, command: "sim print login" });
+  await cluster.checkOut(checkout, composeFile(migration("exit 1"), next));
+  for (const _ of ["first", "again"]) {
+    expect((await shop.run("compose up -d")).stderr).toContain("would publish the previous version of web");
+    expect(await areOpen(shop, 8080, 8081)).toEqual([false, false, false, false]);
+    expect(await cluster.respondent({ address: "node", port: 9000 })).toBe("shop/web");
+    expect(await shop.must("compose ps")).not.toContain("8081");
+  }
+  await cluster.checkOut(checkout, composeFile(migration("exit 0"), next));
+  await shop.must("compose up -d");
+  expect(await areOpen(shop, 8080, 8081)).toEqual([false, false, true, true]);
+  const kept =
+    "get -n shop service/web-published ingress/web-routes -o jsonpath={.items[*].metadata.annotations.added}";
+  expect(await shop.must(kept)).toBe("by-hand by-hand");
+});
+
+scenario("an unchanged service gets its other port and host name at once", async (shop, cluster) => {
+  await cluster.checkOut(checkout, composeFile(migration("exit 0"), publishedAt(8080, afterMigration)));
+  await shop.must("compose up -d");
+  await cluster.sleep(5000);
+  await cluster.checkOut(checkout, composeFile(migration("sleep 120000 exit 0"), publishedAt(8081, afterMigration)));
+  const deploying = shop.must("compose up -d");
+  await cluster.sleep(5000);
+  expect(await areOpen(shop, 8080, 8081)).toEqual([false, false, true, true]);
+  await deploying;
+});
+
+scenario("run keeps a container with a loopback port on this node", async (shop, cluster) => {
+  const onNode = { ...checkout, host: "node" } as const;
+  await cluster.checkOut(onNode, composeFile(service("db")));
+  for (const [name, port, node] of [
+    ["local", "127.0.0.1:5433:5432", cluster.node.name],
+    ["any", "5434:5432", undefined],
+  ] as const) {
+    const argv = ["compose", "run", "-d", "--name", name, "-p", port, "db"];
+    expect(await cluster.wherry(onNode, argv, 600_000)).toMatchObject({ code: 0 });
+    const { spec } = JSON.parse(await shop.must(`get pod ${name} -n shop -o json`));
+    expect(spec.nodeSelector?.["kubernetes.io/hostname"]).toBe(node);
+  }
+});
+
+scenario("the console names an empty volume only when it is new, and recommends no flag", async (shop, cluster) => {
+  const db = (name: string, ...volumes: string[]) => composeFile(service(name, { volumes }));
+  const count = async (...volumes: string[]) => (await shop.deploy(db("db", ...volumes))).split("empty").length - 1;
+  expect([await count("./data:/data"), await count("./data:/data")]).toEqual([1, 0]);
+  expect(await count("./data:/data", "./logs:/logs")).toBe(1);
+  const files = [{ path: "compose.yaml", text: db("pg", "./data:/data", "./logs:/logs")["compose.yaml"] }];
+  const preview = await cluster.post(`${deployPath}/preview`, { files });
+  expect(preview).toContain("To stop db first, go back and select");
+  expect(preview).not.toContain("--remove-orphans");
+});
+
+scenario("the saved files of an earlier release's manifests go with their last workload", async (shop, cluster) => {
+  const ref = (name: string) => ({ apiVersion: "batch/v1", kind: "Job", namespace: "shop", name });
+  const spec = { template: { spec: { restartPolicy: "Never", containers: [{ name: "main", image }] } } };
+  const job = (name: string) => JSON.stringify({ apiVersion: "batch/v1", kind: "Job", metadata: { name }, spec });
+  await shop.deploy({ "a.yaml": `${job("a")}\n---\n${job("b")}` }, { name: "tools", namespace: "shop" });
+  await shop.must("delete configmap wherry-manifests.tools -n shop");
+  for (const [name, isKept] of [
+    ["a", true],
+    ["b", false],
+  ] as const) {
+    await cluster.post(`${deployPath}/remove`, { namespace: "shop", workloads: [ref(name)], forgets: true });
+    expect((await shop.must("get secrets -n shop")).includes("wherry-deploy-tools")).toBe(isKept);
+  }
 });

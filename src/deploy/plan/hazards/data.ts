@@ -273,3 +273,18 @@ export function reusedVolumeNotes({ changes, observed, bundle }: Comparison): st
     );
   });
 }
+
+/** Names each new claim that stands in for a bind mount. An existing one has its data. */
+export function emptyVolumeNotes({ changes, observed, bundle }: Comparison): string[] {
+  const notes = new Map<string, string>();
+  for (const { next } of changes)
+    for (const { identity, backing, omitsFiles } of next.mounts) {
+      if (identity?.type !== "path" || backing.type !== "claim" || notes.has(backing.name)) continue;
+      if (findIn(observed.objects, claimKind, bundle.namespace, backing.name)) continue;
+      const text = omitsFiles
+        ? "is too large to copy to the cluster, so its volume starts empty: fill it with wherry cp"
+        : "is not mounted from the server, and has no files to copy: a volume that starts empty replaces it";
+      notes.set(backing.name, `services.${next.name}.volumes: ${identity.source} ${text}`);
+    }
+  return [...notes.values()];
+}

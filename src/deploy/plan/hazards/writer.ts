@@ -37,7 +37,9 @@ const writtenBy = (workload: LiveObject | undefined) =>
         .map((mount) => ({ ...mount, namespace: workload.namespace }));
 
 export function orphanRemedy({ bundle, options }: Comparison, { kind, name, namespace }: LiveObject): string {
-  const pruning = bundle.owner?.type === "source" ? "turn on pruning" : "remove the orphans (--remove-orphans)";
+  const pruning =
+    options.howToPrune ??
+    (bundle.owner?.type === "source" ? "turn on pruning" : "remove the orphans (--remove-orphans)");
   const command = `wherry delete ${kind.singular}/${name} -n ${namespace} --cascade=foreground`;
   return `To stop ${name} first, ${options.prunes ? "" : `${pruning}, or `}run: ${command}`;
 }
