@@ -1,5 +1,6 @@
 /** Where apps come from: a Git source, and the record of a deployment. Pure. */
 import type { DeploymentRecord } from "../../../deploy/record/record.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import type { Source } from "../../../sources/source.ts";
 
 export interface Origins {
@@ -27,6 +28,17 @@ export function originOf({ sources, records }: Origins, app: Identified): Origin
   const record = records.find(({ objects }) => objects.some(isApp));
   const isOrphan = source?.status.removed.some(isApp) || record?.objects.find(isApp)?.isOrphan;
   return { source, record, isOrphan: isOrphan === true };
+}
+
+/** The name of the only saved set of manifests that lists any of the apps. `objects` may have been edited by hand. */
+export function savedNameOf(
+  saved: readonly { readonly name: string | undefined; readonly objects: unknown }[],
+  apps: readonly Identified[],
+): string | undefined {
+  const isApp = (one: unknown) =>
+    apps.some((app) => (["kind", "namespace", "name"] as const).every((key) => fieldOf(one, key) === app[key]));
+  const [only, other] = saved.filter(({ objects }) => Array.isArray(objects) && objects.some(isApp));
+  return other === undefined ? only?.name : undefined;
 }
 
 /** Every editor of a namespace can write its records, so a malformed one must not break the page. */

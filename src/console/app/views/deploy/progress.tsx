@@ -3,6 +3,8 @@ import type { ApplyEvent } from "../../../../deploy/route/protocol.ts";
 import { useCluster } from "../../cluster.ts";
 import { Card, Health } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
+import type { App } from "../../model/apps.ts";
+import { type Unfinished, unfinishedOf } from "../../model/deploy/rollouts.ts";
 import { linkToProject } from "../../model/projects.ts";
 import { Icon, Notice } from "../../ui/index.ts";
 import { errorsOf, outcomeOf } from "./run_stream.ts";
@@ -24,6 +26,15 @@ export function Progress({ preview, events, remaining, isRunning, nowMs, back }:
   const isOk = outcomeOf(events);
   const errors = errorsOf(events);
   const left = remaining?.changes.filter(({ action }) => action !== "unchanged" && action !== "orphan").length;
+  const objects = events.flatMap((event) =>
+    event.type === "object" && event.action !== "deleted" ? event.object : [],
+  );
+  const isElsewhere = objects.some(({ namespace = preview.namespace }) => namespace !== preview.namespace);
+  const apps = useCluster(isElsewhere ? undefined : preview.namespace, nowMs).apps.filter((app) =>
+    objects.some(
+      (one) => one.kind.toLowerCase() === app.word && one.name === app.name && one.namespace === app.namespace,
+    ),
+  );
   const steps = events.flatMap((event) => {
     if (event.type === "object")
       return {
@@ -40,7 +51,7 @@ export function Progress({ preview, events, remaining, isRunning, nowMs, back }:
       {isOk === undefined && (
         <Notice tone={isRunning ? "info" : "warning"}>{isRunning ? texts.running : texts.lost(left)}</Notice>
       )}
-      {isOk === true && <Notice tone="good">{texts.succeeded}</Notice>}
+      {isOk === true && <Result unfinished={preview.project === undefined ? unfinishedOf(objects, apps) : []} />}
       {(errors.length > 0 || isOk === false) && (
         <Notice tone="bad">
           <strong>{texts.failed}</strong>
@@ -51,7 +62,7 @@ export function Progress({ preview, events, remaining, isRunning, nowMs, back }:
           ))}
         </Notice>
       )}
-      <DeployedApps namespace={preview.namespace} events={events} nowMs={nowMs} />
+      <DeployedApps apps={apps} />
       {steps.length > 0 && (
         <Card title={texts.title}>
           <div class="deploy-steps" role="log">
@@ -71,18 +82,19 @@ export function Progress({ preview, events, remaining, isRunning, nowMs, back }:
   );
 }
 
-interface DeployedAppsProps extends Pick<ProgressProps, "events" | "nowMs"> {
-  readonly namespace: string;
+function Result({ unfinished }: { readonly unfinished: readonly Unfinished[] }) {
+  if (unfinished.length === 0) return <Notice tone="good">{texts.succeeded}</Notice>;
+  return (
+    <Notice tone={unfinished.some(({ state }) => state === "failing") ? "bad" : "info"}>
+      <strong>{texts.applied}</strong>
+      {unfinished.map(({ name, state, reason }, at) => (
+        <p key={at}>{texts.unfinished[state](name, reason === undefined ? "" : `: ${reason}`)}</p>
+      ))}
+    </Notice>
+  );
 }
 
-function DeployedApps({ namespace, events, nowMs }: DeployedAppsProps) {
-  const objects = events.flatMap((event) => (event.type === "object" ? [event.object] : []));
-  const isElsewhere = objects.some((object) => (object.namespace ?? namespace) !== namespace);
-  const apps = useCluster(isElsewhere ? undefined : namespace, nowMs).apps.filter((app) =>
-    objects.some(
-      (one) => one.kind.toLowerCase() === app.word && one.name === app.name && one.namespace === app.namespace,
-    ),
-  );
+function DeployedApps({ apps }: { readonly apps: readonly App[] }) {
   const [first] = apps;
   if (first === undefined) return null;
   return (

@@ -45,7 +45,7 @@ export const strings = {
     remove: "Remove file",
     unused: "not used",
     missing: (path: string) => `The project refers to ${path}, which is not among the files.`,
-    missingHint: "A mount of a missing path becomes an empty volume, which is right for a data directory.",
+    missingHint: "That is right for a data directory: it gets a volume, which keeps its data in later deployments.",
     add: (path: string) => `Add ${path}`,
     use: (path: string) => `Use ${path}`,
     tooLarge: (kilobytes: number) =>
@@ -104,6 +104,12 @@ export const strings = {
     title: "Progress",
     running: "Deploying… This continues if you close the page.",
     succeeded: "Deployed.",
+    applied: "The objects are applied.",
+    unfinished: {
+      failing: (name: string, reason: string) => `${name} is failing${reason}.`,
+      pending: (name: string, reason: string) => `Waiting for ${name}${reason}.`,
+      unknown: (name: string) => `The state of ${name} is unknown.`,
+    },
     failed: "The deployment did not succeed.",
     lost: (left: number | undefined) =>
       left === undefined

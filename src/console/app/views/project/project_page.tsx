@@ -20,7 +20,7 @@ import { ListState, useVolumes, VolumeTable } from "../data/volumes.tsx";
 import { useStores } from "../settings/stores.ts";
 import { Commits, SourceLine, StateNotice } from "../sources/source_parts.tsx";
 import { ProjectHeader } from "./project_header.tsx";
-import { SavedDeployments, useSavedFiles } from "./saved_files.tsx";
+import { SavedDeployments, useSavedFiles, useUnrecordedId } from "./saved_files.tsx";
 import { strings } from "./strings.ts";
 
 /** #/project/NAMESPACE/NAME */
@@ -50,7 +50,9 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
   const [record, otherRecord] = new Set(ofApps.flatMap((origin) => origin.record ?? []));
   const id = otherRecord ? undefined : record?.id;
   const isCompose = project.origin === "compose";
-  const saved = useSavedFiles(isCompose ? project : id, sources.length === 0);
+  const unrecorded = useUnrecordedId(project, origins.loaded && !isCompose && !record && sources.length === 0);
+  const saved = useSavedFiles(isCompose ? project : (id ?? unrecorded.id), sources.length === 0);
+  const isLoaded = origins.loaded && unrecorded.loaded && saved.loaded;
   const addresses = apps.flatMap((app) => app.addresses.filter(({ isInternal }) => !isInternal));
   const variables = sources.flatMap((source) => source.variables).concat(saved.files?.variables ?? []);
   return (
@@ -61,7 +63,7 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
         cronJobs={cluster.objects.cronJobs}
         sources={sources}
         saved={saved.files}
-        isReady={origins.loaded && saved.loaded}
+        isReady={isLoaded}
       />
       <section class="card project">
         <div class="project-header">
@@ -76,7 +78,7 @@ function ProjectView({ project, cluster, nowMs }: ProjectProps & Pick<ViewProps,
             <StateNotice source={source} />
           </div>
         ))}
-        {sources.length === 0 && saved.loaded && <p>{saved.files ? strings.saved : strings.notSaved}</p>}
+        {sources.length === 0 && isLoaded && <p>{saved.files ? strings.saved : strings.notSaved}</p>}
       </Card>
       <Card title={strings.deployments}>
         {sources.map((source) => (

@@ -1,7 +1,15 @@
 /** What the deploy route has saved about a project: its variables, and its last deployments with their logs. */
-import { type PastDeployment, savedHistoryKey } from "../../../../deploy/route/protocol.ts";
+import {
+  type PastDeployment,
+  savedFilesLabel,
+  savedHistoryKey,
+  savedObjectsKey,
+} from "../../../../deploy/route/protocol.ts";
 import { Age } from "../../components.tsx";
 import { linkTo, usePolled } from "../../hooks.ts";
+import { savedNameOf } from "../../model/origins.ts";
+import { pathOf } from "../../model/paths.ts";
+import type { Project } from "../../model/projects.ts";
 import type { Store } from "../../model/settings/entries.ts";
 import { strings as shared } from "../../strings.ts";
 import { Badge, Icon } from "../../ui/index.ts";
@@ -12,6 +20,23 @@ export interface SavedFiles {
   readonly editLink: string;
   readonly variables: readonly string[];
   readonly history: readonly PastDeployment[];
+}
+
+type SavedSecret = Store & { readonly metadata: { readonly labels?: Readonly<Record<string, string>> } };
+
+/** Manifests that an earlier release applied have no record, but their saved files list them. */
+export function useUnrecordedId({ namespace, apps }: Project, isUsed: boolean) {
+  const path = isUsed ? `${pathOf("v1", "secrets", namespace)}?labelSelector=${savedFilesLabel}` : undefined;
+  const { value, failure } = usePolled<{ readonly items?: readonly SavedSecret[] }>(path, 60_000);
+  const saved = (value?.items ?? []).map((secret) => ({
+    name: secret.metadata.labels?.[savedFilesLabel],
+    objects: savedJson(secret, savedObjectsKey),
+  }));
+  const name = savedNameOf(saved, apps);
+  return {
+    id: name === undefined ? undefined : { namespace, name },
+    loaded: !isUsed || (value ?? failure) !== undefined,
+  };
 }
 
 export function useSavedFiles(id: { readonly namespace: string; readonly name: string } | undefined, isUsed: boolean) {

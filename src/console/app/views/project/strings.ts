@@ -17,7 +17,7 @@ export const strings = {
   saved: "The files and variables are saved in the cluster. Choose Edit to change them.",
   notSaved: "The files are not stored in the cluster, or you may not read them. To change them, deploy them again.",
   deployments: "Deployments",
-  succeeded: "Deployed",
+  succeeded: "Applied",
   failed: "Failed",
   revisions: "Revisions and rollback:",
   domains: "Domains",

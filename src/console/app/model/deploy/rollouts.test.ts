@@ -1,0 +1,22 @@
+import { expect, test } from "bun:test";
+import { type ObservedApp, type Unfinished, unfinishedOf } from "./rollouts.ts";
+
+const rollout = (state: "progressing" | "held") => ({ rollout: { state, reason: "" } });
+
+test.each<[string, Partial<ObservedApp["status"]> | undefined, Unfinished["state"] | undefined]>([
+  ["Deployment", { state: "healthy" }, undefined],
+  ["Deployment", { state: "stopped" }, undefined],
+  ["Deployment", { state: "starting" }, "pending"],
+  ["Deployment", rollout("progressing"), "pending"],
+  ["StatefulSet", rollout("held"), "pending"],
+  ["DaemonSet", { state: "degraded" }, "failing"],
+  ["Job", { state: "healthy" }, "pending"],
+  ["Job", { state: "failed" }, "failing"],
+  ["Job", { state: "completed" }, undefined],
+  ["Job", undefined, "unknown"],
+  ["ConfigMap", undefined, undefined],
+])("an applied %s with the status %j is %s", (kind, status, expected) => {
+  const ref = { apiVersion: kind === "Job" ? "batch/v1" : "apps/v1", kind, namespace: "shop", name: "a" };
+  const apps = status ? [{ ...ref, status: { state: "healthy", reason: undefined, ...status } as const }] : [];
+  expect(unfinishedOf([ref], apps)[0]?.state).toBe(expected);
+});

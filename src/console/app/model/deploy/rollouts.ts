@@ -1,0 +1,28 @@
+/** Whether applied manifests run. The server applies them without waiting for their Jobs and rollouts. Pure. */
+import type { ObjectRef } from "../../../../deploy/manifest.ts";
+import { type Health, hasProblem } from "../../../../diagnosis/app_health.ts";
+
+export interface ObservedApp extends Pick<ObjectRef, "kind" | "namespace" | "name"> {
+  readonly status: Pick<Health, "state" | "reason" | "rollout">;
+}
+
+export interface Unfinished {
+  readonly name: string;
+  /** "unknown": the user may not read the workload, or it has been deleted. */
+  readonly state: "failing" | "pending" | "unknown";
+  readonly reason?: string | undefined;
+}
+
+/** Empty if each applied workload runs its new version, has completed, or is meant not to run. */
+export function unfinishedOf(applied: readonly ObjectRef[], apps: readonly ObservedApp[]): Unfinished[] {
+  return applied.flatMap(({ apiVersion, kind, namespace, name }): Unfinished[] => {
+    if (!/^(apps\/v1 (Deployment|StatefulSet|DaemonSet)|batch\/v1 Job)$/.test(`${apiVersion} ${kind}`)) return [];
+    const app = apps.find((one) => one.kind === kind && one.namespace === namespace && one.name === name);
+    if (app === undefined) return [{ name, state: "unknown" }];
+    const { state, reason, rollout } = app.status;
+    if (hasProblem(state)) return [{ name, state: "failing", reason }];
+    const isRunningJob = kind === "Job" && state === "healthy";
+    const isPending = rollout !== undefined || state === "starting" || isRunningJob;
+    return isPending ? [{ name, state: "pending", reason: rollout?.reason }] : [];
+  });
+}

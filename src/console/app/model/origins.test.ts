@@ -1,0 +1,14 @@
+import { expect, test } from "bun:test";
+import { savedNameOf } from "./origins.ts";
+
+const app = (name: string) => ({ kind: "Deployment", namespace: "shop", name });
+
+test("apps without a record belong to the only saved manifests that list them", () => {
+  const saved = [
+    { name: "site", objects: [app("web"), { ...app("cron"), kind: "Service" }] },
+    { name: "tools", objects: [null, app("cron")] },
+    { name: "damaged", objects: 7 },
+  ];
+  const names = [["web", "db"], ["cron"], ["web", "cron"], ["db"]].map((apps) => savedNameOf(saved, apps.map(app)));
+  expect(names).toEqual(["site", "tools", undefined, undefined]);
+});
