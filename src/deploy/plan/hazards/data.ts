@@ -283,7 +283,7 @@ export function emptyVolumeNotes({ changes, observed, bundle }: Comparison): str
       if (findIn(observed.objects, claimKind, bundle.namespace, backing.name)) continue;
       const text = omitsFiles
         ? "is too large to copy to the cluster, so its volume starts empty: fill it with wherry cp"
-        : "is not mounted from the server, and has no files to copy: a volume that starts empty replaces it";
+        : "is not among the files, and is not mounted from the server: a volume that starts empty replaces it";
       notes.set(backing.name, `services.${next.name}.volumes: ${identity.source} ${text}`);
     }
   return [...notes.values()];
