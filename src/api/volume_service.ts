@@ -1,4 +1,4 @@
-/** The interface through which the API serves operations on a node's volumes (volumes/operations/DESIGN.md). */
+/** The interface through which the API serves operations on a node's volumes (rpc/DESIGN.md). */
 import type { NodeOperationRequest } from "../kinds/storage/node_operations.ts";
 
 /** Resolves to the response body once the node has accepted the request. Rejects with StatusError. */

@@ -11,9 +11,9 @@ import type { Observed } from "../../kinds/kind.ts";
 import { isForbidden, isNotFound } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
+import type { VolumeCluster } from "../../volumes/cluster.ts";
 import { whyNotPlaceable } from "../../volumes/groups/placement.ts";
 import { readInventoryInput } from "../../volumes/groups/read_inventory.ts";
-import type { VolumeCluster } from "../../volumes/operations/cluster.ts";
 import { checkStandby } from "../../volumes/replication/copy_status.ts";
 import {
   type Member,

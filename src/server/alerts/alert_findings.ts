@@ -32,9 +32,9 @@ import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_cl
 import { podKind } from "../../kinds/core/pod.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
+import type { NodeCaller } from "../../rpc/operation.ts";
 import { readBackupObjects } from "../../volumes/backup/read_protection.ts";
 import { readNodeHealth } from "../../volumes/health/node_health.ts";
-import type { NodeCaller } from "../../volumes/operations/operation.ts";
 import { reachabilityFindings } from "./reachability_findings.ts";
 
 export interface FindingSources extends Pick<Env, "clock" | "pki"> {

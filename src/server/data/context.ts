@@ -3,7 +3,7 @@ import type { BackupSchedule } from "../../backup/schedule.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Random } from "../../env/random.ts";
 import { findSchedule } from "../../volumes/backup/schedule_objects.ts";
-import type { VolumeCluster } from "../../volumes/operations/cluster.ts";
+import type { VolumeCluster } from "../../volumes/cluster.ts";
 import type { Destinations } from "./destinations.ts";
 
 /** What a backup route works with. `client`, `caller` and `archive` have the rights of the user who sent the request. */

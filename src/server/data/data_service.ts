@@ -10,7 +10,7 @@ import type { Env } from "../../env/env.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { type DataJob, dataPath } from "../../kinds/storage/data_api.ts";
 import { removeSchedule } from "../../volumes/backup/schedule_objects.ts";
-import { connectedCluster, type VolumeCluster } from "../../volumes/operations/cluster.ts";
+import { connectedCluster, type VolumeCluster } from "../../volumes/cluster.ts";
 import { lacksData, listDeletions, purgeDeletion } from "../../volumes/trash/deletions.ts";
 import { purgeFromTrash, recoverFromTrash } from "../../volumes/trash/operations.ts";
 import { undelete } from "../../volumes/trash/undelete.ts";

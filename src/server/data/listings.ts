@@ -2,8 +2,8 @@
 import { rfc3339 } from "../../env/clock.ts";
 import { describeKeepReason } from "../../inventory/gate.ts";
 import type { DataList, TrashItem, VolumeSummary } from "../../kinds/storage/data_api.ts";
+import type { VolumeCluster } from "../../volumes/cluster.ts";
 import { listVolumes } from "../../volumes/listing/list_volumes.ts";
-import type { VolumeCluster } from "../../volumes/operations/cluster.ts";
 import { listDeletions, volumesIn } from "../../volumes/trash/deletions.ts";
 
 /** Undefined stands for all namespaces, and for a volume without a claim. */

@@ -51,7 +51,7 @@ async function withSchedule(
       disk: unused as never,
       httpClient: { fetch: unused },
       archive: unused,
-      caller: { call: unused, download: unused },
+      caller: { call: unused, stream: unused },
     };
     const lead = () => void runBackupSchedule({ ...effects, clock, client, log, save, nodeName: "n1" }, sim.signal);
     await check(cluster, saved, place, lead);
@@ -148,7 +148,7 @@ describe("a destination that does not respond", () => {
         disk: unused as never,
         httpClient: { fetch: unused },
         archive: unused,
-        caller: { call: unused, download: unused },
+        caller: { call: unused, stream: unused },
       };
       const term = new AbortController();
       const signal = AbortSignal.any([term.signal, sim.signal]);

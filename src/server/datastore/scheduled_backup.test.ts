@@ -15,7 +15,7 @@ import { runScheduledBackup } from "./scheduled_backup.ts";
 
 const seal = { recipients: [await identityToRecipient(await generateX25519Identity())] };
 const unused = () => Promise.reject(new Error("these backups have no volume data"));
-const caller = { call: unused, download: unused };
+const caller = { call: unused, stream: unused };
 const dayMs = (day: number) => Date.parse("2026-11-01T03:00:00Z") + day * 86_400_000;
 
 interface Run extends Partial<BackupSchedule> {

@@ -13,8 +13,8 @@ import type { Client } from "../../client/client.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
+import type { NodeCaller } from "../../rpc/operation.ts";
 import { checkDestination, recordBackup } from "../../volumes/backup/destination_history.ts";
-import type { NodeCaller } from "../../volumes/operations/operation.ts";
 import type { prepareScheduledVolumes, ScheduledVolumesOptions } from "./scheduled_volumes.ts";
 
 export interface BackupSources extends Pick<Env, "clock" | "log" | "disk" | "httpClient"> {

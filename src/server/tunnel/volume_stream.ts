@@ -9,7 +9,7 @@ import { readStatus } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { NodeOperationRequest } from "../../kinds/storage/node_operations.ts";
 import type { Tunnel } from "../../protocols/tunnel/tunnel.ts";
-import type { NodeOperations } from "../../volumes/operations/handlers.ts";
+import type { NodeOperations } from "../../rpc/handlers.ts";
 import { AgentVolumeCall } from "./agent_protocol.ts";
 import { fetchThrough } from "./http_stream.ts";
 

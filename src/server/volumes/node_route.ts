@@ -9,7 +9,7 @@ import {
   type NodeOperationRequest,
   nodeOperationPath,
 } from "../../kinds/storage/node_operations.ts";
-import type { NodeOperations } from "../../volumes/operations/handlers.ts";
+import type { NodeOperations } from "../../rpc/handlers.ts";
 
 export interface NodeRouteOptions {
   readonly nodeName: string;

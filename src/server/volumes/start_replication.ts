@@ -4,7 +4,7 @@ import type { Informer } from "../../client/informer.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
-import type { NodeCaller } from "../../volumes/operations/operation.ts";
+import type { NodeCaller } from "../../rpc/operation.ts";
 import type { MountCheck } from "../../volumes/pool/pool_storage.ts";
 import { runReplicaController } from "../../volumes/replication/controller.ts";
 import { snapshotTogether } from "../../volumes/replication/group_snapshot.ts";

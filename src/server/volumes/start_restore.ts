@@ -7,8 +7,8 @@ import { abortedWith } from "../../lib/abort.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
 import { readPathHolds } from "../../node/volumes/path_holds.ts";
+import type { NodeCaller } from "../../rpc/operation.ts";
 import { readInventoryInput } from "../../volumes/groups/read_inventory.ts";
-import type { NodeCaller } from "../../volumes/operations/operation.ts";
 import {
   type ClusterPlan,
   clusterPlanFile,

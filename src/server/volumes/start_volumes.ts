@@ -2,12 +2,12 @@
 
 import type { VolumeService } from "../../api/volume_service.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
+import { nodeCaller } from "../../rpc/caller.ts";
+import { NodeOperations } from "../../rpc/handlers.ts";
+import type { NodeCaller } from "../../rpc/operation.ts";
 import { serveNodeHealth } from "../../volumes/health/node_health.ts";
 import { serveVolumeUse } from "../../volumes/hold/volume_use.ts";
 import { serveVolumeSizes } from "../../volumes/listing/volume_sizes.ts";
-import { nodeCaller } from "../../volumes/operations/caller.ts";
-import { NodeOperations } from "../../volumes/operations/handlers.ts";
-import type { NodeCaller } from "../../volumes/operations/operation.ts";
 import type { AgentHub } from "../agent_hub/agent_hub.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Lifecycle } from "../lifecycle.ts";

@@ -13,7 +13,7 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { nodeOperationPath } from "../../kinds/storage/node_operations.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
-import { nodeCaller } from "../../volumes/operations/caller.ts";
+import { nodeCaller } from "../../rpc/caller.ts";
 import { listDeletions, purgeDeletion } from "../../volumes/trash/deletions.ts";
 import { NodeTrash } from "../../volumes/trash/node_trash.ts";
 import { type UndeleteRequest, undelete } from "../../volumes/trash/undelete.ts";

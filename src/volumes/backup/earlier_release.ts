@@ -6,7 +6,7 @@ import { z } from "zod";
 import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import type { NodeCaller, Operation } from "../operations/operation.ts";
+import type { NodeCaller, Operation } from "../../rpc/operation.ts";
 import { listSnapshots } from "../restore/operations.ts";
 import { usesStorage } from "./job_pods.ts";
 import {

@@ -4,7 +4,7 @@ import type { Disk } from "../../env/disk.ts";
 import { describeError } from "../../env/log.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import { wholeName } from "../../node/images/exchange.ts";
-import type { OperationContext } from "../operations/operation.ts";
+import type { OperationContext } from "../../rpc/operation.ts";
 import { CommandBudget } from "./command_budget.ts";
 import {
   type EarlierProgress,

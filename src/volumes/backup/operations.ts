@@ -1,6 +1,6 @@
 /** The requests that the coordinator of a backup sends to nodes. */
 import { z } from "zod";
-import type { Operation } from "../operations/operation.ts";
+import type { Operation } from "../../rpc/operation.ts";
 import { Repository } from "./repository.ts";
 import { Consistency } from "./tags.ts";
 

@@ -4,7 +4,7 @@ import { abortAfter, sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import { type Survey, surveyOperation } from "./operations.ts";
 import { writeSmallFile } from "./repository.ts";
 

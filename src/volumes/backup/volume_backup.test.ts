@@ -13,11 +13,11 @@ import { composeProjectLabel, composeServiceLabel } from "../../kinds/storage/im
 import { firstReplicaRecord, replicaAnnotation, replicatedDriver } from "../../kinds/storage/replicated.ts";
 import { backupStatusOf } from "../../kinds/storage/volume_backup.ts";
 import type { ObservedContainer } from "../../node/container/runtime.ts";
+import { FakeNodes } from "../../rpc/nodes.test_support.ts";
 import { SimulatedDisk } from "../../sim/devices/disk.ts";
 import { SimPodFiles } from "../../sim/devices/host.ts";
 import { FakeApi } from "../../sim/fake_api.ts";
 import { SeededRandom } from "../../sim/random.ts";
-import { FakeNodes } from "../operations/nodes.test_support.ts";
 import { listSnapshots } from "../restore/operations.ts";
 import { earlierBackupOperation } from "./earlier_release.ts";
 import { readManifest } from "./manifest.ts";

@@ -7,8 +7,8 @@ import type { ItemStatuses } from "../../inventory/backup_status.ts";
 import { takeInventory } from "../../inventory/inventory.ts";
 import type { Item } from "../../inventory/item.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
 import { saveOnEarlierNode } from "./earlier_release.ts";
 import { writeManifest } from "./manifest.ts";
 import {

@@ -6,9 +6,9 @@ import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
+import type { NodeCaller, Operation, OperationHandlers } from "../../rpc/operation.ts";
 import type { Restic } from "../backup/restic.ts";
 import { type OtherCopy, readOtherCopies } from "../listing/copy_ages.ts";
-import type { NodeCaller, Operation, OperationHandlers } from "../operations/operation.ts";
 import { type Pool, PoolError, snapshotPrefixes } from "../pool/pool.ts";
 import { isVolumeNearlyFull } from "../pool/quota.ts";
 

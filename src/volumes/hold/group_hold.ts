@@ -1,7 +1,7 @@
 /** Holds and releases the volumes of a group together. Every function can be repeated after a crash. */
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import {
   checkStoppable,
   type GroupMember,

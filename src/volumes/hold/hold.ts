@@ -7,7 +7,7 @@ import type { Pod } from "../../kinds/core/pod.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
 import { isConflict, StatusError } from "../../kinds/meta/status_error.ts";
 import { describeHold, holdAnnotation, holdOf, type VolumeHold } from "../../kinds/storage/volume_hold.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import { deletePodsOf, recreateSavedPods, withSavedPods } from "./stop_pods.ts";
 import { podsOfVolume, stopObstacle } from "./volume_pods.ts";
 import { volumeUse } from "./volume_use.ts";

@@ -12,7 +12,7 @@ import {
   StatusError,
 } from "../../kinds/meta/status_error.ts";
 import type { VolumeHold } from "../../kinds/storage/volume_hold.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import { manifestOf, needsRecreating } from "./volume_pods.ts";
 
 type Api = Pick<VolumeCluster, "client" | "clock">;

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import type { PodFiles } from "../../node/host.ts";
 import { isLocalVolumeInUse } from "../../node/volumes/local_storage.ts";
-import type { Operation, OperationHandlers } from "../operations/operation.ts";
+import type { Operation, OperationHandlers } from "../../rpc/operation.ts";
 
 export const volumeUse: Operation<{ volumeName: string }, { isInUse: boolean }> = {
   name: "volume-use",

@@ -5,7 +5,7 @@ import { nodeOfVolume } from "../../inventory/volume_items.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import { standbyAgeMs } from "./copy_ages.ts";
 import { type VolumeRow, volumeRow } from "./volume_rows.ts";
 import { volumeSizes } from "./volume_sizes.ts";

@@ -1,7 +1,7 @@
 /** The operation that measures the volumes on a node. */
 import { z } from "zod";
 import type { DiskStats } from "../../node/metrics/disk_stats.ts";
-import type { Operation, OperationHandlers } from "../operations/operation.ts";
+import type { Operation, OperationHandlers } from "../../rpc/operation.ts";
 import type { Pool } from "../pool/pool.ts";
 
 const Request = z.object({

@@ -5,13 +5,13 @@ import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/pe
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import { localPathClass, localPathVolume } from "../../kinds/storage/local_path.ts";
+import { FakeNodes } from "../../rpc/nodes.test_support.ts";
 import { componentIdentity, inProcessTransport } from "../../server/api/in_process_transport.ts";
 import { startControlPlane } from "../../sim/scenarios/control_plane.test_support.ts";
 import type { Simulation } from "../../sim/simulation.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import { volumeUse } from "../hold/volume_use.ts";
 import { serveVolumeSizes } from "../listing/volume_sizes.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
-import { FakeNodes } from "../operations/nodes.test_support.ts";
 import type { Bytes, DirectoryCopies } from "./directory_copies.ts";
 import { NodeMoves } from "./node_moves.ts";
 

@@ -16,9 +16,9 @@ import {
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import { releaseGroup, takeGroupHold } from "../hold/group_hold.ts";
 import { checkStoppable, heldError, stopGroupPods, updateHold } from "../hold/hold.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
 import { cancelSwitchover, prepareStandby, switchOver } from "../replication/switchover.ts";
 import { checkDirectories, checkGroupFits, readGroup, refusal, volumeArguments } from "./move_checks.ts";
 import { locationOf, type MoveRecord, moveRecordOf } from "./move_record.ts";

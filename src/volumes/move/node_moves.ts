@@ -13,7 +13,7 @@ import { KeyedMutex } from "../../node/csi/keyed_mutex.ts";
 import type { PodFiles } from "../../node/host.ts";
 import type { DockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
 import type { StorageDirectories } from "../../node/local_path/storage_directories.ts";
-import type { NodeCaller, OperationContext, OperationHandlers } from "../operations/operation.ts";
+import type { NodeCaller, OperationContext, OperationHandlers } from "../../rpc/operation.ts";
 import { parentOf } from "../paths.ts";
 import type { Trash } from "../trash/trash.ts";
 import type { Baseline, Bytes, DirectoryCopies } from "./directory_copies.ts";
@@ -192,7 +192,7 @@ export class NodeMoves {
     const copied = { bytes: 0 };
     let reportedMs = clock.monotonicMs();
     async function* download(part: Part): Bytes {
-      for await (const chunk of await caller.download(source, readVolume, { ...attempt, part }, signal)) {
+      for await (const chunk of await caller.stream(source, readVolume, { ...attempt, part }, signal)) {
         yield chunk;
         copied.bytes += chunk.length;
         if (clock.monotonicMs() - reportedMs < reportEveryMs) continue;

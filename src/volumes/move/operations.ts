@@ -1,6 +1,6 @@
 /** The node operations of a move and an adoption. A node reads a volume's path from the API, not from the request. */
 import { z } from "zod";
-import type { Download, Operation } from "../operations/operation.ts";
+import type { Download, Operation } from "../../rpc/operation.ts";
 
 const name = z.string().min(1);
 const OfVolume = z.object({ volumeName: name });

@@ -6,7 +6,7 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf, whyNotMountable } from "../../kinds/storage/replicated.ts";
 import { describeHold, holdOf } from "../../kinds/storage/volume_hold.ts";
-import type { Operation, OperationHandlers } from "../operations/operation.ts";
+import type { Operation, OperationHandlers } from "../../rpc/operation.ts";
 import { type GroupSnapshotEffects, snapshotTogether } from "../replication/group_snapshot.ts";
 import { limitOf } from "./claim_checks.ts";
 import { PoolError, type Snapshot, snapshotPrefixes } from "./pool.ts";

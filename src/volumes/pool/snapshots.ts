@@ -3,8 +3,8 @@ import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import { heldError } from "../hold/hold.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
 import { type ClaimName, readSnapshotGroup, type SnapshotMember } from "./snapshot_group.ts";
 import {
   createSnapshotOperation,

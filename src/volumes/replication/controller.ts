@@ -11,7 +11,7 @@ import { podKind } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
 import { isReplicated, type ReplicaRecord } from "../../kinds/storage/replicated.ts";
-import type { NodeCaller } from "../operations/operation.ts";
+import type { NodeCaller } from "../../rpc/operation.ts";
 import { swapRecord } from "./change_record.ts";
 import { readCopyStatus } from "./copy_status.ts";
 import type { Member } from "./groups.ts";

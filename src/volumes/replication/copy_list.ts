@@ -2,7 +2,7 @@
 import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import { readCopyStatus } from "./copy_status.ts";
 import { poolVolumes } from "./operations.ts";
 

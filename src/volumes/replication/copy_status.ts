@@ -1,7 +1,7 @@
 /** Queries nodes for what they have of a replicated volume. */
 import { abortAfter, type Clock } from "../../env/clock.ts";
 import { isForbidden } from "../../kinds/meta/status_error.ts";
-import type { NodeCaller } from "../operations/operation.ts";
+import type { NodeCaller } from "../../rpc/operation.ts";
 import { type CopyStatus, copyStatus } from "./operations.ts";
 
 export interface StatusReader {

@@ -2,7 +2,7 @@ import type { Client } from "../../client/client.ts";
 import type { EventRecorder } from "../../client/events.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
-import type { NodeCaller } from "../operations/operation.ts";
+import type { NodeCaller } from "../../rpc/operation.ts";
 import type { Pool, Snapshot } from "../pool/pool.ts";
 import type { Trash } from "../trash/trash.ts";
 import type { SnapshotOrder } from "./group_snapshot.ts";

@@ -10,7 +10,7 @@ import { badRequest, isNotFound, StatusError } from "../../kinds/meta/status_err
 import { isReplicated, type ReplicaRecord, replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import { abortedWith } from "../../lib/abort.ts";
-import type { OperationHandlers } from "../operations/operation.ts";
+import type { OperationHandlers } from "../../rpc/operation.ts";
 import { PoolError, snapshotPrefixes } from "../pool/pool.ts";
 import { changeRecord } from "./change_record.ts";
 import { readCopyStatuses } from "./copy_status.ts";

@@ -1,6 +1,6 @@
 /** The requests that the holder, the standby, the leader and the CLI send to a node about its replicated volumes. */
 import { z } from "zod";
-import type { Download, Operation } from "../operations/operation.ts";
+import type { Download, Operation } from "../../rpc/operation.ts";
 import { Lineage } from "./lineage.ts";
 
 const Name = z.string().regex(/^[a-z0-9][a-z0-9.-]{0,252}$/);

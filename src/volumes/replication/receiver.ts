@@ -60,7 +60,7 @@ export class Receiver {
   async #download({ volume, holder, snapshot, parent }: SyncRequest, signal: AbortSignal): Promise<void> {
     const { pool, caller } = this.#context;
     try {
-      const stream = await caller.download(holder, copyStream, { volume, snapshot: snapshot.name, parent }, signal);
+      const stream = await caller.stream(holder, copyStream, { volume, snapshot: snapshot.name, parent }, signal);
       await pool.receive(volume, snapshot.name, stream, signal);
     } catch (error) {
       if (!(error instanceof PoolError)) throw error;

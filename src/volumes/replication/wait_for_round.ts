@@ -4,7 +4,7 @@ import { describeError } from "../../env/log.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import { readGroupStatus } from "./copy_status.ts";
 import { startRound } from "./operations.ts";
 import { newestRound } from "./rounds.ts";

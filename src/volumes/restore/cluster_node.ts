@@ -5,9 +5,9 @@ import { controlPlaneLabel } from "../../kinds/core/node_labels.ts";
 import { timeMs } from "../../kinds/meta/timestamp.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import { whyNotPlaceable } from "../groups/placement.ts";
 import { readInventoryInput } from "../groups/read_inventory.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
 import type { PendingPath, PendingVolume } from "./cluster_plan.ts";
 import { readyNodes } from "./group_node.ts";
 

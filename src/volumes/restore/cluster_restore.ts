@@ -3,7 +3,7 @@ import { sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import { titleOf } from "./cluster_choice.ts";
 import {
   bringBackGroup,

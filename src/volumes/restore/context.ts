@@ -1,7 +1,7 @@
 import type { Backup } from "../../backup/archive.ts";
 import type { Random } from "../../env/random.ts";
 import type { Repository } from "../backup/repository.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import type { Manifests } from "./contents.ts";
 import type { RestoreProgress } from "./operations.ts";
 

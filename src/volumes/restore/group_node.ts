@@ -2,8 +2,8 @@
 import { BackupError } from "../../backup/backup_error.ts";
 import { pinnedNodeOf, type Workload } from "../../inventory/workloads.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import { whyNotPlaceable } from "../groups/placement.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
 import { labelOf } from "./members.ts";
 import { mappedNode, type NodeMap } from "./node_map.ts";
 import type { ChosenMember } from "./plan.ts";

@@ -1,7 +1,7 @@
 /** The requests that a restore sends to a node. `serve.ts` handles them. */
 import { z } from "zod";
+import type { Download, Operation } from "../../rpc/operation.ts";
 import { Repository } from "../backup/repository.ts";
-import type { Download, Operation } from "../operations/operation.ts";
 import { TrashEntry } from "../trash/trash.ts";
 
 export const Snapshot = z.object({

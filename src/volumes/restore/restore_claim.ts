@@ -13,7 +13,7 @@ import { imageVolumeKey, imageVolumeOf } from "../../kinds/storage/image_volumes
 import { isReplicated, replicaRecordOf, whyNotMountable } from "../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import type { Snapshot } from "../backup/restic.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import { listTrash } from "../trash/operations.ts";
 import { readyNodes } from "./group_node.ts";
 import { inspectTarget } from "./operations.ts";

@@ -121,7 +121,7 @@ export class DataRestore {
 
   readDump({ snapshot }: ChosenSnapshot): Promise<AsyncIterable<Uint8Array>> {
     const { repository, reader } = this.#opened;
-    return this.#context.caller.download(reader, downloadDump, { repository, snapshot }, new AbortController().signal);
+    return this.#context.caller.stream(reader, downloadDump, { repository, snapshot }, new AbortController().signal);
   }
 }
 

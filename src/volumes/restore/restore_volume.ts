@@ -16,6 +16,7 @@ import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import { holdOf, type VolumeHold } from "../../kinds/storage/volume_hold.ts";
 import type { Repository } from "../backup/repository.ts";
 import type { Snapshot } from "../backup/restic.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import {
   checkStoppable,
   type HoldRequest,
@@ -25,7 +26,6 @@ import {
   stopPods,
   updateHold,
 } from "../hold/hold.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
 import {
   commitData,
   describeStorage,

@@ -2,7 +2,7 @@
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import type { DockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
-import type { OperationHandlers } from "../operations/operation.ts";
+import type { OperationHandlers } from "../../rpc/operation.ts";
 import { NodeRestore, type NodeRestoreOptions } from "./node_restore.ts";
 import {
   commitData,

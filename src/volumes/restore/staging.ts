@@ -3,7 +3,7 @@ import { type Clock, sleep } from "../../env/clock.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { abortedWith } from "../../lib/abort.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
-import type { OperationContext } from "../operations/operation.ts";
+import type { OperationContext } from "../../rpc/operation.ts";
 import type { RestoreFiles } from "./files.ts";
 import type { RestoreProgress } from "./operations.ts";
 import { spaceNeeded } from "./space.ts";

@@ -5,7 +5,7 @@ import type { KeepReason } from "../../inventory/gate.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import { dataKeyOf, displacementOf, holderStateOf, isPart, whyKeepEntry } from "./keep.ts";
 import { type KeptSummary, listKept, removeKept } from "./kept_objects.ts";
 import { listTrash, purgeFromTrash, type TrashListing } from "./operations.ts";

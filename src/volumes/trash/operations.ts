@@ -7,7 +7,7 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
 import type { DiskStats } from "../../node/metrics/disk_stats.ts";
-import type { NodeCaller, Operation, OperationHandlers } from "../operations/operation.ts";
+import type { NodeCaller, Operation, OperationHandlers } from "../../rpc/operation.ts";
 import { parentOf } from "../paths.ts";
 import { undeleteOperation } from "./marks.ts";
 import type { NodeTrash } from "./node_trash.ts";

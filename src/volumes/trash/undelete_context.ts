@@ -1,7 +1,7 @@
 /** What the parts of an undelete share: the request, the output, and waiting with a time limit. */
 import { sleep } from "../../env/clock.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
-import type { VolumeCluster } from "../operations/cluster.ts";
+import type { VolumeCluster } from "../cluster.ts";
 import type { Deletion } from "./deletions.ts";
 
 export interface UndeleteRequest extends Pick<Deletion, "kind" | "namespace" | "name"> {

@@ -4,10 +4,10 @@ import { bodyChunks, type HttpClient } from "../../../env/http.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { readStatus } from "../../../kinds/meta/read_status.ts";
 import { nodeOperationPath } from "../../../kinds/storage/node_operations.ts";
+import { nodeCaller } from "../../../rpc/caller.ts";
+import { NodeOperations } from "../../../rpc/handlers.ts";
+import type { Operation } from "../../../rpc/operation.ts";
 import { nodeRoute } from "../../../server/volumes/node_route.ts";
-import { nodeCaller } from "../../../volumes/operations/caller.ts";
-import { NodeOperations } from "../../../volumes/operations/handlers.ts";
-import type { Operation } from "../../../volumes/operations/operation.ts";
 import type { Identity } from "../../core.ts";
 import { testServer } from "../http.test_support.ts";
 

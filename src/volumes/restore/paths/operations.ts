@@ -1,7 +1,7 @@
 /** The requests that the restore of a bind mount or host path sends to a node. `node_paths.ts` handles them. */
 import { z } from "zod";
+import type { Operation } from "../../../rpc/operation.ts";
 import { Repository } from "../../backup/repository.ts";
-import type { Operation } from "../../operations/operation.ts";
 import { Replacement } from "../../trash/trash.ts";
 import { InnerPath, RestoreProgress, Snapshot } from "../operations.ts";
 

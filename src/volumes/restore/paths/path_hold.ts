@@ -6,10 +6,10 @@ import { podKind } from "../../../kinds/core/pod.ts";
 import { editable } from "../../../kinds/kind.ts";
 import { isAlreadyExists, isConflict, isNotFound, StatusError } from "../../../kinds/meta/status_error.ts";
 import { type PathHold, parsePathHolds, pathHoldsObject } from "../../../kinds/storage/path_hold.ts";
+import type { VolumeCluster } from "../../cluster.ts";
 import type { GroupStopOptions } from "../../hold/hold.ts";
 import { deletePodsOf, recreateSavedPods, withSavedPods } from "../../hold/stop_pods.ts";
 import { stopObstacle } from "../../hold/volume_pods.ts";
-import type { VolumeCluster } from "../../operations/cluster.ts";
 import { hostPathUse } from "./operations.ts";
 
 export interface NodePath {

@@ -1,6 +1,6 @@
 /** Restores a bind mount or host path as a member of a group. See DESIGN.md. */
 import { rfc3339 } from "../../../env/clock.ts";
-import type { VolumeCluster } from "../../operations/cluster.ts";
+import type { VolumeCluster } from "../../cluster.ts";
 import type { Replacement } from "../../trash/trash.ts";
 import { type RestoreListener, restoreOperation } from "../restore_volume.ts";
 import {

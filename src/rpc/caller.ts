@@ -1,9 +1,9 @@
 /** The caller's side: sends a request over any transport, enforces the idle timeout and decodes the response. */
-import type { Clock } from "../../env/clock.ts";
-import { describeError } from "../../env/log.ts";
-import { StatusError } from "../../kinds/meta/status_error.ts";
-import type { NodeOperationRequest } from "../../kinds/storage/node_operations.ts";
-import { abortedWith } from "../../lib/abort.ts";
+import type { Clock } from "../env/clock.ts";
+import { describeError } from "../env/log.ts";
+import { StatusError } from "../kinds/meta/status_error.ts";
+import type { NodeOperationRequest } from "../kinds/storage/node_operations.ts";
+import { abortedWith } from "../lib/abort.ts";
 import type { NodeCaller } from "./operation.ts";
 import { decodeFrames, decodeMessages, errorOf, frameType, idleTimeoutMs } from "./wire.ts";
 
@@ -31,7 +31,7 @@ export function nodeCaller(transport: NodeTransport, clock: Clock): NodeCaller {
       throw unavailable(call, "the connection closed before the operation finished");
     },
 
-    async download(nodeName, download, body, signal) {
+    async stream(nodeName, download, body, signal) {
       const call = { nodeName, operation: download.name, body };
       const chunks = await open(transport, clock, call, signal);
       return (async function* () {

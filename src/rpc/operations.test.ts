@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { z } from "zod";
-import { sleep } from "../../env/clock.ts";
-import { StatusError } from "../../kinds/meta/status_error.ts";
-import { VirtualClock } from "../../sim/clock.ts";
+import { sleep } from "../env/clock.ts";
+import { StatusError } from "../kinds/meta/status_error.ts";
+import { VirtualClock } from "../sim/clock.ts";
 import { nodeCaller } from "./caller.ts";
 import { FakeNodes } from "./nodes.test_support.ts";
 import type { Download, Operation } from "./operation.ts";
@@ -29,7 +29,7 @@ function setUp() {
   const run = <T>(work: Promise<T>) => clock.complete(work, 10 * hourMs);
   const failure = (work: Promise<unknown>) => run(work.then(undefined, (error: unknown) => error));
   const read = async () => {
-    const chunks = await Array.fromAsync(await nodes.caller.download("n1", bytes, {}, never));
+    const chunks = await Array.fromAsync(await nodes.caller.stream("n1", bytes, {}, never));
     return chunks.flatMap((chunk) => [...chunk]);
   };
   return { clock, nodes, n1: nodes.node("n1"), run, failure, read };
@@ -54,7 +54,7 @@ test("each kind of failure has its own status code", async () => {
   expect(await failure(nodes.caller.call("n1", count, { to: 1 }))).toMatchObject({ code: 409, message: "not now" });
   expect(await failure(nodes.caller.call("n1", count, { to: Number.NaN }))).toMatchObject({ code: 400 });
   expect(await failure(nodes.caller.call("n2", count, { to: 1 }))).toMatchObject({ code: 503 });
-  expect(await failure(nodes.adminCaller.download("n1", bytes, {}, never))).toMatchObject({ code: 403 });
+  expect(await failure(nodes.adminCaller.stream("n1", bytes, {}, never))).toMatchObject({ code: 403 });
 });
 
 test("a handler is aborted when its caller gives up or its node stops", async () => {
@@ -104,7 +104,7 @@ test("a download waits for a slow reader and a slow handler, and delivers the ha
   );
   const ahead: number[] = [];
   const reading = async () => {
-    for await (const [value = 0] of await nodes.caller.download("n1", bytes, {}, never)) {
+    for await (const [value = 0] of await nodes.caller.stream("n1", bytes, {}, never)) {
       await sleep(clock, hourMs);
       ahead.push(produced - value);
     }

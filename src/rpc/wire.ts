@@ -1,7 +1,7 @@
 /** The two response formats: lines of JSON for operations, and frames for downloads. See DESIGN.md. */
 import { z } from "zod";
-import { describeError } from "../../env/log.ts";
-import { StatusError } from "../../kinds/meta/status_error.ts";
+import { describeError } from "../env/log.ts";
+import { StatusError } from "../kinds/meta/status_error.ts";
 
 /** A node sends something at least this often while its handler runs. */
 export const heartbeatMs = 5000;

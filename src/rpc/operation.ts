@@ -59,7 +59,7 @@ export interface NodeCaller {
     options?: CallOptions<Progress>,
   ): Promise<Result>;
   /** The iteration throws if the stream is cut short or the handler fails, so a stream that ends is complete. */
-  download<Request>(
+  stream<Request>(
     nodeName: string,
     download: Download<Request>,
     request: Request,
