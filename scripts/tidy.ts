@@ -8,6 +8,7 @@ import { checkEffects } from "./tidy/effects.ts";
 import { checkImports } from "./tidy/imports.ts";
 import { checkLayout } from "./tidy/layout.ts";
 import { checkLock } from "./tidy/lock_file.ts";
+import { checkRegistered, checkStale } from "./tidy/registry.ts";
 import { isTest, readSources, type SourceFile, type Violation } from "./tidy/source.ts";
 import { checkMarkdownWording, checkStringWording } from "./tidy/wording.ts";
 
@@ -16,6 +17,7 @@ export function check(files: readonly SourceFile[]): Violation[] {
     ...checkImports(files),
     ...files.flatMap(checkEffects),
     ...checkLayout(files),
+    ...checkRegistered(files),
     ...files.filter(({ path }) => !isTest(path)).flatMap(checkStringWording),
   ].sort((a, b) => a.file.localeCompare(b.file) || a.line - b.line);
 }
@@ -32,6 +34,7 @@ if (import.meta.main) {
   const files = readSources(root);
   const violations = [
     ...check(files),
+    ...checkStale(files),
     ...markdownFiles(root).flatMap((path) => checkMarkdownWording(path, read(path))),
     ...checkLock(JSON.parse(read("package.json")), JSON.parse(read("package-lock.json"))),
   ];

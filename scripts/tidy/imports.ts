@@ -11,6 +11,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   env: [],
   kinds: [],
   cel: ["kinds"],
+  registry: [],
   inventory: ["kinds"],
   rpc: ["kinds", "env"],
   store: ["raft", "env"],
@@ -111,7 +112,9 @@ export function checkImports(files: readonly SourceFile[]): Violation[] {
   }
   for (const cycle of cycles(graph))
     violations.push({ file: cycle[0] ?? "", line: 1, rule: `import cycle: ${cycle.join(" -> ")}` });
+  // The scripts read the registry.
   for (const file of paths)
-    if (!used.has(file) && !isTest(file)) violations.push({ file, line: 1, rule: "no file imports this file" });
+    if (!used.has(file) && !isTest(file) && moduleOf(file) !== "registry")
+      violations.push({ file, line: 1, rule: "no file imports this file" });
   return violations;
 }

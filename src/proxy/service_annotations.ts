@@ -3,8 +3,6 @@ import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { RelayOptions } from "./state.ts";
 
-const prefix = "wherry.io/";
-
 interface ProxyAnnotations {
   /** Undefined: nothing. */
   readonly relay?: RelayOptions;
@@ -16,16 +14,16 @@ const none: ProxyAnnotations = { problems: [] };
 
 /** Each annotation: what its value means, or undefined; and what it may be. */
 const known: Readonly<Record<string, readonly [(value: string) => RelayOptions | undefined, string]>> = {
-  "retry-refused": [(value) => (value === "true" ? {} : undefined), '"true"'],
-  balance: [
+  "wherry.io/retry-refused": [(value) => (value === "true" ? {} : undefined), '"true"'],
+  "wherry.io/balance": [
     (value) => ({ "round-robin": {}, "least-connections": { balance: "leastConnections" } as const })[value],
     '"round-robin" or "least-connections"',
   ],
-  "proxy-protocol": [
+  "wherry.io/proxy-protocol": [
     (value) => ({ v1: { proxyProtocol: 1 } as const, v2: { proxyProtocol: 2 } as const })[value],
     '"v1" or "v2"',
   ],
-  "max-connections": [
+  "wherry.io/max-connections": [
     (value) => (/^[1-9]\d{0,8}$/.test(value) ? { maxConnections: Number(value) } : undefined),
     'an integer of at least "1"',
   ],
@@ -36,11 +34,11 @@ export function parseProxyAnnotations({ metadata }: Observed<Service>): ProxyAnn
   const problems: string[] = [];
   let relay: RelayOptions | undefined;
   for (const [name, [read, wanted]] of Object.entries(known)) {
-    const value = metadata.annotations[prefix + name];
-    if (value === undefined || (name === "retry-refused" && value === "false")) continue;
+    const value = metadata.annotations[name];
+    if (value === undefined || (name === "wherry.io/retry-refused" && value === "false")) continue;
     const asked = read(value);
     if (asked === undefined)
-      problems.push(`annotation ${prefix}${name} is ignored: its value is "${value}", expected ${wanted}`);
+      problems.push(`annotation ${name} is ignored: its value is "${value}", expected ${wanted}`);
     else relay = { ...relay, ...asked };
   }
   return relay === undefined ? { problems } : { relay, problems };

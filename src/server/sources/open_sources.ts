@@ -76,9 +76,14 @@ export function openSources(api: ApiServer, datastore: Datastore, env: ServerEnv
     const options = { ...env, api, servers: datastore.servers, ownChecks: () => poller?.checks() };
     return serveSources({ ...options, context: { ...(await context()), clientAs: () => caller.api } }, request, caller);
   };
-  const paths = ["sources", "sources/:name", "sources/:name/:action", "source-checks"];
+  const paths = [
+    "/wherry/v1/sources",
+    "/wherry/v1/sources/:name",
+    "/wherry/v1/sources/:name/:action",
+    "/wherry/v1/source-checks",
+  ];
   return {
-    routes: paths.map((path) => ({ path: `/wherry/v1/${path}`, handle })),
+    routes: paths.map((path) => ({ path, handle })),
     start: (clientAs) => {
       serverClientAs = clientAs;
       lifecycle.run(

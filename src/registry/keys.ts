@@ -1,0 +1,185 @@
+/** Every annotation, label and other name under `wherry.io`. `scripts/tidy.ts` rejects one that is not listed here. */
+
+/** The least privileged identity that can write a key. Administrators can write all of them. */
+export type Writer = "editor" | "node" | "admin" | "root";
+
+/** The most that a key's value can affect. "shared" is a host name, a port of the nodes or a Compose network. */
+export type Reach = "object" | "namespace" | "shared" | "node" | "cluster";
+
+export interface Key {
+  /** A final `*` stands for any name. */
+  readonly key: string;
+  readonly type: "annotation" | "label" | "name" | "container label";
+  /** Kinds, or for a name the field that holds it. "Pod" includes pod templates. */
+  readonly on: readonly string[];
+  readonly writer: Writer;
+  readonly reach: Reach;
+  readonly effect: string;
+  /**
+   * Valid values, for the tenant property test. It replaces {namespace}, {name}, {host}, {volume}, {uid} and {node} with
+   * those of another namespace.
+   */
+  readonly examples: readonly string[];
+}
+
+type Row = readonly [key: string, reach: Reach, effect: string, ...examples: string[]];
+
+const group = (type: Key["type"], on: string, writer: Writer, rows: readonly Row[]): Key[] =>
+  rows.map(([key, reach, effect, ...examples]) => ({ key, type, on: on.split(", "), writer, reach, effect, examples }));
+
+const workloads = "Deployment, StatefulSet, DaemonSet";
+
+// biome-ignore format: one line for each key
+export const keys: readonly Key[] = [
+  ...group("annotation", "Ingress", "editor", [
+    ["wherry.io/tls", "shared", "Requests a certificate for the Ingress's hosts. On a Secret, marks it as managed", "auto", "internal"],
+    ["wherry.io/tls-retry", "object", "Retries a failed certificate order", "1"],
+    ["wherry.io/addresses", "object", "Selects the node addresses in the Ingress's status", "one", "all"],
+    ["wherry.io/serve-without", "object", "Serves the Ingress without the listed access controls", "server-snippet,auth-tls-secret"],
+  ]),
+  ...group("annotation", "Service", "editor", [
+    ["wherry.io/all-addresses", "shared", "Also serves a load balancer's ports on the node's other addresses, such as localhost", "true"],
+    ["wherry.io/all-ports", "object", "Forwards every port of the cluster IP to the pods", "true"],
+    ["wherry.io/serve-unready", "object", "Sends traffic to unready pods while none is ready", "true"],
+    ["wherry.io/dns-aliases", "namespace", "Adds DNS names in the Service's namespace", "{name}", "{name}.{namespace}", "{name}.{namespace}.svc.cluster.local", "{host}"],
+    ["wherry.io/balance", "object", "Selects the load balancing algorithm", "least-connections"],
+    ["wherry.io/max-connections", "object", "Limits the connections to each pod", "1"],
+    ["wherry.io/proxy-protocol", "object", "Sends a PROXY protocol header to the pods", "v1", "v2"],
+    ["wherry.io/retry-refused", "object", "Tries another pod if one refuses a connection", "true"],
+    ["compose.wherry.io/networks", "shared", "Lists the Compose networks in which the Service's names resolve", "default", "shared:{namespace}_default"],
+  ]),
+  ...group("annotation", "Pod", "editor", [
+    ["wherry.io/backup-pre-command", "object", "Runs a command in the pod before its volumes are saved", "sim exit 0", "sim exit 1", "sim sleep 80000000"],
+    ["wherry.io/backup-post-command", "object", "Runs a command in the pod after its volumes are saved", "sim exit 0", "sim exit 1", "sim sleep 80000000"],
+    ["wherry.io/backup-dump-command", "object", "Runs a command in the pod, and saves its output", "sim print rows", "sim exit 1", "sim sleep 80000000"],
+    ["wherry.io/backup-container", "object", "Selects the container for those commands", "main"],
+    ["wherry.io/backup-command-timeout", "object", "Sets their timeout, up to the administrator's limit", "1s", "24h"],
+    ["wherry.io/backup-freeze-limit", "object", "Limits how long a backup pauses the pod", "0", "1h"],
+    ["wherry.io/backup-mounts", "object", "Selects the pod's host paths that are saved", "/data", "{volume}"],
+    ["wherry.io/backup-skip-mounts", "object", "Selects the pod's host paths that are not saved", "/data", "{volume}"],
+    ["compose.wherry.io/settings", "object", "Holds the Compose settings that a pod's spec cannot express, such as a user name", '{"containers":{"main":{"user":"00"}}}'],
+    ["compose.wherry.io/files", "object", "Re-creates the pod when its copied files change", "1"],
+  ]),
+  ...group("annotation", "PersistentVolumeClaim, PersistentVolume", "editor", [
+    ["wherry.io/backup", "object", "Leaves the volume out of backups. On a claim, it counts only if the claim is bound", "false"],
+  ]),
+  ...group("annotation", "PersistentVolumeClaim, PersistentVolume, Pod", "editor", [
+    ["wherry.io/backup-exclude", "object", "Leaves files of the volume, or of the pod's host paths, out of backups", "*"],
+  ]),
+  ...group("annotation", workloads, "editor", [
+    ["compose.wherry.io/depends-on", "namespace", "Lists the services that start first", '{"{name}":"service_healthy"}'],
+    ["compose.wherry.io/stopped", "object", "Holds the replicas of a stopped workload", "1"],
+    ["compose.wherry.io/last-images", "object", "Holds the images that a stopped workload ran", "{}"],
+  ]),
+  ...group("annotation", "Secret", "editor", [
+    ["wherry.io/acme-directory", "object", "Records the CA that issued a certificate", "https://{host}/directory"],
+  ]),
+  ...group("annotation", "Event", "editor", [
+    ["wherry.io/last-lines", "object", "Holds a crashed container's last log lines, for users who may read its log", "text"],
+  ]),
+  ...group("label", "any object", "editor", [
+    ["compose.wherry.io/project", "namespace", "Names the Compose project, which removes the object with it", "{namespace}", "{name}"],
+  ]),
+  ...group("label", "Pod", "editor", [
+    ["compose.wherry.io/networks", "shared", "Marks a pod whose Compose networks are known to the generated NetworkPolicies", "true"],
+    ["network.compose.wherry.io/*", "namespace", "Joins a Compose network of the pod's namespace", "true"],
+    ["shared-network.compose.wherry.io/*", "shared", "Joins a Compose network that is external or has an explicit name", "true"],
+    ["compose.wherry.io/one-off", "namespace", "Names the service of a `compose run` pod", "{name}"],
+    ["compose.wherry.io/run", "namespace", "Lets a `compose run` pod's NetworkPolicy select it", "{name}"],
+    ["wherry.io/image-pull", "object", "Marks a pod that only pulls images, and is deleted afterwards", "true"],
+  ]),
+  ...group("label", "PersistentVolumeClaim, PersistentVolume", "editor", [
+    ["compose.wherry.io/image-volume", "namespace", "Marks the volume of an image's `VOLUME`. Also an annotation, and the provisioner's name", "true"],
+  ]),
+  ...group("label", "Secret, ConfigMap", "editor", [
+    ["wherry.io/deployment-record", "namespace", "Marks the record of a deployment", "compose"],
+    ["wherry.io/deployed-files", "namespace", "Marks the saved files of a deployment", "{name}"],
+    ["wherry.io/generated-values", "namespace", "Marks the generated variables of a project", "{name}"],
+    ["wherry.io/environment-of", "namespace", "Marks the variables that the console created for an app", "{name}"],
+    ["compose.wherry.io/environment", "namespace", "Marks the environment of a Compose service", "{name}"],
+  ]),
+
+  ...group("annotation", "Node", "node", [
+    ["wherry.io/node-labels", "node", "Lists the labels that came from `--node-label`"],
+    ["wherry.io/node-taints", "node", "Lists the taints that came from `--node-taint`"],
+    ["wherry.io/taken-ports", "node", "Lists the host's listening ports, which load balancers avoid"],
+    ["wherry.io/networks", "node", "Lists the host's networks, on which it can announce load balancer IPs"],
+    ["wherry.io/pod-network", "cluster", "Selects how other nodes reach this node's pods"],
+    ["wherry.io/wireguard-key", "node", "Holds the node's WireGuard public key"],
+    ["wherry.io/wireguard-roaming", "node", "Marks an agent whose WireGuard endpoint can change"],
+  ]),
+  ...group("annotation", "PersistentVolume", "node", [
+    ["wherry.io/replica", "object", "Records the holder, standby and epoch of a replicated volume"],
+    ["wherry.io/backup-status", "object", "Records the result of the volume's last backup"],
+    ["wherry.io/used-with", "namespace", "Lists the claims that pods use together with this volume"],
+    ["wherry.io/undeleting", "object", "Marks a volume whose undelete is in progress"],
+    ["wherry.io/undeleted", "object", "Records the trash entry that the data came from"],
+    ["wherry.io/replaced", "object", "Keeps the volume's data in the trash without expiry"],
+    ["compose.wherry.io/last-pod", "object", "Records the pod that last used an image volume"],
+    ["compose.wherry.io/last-used", "object", "Records when an image volume was last used"],
+  ]),
+
+  ...group("annotation", "PersistentVolume", "admin", [
+    ["wherry.io/hold", "object", "Keeps pods from starting while the volume's data is replaced or moved"],
+  ]),
+  ...group("annotation", "Namespace", "admin", [
+    ["compose.wherry.io/project-name", "namespace", "Holds the exact name of the project that the namespace was created for"],
+  ]),
+  ...group("annotation", "Namespace kube-system", "admin", [
+    ["wherry.io/ingress-class", "cluster", "Records that the IngressClass was created, so that it is not re-created"],
+    ["wherry.io/gateway-class", "cluster", "Records the same for the GatewayClass"],
+    ["wherry.io/local-path-class", "cluster", "Records the same for the `local-path` StorageClass"],
+  ]),
+  ...group("annotation", "Secret in kube-system", "admin", [["wherry.io/alerts-trial", "cluster", "Requests a test alert"]]),
+  ...group("annotation", "ConfigMap in kube-system", "admin", [
+    ["wherry.io/upgrade-oldest-version", "cluster", "Blocks newer stored formats during an upgrade"],
+  ]),
+  ...group("annotation", "Lease in kube-system", "admin", [
+    ["wherry.io/standby", "cluster", "Names the node that takes over a load balancer IP"],
+  ]),
+  ...group("label", "Lease in kube-system", "admin", [
+    ["wherry.io/load-balancer-address", "cluster", "Names the load balancer IP that the Lease's holder announces"],
+  ]),
+  ...group("label", "Secret in kube-system", "admin", [
+    ["wherry.io/deletion", "cluster", "Groups the saved objects of a deleted namespace"],
+  ]),
+
+  ...group("name", "A Service's loadBalancerClass", "editor", [["wherry.io/load-balancer", "shared", "Selects the built-in load balancer"]]),
+  ...group("name", "A pod's nodeSelector", "editor", [["wherry.io/stopped-copy", "object", "Stops a restored copy of a DaemonSet, because no node has this label"]]),
+  ...group("name", "A pod's condition", "node", [["compose.wherry.io/ImagePorts", "object", "Reports the ports that the image exposes"]]),
+  ...group("name", "A PersistentVolume's finalizer", "node", [
+    ["wherry.io/local-path", "object", "Keeps a local volume until its data is in the trash"],
+    ["wherry.io/replicated", "object", "Keeps a replicated volume until its data is in the trash"],
+  ]),
+  ...group("name", "A class's controller", "admin", [
+    ["wherry.io/ingress", "cluster", "Makes Wherry serve the Ingresses of an IngressClass"],
+    ["wherry.io/gateway-controller", "cluster", "Makes Wherry serve the Gateways of a GatewayClass"],
+  ]),
+  ...group("name", "A Secret's type", "editor", [
+    ["wherry.io/git-source", "namespace", "Marks a Git source. It is polled only if a server has signed it"],
+    ["wherry.io/deleted", "object", "Marks the saved objects of a deleted namespace. It counts only in `kube-system`"],
+  ]),
+  ...group("name", "A kubeconfig's extension", "root", [["wherry.io/ssh", "object", "Holds the SSH login for the cluster's servers"]]),
+
+  ...group("container label", "Docker container", "root", [
+    ["io.wherry.cluster", "node", "Names the cluster. Wherry ignores containers of other clusters"],
+    ["io.wherry.sandbox", "object", "Names the container's sandbox"],
+    ["io.wherry.attempt", "object", "Counts restarts"],
+    ["io.wherry.image", "object", "Holds the image name from the pod's spec"],
+    ["io.wherry.applied", "object", "Holds the settings with which the container was created"],
+    ["io.wherry.resources", "object", "Holds its resources"],
+    ["io.wherry.health-check", "object", "Holds the image's health check"],
+    ["io.wherry.image-ports", "object", "Holds the image's ports"],
+    ["io.wherry.image-reader", "object", "Marks a container through which an image's files are read"],
+    ["io.wherry.pod-address", "object", "Holds a sandbox's IP address"],
+    ["io.wherry.pod-limits", "object", "Holds a sandbox's limits"],
+    ["io.wherry.share-processes", "object", "Marks a sandbox whose containers share a PID namespace"],
+    ["io.wherry.shared-shim", "object", "Marks a sandbox that shares its containerd shim"],
+    ["io.wherry.runtime-handler", "object", "Names a sandbox's RuntimeClass handler"],
+    ["wherry.io/volume-epochs", "object", "Holds the epochs of a sandbox's replicated volumes, for fencing"],
+  ]),
+];
+
+export function isListedKey(name: string): boolean {
+  return keys.some(({ key }) => (key.endsWith("*") ? name.startsWith(key.slice(0, -1)) : name === key));
+}

@@ -1,0 +1,51 @@
+/** Every operation that a node serves to other nodes. `scripts/tidy.ts` rejects one that is not listed here. */
+
+export interface NodeOperation {
+  readonly name: string;
+  /** As in the operation's definition. "admins" includes the servers. */
+  readonly allowed: "admins" | "servers";
+  readonly effect: string;
+}
+
+const group = (allowed: NodeOperation["allowed"], effects: Readonly<Record<string, string>>): NodeOperation[] =>
+  Object.entries(effects).map(([name, effect]) => ({ name, allowed, effect }));
+
+export const operations: readonly NodeOperation[] = [
+  ...group("admins", {
+    backup: "Takes a backup of the cluster",
+    "backup-survey": "Lists what the node can save",
+    "backup-save": "Saves volumes, host paths and dumps",
+    "backup-forget": "Deletes snapshots from the repository",
+    "backup-maintenance": "Prunes and checks the repository",
+    "backup-names": "Lists the archives that the repository's snapshots belong to",
+    "restore-stage": "Writes a saved volume beside its target",
+    "restore-dump": "Returns a saved dump",
+    health: "Reports the state of the node's storage",
+    "volume-use": "Lists the containers that use a volume",
+    "volume-sizes": "Measures volumes",
+    "directory-inspect": "Describes a directory",
+    "move-copy": "Copies a volume from another node",
+    "move-finish": "Completes and verifies that copy",
+    "move-discard": "Puts a former copy into the trash",
+    "snapshot-list": "Lists a volume's snapshots",
+    "snapshot-create": "Takes a snapshot",
+    "snapshot-create-set": "Takes a snapshot of several volumes at one instant",
+    "snapshot-delete": "Deletes a snapshot",
+    rollback: "Replaces a volume's data with a snapshot",
+    "replica-status": "Reports the node's copy of a replicated volume",
+    "replica-volumes": "Lists the volumes in the node's pool",
+    "replica-round": "Starts a replication round",
+    "replica-delete": "Deletes a kept snapshot or an unused standby copy",
+    "trash-list": "Lists the node's trash",
+    "trash-recover": "Moves data out of the trash",
+    "trash-purge": "Permanently deletes data in the trash",
+    "trash-swap": "Exchanges a volume's data with an entry of the trash",
+  }),
+  ...group("servers", {
+    "move-read": "Streams a volume's files",
+    "move-summarize": "Returns the checksums of a volume's files",
+    "replica-sync": "Makes a standby fetch a volume's changes",
+    "replica-stream": "Streams a volume's changes",
+    upgrade: "Replaces the node's executable",
+  }),
+];

@@ -1,0 +1,204 @@
+/** Every HTTP route that Wherry serves. `scripts/tidy.ts` rejects one that is not listed here. */
+
+/** Who can call a route with the default roles. The access matrix test checks that no other identity can. */
+export type Callers = "anyone" | "signed-in" | "users" | "join-token" | "nodes" | "agents" | "servers" | "admins";
+
+export interface Route {
+  /** "api" is the API port. "kubelet" is the kubelet port, and `/api/v1/nodes/NAME/proxy`. */
+  readonly listener: "api" | "kubelet";
+  readonly method: string;
+  /** `:name` stands for one segment, and a final `*` for the rest. */
+  readonly path: string;
+  readonly callers: Callers;
+  /** The permission or credential that is checked. */
+  readonly requires: string;
+  readonly effect: string;
+  /** Kubernetes defines the route. */
+  readonly isStandard: boolean;
+}
+
+type Row = readonly [route: string, callers: Callers, requires: string, effect: string];
+
+const group = (listener: Route["listener"], origin: "Wherry" | "Kubernetes", rows: readonly Row[]): Route[] =>
+  rows.map(([route, callers, requires, effect]) => {
+    const [method = "", path = ""] = route.split(" ");
+    return { listener, method, path, callers, requires, effect, isStandard: origin === "Kubernetes" };
+  });
+
+const backups = "`create` on `backups.wherry`";
+const asCaller = "The caller's rights for each object";
+const agent = "An agent's certificate";
+const url = "`get` on the URL";
+const nodeProxy = "`get` on `nodes/proxy`";
+
+// biome-ignore format: one line for each route
+export const routes: readonly Route[] = [
+  ...group("api", "Wherry", [
+    ["GET /cacerts", "anyone", "Nothing", "Returns the cluster CA's certificate"],
+    ["GET /console", "anyone", "Nothing", "Redirects to `/console/`"],
+    ["GET /console/", "anyone", "Nothing", "Returns the console's page, which has no cluster data"],
+    ["GET /console/:file", "anyone", "Nothing", "Returns a script or a style sheet of the console"],
+    ["POST /console/code", "anyone", "A valid token", "Returns a one-time sign-in code for that token"],
+    ["POST /console/session", "anyone", "A valid token or code", "Starts a console session"],
+    ["DELETE /console/session", "anyone", "Nothing", "Ends the browser's session"],
+    ["GET /console/oidc", "anyone", "Nothing", "Redirects to the OIDC provider"],
+    ["GET /console/oidc/callback", "anyone", "The provider's code", "Starts a console session"],
+
+    ["POST /wherry/v1/join", "join-token", "A join token for the member's role", "Adds a server or a witness. A server receives the cluster's keys"],
+    ["POST /wherry/v1/agent/join", "join-token", "A join token for agents", "Adds an agent, and returns its certificate"],
+    ["GET /wherry/v1/agent/tunnel", "agents", agent, "Opens the agent's tunnel"],
+    ["POST /wherry/v1/agent/sync", "agents", agent, "Returns the agent's settings"],
+    ["POST /wherry/v1/agent/certificate", "agents", agent, "Renews the agent's certificate"],
+    ["POST /wherry/v1/agent/volumes", "agents", agent, "Calls another node about a volume that the agent holds, replicates or receives"],
+    ["GET /wherry/v1/agent/pods", "agents", agent, "Lists the labels, IPs and ports of all pods, for NetworkPolicies"],
+    ["GET /wherry/v1/image", "nodes", "A server, or an agent with a pod that uses the image", "Downloads an image from this server"],
+
+    ["GET /wherry/v1/history", "signed-in", "`list` on `events`; log lines need `get` on `pods/log`", "Returns a namespace's past events"],
+    ["GET /wherry/v1/traffic", "signed-in", "`list` on `pods`, for each namespace shown", "Returns the connections between pods"],
+    ["GET /wherry/v1/timeseries", "signed-in", "`list` on `pods`", "Returns a namespace's usage over 24 hours"],
+    ["GET /wherry/v1/course", "signed-in", "`list` on `pods`", "The deprecated name of `timeseries`"],
+    ["GET /wherry/v1/forecast", "nodes", "`list` on `nodes`; certificates need `list` on `secrets`", "Returns when disks fill up and certificates expire"],
+    ["GET /wherry/v1/outlook", "nodes", "As for `forecast`", "The deprecated name of `forecast`"],
+    ["GET /wherry/v1/closed-routes", "nodes", "Read access to every object that the routes depend on", "Lists the Ingresses that return 503"],
+
+    ["POST /wherry/v1/deploy/inspect", "users", "Nothing", "Parses the uploaded files"],
+    ["POST /wherry/v1/deploy/preview", "users", asCaller, "Plans a deploy"],
+    ["POST /wherry/v1/deploy/apply", "users", asCaller, "Deploys the uploaded files"],
+    ["POST /wherry/v1/deploy/preview-removal", "users", asCaller, "Plans the removal of an app"],
+    ["POST /wherry/v1/deploy/remove", "users", asCaller, "Removes an app"],
+    ["POST /wherry/v1/deploy/stop", "users", asCaller, "Stops a project"],
+    ["POST /wherry/v1/deploy/start", "users", asCaller, "Starts a project"],
+    ["POST /wherry/v1/deploy/follow", "users", "The user who started the run", "Streams the progress of a run"],
+
+    ["GET /wherry/v1/sources", "users", asCaller, "Lists the Git sources"],
+    ["POST /wherry/v1/sources", "admins", "`create` on `sources.wherry`", "Adds a Git source, which deploys with the caller's rights"],
+    ["GET /wherry/v1/sources/:name", "users", asCaller, "Returns a source, without its credentials"],
+    ["PATCH /wherry/v1/sources/:name", "users", asCaller, "Changes a source"],
+    ["DELETE /wherry/v1/sources/:name", "users", asCaller, "Removes a source"],
+    ["POST /wherry/v1/sources/:name/sync", "users", asCaller, "Polls a source now"],
+    ["POST /wherry/v1/sources/:name/pause", "users", asCaller, "Pauses a source"],
+    ["POST /wherry/v1/sources/:name/resume", "users", asCaller, "Resumes a source"],
+    ["POST /wherry/v1/sources/:name/approve", "users", asCaller, "Approves a commit that may lose data"],
+    ["GET /wherry/v1/source-checks", "servers", "`list` on `sources.wherry`", "Returns the times of the leader's last polls"],
+
+    ["GET /wherry/v1/data/volumes", "users", "`list` on claims, for each namespace shown", "Lists volumes with their sizes and backups"],
+    ["GET /wherry/v1/data/trash", "users", "`list` on claims, for each namespace shown", "Lists deleted volumes and namespaces"],
+    ["GET /wherry/v1/data/jobs", "users", `Nothing; other users' jobs need ${backups}`, "Lists the console's backups, restores and undeletes"],
+    ["POST /wherry/v1/data/trash/undelete", "admins", "`create` on `volumeoperations.wherry`", "Brings back deleted data"],
+    ["POST /wherry/v1/data/trash/purge", "admins", "`create` on `volumeoperations.wherry`", "Permanently deletes data in the trash"],
+    ["GET /wherry/v1/data/backups", "admins", backups, "Lists the backups and their schedule"],
+    ["POST /wherry/v1/data/backups", "admins", backups, "Takes a backup"],
+    ["PUT /wherry/v1/data/backups/schedule", "admins", backups, "Sets the schedule and the destination"],
+    ["DELETE /wherry/v1/data/backups/schedule", "admins", backups, "Removes the schedule"],
+    ["POST /wherry/v1/data/backups/key", "admins", backups, "Generates a backup key"],
+    ["POST /wherry/v1/data/backups/contents", "admins", backups, "Lists what a backup contains"],
+    ["POST /wherry/v1/data/backups/files", "admins", backups, "Lists the files of a saved volume"],
+    ["POST /wherry/v1/data/backups/preview", "admins", backups, "Plans a restore"],
+    ["POST /wherry/v1/data/backups/restore", "admins", backups, "Restores objects and volumes"],
+
+    ["GET /wherry/v1/backup", "admins", backups, "Downloads the store and the cluster's keys"],
+    ["POST /wherry/v1/tokens", "admins", "`create` on `tokens.wherry`", "Creates a join token"],
+    ["GET /wherry/v1/members", "admins", "`list` on `members.wherry`", "Lists the servers and witnesses"],
+    ["GET /wherry/v1/agents", "admins", "`list` on `members.wherry`", "Lists the agents"],
+    ["DELETE /wherry/v1/members/:name", "admins", "`delete` on `members.wherry`", "Removes a server, a witness or an agent"],
+    ["POST /wherry/v1/encryption-keys", "admins", "`update` on `encryptionkeys.wherry`", "Rotates the encryption key"],
+    ["PUT /wherry/v1/encryption-keys", "servers", "`update` on `encryptionkeys.wherry`", "Gives this server the new keys"],
+    ["GET /wherry/v1/upgrade", "admins", "`get` on `upgrades.wherry`", "Returns the nodes' versions and the upgrade's progress"],
+    ["POST /wherry/v1/upgrade", "admins", "`cluster-admin`", "Replaces the executable on every node"],
+    ["PUT /wherry/v1/upgrade/archive", "admins", "`cluster-admin`", "Uploads a release"],
+    ["POST /wherry/v1/nodes/:node/volumes/:operation", "servers", "`create` on `volumeoperations.wherry`", "Runs a node operation as root"],
+  ]),
+  ...group("kubelet", "Wherry", [
+    ["GET /wherry/v1/images", "servers", nodeProxy, "Lists the node's images"],
+    ["GET /wherry/v1/usage", "servers", nodeProxy, "Returns the usage of the node and its pods"],
+    ["GET /wherry/v1/usage-history", "servers", nodeProxy, "Returns their recent usage"],
+    ["GET /wherry/v1/usage-course", "servers", nodeProxy, "Returns their usage over 24 hours"],
+    ["GET /wherry/v1/traffic", "servers", nodeProxy, "Returns the connections of the node's pods"],
+  ]),
+
+  ...group("api", "Kubernetes", [
+    ["GET /healthz", "anyone", "Nothing", "Health"],
+    ["GET /livez", "anyone", "Nothing", "Liveness"],
+    ["GET /readyz", "anyone", "Nothing", "Readiness"],
+    ["GET /version", "anyone", "Nothing", "The version"],
+    ["GET /healthz/*", "admins", url, "One health check"],
+    ["GET /livez/*", "admins", url, "One liveness check"],
+    ["GET /readyz/*", "admins", url, "One readiness check"],
+    ["GET /", "admins", url, "The list of paths"],
+    ["GET /metrics", "admins", url, "The server's metrics"],
+    ["GET /.well-known/openid-configuration", "users", url, "The issuer of ServiceAccount tokens"],
+    ["GET /openid/v1/jwks", "users", url, "Its public keys"],
+    ["GET /api", "signed-in", url, "Discovery"],
+    ["GET /api/:version", "signed-in", url, "Discovery"],
+    ["GET /apis", "signed-in", url, "Discovery"],
+    ["GET /apis/:group", "signed-in", url, "Discovery"],
+    ["GET /apis/:group/:version", "signed-in", url, "Discovery"],
+    ["GET /openapi/v2", "signed-in", url, "Schemas"],
+    ["GET /openapi/v3", "signed-in", url, "Schemas"],
+    ["GET /openapi/v3/*", "signed-in", url, "Schemas"],
+  ]),
+  ...group("kubelet", "Kubernetes", [
+    ["GET /healthz", "servers", "`get` on `nodes/healthz`", "Health"],
+    ["GET /configz", "servers", nodeProxy, "The kubelet's settings"],
+    ["GET /pods", "servers", "`get` on `nodes/pods`", "The node's pods"],
+    ["GET /stats/summary", "servers", "`get` on `nodes/stats`", "Usage"],
+    ["GET /metrics", "servers", "`get` on `nodes/metrics`", "Metrics"],
+    ["GET /metrics/cadvisor", "servers", "`get` on `nodes/metrics`", "Metrics"],
+    ["GET /metrics/resource", "servers", "`get` on `nodes/metrics`", "Metrics"],
+    ["GET /metrics/probes", "servers", "`get` on `nodes/metrics`", "Metrics"],
+    ["GET /metrics/slis", "servers", "`get` on `nodes/metrics`", "Metrics"],
+  ]),
+];
+
+/** A handler that is mounted at a wildcard, and chooses among its routes itself. */
+export interface Dispatcher {
+  /** As it is given to the router. */
+  readonly mount: string;
+  readonly file: string;
+  /** Finds its routes in the file. The groups are `path` and, if the source names it, `method`. */
+  readonly cases: RegExp;
+  /** Precedes each `path`. */
+  readonly prefix: string;
+}
+
+export const dispatchers: readonly Dispatcher[] = [
+  {
+    mount: "/wherry/v1/data/*",
+    file: "src/server/data/data_service.ts",
+    cases: /"(?<method>[A-Z]+) (?<path>\/[^"]*)"/g,
+    prefix: "/wherry/v1/data",
+  },
+  {
+    mount: "/wherry/v1/deploy/:action",
+    file: "src/server/api/deploy_route.ts",
+    cases: /\[\s*"(?<path>[\w-]+)",/g,
+    prefix: "/wherry/v1/deploy/",
+  },
+  {
+    mount: "/wherry/v1/sources/:name/:action",
+    file: "src/server/sources/source_routes.ts",
+    cases: /action === "(?<path>[\w-]+)"/g,
+    prefix: "/wherry/v1/sources/:name/",
+  },
+];
+
+/** The mounts of the resource API. The access matrix has a row for each kind. */
+const resourceMounts = ["/api/*", "/apis/*"];
+
+/** Ignores the names of parameters, and a final slash. */
+const shapeOf = (path: string) =>
+  path
+    .replace(/:\w+\{\.\+\}/, "*")
+    .replace(/:\w+/g, ":")
+    .replace(/(?<=.)\/$/, "");
+
+/** Whether the registry has a router's pattern. Without a method, or with "ALL", any listed method is enough. */
+export function isListedRoute(pattern: string, method = "ALL"): boolean {
+  const optional = /^(.*)\/:\w+\?$/.exec(pattern)?.[1];
+  if (optional !== undefined) return isListedRoute(optional, method) && isListedRoute(pattern.slice(0, -1), method);
+  return (
+    resourceMounts.includes(pattern) ||
+    dispatchers.some(({ mount }) => shapeOf(mount) === shapeOf(pattern)) ||
+    routes.some((route) => shapeOf(route.path) === shapeOf(pattern) && (method === "ALL" || method === route.method))
+  );
+}
