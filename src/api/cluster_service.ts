@@ -34,6 +34,8 @@ export interface AgentStatus {
   readonly ingress: boolean;
   /** RFC 3339. */
   readonly joinedAt: string;
+  /** The last host that was rejected because it has this agent's key too. `refusedAt` is RFC 3339. */
+  readonly clone?: { readonly address: string; readonly refusedAt: string };
 }
 
 /** Each of 32 bytes, base64. The first seals, all open. */
@@ -70,6 +72,8 @@ export const JoiningMember = z
     version: z.string().max(64),
   })
   .refine(({ role, clientUrls }) => role === "witness" || clientUrls.length > 0, "a server must specify clientUrls")
+  .refine(({ role, clientUrls }) => role !== "witness" || clientUrls.length === 0, "a witness has no clientUrls")
+  .refine(({ clientUrls: [api] }) => api?.startsWith("https://") !== false, "the first of clientUrls must use https")
   .refine(({ role, settings }) => role === "witness" || settings !== undefined, "a server must specify settings");
 export type JoiningMember = z.infer<typeof JoiningMember>;
 

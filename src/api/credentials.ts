@@ -6,6 +6,7 @@
 import type { Disk } from "../env/disk.ts";
 import type { CertificateRequest, KeyPair, PeerIdentity, Pki } from "../env/pki.ts";
 import type { Random } from "../env/random.ts";
+import { isJoinToken } from "../kinds/core/bootstrap_token.ts";
 import { ipFamily } from "../lib/ip.ts";
 
 const caValidityDays = 3650;
@@ -178,7 +179,8 @@ export async function loadAdminToken(options: CredentialOptions, configured?: st
   const path = tokenPath(dataDir);
   if (await disk.exists(path)) {
     const token = new TextDecoder().decode(await disk.readFile(path)).trim();
-    if (token !== "") return token;
+    // A server of an earlier release could pass a join token on as the admin token, in a join or in a backup.
+    if (token !== "" && !isJoinToken(token)) return token;
   }
   const token = Array.from(random.bytes(32), (byte) => byte.toString(16).padStart(2, "0")).join("");
   await writeToken({ disk, random, dataDir }, token);

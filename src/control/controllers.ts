@@ -64,6 +64,8 @@ export interface ControllersOptions {
   readonly deletions?: DeletionHooks | undefined;
   /** The pod network, such as "10.42.0.0/16". Each node gets a /24 of it. */
   readonly clusterCidr: string;
+  /** Resolves with the node's /24. Absent: Nodes without a pod CIDR get none. */
+  readonly allocatePodCidr?: ((nodeName: string) => Promise<string>) | undefined;
   /** "10.43.0.10": the Service kube-dns has this address. Absent: there is none. */
   readonly clusterDns?: string | undefined;
   /** Default: "cluster.local". */
@@ -124,12 +126,12 @@ function startAllOthers(
   clusterDns: string | undefined,
   signal: AbortSignal,
 ): Promise<void>[] {
-  const { loadBalancer } = context;
+  const { loadBalancer, allocatePodCidr } = context;
   const { certificates } = context;
   const hasAddressPool = loadBalancer?.pool !== undefined;
   const httpPorts = context.ingress ? new HttpPorts() : undefined;
   return [
-    runNodeIpamController(context, signal),
+    ...(allocatePodCidr ? [runNodeIpamController({ ...context, allocatePodCidr }, signal)] : []),
     runNodeLifecycleController(context, signal),
     runTaintEvictionController(context, signal),
     runDisruptionController(context, signal),

@@ -10,7 +10,7 @@ import { describeError } from "../env/log.ts";
 import type { NodeCaller } from "../rpc/operation.ts";
 import { idText } from "../store/membership/members_file.ts";
 import { DeletionRecorder } from "../volumes/trash/deletion_recorder.ts";
-import type { AgentTunnels } from "./agent_hub/tunnels.ts";
+import type { AgentHub } from "./agent_hub/agent_hub.ts";
 import { alertFindings, type FindingSources } from "./alerts/alert_findings.ts";
 import { runAlerts } from "./alerts/alert_loop.ts";
 import type { ApiServer } from "./api/api_server.ts";
@@ -106,7 +106,7 @@ export function startControlLoops(
   api: ApiServer,
   { checkExtension, readExtension }: RequestFilters,
   { store, servers }: Datastore,
-  tunnels: AgentTunnels,
+  { tunnels, podCidrs }: Pick<AgentHub, "tunnels" | "podCidrs">,
   meters: ControllerMetrics,
   config: Config,
   env: ServerEnv,
@@ -147,6 +147,7 @@ export function startControlLoops(
         meters,
         kinds: api.kinds,
         clusterCidr: config.clusterCidr,
+        allocatePodCidr: (nodeName) => podCidrs.allocate(nodeName),
         clusterDomain: config.clusterDomain,
         clusterDns: config.disable.includes("dns") ? undefined : config.clusterDns,
         clusterCaPem: api.ca.certificatePem,

@@ -125,13 +125,13 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   startAlerts(api, datastore, { kubelets, caller: operations.caller }, config, env, lifecycle);
   // Of a new cluster: what comes now has its rights by them.
   await api.defaultRoles;
-  startControlLoops(api, front, datastore, tunnels, meters, config, env, lifecycle);
+  startControlLoops(api, front, datastore, agents, meters, config, env, lifecycle);
   sources.start(clientAs);
   if (!config.disable.includes("controllers"))
     startReplicaController(api, datastore, operations.caller, config, env, lifecycle);
 
   // The node comes last, because it runs what the others have decided.
-  const access = serverAccess({ api, datastore, apiPort, clusterUid }, config, env);
+  const access = serverAccess({ api, datastore, podCidrs: agents.podCidrs, apiPort, clusterUid }, config, env);
   node = await startNode(access, operations, config, env, lifecycle);
   if (node !== undefined) {
     const { pods, kubelet } = node;

@@ -20,6 +20,11 @@ export interface Member {
 /** What a member says of itself. */
 export type MemberDetails = Pick<Member, "name" | "peerAddresses" | "clientUrls">;
 
+/** The URL of a server's API. A witness has none, even if an earlier release has stored one for it. */
+export function apiUrlOf({ role, clientUrls: [url] }: Member): string | undefined {
+  return role !== "witness" && url?.startsWith("https://") ? url : undefined;
+}
+
 /** Of the URL of a member's port for etcd's clients, which speak TLS there. */
 export const etcdScheme = "etcd:";
 

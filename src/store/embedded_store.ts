@@ -271,7 +271,8 @@ class EmbeddedStore implements ClusterStore {
       contents,
     );
     const hasRegister = cluster?.witness !== undefined;
-    this.#changes = new MemberChanges({ replica: this.#replica, clock, random, hasRegister });
+    const guardRename = cluster?.guardRename;
+    this.#changes = new MemberChanges({ replica: this.#replica, clock, random, hasRegister, guardRename });
     this.#comparison = new CorruptionCheck({
       clock,
       log,

@@ -2,6 +2,7 @@ import { type ControllerOptions, runController } from "../../client/controller.t
 import { keyOf } from "../../client/object.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
+import { isConflict } from "../../kinds/meta/status_error.ts";
 import { formatIpv4, ipv4ToNumber } from "../../lib/ipv4.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 
@@ -22,38 +23,25 @@ export function freePodCidr(clusterCidr: string, taken: ReadonlySet<string>): st
   return undefined;
 }
 
-/** Gives each node its own part of the pods' network: spec.podCIDR. One worker, so that no part is given twice. */
+/** Sets spec.podCIDR on the Nodes that were created without one. */
 export function runNodeIpamController(
-  context: ControlContext & { readonly clusterCidr: string },
+  context: ControlContext & { allocatePodCidr(nodeName: string): Promise<string> },
   signal: AbortSignal,
 ): Promise<void> {
-  const { client, informers, clock, clusterCidr } = context;
+  const { client, informers, clock, allocatePodCidr } = context;
   const nodes = informers.of(nodeKind);
   const events = eventRecorder(context, "cidrAllocator");
   const queue = new WorkQueue(clock);
-  /** Given out, by node, also where the cache does not show it yet. */
-  const given = new Map<string, string>();
-  nodes.on({
-    add: (node) => {
-      if (node.spec.podCIDR) given.set(node.metadata.name, node.spec.podCIDR);
-      queue.add(keyOf(node));
-    },
-    update: (node) => queue.add(keyOf(node)),
-    delete: (node) => given.delete(node.metadata.name),
-  });
+  nodes.on({ add: (node) => queue.add(keyOf(node)), update: (node) => queue.add(keyOf(node)) });
 
   const reconcile: ControllerOptions["reconcile"] = async (name) => {
     const node = nodes.get(undefined, name);
     if (node === undefined || node.spec.podCIDR || node.metadata.deletionTimestamp !== undefined) return;
-    const taken = new Set([...given.values(), ...nodes.list().flatMap(({ spec }) => spec.podCIDR ?? [])]);
-    const podCIDR = given.get(name) ?? freePodCidr(clusterCidr, taken);
-    if (podCIDR === undefined) {
-      events.report(node, "Normal", "CIDRNotAvailable", `Node ${name} status is now: CIDRNotAvailable`);
-      throw new Error(
-        `Cannot allocate a pod CIDR for node "${name}": every /${nodePrefix} of ${clusterCidr} is in use`,
-      );
-    }
-    given.set(name, podCIDR);
+    const podCIDR = await allocatePodCidr(name).catch((error: unknown) => {
+      if (isConflict(error))
+        events.report(node, "Normal", "CIDRNotAvailable", `Node ${name} status is now: CIDRNotAvailable`);
+      throw error;
+    });
     await client.patch(nodeKind, { name }, "application/merge-patch+json", {
       metadata: { uid: node.metadata.uid },
       spec: { podCIDR, podCIDRs: [podCIDR] },

@@ -36,6 +36,11 @@ export function formatJoinToken({ caSha256, id, secret }: JoinToken): string {
   return `w1.${caSha256}.${id}.${secret}`;
 }
 
+/** Also true if the token is quoted or cut short, so that a damaged one is not mistaken for another kind of token. */
+export function isJoinToken(text: string): boolean {
+  return /w1\.[0-9a-f]{13}/.test(text);
+}
+
 /** undefined: it is no join token. */
 export function parseJoinToken(text: string): JoinToken | undefined {
   const [, caSha256, id, secret] = tokenText.exec(text.trim()) ?? [];

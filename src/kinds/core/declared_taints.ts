@@ -26,6 +26,19 @@ export function isSystemTaint(keyOrText: string): boolean {
 }
 
 /**
+ * The declarations that remain after a write. A declaration ends with its taint, so the same taint is the
+ * administrator's if the administrator adds it later. `before` is given unless the node itself writes; it covers the
+ * declarations that an earlier release kept after their taints were gone.
+ */
+export function remainingDeclarations(now: DeepReadonly<Node>, before: DeepReadonly<Node> | undefined): string[] {
+  const has = ({ spec }: DeepReadonly<Node>, text: string) =>
+    (spec?.taints ?? []).some((one) => taintText(one) === text);
+  const hadEnded = (text: string) =>
+    before !== undefined && declaredTaintsOf(before).includes(text) && !has(before, text);
+  return declaredTaintsOf(now).filter((text) => has(now, text) && !hadEnded(text));
+}
+
+/**
  * Whether an update adds and removes only declared taints. A taint counts as declared only if it was recorded in the
  * update that added it, so a node cannot claim and then remove an administrator's taint.
  */

@@ -26,6 +26,8 @@ const maxSilentPings = 4;
 export class Tunnel {
   /** Resolves with the reason when the tunnel has closed. */
   readonly closed: Promise<string>;
+  /** When data last arrived from the peer, on the monotonic clock. A live peer sends a ping every 2.5 s. */
+  lastHeardMs = Number.NEGATIVE_INFINITY;
   readonly #options: TunnelOptions;
   readonly #closing = Promise.withResolvers<string>();
   readonly #streams = new Map<number, TunnelStream>();
@@ -117,6 +119,7 @@ export class Tunnel {
     let pending = Buffer.alloc(0);
     for await (const chunk of this.#options.connection.input) {
       this.#silentPings = 0;
+      this.lastHeardMs = this.#options.clock.monotonicMs();
       pending = Buffer.concat([pending, chunk]);
       while (pending.length >= headBytes) {
         if (this.#reason !== undefined) return;

@@ -1,4 +1,5 @@
 /** The composition root of an agent: a node without a store. The simulator calls it with simulated effects. */
+import { createHash } from "node:crypto";
 import { Client } from "../../client/client.ts";
 import { ClientMetrics } from "../../client/metered_transport.ts";
 import type { Transport } from "../../client/transport.ts";
@@ -6,7 +7,7 @@ import { nextAlignedTick, sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
-import { isForbidden } from "../../kinds/meta/status_error.ts";
+import { isForbidden, type StatusError } from "../../kinds/meta/status_error.ts";
 import type { NodeOperationRequest } from "../../kinds/storage/node_operations.ts";
 import type { TunnelStream } from "../../protocols/tunnel/tunnel_stream.ts";
 import { nodeCaller } from "../../rpc/caller.ts";
@@ -19,7 +20,7 @@ import type { Config } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
 import type { Server } from "../running_server.ts";
 import type { ServerEnv } from "../server_env.ts";
-import { AgentCertificate, AgentSettings, agentPaths } from "../tunnel/agent_protocol.ts";
+import { AgentCertificate, AgentSettings, agentPaths, clonedReason } from "../tunnel/agent_protocol.ts";
 import { fetchThrough, HttpStreamHeader, serveHttpStream } from "../tunnel/http_stream.ts";
 import { KubeletStreamHeader, serveKubeletStream } from "../tunnel/kubelet_stream.ts";
 import { operationBody, serveOperation } from "../tunnel/volume_stream.ts";
@@ -61,7 +62,8 @@ async function startParts(given: Config, env: ServerEnv, lifecycle: Lifecycle): 
     );
 
   const started = Promise.withResolvers<RunningNode>();
-  const removed = Promise.withResolvers<ConfigError>();
+  const { bootId } = await env.readHostInfo();
+  const rejected = Promise.withResolvers<ConfigError>();
   const handlers = new NodeOperations(config.nodeName, clock, ending);
   const pool = new ServerPool(
     {
@@ -69,7 +71,9 @@ async function startParts(given: Config, env: ServerEnv, lifecycle: Lifecycle): 
       log,
       tls: () => identity.tls,
       serve: async (header, stream) => serveServer(header, stream, await started.promise, handlers),
-      removed: () => removed.resolve(agentRemoved(config)),
+      hostId: hostIdOf(config, bootId),
+      rejected: (error) =>
+        rejected.resolve(error.reason === clonedReason ? agentCloned(config, error) : agentRemoved(config)),
     },
     ending,
   );
@@ -80,10 +84,10 @@ async function startParts(given: Config, env: ServerEnv, lifecycle: Lifecycle): 
     disk: env.disk,
     log,
     directory: offlineCacheDirectory(config.dataDir),
-    epoch: `${(await env.readHostInfo()).bootId} ${identity.settings.clusterUid}`,
+    epoch: `${bootId} ${identity.settings.clusterUid}`,
   });
-  const failure = removed.promise.then((error) => cache.clear().then(() => error));
-  // A removed agent must not start anything from its cache. One that is cut off goes on after a few seconds.
+  const failure = rejected.promise.then((error) => cache.clear().then(() => error));
+  // A rejected agent must not start anything from its cache. One that is cut off goes on after a few seconds.
   const first = await Promise.race([failure, pool.preferred().catch(() => undefined)]);
   if (first instanceof ConfigError) throw first;
   void failure.then(env.failed);
@@ -216,6 +220,19 @@ async function followCluster(
       await sleep(clock, retryMs, signal);
     }
   }
+}
+
+/** Equal for two processes only if the lock on the data directory keeps them from running at once. */
+function hostIdOf({ dataDir, nodeIp }: Config, bootId: string): string {
+  return createHash("sha256").update(`${bootId} ${nodeIp} ${dataDir}`).digest("hex").slice(0, 32);
+}
+
+function agentCloned({ dataDir }: Config, { message }: StatusError): ConfigError {
+  return new ConfigError(
+    `This host is a clone: ${message}, which has a copy of ${dataDir}. Any pods on this host are still running, but ` +
+      `are no longer managed. To add this host as a separate agent, run wherry uninstall --data-dir ${dataDir}, and ` +
+      "join again with another --node-name. To move the agent here, stop it on the other host first",
+  );
 }
 
 function agentRemoved({ dataDir, nodeName }: Config): ConfigError {

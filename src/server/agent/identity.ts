@@ -1,11 +1,14 @@
 /** The agent's key, certificate and cluster settings in its data directory, and joining a cluster to obtain them. */
+
 import { z } from "zod";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { ClientTls } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
+import { caHash } from "../../kinds/core/bootstrap_token.ts";
 import { saveClusterUid } from "../datastore/cluster_uid.ts";
-import { requestJoin } from "../members/join.ts";
+import { fetchCa, requestJoin } from "../members/join.ts";
+import { checkLaterStart } from "../members/token_flag.ts";
 import type { Config } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
 import { AgentGrant, AgentSettings, agentPaths } from "../tunnel/agent_protocol.ts";
@@ -16,6 +19,7 @@ type IdentityEnv = Pick<Env, "disk" | "pki" | "clock" | "log" | "httpClient">;
 const AgentState = z.object({ version: z.literal(1), nodeName: z.string(), settings: AgentSettings });
 /** An agent that is cut off must still start, so it does not wait longer for a right that it can do without. */
 const regainTimeoutMs = 10_000;
+const probeTimeoutMs = 3000;
 
 export const wantsIngress = ({ disable }: Config) => !disable.includes("ingress") && !disable.includes("proxy");
 
@@ -41,6 +45,8 @@ export class AgentIdentity {
       return new AgentIdentity(config, env, key, await join(config, env, key, signal));
     }
     const { key, grant } = await load(config, env);
+    await checkLaterStart(config, env.disk);
+    await rejectForeignServer(config, env, grant);
     const canJoin = config.server !== undefined && config.token !== undefined;
     if ((await env.pki.inspect(grant.certificatePem)).notAfter <= env.clock.now()) {
       if (canJoin) return new AgentIdentity(config, env, key, await join(config, env, key, signal));
@@ -125,6 +131,20 @@ async function load({ dataDir, nodeName }: Config, env: IdentityEnv) {
   if (found.joinedAs === nodeName) return found;
   throw new ConfigError(
     `${dataDir} belongs to the agent "${found.joinedAs}", but this node is named "${nodeName}": start it with --node-name ${found.joinedAs}`,
+  );
+}
+
+/** Rejects with ConfigError if `--server` is new to this agent, and responds with another cluster's CA. */
+async function rejectForeignServer({ server, dataDir }: Config, env: IdentityEnv, { caPem, settings }: AgentGrant) {
+  if (server === undefined || server === settings.entryPoint || settings.servers.includes(server)) return;
+  const limit = abortAfter(env.clock, probeTimeoutMs);
+  const presented = await fetchCa(server, env, limit.signal).catch(() => undefined);
+  limit.cancel();
+  if (presented === undefined || caHash(presented) === caHash(caPem)) return;
+  throw new ConfigError(
+    `--server ${server} is in a different cluster than the one that ${dataDir} belongs to. To stay in this cluster, ` +
+      `remove --server. To move this host, remove it from this cluster (wherry member remove), and run ` +
+      `wherry uninstall --data-dir ${dataDir} first`,
   );
 }
 

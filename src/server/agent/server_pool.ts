@@ -7,14 +7,16 @@ import { readStatus } from "../../kinds/meta/read_status.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { backoffDelayMs } from "../../lib/backoff.ts";
 import { Tunnel, type TunnelOptions } from "../../protocols/tunnel/tunnel.ts";
-import { agentPaths, removedReason, tunnelProtocol } from "../tunnel/agent_protocol.ts";
+import { agentPaths, clonedReason, hostHeader, removedReason, tunnelProtocol } from "../tunnel/agent_protocol.ts";
 
 export interface ServerPoolOptions extends Pick<Env, "clock" | "random" | "log" | "httpRelay"> {
   /** The agent's current credentials. */
   tls(): ClientTls;
   readonly serve: TunnelOptions["serve"];
-  /** Called if a server reports that this agent was removed from the cluster. */
-  removed(): void;
+  /** See `hostHeader`. */
+  readonly hostId: string;
+  /** Called if a server reports that this agent was removed from the cluster, or that it is a clone. */
+  rejected(error: StatusError): void;
 }
 
 export interface ConnectedServer {
@@ -133,7 +135,7 @@ export class ServerPool {
 
   /** Never rejects. */
   async #stayConnected(url: string, signal: AbortSignal): Promise<void> {
-    const { clock, random, log, removed } = this.#options;
+    const { clock, random, log, rejected } = this.#options;
     for (let failures = 0; !signal.aborted; ) {
       try {
         const reason = await this.#hold(url, await this.#dial(url, signal), signal);
@@ -141,7 +143,8 @@ export class ServerPool {
         failures = 0;
       } catch (error) {
         if (signal.aborted) return;
-        if (error instanceof StatusError && error.reason === removedReason) return removed();
+        if (error instanceof StatusError && [removedReason, clonedReason].includes(error.reason))
+          return rejected(error);
         const level = failures++ === 0 ? "warn" : "debug";
         log[level]("cannot connect to a server; retrying", { server: url, error: describeError(error) });
       }
@@ -170,7 +173,7 @@ export class ServerPool {
   }
 
   async #dial(url: string, signal: AbortSignal): Promise<RawConnection> {
-    const { httpRelay, clock, tls } = this.#options;
+    const { httpRelay, clock, tls, hostId } = this.#options;
     // It is never aborted after the upgrade, because that would close the connection.
     const attempt = new AbortController();
     const cancel = () => attempt.abort();
@@ -180,7 +183,7 @@ export class ServerPool {
       const { status, body, switched } = await httpRelay.send({
         url: url + agentPaths.tunnel,
         method: "GET",
-        headers: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol }),
+        headers: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol, [hostHeader]: hostId }),
         body: null,
         tls: tls(),
         signal: attempt.signal,

@@ -1,4 +1,5 @@
 /** A server's side of its agents. See ../agent/DESIGN.md. */
+
 import type { ClusterService } from "../../api/cluster_service.ts";
 import type { ApiCoreOptions } from "../../api/registry/api_core.ts";
 import type { VolumeService } from "../../api/volume_service.ts";
@@ -12,8 +13,11 @@ import { createJoinToken } from "../members/join_tokens.ts";
 import { asStatus, type Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
+import { NodeRecords } from "../records/node_records.ts";
+import { PodCidrs } from "../records/pod_cidrs.ts";
 import { AgentAuthorizer } from "./authorizer.ts";
 import { Enrollment } from "./enrollment.ts";
+import { HostGate } from "./host_gate.ts";
 import { AgentRegistry } from "./registry.ts";
 import { AgentRestriction } from "./restriction.ts";
 import { RouteReferences } from "./route_references.ts";
@@ -24,6 +28,8 @@ import { AgentVolumeCalls } from "./volume_calls.ts";
 /** It opens before the API, which needs its rules. */
 export interface AgentHub {
   readonly registry: AgentRegistry;
+  readonly records: NodeRecords;
+  readonly podCidrs: PodCidrs;
   readonly tunnels: AgentTunnels;
   readonly volumeCalls: AgentVolumeCalls;
   readonly nodeRules: NonNullable<ApiCoreOptions["nodeRules"]>;
@@ -64,9 +70,16 @@ export async function openAgentHub(
     if (admin === undefined) throw new StatusError(503, "ServiceUnavailable", "this server is starting", {});
     return admin;
   };
+  const records = new NodeRecords(datastore, registry);
+  // With an external etcd, a server that is down has no URL.
+  const isServer = (name: string) =>
+    name === nodeName || records.get(name)?.role === "server" || datastore.servers.reachability(name) !== undefined;
+  const podCidrs = new PodCidrs({ registry, client, clusterCidr: config.clusterCidr, isServer });
   const volumeCalls = new AgentVolumeCalls(tunnels, client);
   return {
     registry,
+    records,
+    podCidrs,
     tunnels,
     volumeCalls,
     nodeRules: (index) => ({
@@ -86,30 +99,41 @@ export async function openAgentHub(
       };
       watchRoutes();
       registry.onChange(watchRoutes);
-      const enrollment = new Enrollment({ ...env, registry, datastore, client: admin, ca: api.ca, clusterUid, config });
-      const parts = { ...env, enrollment, registry, tunnels, volumeCalls, volumes, client: admin };
+      const enrollment = new Enrollment({
+        ...env,
+        registry,
+        podCidrs,
+        datastore,
+        client: admin,
+        ca: api.ca,
+        clusterUid,
+        config,
+      });
+      const hosts = new HostGate({ ...env, registry, tunnels });
+      const parts = { ...env, enrollment, registry, tunnels, hosts, volumeCalls, volumes, client: admin };
+      // A member is removed without a read of the agents, which needs a quorum.
+      const removeAgent = async (name: string) =>
+        (records.get(name)?.role ?? "agent") === "agent" && enrollment.remove(name);
       return {
         handler: (inner) => withAgentRoutes(inner, parts),
         clusterService: (members) => ({
           ...members,
-          admit: (token, readApplicant) =>
-            members.admit(token, async () => {
-              const applicant = await readApplicant();
-              if (registry.get(applicant.nodeName) === undefined) return applicant;
-              throw new StatusError(409, "Conflict", nameOfAgent(applicant.nodeName), {});
-            }),
           // Agents need a token with an external etcd too, although servers do not.
           createToken: (request) =>
             request.role === "agent"
               ? createJoinToken({ ...parts, authority: api.ca }, request)
               : members.createToken(request),
           agents: () =>
-            registry
-              .list()
-              .map(({ name, ingress, joinedAt }) => ({ name, ingress, joinedAt, servers: tunnels.serversOf(name) })),
+            registry.list().map(({ name, ingress, joinedAt, clone }) => ({
+              name,
+              ingress,
+              joinedAt,
+              servers: tunnels.serversOf(name),
+              ...(clone && { clone: { address: clone.address, refusedAt: clone.refusedAt } }),
+            })),
+          // If an earlier release let a member take an agent's name, the name still means the agent.
           async remove(name) {
-            const isMember = datastore.cluster?.members().some((member) => member.name === name) === true;
-            if (isMember || !(await asStatus(enrollment.remove(name)))) await members.remove(name);
+            if (!(await asStatus(removeAgent(name)))) await members.remove(name);
           },
         }),
       };

@@ -1,23 +1,26 @@
 /** Admits agents to the cluster, issues their certificates, and removes them. */
+
 import { agentsGroup } from "../../api/rbac/node_authorizer.ts";
 import type { Client } from "../../client/client.ts";
 import { useFormat } from "../../client/stored_formats.ts";
-import { freePodCidr } from "../../control/nodes/node_ipam.ts";
-import { rfc3339, sleep } from "../../env/clock.ts";
+import { rfc3339 } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { Peer } from "../../env/http.ts";
 import type { KeyPair } from "../../env/pki.ts";
 import { nameSuffix } from "../../env/random.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { badRequest, isAlreadyExists, StatusError } from "../../kinds/meta/status_error.ts";
-import type { Datastore } from "../members/membership.ts";
+import { asStatus, type Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
+import { claimName } from "../records/names.ts";
+import type { PodCidrs } from "../records/pod_cidrs.ts";
 import { type AgentGrant, type AgentJoinRequest, type AgentSettings, removedReason } from "../tunnel/agent_protocol.ts";
 import type { AgentRecord, AgentRegistry } from "./registry.ts";
 
 export interface EnrollmentOptions extends Pick<Env, "clock" | "random" | "log" | "pki"> {
   readonly registry: AgentRegistry;
-  readonly datastore: Pick<Datastore, "servers" | "cluster">;
+  readonly datastore: Pick<Datastore, "store" | "servers" | "cluster">;
+  readonly podCidrs: PodCidrs;
   readonly client: Client;
   readonly ca: KeyPair;
   readonly clusterUid: string;
@@ -29,7 +32,6 @@ const userPrefix = "system:node:";
 const validDays = 365;
 const attempts = 20;
 
-const conflict = (message: string) => new StatusError(409, "Conflict", message, {});
 const busy = () =>
   new StatusError(503, "ServiceUnavailable", "too many agents are being changed at once; try again", {});
 
@@ -40,8 +42,6 @@ export function isAgent({ certificate }: Peer): boolean {
 /** Methods reject with StatusError or StoreError. */
 export class Enrollment {
   readonly #options: EnrollmentOptions;
-  /** The pod CIDRs of joins in flight. Without it, agents that join at once would all compete for the lowest one. */
-  readonly #claiming = new Set<string>();
 
   constructor(options: EnrollmentOptions) {
     this.#options = options;
@@ -49,74 +49,52 @@ export class Enrollment {
 
   /** The caller has checked the token. An agent may join again with its key, which renews its certificate and rights. */
   async join(request: AgentJoinRequest): Promise<AgentGrant> {
-    const { client, ca, clock, random, log } = this.#options;
+    const { datastore, client, ca, log } = this.#options;
+    const { nodeName: name, publicKeyPem: publicKey } = request;
     await useFormat(client, "agents");
-    for (let attempt = 0; attempt < attempts; attempt++) {
-      const joined = await this.#register(request);
-      if (joined === undefined) {
-        await sleep(clock, random.fraction() * 100);
-        continue;
-      }
-      const { name, podCidr } = joined.record;
-      // Now, because a joining server takes a pod CIDR that no Node has.
-      await client
-        .create(nodeKind, { metadata: { name }, spec: { podCIDR: podCidr, podCIDRs: [podCidr] } })
-        .catch((error: unknown) => {
-          if (!isAlreadyExists(error)) throw error;
-        });
-      log.info("an agent joined", { agent: name });
-      return {
-        certificatePem: joined.certificatePem,
-        caPem: ca.certificatePem,
-        settings: this.settingsOf(joined.record),
-      };
-    }
-    throw busy();
-  }
-
-  /** Resolves with undefined if another change came first. */
-  async #register({ nodeName: name, publicKeyPem, ingress }: AgentJoinRequest) {
-    const { registry, datastore, client, config, clock, random } = this.#options;
-    const isMember = datastore.cluster?.members().some((member) => member.name === name) === true;
-    if (isMember || name === config.nodeName || datastore.servers.urlOf(name) !== undefined)
-      throw conflict(`a member named "${name}" is already in the cluster: choose another --node-name`);
-    const stored = await registry.read(name);
-    if (stored !== undefined) {
-      if (stored.record.publicKeyPem !== publicKeyPem)
-        throw conflict(
-          `an agent named "${name}" with a different key is already in the cluster: choose another --node-name, or, ` +
-            `if that agent is permanently gone, remove it first: wherry member remove ${name}`,
-        );
-      const record = { ...stored.record, ingress };
-      if (ingress !== stored.record.ingress && !(await registry.replace(stored, record))) return undefined;
-      return { record, certificatePem: await this.certificateOf(record) };
-    }
-    const { items: nodes } = await client.list(nodeKind);
-    // The new agent would be given the pods, Secrets and volumes of that Node.
-    if (nodes.some(({ metadata }) => metadata.name === name))
-      throw conflict(
-        `a Node named "${name}" already exists: choose another --node-name, or, if that node is permanently gone, ` +
-          `delete it first: wherry delete node ${name}`,
-      );
-    const taken = [...nodes.flatMap(({ spec }) => spec.podCIDR ?? []), ...registry.list().map((one) => one.podCidr)];
-    const podCidr = freePodCidr(config.clusterCidr, new Set([...taken, ...this.#claiming]));
-    if (podCidr === undefined)
-      throw conflict(`no free pod subnet is left in ${config.clusterCidr}: remove a node, and delete its Node`);
-    const [id, joinedAt] = [nameSuffix(random, 20), rfc3339(clock.now())];
-    const record: AgentRecord = { version: 1, name, id, publicKeyPem, podCidr, ingress, joinedAt };
-    this.#claiming.add(podCidr);
-    return this.#add(record).finally(() => this.#claiming.delete(podCidr));
-  }
-
-  async #add(record: AgentRecord) {
-    // Before the write, so that an unusable key does not take the name.
-    const certificatePem = await this.certificateOf(record).catch((cause: unknown) => {
+    // Before any write, so that an unusable key does not take the name.
+    await this.certificateOf({ name, id: "", publicKeyPem: publicKey }).catch((cause: unknown) => {
       throw badRequest("publicKeyPem is not a usable public key", cause);
     });
-    return (await this.#options.registry.add(record)) ? { record, certificatePem } : undefined;
+    const record = await asStatus(
+      claimName(datastore, { name, role: "agent", publicKey }, () => this.#register(request)),
+    );
+    const { podCidr } = record;
+    // Now, because a server of an earlier release takes a pod CIDR that no Node has.
+    await client
+      .create(nodeKind, { metadata: { name }, spec: { podCIDR: podCidr, podCIDRs: [podCidr] } })
+      .catch((error: unknown) => {
+        if (!isAlreadyExists(error)) throw error;
+      });
+    log.info("an agent joined", { agent: name });
+    const certificatePem = await this.certificateOf(record);
+    return { certificatePem, caPem: ca.certificatePem, settings: this.settingsOf(record) };
   }
 
-  certificateOf({ name, id, publicKeyPem }: AgentRecord): Promise<string> {
+  async #register({ nodeName: name, publicKeyPem, ingress }: AgentJoinRequest): Promise<AgentRecord> {
+    const { registry, podCidrs, clock, random } = this.#options;
+    const stored = await registry.read(name);
+    if (stored !== undefined) {
+      const record = { ...stored.record, ingress };
+      // A server of an earlier release does not lock the name.
+      if (record.publicKeyPem !== publicKeyPem) throw busy();
+      if (ingress !== stored.record.ingress && !(await registry.replace(stored, record))) throw busy();
+      return record;
+    }
+    const [id, joinedAt] = [nameSuffix(random, 20), rfc3339(clock.now())];
+    const recordWith = (podCidr: string): AgentRecord => ({
+      version: 1,
+      name,
+      id,
+      publicKeyPem,
+      podCidr,
+      ingress,
+      joinedAt,
+    });
+    return recordWith(await podCidrs.allocate(name, (podCidr, stale) => registry.add(recordWith(podCidr), stale)));
+  }
+
+  certificateOf({ name, id, publicKeyPem }: Pick<AgentRecord, "name" | "id" | "publicKeyPem">): Promise<string> {
     const { pki, ca } = this.#options;
     return pki.issueForKey(ca, publicKeyPem, {
       commonName: userPrefix + name,

@@ -1,10 +1,10 @@
-/** The agents of the cluster, and the servers that each is connected to. Both are keys in the store. */
+/** The keys in the store for agents, the servers that each is connected to, and the pod CIDRs of all nodes. */
 import { z } from "zod";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { keyBytes } from "../../store/bytes.ts";
-import type { KeyValue, Store } from "../../store/store.ts";
+import type { Compare, KeyValue, Store } from "../../store/store.ts";
 
 const prefix = "/wherry/agents/";
 const afterPrefix = "/wherry/agents0";
@@ -12,7 +12,13 @@ const membersPrefix = `${prefix}members/`;
 const tunnelsPrefix = `${prefix}tunnels/`;
 /** Claimed in the transaction that adds an agent, so that two agents never get the same pod CIDR. */
 const cidrsPrefix = `${prefix}cidrs/`;
+/** The claims of all other nodes. They are separate, because an earlier release would never release them. */
+const claimsPrefix = `${prefix}claims/`;
 const retryMs = 1000;
+
+/** `id` is empty for an agent of a release that sends none. */
+const AgentHost = z.object({ id: z.string(), address: z.string() });
+export type AgentHost = z.infer<typeof AgentHost>;
 
 const AgentRecord = z.looseObject({
   version: z.literal(1),
@@ -24,6 +30,10 @@ const AgentRecord = z.looseObject({
   /** Whether it may read the Secrets of Ingresses and Gateways. */
   ingress: z.boolean(),
   joinedAt: z.string(),
+  /** The only host that may have tunnels. */
+  host: AgentHost.optional(),
+  /** The last host that was rejected because that one was connected. */
+  clone: AgentHost.extend({ refusedAt: z.string() }).optional(),
 });
 export type AgentRecord = z.infer<typeof AgentRecord>;
 
@@ -32,18 +42,48 @@ export interface StoredAgent {
   readonly modRevision: number;
 }
 
-const Tunnels = z.object({ version: z.literal(1), agents: z.array(z.string()) });
+export interface PodCidrClaim {
+  readonly podCidr: string;
+  readonly name: string;
+  /** An agent's claim is released with its record. Any other is replaced once its node is gone. */
+  readonly isAgent: boolean;
+  readonly modRevision: number;
+}
+
+/** The ID of each connected agent's host, by agent. Undefined if the server's release does not check hosts. */
+export type ConnectedAgents = ReadonlyMap<string, string | undefined>;
+
+/** `hosts` is in the order of `agents`. */
+const Tunnels = z.object({ version: z.literal(1), agents: z.array(z.string()), hosts: z.array(z.string()).optional() });
 
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const json = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
 
-/** Reads come from memory and may lag behind the store, except for `read`. Methods reject with StoreError. */
+const nameIn = (kv: KeyValue) => z.string().parse(JSON.parse(text(kv.value)));
+
+/** Linearizable. */
+export async function readAgent(store: Store, name: string): Promise<StoredAgent | undefined> {
+  const [kv] = (await store.range({ key: keyBytes(membersPrefix + name) })).kvs;
+  return kv && { record: AgentRecord.parse(JSON.parse(text(kv.value))), modRevision: kv.modRevision };
+}
+
+/** Holds if no node has claimed the CIDR, except for the claim `stale`. */
+function isUnclaimed(podCidr: string, stale: PodCidrClaim | undefined): Compare[] {
+  return [
+    { key: keyBytes(cidrsPrefix + podCidr), target: "create", result: "=", operand: 0 },
+    { key: keyBytes(claimsPrefix + podCidr), target: "mod", result: "=", operand: stale?.modRevision ?? 0 },
+  ];
+}
+
+/** Reads come from memory and may lag behind the store, except for those named `read`. Methods reject with StoreError. */
 export class AgentRegistry {
   readonly #store: Store;
   readonly #env: Pick<Env, "clock" | "log">;
   readonly #agents = new Map<string, AgentRecord>();
-  /** The names of the connected agents, by server. */
-  readonly #tunnels = new Map<string, ReadonlySet<string>>();
+  /** By server. */
+  readonly #tunnels = new Map<string, ConnectedAgents>();
+  /** The names of the nodes other than agents, by pod CIDR. */
+  readonly #claims = new Map<string, string>();
   readonly #listeners = new Set<() => void>();
   #revision = 0;
 
@@ -66,8 +106,14 @@ export class AgentRegistry {
     return [...this.#tunnels].flatMap(([server, agents]) => (agents.has(name) ? [server] : []));
   }
 
-  tunnelsOf(server: string): ReadonlySet<string> {
-    return this.#tunnels.get(server) ?? new Set();
+  tunnelsOf(server: string): ConnectedAgents {
+    return this.#tunnels.get(server) ?? new Map();
+  }
+
+  /** For a node that is not an agent. */
+  claimedPodCidr(name: string): string | undefined {
+    for (const [podCidr, owner] of this.#claims) if (owner === name) return podCidr;
+    return undefined;
   }
 
   /** Calls `listener` after every change. Returns a function that stops the calls. */
@@ -77,19 +123,44 @@ export class AgentRegistry {
   }
 
   /** Linearizable. */
-  async read(name: string): Promise<StoredAgent | undefined> {
-    const [kv] = (await this.#store.range({ key: keyBytes(membersPrefix + name) })).kvs;
-    return kv && { record: AgentRecord.parse(JSON.parse(text(kv.value))), modRevision: kv.modRevision };
+  read(name: string): Promise<StoredAgent | undefined> {
+    return readAgent(this.#store, name);
+  }
+
+  /** Linearizable. */
+  async readPodCidrs(): Promise<PodCidrClaim[]> {
+    const under = async (start: string) => {
+      const { kvs } = await this.#store.range({ key: keyBytes(start), end: keyBytes(`${start.slice(0, -1)}0`) });
+      return kvs.map((kv) => ({
+        podCidr: text(kv.key).slice(start.length),
+        name: nameIn(kv),
+        isAgent: start === cidrsPrefix,
+        modRevision: kv.modRevision,
+      }));
+    };
+    return (await Promise.all([under(cidrsPrefix), under(claimsPrefix)])).flat();
+  }
+
+  /** For a node that is not an agent. Resolves with false if the pod CIDR is taken. */
+  async claimPodCidr(name: string, podCidr: string, stale: PodCidrClaim | undefined): Promise<boolean> {
+    const { succeeded } = await this.#store.txn({
+      compare: isUnclaimed(podCidr, stale),
+      success: [{ type: "put", key: keyBytes(claimsPrefix + podCidr), value: json(name) }],
+      failure: [],
+    });
+    return succeeded;
   }
 
   /** Resolves with false if the name or the pod CIDR is taken. */
-  async add(record: AgentRecord): Promise<boolean> {
-    const [member, cidr] = [keyBytes(membersPrefix + record.name), keyBytes(cidrsPrefix + record.podCidr)];
+  async add(record: AgentRecord, stale: PodCidrClaim | undefined): Promise<boolean> {
+    const { name, podCidr } = record;
+    const key = keyBytes(membersPrefix + name);
     const { succeeded } = await this.#store.txn({
-      compare: [member, cidr].map((key) => ({ key, target: "create", result: "=", operand: 0 })),
+      compare: [{ key, target: "create", result: "=", operand: 0 }, ...isUnclaimed(podCidr, stale)],
       success: [
-        { type: "put", key: member, value: json(record) },
-        { type: "put", key: cidr, value: json(record.name) },
+        { type: "put", key, value: json(record) },
+        { type: "put", key: keyBytes(cidrsPrefix + podCidr), value: json(name) },
+        { type: "deleteRange", key: keyBytes(claimsPrefix + podCidr) },
       ],
       failure: [],
     });
@@ -110,12 +181,12 @@ export class AgentRegistry {
     return succeeded;
   }
 
-  async publishTunnels(server: string, agents: readonly string[]): Promise<void> {
+  async publishTunnels(server: string, agents: ReadonlyMap<string, string>): Promise<void> {
     const key = keyBytes(tunnelsPrefix + server);
-    const value = json({ version: 1, agents });
+    const value = json({ version: 1, agents: [...agents.keys()], hosts: [...agents.values()] });
     await this.#store.txn({
       compare: [],
-      success: [agents.length === 0 ? { type: "deleteRange", key } : { type: "put", key, value }],
+      success: [agents.size === 0 ? { type: "deleteRange", key } : { type: "put", key, value }],
       failure: [],
     });
   }
@@ -126,6 +197,7 @@ export class AgentRegistry {
     const { kvs, revision } = await this.#store.range(range);
     this.#agents.clear();
     this.#tunnels.clear();
+    this.#claims.clear();
     for (const kv of kvs) this.#apply("put", kv);
     this.#revision = revision;
     this.#notify();
@@ -172,7 +244,13 @@ export class AgentRegistry {
         if (type === "put") this.#agents.set(name, AgentRecord.parse(JSON.parse(text(kv.value))));
       } else if (key.startsWith(tunnelsPrefix)) {
         this.#tunnels.delete(name);
-        if (type === "put") this.#tunnels.set(name, new Set(Tunnels.parse(JSON.parse(text(kv.value))).agents));
+        if (type !== "put") return;
+        const { agents, hosts } = Tunnels.parse(JSON.parse(text(kv.value)));
+        this.#tunnels.set(name, new Map(agents.map((agent, index) => [agent, hosts?.[index]])));
+      } else if (key.startsWith(claimsPrefix)) {
+        const podCidr = key.slice(claimsPrefix.length);
+        if (type === "put") this.#claims.set(podCidr, nameIn(kv));
+        else this.#claims.delete(podCidr);
       }
     } catch (error) {
       this.#env.log.warn("cannot read a record of an agent; ignoring it", { key, error: describeError(error) });

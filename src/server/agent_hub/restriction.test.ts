@@ -43,20 +43,27 @@ const requests = [
 describe("on another node's replicated volume, an agent", () => {
   const conflict = { state: "Conflict", reason: "the epochs differ", sequence: 2 };
 
-  test("can report a conflict", async () => {
-    expect(await update(replicated("n1"), replicated("n1", conflict))).toBe("allowed");
+  const standby = { standby: "worker" };
+
+  test("can report a conflict only if the record gives it a copy", async () => {
+    expect(await update(replicated("n1", standby), replicated("n1", { ...standby, ...conflict }))).toBe("allowed");
+    expect(await update(replicated("n1", requests[0]), replicated("n1", conflict))).toBe("allowed");
+    expect(await update(replicated("n1"), replicated("n1", conflict))).toContain("on its own disk");
+    expect(await update(replicated("n1"), replicated("n1", { ...standby, ...conflict }))).toContain("on its own disk");
   });
 
   test.each([
     ...requests,
     { holder: "worker" },
-    { standby: "worker" },
+    { standby: "n3" },
+    { group: ["pv", "other"] },
     { epoch: 9 },
     { armed: false },
     { promotion: { from: "n1", at: "2100-01-01T00:00:00Z", kind: "chosen" } },
     { state: "Fencing" },
   ])("cannot add %j to the report", async (change) => {
-    expect(await update(replicated("n1"), replicated("n1", { ...conflict, ...change }))).toContain('agent "worker"');
+    const report = replicated("n1", { ...standby, ...conflict, ...change });
+    expect(await update(replicated("n1", standby), report)).toContain('agent "worker"');
   });
 });
 

@@ -2,6 +2,7 @@
  * Admission for agents, in addition to NodeRestriction. An agent writes only the volumes on its own disk, and must not
  * attract other nodes' pods, because it can read the Secrets of the pods that it runs.
  */
+
 import type { AdmissionPlugin, AdmissionRequest } from "../../api/admission/admission.ts";
 import { forbiddenObject } from "../../api/authorization.ts";
 import { agentNameOf } from "../../api/rbac/node_authorizer.ts";
@@ -9,7 +10,8 @@ import type { NodeIndex } from "../../api/rbac/node_index.ts";
 import { equalJson } from "../../api/registry/object.ts";
 import type { Client, ObjectName } from "../../client/client.ts";
 import type { Deployment } from "../../kinds/apps/deployment.ts";
-import type { Node } from "../../kinds/core/node.ts";
+import { declaredTaintsAnnotation, declaredTaintsOf, remainingDeclarations } from "../../kinds/core/declared_taints.ts";
+import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
@@ -53,6 +55,18 @@ export class AgentRestriction implements AdmissionPlugin {
     this.#options = options;
   }
 
+  /** For every writer: which taints an agent may remove changes in the same write as the taints. */
+  mutate(request: AdmissionRequest): void {
+    const { kind, object, identity } = request;
+    if (kind.plural !== "nodes" || kind.group !== "") return;
+    const annotations = object?.metadata.annotations;
+    const [node, old] = objectsOf<Node>(request);
+    if (node === undefined || annotations?.[declaredTaintsAnnotation] === undefined) return;
+    const remaining = remainingDeclarations(node, agentNameOf(identity) === undefined ? old : undefined);
+    if (remaining.length === 0) delete annotations[declaredTaintsAnnotation];
+    else if (remaining.length < declaredTaintsOf(node).length) annotations[declaredTaintsAnnotation] = remaining.join();
+  }
+
   validate(request: AdmissionRequest): Promise<void> | undefined {
     const agent = agentNameOf(request.identity);
     return agent === undefined ? undefined : this.#validate(agent, request);
@@ -94,7 +108,7 @@ export class AgentRestriction implements AdmissionPlugin {
     }
   }
 
-  #nodeProblem(agent: string, node: Observed<Node> | undefined, old: Observed<Node> | undefined): Problem {
+  async #nodeProblem(agent: string, node: Observed<Node> | undefined, old: Observed<Node> | undefined) {
     const hostname = node?.metadata.labels?.[hostnameLabel];
     // Local volumes select their node by this label.
     if (hostname !== undefined && hostname !== agent && hostname !== old?.metadata.labels?.[hostnameLabel])
@@ -102,7 +116,12 @@ export class AgentRestriction implements AdmissionPlugin {
     const podCidr = this.#options.registry.get(agent)?.podCidr;
     if (node?.spec?.podCIDR !== old?.spec?.podCIDR && node?.spec?.podCIDR !== podCidr)
       return `can only use the pod CIDR ${podCidr}`;
-    return undefined;
+    if (old !== undefined) return undefined;
+    // A server of an earlier release may have taken the CIDR while this agent had no Node.
+    const { items } = await this.#options.client().list(nodeKind);
+    const other = items.find(({ metadata, spec }) => metadata.name !== agent && spec.podCIDR === podCidr)?.metadata
+      .name;
+    return other && `has the pod CIDR ${podCidr}, which node "${other}" uses: remove this agent, and join it again`;
   }
 
   async #newVolumeProblem(agent: string, volume: Volume): Promise<Problem> {
@@ -161,7 +180,8 @@ function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): 
     return isOurs && old.status.phase !== "Bound" ? undefined : "can only delete unbound volumes on its own disk";
   }
   const [before, after] = [replicaRecordOf(old), replicaRecordOf(volume)];
-  if (!isOn(agent, old) && !isConflictReport(before, after)) return "can only change the volumes on its own disk";
+  if (!isOn(agent, old) && !isConflictReport(agent, before, after))
+    return "can only change the volumes on its own disk";
   // The leader executes a request without checking who wrote it.
   if (after?.requested !== undefined && !equalJson(after.requested, before?.requested))
     return "cannot request a promotion or a move";
@@ -182,12 +202,13 @@ function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): 
   return isSame ? undefined : "can only change the capacity and the metadata of a volume";
 }
 
-/** Any node that has a copy can report a conflict, which only stops pods from starting. */
-function isConflictReport(before: ReplicaRecord | undefined, after: ReplicaRecord | undefined): boolean {
+/** A conflict stops pods from starting, so only a node that the servers chose to have a copy can report one. */
+function isConflictReport(agent: string, before: ReplicaRecord | undefined, after: ReplicaRecord | undefined): boolean {
   if (before === undefined || after?.state !== "Conflict") return false;
-  const protectedPart = ({ epoch, holder, standby, armed, promotion }: ReplicaRecord) =>
-    JSON.stringify([epoch, holder, standby, armed, promotion]);
-  return protectedPart(before) === protectedPart(after);
+  if (before.standby !== agent && before.requested?.node !== agent) return false;
+  const { state, reason, sequence, since } = after;
+  const report = { ...before, state, reason, sequence, since, requested: undefined, copiedAt: undefined };
+  return equalJson(JSON.parse(JSON.stringify(report)), after);
 }
 
 /** Whether the volume's data is on the node, and no other node can mount it. */

@@ -17,11 +17,13 @@ import {
   AgentSyncRequest,
   AgentVolumeCall,
   agentPaths,
+  hostHeader,
   tunnelProtocol,
 } from "../tunnel/agent_protocol.ts";
 import { HttpStreamHeader, serveHttpStream } from "../tunnel/http_stream.ts";
 import { operationResponse } from "../tunnel/volume_stream.ts";
 import { type Enrollment, isAgent } from "./enrollment.ts";
+import type { HostGate } from "./host_gate.ts";
 import { servePolicyPods } from "./policy_pods.ts";
 import type { AgentRecord, AgentRegistry } from "./registry.ts";
 import type { AgentTunnels } from "./tunnels.ts";
@@ -31,6 +33,7 @@ export interface AgentRoutesOptions {
   readonly enrollment: Enrollment;
   readonly registry: AgentRegistry;
   readonly tunnels: AgentTunnels;
+  readonly hosts: HostGate;
   readonly volumeCalls: AgentVolumeCalls;
   readonly volumes: VolumeService;
   /** With an administrator's rights. */
@@ -40,7 +43,7 @@ export interface AgentRoutesOptions {
 
 /** `api`, extended for agents. The requests of all other clients pass through unchanged. */
 export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): HttpHandler {
-  const { enrollment, registry, tunnels, volumeCalls, volumes, client, clock } = options;
+  const { enrollment, registry, tunnels, hosts, volumeCalls, volumes, client, clock } = options;
 
   const join = async (request: Request) => {
     const token = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "")?.[1] ?? "";
@@ -81,6 +84,18 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
     return registry.onChange(check);
   };
 
+  /** Calls `revoke` once the agent's record changes to another host. Returns a function that cancels that. */
+  const onReplaced = ({ name, host: before }: AgentRecord, hostId: string, revoke: () => void) => {
+    let last = before?.id;
+    const check = () => {
+      const now = registry.get(name)?.host?.id;
+      if (now !== last && now !== hostId) revoke();
+      last = now;
+    };
+    check();
+    return registry.onChange(check);
+  };
+
   /** A request outside a tunnel, such as that of kubectl with an agent's certificate. A watch ends with the agent. */
   const serveDirectly = async (request: Request, peer: Peer): Promise<Response> => {
     const agent = await enrollment.authenticate(peer);
@@ -94,6 +109,8 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
     const { origin, pathname } = new URL(request.url);
     if (pathname !== agentPaths.tunnel || request.headers.get("upgrade") !== tunnelProtocol)
       throw badRequest(`an agent can upgrade a connection only to ${tunnelProtocol}, at ${agentPaths.tunnel}`);
+    const host = { id: request.headers.get(hostHeader)?.slice(0, 64) ?? "", address: peer.address };
+    await hosts.admit(agent, host);
     return {
       switchTo: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol }),
       async serveRaw(connection) {
@@ -105,7 +122,8 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
             serveHttpStream(HttpStreamHeader.parse(header), stream, origin, (one) => serve(one, peer).catch(rejection)),
         });
         const forget = onRevoked(agent, () => tunnel.close("its rights were revoked"));
-        await tunnels.hold(agent.name, peer.address, tunnel).finally(forget);
+        const forgetHost = onReplaced(agent, host.id, () => tunnel.close("another host has taken its place"));
+        await tunnels.hold(agent.name, host, tunnel).finally(forget).finally(forgetHost);
       },
     };
   };

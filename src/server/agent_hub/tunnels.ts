@@ -4,13 +4,18 @@ import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import type { Tunnel } from "../../protocols/tunnel/tunnel.ts";
 import type { Servers } from "../members/membership.ts";
-import type { AgentRegistry } from "./registry.ts";
+import type { AgentHost, AgentRegistry } from "./registry.ts";
 
 export interface AgentTunnelsOptions extends Pick<Env, "clock" | "log"> {
   readonly registry: AgentRegistry;
   readonly servers: Pick<Servers, "reachability" | "urlOf">;
   /** This server's. */
   readonly nodeName: string;
+}
+
+export interface HeldTunnel {
+  readonly tunnel: Tunnel;
+  readonly host: AgentHost;
 }
 
 /** After a restart of this server, all agents reconnect at once and share a few writes. */
@@ -20,7 +25,7 @@ const retryMs = 2000;
 export class AgentTunnels {
   readonly #options: AgentTunnelsOptions;
   /** Oldest first. An agent has several if it knows this server by several addresses, or has just reconnected. */
-  readonly #tunnels = new Map<string, readonly Tunnel[]>();
+  readonly #tunnels = new Map<string, readonly HeldTunnel[]>();
   #wake = () => {};
 
   constructor(options: AgentTunnelsOptions) {
@@ -28,13 +33,14 @@ export class AgentTunnels {
   }
 
   /** Resolves when the tunnel has closed. */
-  async hold(agent: string, address: string, tunnel: Tunnel): Promise<void> {
+  async hold(agent: string, host: AgentHost, tunnel: Tunnel): Promise<void> {
     const { log } = this.#options;
-    this.#tunnels.set(agent, [...(this.#tunnels.get(agent) ?? []), tunnel]);
+    const { address } = host;
+    this.#tunnels.set(agent, [...this.held(agent), { tunnel, host }]);
     log.info("an agent connected", { agent, address });
     this.#wake();
     const reason = await tunnel.closed;
-    const rest = (this.#tunnels.get(agent) ?? []).filter((other) => other !== tunnel);
+    const rest = this.held(agent).filter((other) => other.tunnel !== tunnel);
     if (rest.length === 0) this.#tunnels.delete(agent);
     else this.#tunnels.set(agent, rest);
     log.info("an agent disconnected", { agent, address, reason });
@@ -43,7 +49,22 @@ export class AgentTunnels {
 
   /** This server's own tunnel to the agent. */
   to(agent: string): Tunnel | undefined {
-    return this.#tunnels.get(agent)?.at(-1);
+    return this.#tunnels.get(agent)?.at(-1)?.tunnel;
+  }
+
+  /** All of this server's own tunnels to the agent. */
+  held(agent: string): readonly HeldTunnel[] {
+    return this.#tunnels.get(agent) ?? [];
+  }
+
+  /** Whether a reachable server has a tunnel to the agent from another host than this one. */
+  hasOtherHost(agent: string, hostId: string): boolean {
+    const { registry, nodeName } = this.#options;
+    const elsewhere = this.serversOf(agent).filter((server) => server !== nodeName);
+    return [
+      ...this.held(agent).map(({ host }) => host.id),
+      ...elsewhere.flatMap((server) => registry.tunnelsOf(server).get(agent) ?? []),
+    ].some((id) => id !== hostId);
   }
 
   /** The reachable servers that have a tunnel to the agent, sorted. */
@@ -74,9 +95,9 @@ export class AgentTunnels {
     const forget = registry.onChange(wake);
     signal.addEventListener("abort", wake, { once: true });
     while (!signal.aborted) {
-      const connected = [...this.#tunnels.keys()].sort();
+      const connected = new Map([...this.#tunnels].map(([agent, held]) => [agent, held.at(-1)?.host.id ?? ""]));
       const published = registry.tunnelsOf(nodeName);
-      if (connected.length === published.size && connected.every((agent) => published.has(agent))) {
+      if (connected.size === published.size && [...connected].every(([agent, host]) => published.get(agent) === host)) {
         await new Promise<void>((resolve) => {
           this.#wake = resolve;
         });
@@ -94,6 +115,6 @@ export class AgentTunnels {
   }
 
   closeAll(reason: string): void {
-    for (const tunnel of [...this.#tunnels.values()].flat()) tunnel.close(reason);
+    for (const { tunnel } of [...this.#tunnels.values()].flat()) tunnel.close(reason);
   }
 }

@@ -23,6 +23,7 @@ import { recordChanges } from "../history/changes.ts";
 import { runWhileLeader } from "../leadership.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import { type Datastore, syncApiAddresses } from "../members/membership.ts";
+import { adminTokenOf } from "../members/token_flag.ts";
 import type { Config } from "../process/config.ts";
 import { ApiFailover } from "./api_failover.ts";
 import { authenticationOptions } from "./authentication.ts";
@@ -70,7 +71,7 @@ export async function openApiServer(
     frontProxyCaKey,
     signingKeysStoreKey,
   ]);
-  const adminToken = await loadAdminToken(credentials, config.server === undefined ? config.token : undefined);
+  const adminToken = await loadAdminToken(credentials, adminTokenOf(config));
 
   const kinds = new KindRegistry([...allKinds, ...fallbackKinds]);
   const core = createApiCore({

@@ -1,15 +1,20 @@
 /** Opens the embedded store as a cluster member. A joining server is first added to the membership by the cluster. */
+
 import { adoptCredentials, type CredentialOptions, loadPeerIdentity } from "../../api/credentials.ts";
 import type { Disk } from "../../env/disk.ts";
 import type { Env } from "../../env/env.ts";
 import type { EmbeddedStoreOptions } from "../../store/embedded_store.ts";
+import type { RenameGuard } from "../../store/membership/peer_discovery.ts";
 import { containsStore, recovering } from "../../store/recovery/recovery.ts";
+import { StoreError } from "../../store/store.ts";
 import { faultToleranceNotice, joinAsServer, membershipOf, ownMemberDetails } from "../members/join.ts";
 import { type Datastore, logLeaderChanges, maintainMembership, memberServers } from "../members/membership.ts";
 import { serverRemoved, untilRemoved } from "../members/removal.ts";
 import { serveUntilStoreReady } from "../members/startup_listener.ts";
+import { checkLaterStart, rejectFoundingWithJoinToken } from "../members/token_flag.ts";
 import type { Config } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
+import { claimName, type NameSources, readNameProblem } from "../records/names.ts";
 import { clusterUidPath } from "./cluster_uid.ts";
 import { saveEncryptionKeys } from "./encryption.ts";
 import { startWithQuorumRecovery } from "./quorum_recovery.ts";
@@ -35,8 +40,11 @@ export async function openEmbeddedDatastore(
   const identity = await loadPeerIdentity(env.pki, config.nodeName, credentials);
   const directory = `${config.dataDir}/store`;
   const { server } = config;
+  const hasJoined = await containsStore(disk, directory);
+  if (hasJoined) await checkLaterStart(config, disk);
+  else if (server === undefined) rejectFoundingWithJoinToken(config);
   const grant =
-    server === undefined || (await containsStore(disk, directory))
+    server === undefined || hasJoined
       ? undefined
       : await joinAsServer({ ...config, server }, env, identity.publicKeySha256, env.version, ending);
   const notice = grant && faultToleranceNotice(grant);
@@ -44,6 +52,11 @@ export async function openEmbeddedDatastore(
   if (grant !== undefined) await adoptCredentials(credentials, grant);
   if (grant?.encryptionKeys) await saveEncryptionKeys(credentials, grant.encryptionKeys);
   else await refuseToFoundAnother(disk, config.dataDir, directory);
+  let names: NameSources | undefined;
+  const guardRename: RenameGuard = async ({ name, role, publicKey }, write) => {
+    if (names === undefined) throw new StoreError("Unavailable", "This server is starting");
+    return claimName(names, { name, role: role === "witness" ? role : "server", publicKey }, write);
+  };
   const options: EmbeddedStoreOptions = {
     disk,
     clock,
@@ -57,6 +70,7 @@ export async function openEmbeddedDatastore(
       identity,
       publicKey: identity.publicKeySha256,
       self: ownMemberDetails(config),
+      guardRename,
     },
     ...(grant === undefined ? {} : { slot: membershipOf(grant) }),
     recover: config.recover === "snapshot" ? "snapshot" : undefined,
@@ -84,10 +98,14 @@ export async function openEmbeddedDatastore(
     await cluster.close();
     throw why;
   }
+  const datastore = { store: cluster, cluster, servers: memberServers(cluster, config.nodeIp) };
+  names = datastore;
+  await rejectTakenName(datastore, config.nodeName, identity.publicKeySha256).catch(async (error: unknown) => {
+    await cluster.close();
+    throw error;
+  });
   return {
-    store: cluster,
-    cluster,
-    servers: memberServers(cluster, config.nodeIp),
+    ...datastore,
     async maintainMembership(signal) {
       const told = { clock, log: log.with({ area: "store" }) };
       const leave = removed.then((isOver) => isOver && env.failed(serverRemoved(config, cluster.members())));
@@ -98,6 +116,15 @@ export async function openEmbeddedDatastore(
       ]);
     },
   };
+}
+
+/** Rejects with ConfigError if this server was started under a new name that another node has. */
+async function rejectTakenName(sources: NameSources, name: string, publicKey: string): Promise<void> {
+  const recorded = sources.cluster?.members().find((member) => member.publicKey === publicKey)?.name;
+  if (recorded === name) return;
+  const problem = await readNameProblem(sources, { name, role: "server", publicKey });
+  if (problem === undefined) return;
+  throw new ConfigError(recorded ? `Cannot rename the server "${recorded}": ${problem}` : problem);
 }
 
 /** Without its --datastore-endpoint, or its store, a server that was in a cluster would take an empty one for it, and its pods for strangers. */

@@ -2,6 +2,7 @@
  * Servers that use an external etcd (--datastore-endpoint). They share credentials and discover each other through keys
  * under /wherry/, which the API does not serve. Read access to that etcd amounts to admin access to the cluster.
  */
+
 import { z } from "zod";
 import { type ClusterService, SharedCredentials } from "../../api/cluster_service.ts";
 import {
@@ -22,6 +23,7 @@ import type { EtcdStoreOptions } from "../../store/etcd/client/store.ts";
 import { type KeyValue, type Store, StoreError } from "../../store/store.ts";
 import { JoinError, settingsMismatch, settingsOf } from "../members/join.ts";
 import type { Datastore, Servers } from "../members/membership.ts";
+import { adminTokenOf } from "../members/token_flag.ts";
 import type { Config, DatastoreConfig } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
 import { clusterUidPath } from "./cluster_uid.ts";
@@ -51,6 +53,8 @@ export async function openExternalEtcd(
     throw new ConfigError(
       `${config.dataDir} contains an embedded store, which the external etcd would replace. Start without --datastore-endpoint, or choose an empty --data-dir`,
     );
+  if (config.token !== undefined && adminTokenOf(config) === undefined)
+    throw new ConfigError("--token is a join token, but a server with --datastore-endpoint needs none: remove --token");
   const identity = await loadPeerIdentity(env.pki, config.nodeName, credentials);
   const [authority, certificate, key] = await Promise.all([
     readPem(disk, "datastore-cafile", datastore.caFile),

@@ -80,17 +80,7 @@ export async function requestJoin<T>(
       attempt.abort(new Error(`no response within ${attemptTimeoutMs / 1000} s`)),
     );
     try {
-      const caResponse = await env.httpClient.fetch(`${server}/cacerts`, {
-        tls: { insecureSkipVerify: true },
-        signal: attempt.signal,
-      });
-      // Anybody may answer here.
-      const caPem = await readBodyText(caResponse.body, maxCaBytes);
-      if (caResponse.status >= 500) throw new Error(`/cacerts returned HTTP status ${caResponse.status}`);
-      if (!caResponse.ok)
-        throw new JoinError(
-          `Cannot join ${server}: /cacerts returned HTTP status ${caResponse.status}, so this is not a Wherry server. Check the address`,
-        );
+      const caPem = await fetchCa(server, env, attempt.signal);
       if (caHash(caPem) !== token.caSha256)
         throw new JoinError(
           `Cannot join ${server}: the token is for a different cluster (the server's CA does not match the token). ` +
@@ -119,6 +109,18 @@ export async function requestJoin<T>(
     if (status !== 503 && status !== 429) throw new JoinError(`Cannot join ${server}: ${messageOf(body)}`);
     await again("the cluster cannot add a member yet; retrying", messageOf(body), 1000);
   }
+}
+
+/** The CA that `server` presents. It is not verified, so compare it with a known hash. */
+export async function fetchCa(server: string, env: Pick<Env, "httpClient">, signal: AbortSignal): Promise<string> {
+  const response = await env.httpClient.fetch(`${server}/cacerts`, { tls: { insecureSkipVerify: true }, signal });
+  const caPem = await readBodyText(response.body, maxCaBytes);
+  if (response.status >= 500) throw new Error(`/cacerts returned HTTP status ${response.status}`);
+  if (!response.ok)
+    throw new JoinError(
+      `Cannot join ${server}: /cacerts returned HTTP status ${response.status}, so this is not a Wherry server. Check the address`,
+    );
+  return caPem;
 }
 
 /** Not asked for again when it cannot be read: each time a place is made. */

@@ -10,12 +10,13 @@ import { nextAlignedTick, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
-import type { ClusterStore, Member } from "../../store/cluster.ts";
+import { apiUrlOf, type ClusterStore, type Member } from "../../store/cluster.ts";
 import { idText, memberText } from "../../store/membership/members_file.ts";
 import { type Store, StoreError } from "../../store/store.ts";
 import { type BackupSource, backupArchive } from "../datastore/backup_archive.ts";
 import type { KeyRing } from "../datastore/encryption.ts";
 import type { Config } from "../process/config.ts";
+import { claimName } from "../records/names.ts";
 import { ownMemberDetails, settingsMismatch, settingsOf } from "./join.ts";
 import { checkJoinToken, createJoinToken } from "./join_tokens.ts";
 import { listMembers } from "./member_list.ts";
@@ -41,19 +42,12 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
       if (applicant.role !== "witness") await checkVersion(options.client, applicant.version);
       const { nodeName: name, publicKey, peerAddresses, clientUrls } = applicant;
       const role = applicant.role === "witness" ? "witness" : "learner";
-      const namesake = store.members().find((member) => member.name === name && member.publicKey !== publicKey);
-      if (namesake !== undefined)
-        throw new StatusError(
-          409,
-          "Conflict",
-          `a member named "${name}" with a different key is already in the cluster: choose another --${role === "witness" ? "name" : "node-name"}, ` +
-            `or, if that member is permanently gone, remove it first: wherry member remove ${name}`,
-          {},
-        );
       // Before there is a place: nobody would take it.
       const difference = applicant.settings && settingsMismatch(applicant.settings, settingsOf(config));
       if (difference !== undefined) throw new StatusError(409, "Conflict", difference, {});
-      const member = await asStatus(store.memberAdd({ name, publicKey, peerAddresses, clientUrls, role }));
+      const sources = { store, cluster: store, servers: memberServers(store, config.nodeIp) };
+      const add = () => store.memberAdd({ name, publicKey, peerAddresses, clientUrls, role });
+      const member = await asStatus(claimName(sources, { name, role: applicant.role, publicKey }, add));
       log.info(role === "witness" ? "a witness is joining" : "a server is joining", {
         member: name,
         id: idText(member.id),
@@ -82,7 +76,12 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
     adoptEncryptionKeys: (keys) => encryption.adopt(keys),
 
     async remove(name) {
-      const member = store.members().find((candidate) => candidate.name === name || idText(candidate.id) === name);
+      const named = store.members().filter((candidate) => candidate.name === name || idText(candidate.id) === name);
+      if (named.length > 1) {
+        const ids = named.map(({ id, role }) => `${idText(id)} (${role})`).join(", ");
+        throw new StatusError(409, "Conflict", `several members are named "${name}": specify one by ID: ${ids}`, {});
+      }
+      const [member] = named;
       if (member === undefined) throw new StatusError(404, "NotFound", `members "${name}" not found`, { name });
       await asStatus(store.memberRemove(member.id));
       log.info("a server was removed", { member: member.name, id: idText(member.id) });
@@ -204,7 +203,10 @@ export function memberServers(store: ClusterStore, own: string): Servers {
   return {
     failoverUrl,
 
-    urlOf: (nodeName) => store.members().find(({ name }) => name === nodeName)?.clientUrls[0],
+    urlOf(nodeName) {
+      const member = store.members().find(({ name, role }) => name === nodeName && role !== "witness");
+      return member && apiUrlOf(member);
+    },
 
     reachability(nodeName) {
       const member = store.members().find(({ name, role }) => name === nodeName && role !== "witness");
@@ -219,8 +221,7 @@ export function memberServers(store: ClusterStore, own: string): Servers {
 
     others() {
       const { memberId } = store.status();
-      const servers = store.members().filter(({ id, role }) => id !== memberId && role !== "witness");
-      return servers.flatMap(({ clientUrls }) => clientUrls.slice(0, 1));
+      return store.members().flatMap((member) => (member.id === memberId ? [] : (apiUrlOf(member) ?? [])));
     },
 
     apiAddresses() {

@@ -4,7 +4,7 @@
 
 import { nextAlignedTick, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
-import type { ClusterStore, Member } from "../../store/cluster.ts";
+import { apiUrlOf, type ClusterStore, type Member } from "../../store/cluster.ts";
 import type { Config } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
 
@@ -38,8 +38,8 @@ export function serverRemoved(
   { dataDir, nodeName }: Pick<Config, "dataDir" | "nodeName">,
   members: readonly Member[],
 ): ConfigError {
-  const other = members.find(({ name, clientUrls }) => name !== nodeName && clientUrls.length > 0);
-  const server = other?.clientUrls[0] ?? "https://ADDRESS-OF-A-SERVER:6443";
+  const urls = members.flatMap((member) => (member.name === nodeName ? [] : (apiUrlOf(member) ?? [])));
+  const server = urls[0] ?? "https://ADDRESS-OF-A-SERVER:6443";
   return new ConfigError(
     `This server was removed from its cluster (wherry member remove ${nodeName}), and ${dataDir} no longer belongs to the cluster. ` +
       "Its pods are still running, but are no longer managed. " +
@@ -51,6 +51,6 @@ export function serverRemoved(
 export function witnessRemoved(dataDir: string): ConfigError {
   return new ConfigError(
     `This witness was removed from its cluster, and ${dataDir} no longer belongs to the cluster. To clean up this host, run: wherry uninstall --data-dir ${dataDir}. ` +
-      "To rejoin after that, create a token on a server (wherry token create) and run wherry witness with --server and the new --token",
+      "To rejoin after that, create a token on a server (wherry token create --role witness) and run wherry witness with --server and the new --token",
   );
 }

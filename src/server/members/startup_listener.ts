@@ -1,4 +1,5 @@
 /** Listens on the API port while this server waits for the others, so that clients learn why it is not ready. */
+
 import { createHash, timingSafeEqual } from "node:crypto";
 import { type CredentialOptions, loadAdminToken, loadCa } from "../../api/credentials.ts";
 import { type HealthCheck, healthCheckResponse, healthResponse } from "../../api/http/health.ts";
@@ -9,6 +10,7 @@ import type { ClusterStore } from "../../store/cluster.ts";
 import { type ApiPortEnv, loadCertificate } from "../api/api_port.ts";
 import type { Config } from "../process/config.ts";
 import { listMembers } from "./member_list.ts";
+import { adminTokenOf } from "./token_flag.ts";
 
 /** A start with all servers there takes less. */
 const soonMs = 2000;
@@ -39,7 +41,7 @@ export async function serveUntilStoreReady(
   if (await Promise.race([isOver, sleep(clock, soonMs).then(() => false)])) return;
   try {
     const ca = await loadCa(env.pki, credentials);
-    const token = await loadAdminToken(credentials, config.server === undefined ? config.token : undefined);
+    const token = await loadAdminToken(credentials, adminTokenOf(config));
     const certificate = await loadCertificate({ api: { ca }, credentials }, config, env);
     const listening = await env.http.listen(
       {

@@ -1,24 +1,28 @@
 /** Connects the node components of a server to its own API. */
-import type { Client } from "../../client/client.ts";
-import { freePodCidr } from "../../control/nodes/node_ipam.ts";
+
 import type { Env } from "../../env/env.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
-import { nodeKind } from "../../kinds/core/node.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import { imagePeers } from "../api/image_peers.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
 import { serverPortsOf } from "../process/server_ports.ts";
+import type { PodCidrs } from "../records/pod_cidrs.ts";
 import type { NodeAccess } from "./node_access.ts";
 
 export interface LocalApi {
   readonly api: ApiServer;
   readonly datastore: Datastore;
+  readonly podCidrs: PodCidrs;
   readonly apiPort: number;
   readonly clusterUid: string;
 }
 
-export function serverAccess({ api, datastore, apiPort, clusterUid }: LocalApi, config: Config, env: Env): NodeAccess {
+export function serverAccess(
+  { api, datastore, podCidrs, apiPort, clusterUid }: LocalApi,
+  config: Config,
+  env: Env,
+): NodeAccess {
   const { store, servers } = datastore;
   return {
     clusterUid,
@@ -36,7 +40,7 @@ export function serverAccess({ api, datastore, apiPort, clusterUid }: LocalApi, 
       },
     }),
     localServer: { apiPort, ports: serverPortsOf(config, apiPort) },
-    podCidr: () => podCidrOf(api.admin, config),
+    podCidr: () => podCidrs.allocate(config.nodeName),
     // A server whose disk is full reaches the cluster through another one, and keeps its load balancer addresses.
     confirmQuorum: () =>
       servers.failoverUrl() === undefined
@@ -46,15 +50,4 @@ export function serverAccess({ api, datastore, apiPort, clusterUid }: LocalApi, 
     revision: () => store.status().revision,
     requestMetrics: () => api.requests.families(),
   };
-}
-
-/** The pod CIDR that this node has, or else the first that no node has. */
-async function podCidrOf(client: Client, { nodeName, clusterCidr }: Config): Promise<string> {
-  const { items } = await client.list(nodeKind);
-  const own = items.find(({ metadata }) => metadata.name === nodeName)?.spec.podCIDR;
-  if (own) return own;
-  const free = freePodCidr(clusterCidr, new Set(items.flatMap(({ spec }) => spec.podCIDR ?? [])));
-  if (free === undefined)
-    throw new Error(`Cannot allocate a pod CIDR for node "${nodeName}": no free subnet is left in ${clusterCidr}`);
-  return free;
 }

@@ -118,7 +118,7 @@ export const upCommand: ServerCommand = {
         {
           name: "token",
           value: "TOKEN",
-          help: "With --server, the join token; otherwise the admin bearer token",
+          help: 'A join token from "wherry token create", for --server. Any other value sets the admin bearer token',
           defaultDescription: "generated at the first start",
         },
         {
@@ -401,7 +401,7 @@ export interface Config extends AddressSettings, NetworkSettings {
   readonly etcdPort?: number | undefined;
   /** An etcd of somebody else's is the store. */
   readonly datastore?: DatastoreConfig | undefined;
-  /** With `server` the token to join with, else the administrator's. */
+  /** A join token or the admin token; see members/token_flag.ts. */
   readonly token: string | undefined;
   readonly disable: readonly Part[];
   readonly localStoragePath: string;

@@ -31,25 +31,32 @@ import { lockDataDirectory } from "./host.ts";
 /** What a node makes in its data directory. Anything else there is somebody else's, and stays. */
 const ownEntries = [
   agentStateFile,
+  "api-address",
   "cluster-uid",
   "history",
   "kubeconfig.yaml",
   "kubelet",
   "lock",
+  "majority-recovered",
+  "minimum-version.json",
   "pki",
   "pods",
   "proxy",
   "public-images.json",
   "pulled-images.json",
   "restore-plan.json",
+  "restore-under-way",
   "restored-settings.json",
   "store",
   trashIndexName,
+  "upgrade",
   "wireguard.key",
   "restic-cache",
   "frozen-containers.json",
   "witness",
 ];
+/** Copies of the store that a restore or a recovery leaves. They contain the cluster's objects too. */
+const storeCopy = /^store\.(restoring|recovering|damaged-\d+)$/;
 const containerGraceSeconds = 2;
 
 /** What would be removed, in words. Empty: there is nothing. */
@@ -180,7 +187,7 @@ function trashDirectoriesOf(dataDir: string): string[] {
 
 function ownEntriesIn(dataDir: string): string[] {
   if (!existsSync(dataDir)) return [];
-  return readdirSync(dataDir).filter((name) => ownEntries.includes(name));
+  return readdirSync(dataDir).filter((name) => ownEntries.includes(name) || storeCopy.test(name));
 }
 
 /** The uid that the node's containers carry; undefined when the node never came so far as to have one. */

@@ -1,4 +1,5 @@
 /** `wherry witness`: runs a member that votes but stores no cluster data (store/witness/witness.ts). */
+
 import { readFileSync } from "node:fs";
 import { parse as parseYaml } from "yaml";
 import { type JoiningMember, MemberGrant } from "../../api/cluster_service.ts";
@@ -16,6 +17,7 @@ import { rejectAgentDirectory } from "../agent/agent_files.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import { JoinError, membershipOf, requestJoin } from "../members/join.ts";
 import { untilRemoved, witnessRemoved } from "../members/removal.ts";
+import { checkLaterStart, rememberCluster } from "../members/token_flag.ts";
 import { serveWitnessCall } from "../upgrade/witness_calls.ts";
 import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, waitForAddress } from "./host.ts";
 import { ConfigError, serverHelp } from "./settings.ts";
@@ -40,6 +42,7 @@ export async function witness(argv: readonly string[], version: string): Promise
     };
     config = await waitForAddress(() => readWitnessConfig(sources), realClock, say);
     await rejectAgentDirectory(realDisk, config.dataDir, "witness");
+    if (await containsWitness(realDisk, `${config.dataDir}/witness`)) await checkLaterStart(config, realDisk);
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     say(`error: ${error.message}`);
@@ -100,6 +103,7 @@ export async function witness(argv: readonly string[], version: string): Promise
     const place = (await containsWitness(disk, directory))
       ? undefined
       : await join(config, applicant, env, ending.signal);
+    if (place !== undefined) await rememberCluster(config, disk);
     return startWitness({
       disk,
       clock,

@@ -27,7 +27,7 @@ export const witnessCommand: ServerCommand = {
       title: "Flags",
       settings: [
         serverSetting,
-        { name: "token", value: "TOKEN", help: 'Join token, from "wherry token create"' },
+        { name: "token", value: "TOKEN", help: 'Join token, from "wherry token create --role witness"' },
         configSetting,
         {
           name: "data-dir",
@@ -82,7 +82,7 @@ export function readWitnessConfig(
   const { values } = readSettings(witnessCommand, Settings, sources);
   if (values.server !== undefined && values.token === undefined)
     throw new ConfigError(
-      '--server requires --token: to get one, run "wherry token create" on a server of the cluster',
+      '--server requires --token: to get one, run "wherry token create --role witness" on a server of the cluster',
     );
   const address = values.address ?? sources.hostAddress();
   if (address === undefined) throw new NoAddressYet();

@@ -18,6 +18,10 @@ export const agentPaths = {
 export const tunnelProtocol = "wherry-tunnel/1";
 /** The reason of the Status that rejects the certificate of a removed agent. */
 export const removedReason = "AgentRemoved";
+/** The reason of the Status that rejects a tunnel because another host with the agent's key is connected. */
+export const clonedReason = "AgentCloned";
+/** On the request for a tunnel: identifies the agent's host until it reboots or changes its address. */
+export const hostHeader = "wherry-host";
 
 export const AgentSyncRequest = z.object({
   /** Whether the agent serves Ingresses. If it does not, it loses the right to read their Secrets. */

@@ -6,6 +6,7 @@ import type { Transport } from "../../client/transport.ts";
 import { runFakeNode } from "../../control/cluster.test_support.ts";
 import { startControllers } from "../../control/controllers.ts";
 import type { ApiServiceContext } from "../../control/extensions/api_service.ts";
+import { freePodCidr } from "../../control/nodes/node_ipam.ts";
 import { startScheduler } from "../../control/scheduler/scheduler.ts";
 import { rfc3339, rfc3339Micro, sleep } from "../../env/clock.ts";
 import { allKinds } from "../../kinds/all.ts";
@@ -55,7 +56,13 @@ export async function startControlPlane(sim: Simulation, options: ControlPlaneOp
   const context = { clock, random, log };
   const controllers = { ...context, client: watched("system:kube-controller-manager") };
   const { checkExtension } = options;
-  const cluster = { kinds, clusterCidr: "10.42.0.0/16", clusterCaPem: "the authority" };
+  const podCidrs = new Map<string, string>();
+  const allocatePodCidr = async (name: string) => {
+    const podCidr = podCidrs.get(name) ?? freePodCidr("10.42.0.0/16", new Set(podCidrs.values())) ?? "";
+    podCidrs.set(name, podCidr);
+    return podCidr;
+  };
+  const cluster = { kinds, allocatePodCidr, clusterCidr: "10.42.0.0/16", clusterCaPem: "the authority" };
   const onlyApi = options.onlyApi ?? false;
   startControllers({ ...controllers, ...cluster, onlyApi, ...(checkExtension ? { checkExtension } : {}) }, sim.signal);
   startScheduler({ ...context, client: watched("system:kube-scheduler") }, sim.signal);

@@ -6,6 +6,7 @@ import type { PeerResponse } from "../replication/peer_message.ts";
 import { type LeaderRequest, type Replica, randomId } from "../replication/replica.ts";
 import { StoreError } from "../store.ts";
 import { registerKey } from "../witness/register.ts";
+import type { RenameGuard } from "./peer_discovery.ts";
 
 /** How far behind a learner may be when it gets its vote, in entries. */
 const mayLagEntries = 1000;
@@ -18,7 +19,11 @@ export interface MemberChangesOptions {
   readonly random: Random;
   /** There is a place for a witness without a process. */
   readonly hasRegister: boolean;
+  readonly guardRename?: RenameGuard | undefined;
 }
+
+/** A witness serves no clients. */
+const urlsOf = ({ role }: Member, urls: readonly string[]) => (role === "witness" ? [] : urls);
 
 /** How the members change: on whose wish, by which proposals, and what the leader allows. `ClusterStore` has the promises. */
 export class MemberChanges {
@@ -131,7 +136,17 @@ export class MemberChanges {
     await this.#replica.readBarrier();
     const member = this.#replica.state.members.get(id);
     if (member === undefined) throw new StoreError("InvalidArgument", `Cannot update member ${id}: no such member`);
-    await this.#replica.propose({ type: "memberUpdate", member: { ...member, ...change } });
+    await this.#update(member, { ...member, ...change });
+  }
+
+  /** The addresses change even if the name is rejected, because the others must still reach the member. */
+  async #update(known: Member, { name, peerAddresses, clientUrls }: MemberDetails): Promise<void> {
+    const { guardRename = (_renamed, write) => write() } = this.#options;
+    const write = async (member: Member) => void (await this.#replica.propose({ type: "memberUpdate", member }));
+    const moved = { ...known, peerAddresses, clientUrls: urlsOf(known, clientUrls) };
+    const addressesOf = (member: Member) => JSON.stringify([member.peerAddresses, member.clientUrls]);
+    if (addressesOf(moved) !== addressesOf(known)) await write(moved);
+    if (name !== known.name) await guardRename({ ...moved, name }, () => write({ ...moved, name }));
   }
 
   // As the leader
@@ -160,14 +175,16 @@ export class MemberChanges {
     if (old === undefined)
       throw new StoreError("InvalidArgument", "There is no member with this key: join with a token");
     const role = old.role === "witness" ? "witness" : "learner";
-    const { id: memberId } = await this.#replace(old, { ...member, publicKey, role });
+    // It keeps its name. If it wants another, it asks for that afterwards.
+    const details = { name: old.name, peerAddresses: member.peerAddresses, clientUrls: urlsOf(old, member.clientUrls) };
+    const { id: memberId } = await this.#replace(old, { ...details, publicKey, role });
     return { type: "place", clusterId: this.#replica.clusterId, memberId, members: members.list() };
   }
 
-  async #updateCaller(publicKey: string, { name, peerAddresses, clientUrls }: Member): Promise<PeerResponse> {
+  async #updateCaller(publicKey: string, details: MemberDetails): Promise<PeerResponse> {
     const known = this.#replica.state.members.byPublicKey(publicKey);
     if (known === undefined) throw new StoreError("InvalidArgument", "There is no member with this key");
-    await this.#replica.propose({ type: "memberUpdate", member: { ...known, name, peerAddresses, clientUrls } });
+    await this.#update(known, details);
     return { type: "done" };
   }
 

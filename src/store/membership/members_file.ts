@@ -32,7 +32,9 @@ export function readIdText(text: string): bigint {
 }
 
 export function memberText({ id, peerAddresses, clientUrls, ...rest }: Member): MemberText {
-  return { id: idText(id), ...rest, peerAddresses: [...peerAddresses], clientUrls: [...clientUrls] };
+  // An earlier release stored the URLs that a witness named. No client may be directed there.
+  const urls = rest.role === "witness" ? [] : [...clientUrls];
+  return { id: idText(id), ...rest, peerAddresses: [...peerAddresses], clientUrls: urls };
 }
 
 export function readMemberText(member: MemberText): Member {

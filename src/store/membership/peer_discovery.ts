@@ -19,7 +19,12 @@ export interface ClusterOptions {
   readonly self: MemberDetails;
   /** For a witness without a process (`registerMember`): the same place on all members with data. */
   readonly witness?: WitnessRegisters;
+  /** Absent: a member may take any name. */
+  readonly guardRename?: RenameGuard;
 }
+
+/** Calls `write` if the member may have the name in `renamed`. Otherwise rejects with InvalidArgument. */
+export type RenameGuard = (renamed: Member, write: () => Promise<void>) => Promise<void>;
 
 export interface PeerDiscoveryOptions {
   readonly disk: Disk;

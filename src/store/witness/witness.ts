@@ -125,6 +125,8 @@ class WitnessProcess implements Witness {
   #introducing: Promise<void> | undefined;
   /** When peers began to speak to another number than this one, and never to its own. */
   #otherNumberMs: number | undefined;
+  /** Whether the leader has rejected the name that this process was started with. */
+  #isNameRejected = false;
   #isOver = false;
 
   static async start(options: WitnessOptions, file: WitnessFile, known: KnownMembers): Promise<WitnessProcess> {
@@ -283,7 +285,8 @@ class WitnessProcess implements Witness {
   #isKnownAsItIs(): boolean {
     const own = this.#members.find(({ id }) => id === this.memberId);
     const { name, peerAddresses } = this.#options.cluster.self;
-    return own === undefined || (own.name === name && own.peerAddresses.join() === peerAddresses.join());
+    if (own === undefined) return true;
+    return (own.name === name || this.#isNameRejected) && own.peerAddresses.join() === peerAddresses.join();
   }
 
   /** It has another address, or another name: the leader is told, whoever that is. */
@@ -296,6 +299,10 @@ class WitnessProcess implements Witness {
         try {
           const answer = await this.#peers.call(id, { type: "update", member }, callLimitMs);
           if (answer.type === "done") break;
+          if (answer.type === "error" && answer.error.code === "InvalidArgument") {
+            this.#keepName(answer.error);
+            break;
+          }
         } catch (error) {
           log.debug("cannot update this witness's address through a member", { error: describeError(error) });
         }
@@ -303,6 +310,14 @@ class WitnessProcess implements Witness {
       await sleep(clock, tryAgainMs, this.#ending.signal);
     }
     this.#introducing = undefined;
+  }
+
+  /** It goes on voting, because the cluster may depend on that. */
+  #keepName(error: StoreError): void {
+    const name = this.#members.find(({ id }) => id === this.memberId)?.name;
+    if (!this.#isNameRejected)
+      this.#options.log.warn("cannot rename this witness; it keeps its name", { name, error: error.message });
+    this.#isNameRejected = true;
   }
 
   #removed(): void {

@@ -23,8 +23,10 @@ export function define(cli: Cli) {
       // Needed only for the advice below. If there is a problem, the removal request reports it.
       const known = await readMembers(api).catch(() => undefined);
       const removed =
-        known?.members.find(({ id, name }) => id === member || name === member) ??
-        (await readAgents(api)).map(({ name }) => ({ name, role: "agent" })).find(({ name }) => name === member);
+        (known?.hasQuorum === false ? [] : await readAgents(api))
+          .map(({ name }) => ({ name, role: "agent" }))
+          .find(({ name }) => name === member) ??
+        known?.members.find(({ id, name }) => id === member || name === member);
       // Read before the removal, because the removed server may be the one that serves this command.
       const warning =
         removed?.role === "witness" || known?.hasQuorum === false

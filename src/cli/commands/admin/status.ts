@@ -23,7 +23,7 @@ import { ExitError } from "../../errors.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";
 import { visibleSources } from "../../sources/source_api.ts";
 import { sourceCounts } from "../../sources/source_details.ts";
-import { agentsText, agentWithoutKubeconfig, localAgentLines, readAgents } from "../../status/agents.ts";
+import { agentsText, agentWithoutKubeconfig, cloneReports, localAgentLines, readAgents } from "../../status/agents.ts";
 import { alertsLine } from "../../status/alerts.ts";
 import { appCounts, appStatus, findingLines, readApps, readDiskFindings } from "../../status/apps.ts";
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
@@ -93,6 +93,10 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
       const agents = await readAgents(api);
       if (agents.length > 0) lines.push(`Agents:\t${agentsText(agents)}`);
       healthy = healthy && agents.every((agent) => agent.servers.length > 0);
+      const clones = cloneReports(agents, cli.env.clock.now());
+      if (clones.length > 0) report.clones = clones;
+      lines.push(...clones.map(({ agent, message }) => `Clone of ${agent}:\t${message}`));
+      healthy = healthy && !clones.some(({ isProblem }) => isProblem);
       if (servers?.hasQuorum === false) {
         // Without quorum, no server knows whether its data is current, so list requests would only time out.
         const volumes = await readLastKnownVolumes(cli);
@@ -154,7 +158,14 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
         const condition = (type: string) => node.status.conditions?.find((one) => one.type === type);
         const ports = condition("IngressReady");
         const network = condition("NetworkProblem");
+        const { podCIDR } = node.spec;
+        const sharer = nodes.find((other) => other !== node && podCIDR && other.spec.podCIDR === podCIDR);
         const problems = [
+          ...(sharer === undefined
+            ? []
+            : [
+                `Pod CIDR of ${node.metadata.name}:\tnode ${sharer.metadata.name} has ${podCIDR} too. Remove one of them, and join it again`,
+              ]),
           ...(network?.status === "True" ? [`Network of ${node.metadata.name}:\t${network.message}`] : []),
           ...(ports?.reason === "PortTaken" ? [`Ingress on ${node.metadata.name}:\t${ports.message}`] : []),
         ];

@@ -1,0 +1,114 @@
+/** Admits the tunnels of only one host for each agent, so that a clone runs no pods. See ../records/DESIGN.md. */
+import { rfc3339, sleep } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import { describeError } from "../../env/log.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { StoreError } from "../../store/store.ts";
+import { clonedReason } from "../tunnel/agent_protocol.ts";
+import type { AgentHost, AgentRecord, AgentRegistry } from "./registry.ts";
+import type { AgentTunnels } from "./tunnels.ts";
+
+export interface HostGateOptions extends Pick<Env, "clock" | "log"> {
+  readonly registry: AgentRegistry;
+  readonly tunnels: AgentTunnels;
+}
+
+/** Data that arrives this long after a host has asked was not merely in transit. */
+const inTransitMs = 1000;
+/** Enough for a ping after that, and well below the agent's timeout. */
+const probeMs = 4500;
+const probeStepMs = 100;
+/** After a server starts or a host is admitted, that host needs this long to connect and to appear in the store. */
+const settleMs = 5000;
+/** A host that was found to be a clone must not take over while the original merely restarts or reboots. */
+const cloneWaitMs = 300_000;
+
+const notYet = (message: string) => new StatusError(503, "ServiceUnavailable", message, {});
+
+export class HostGate {
+  readonly #options: HostGateOptions;
+  readonly #startedMs: number;
+  /** By agent: its recorded host, since when this server knows that one, and when its last tunnel was lost. */
+  readonly #seen = new Map<string, { host: string | undefined; sinceMs: number; lostMs: number | undefined }>();
+
+  constructor(options: HostGateOptions) {
+    this.#options = options;
+    this.#startedMs = options.clock.monotonicMs();
+    this.#observe();
+    options.registry.onChange(() => this.#observe());
+  }
+
+  /** Resolves if the host may open a tunnel now. Rejects with 409 if it is a clone, and with 503 if it must ask again. */
+  async admit(agent: AgentRecord, host: AgentHost): Promise<void> {
+    const { registry, tunnels } = this.#options;
+    const { name } = agent;
+    await this.#probe(agent, host);
+    if (tunnels.hasOtherHost(name, host.id))
+      throw notYet(`the agent "${name}" is still connected from another host, or from before its host restarted`);
+    const recorded = registry.get(name)?.host;
+    // Without a write, so that an agent reconnects while the store has no quorum.
+    if ((recorded?.id ?? "") === host.id) return;
+    if (recorded !== undefined) this.#requireSettled(agent, recorded, host);
+    const stored = await registry.read(name);
+    const changed = notYet(`the record of the agent "${name}" has just changed`);
+    if (stored?.record.id !== agent.id) throw changed;
+    if (stored.record.host?.id === host.id) return;
+    if (stored.record.host?.id !== recorded?.id) throw changed;
+    const isRecorded = await registry.replace(stored, { ...stored.record, host }).catch((error: unknown) => {
+      // A full disk must not keep a rebooted agent from starting its pods.
+      if (error instanceof StoreError && error.code === "NoSpace") return true;
+      throw error;
+    });
+    if (!isRecorded) throw changed;
+  }
+
+  /** Waits until this server's tunnels to other hosts of the agent close. Rejects if one of those hosts is alive. */
+  async #probe(agent: AgentRecord, host: AgentHost): Promise<void> {
+    const { tunnels, clock } = this.#options;
+    const askedMs = clock.monotonicMs();
+    while (clock.monotonicMs() - askedMs < probeMs) {
+      const others = tunnels.held(agent.name).filter((held) => held.host.id !== host.id);
+      if (others.length === 0) return;
+      const alive = others.find(({ tunnel }) => tunnel.lastHeardMs > askedMs + inTransitMs);
+      if (alive !== undefined) return this.#rejectClone(agent, alive.host, host);
+      await sleep(clock, probeStepMs);
+    }
+  }
+
+  async #rejectClone({ name, id }: AgentRecord, original: AgentHost, host: AgentHost): Promise<never> {
+    const { registry, clock, log } = this.#options;
+    log.warn("rejected a clone of an agent", { agent: name, clone: host.address, original: original.address });
+    try {
+      const stored = await registry.read(name);
+      const clone = { ...host, refusedAt: rfc3339(clock.now()) };
+      if (stored?.record.id === id) await registry.replace(stored, { ...stored.record, clone });
+    } catch (error) {
+      log.debug("cannot record a clone of an agent", { agent: name, error: describeError(error) });
+    }
+    const message = `the agent "${name}" is already connected from another host (${original.address})`;
+    throw new StatusError(409, clonedReason, message, {});
+  }
+
+  #requireSettled({ name, clone }: AgentRecord, recorded: AgentHost, host: AgentHost): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    const { sinceMs = this.#startedMs, lostMs = nowMs } = this.#seen.get(name) ?? {};
+    if (nowMs - sinceMs < settleMs) throw notYet(`waiting for the last host of the agent "${name}" to connect`);
+    if (clone?.id === host.id && nowMs - lostMs < cloneWaitMs)
+      throw notYet(
+        `this host was rejected as a clone of the agent "${name}". It is admitted once the other host ` +
+          `(${recorded.address}) has been disconnected for ${cloneWaitMs / 60_000} minutes`,
+      );
+  }
+
+  #observe(): void {
+    const { registry, tunnels, clock } = this.#options;
+    const nowMs = clock.monotonicMs();
+    for (const name of this.#seen.keys()) if (registry.get(name) === undefined) this.#seen.delete(name);
+    for (const { name, host } of registry.list()) {
+      const before = this.#seen.get(name);
+      const sinceMs = before !== undefined && before.host === host?.id ? before.sinceMs : nowMs;
+      const lostMs = tunnels.serversOf(name).length > 0 ? undefined : (before?.lostMs ?? nowMs);
+      this.#seen.set(name, { host: host?.id, sinceMs, lostMs });
+    }
+  }
+}

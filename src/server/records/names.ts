@@ -1,0 +1,121 @@
+/** The one check of a node's name. Every join and every rename passes it. See DESIGN.md. */
+import { objectKey } from "../../api/registry/storage/keys.ts";
+import type { JoinRole } from "../../kinds/core/bootstrap_token.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { keyBytes } from "../../store/bytes.ts";
+import type { ClusterStore, Member } from "../../store/cluster.ts";
+import { idText } from "../../store/membership/members_file.ts";
+import { type Store, StoreError } from "../../store/store.ts";
+import { readAgent } from "../agent_hub/registry.ts";
+import { dnsLabel } from "../process/settings.ts";
+
+export interface Applicant {
+  readonly name: string;
+  readonly role: JoinRole;
+  /** In the form in which its record stores it. */
+  readonly publicKey: string;
+}
+
+/** Everything that may already use a name. */
+export interface NameUsers {
+  readonly members: readonly Pick<Member, "id" | "name" | "role" | "publicKey">[];
+  /** The key of the agent with that name. */
+  readonly agentKey: string | undefined;
+  /** Whether a server with that name uses the external etcd. */
+  readonly isExternalServer: boolean;
+  readonly hasNode: boolean;
+}
+
+export interface NameSources {
+  readonly store: Store;
+  /** Undefined with an external etcd. */
+  readonly cluster: Pick<ClusterStore, "members"> | undefined;
+  readonly servers: { urlOf(nodeName: string): string | undefined };
+}
+
+const locksPrefix = "/wherry/name-locks/";
+/** Longer than a change of the members can take. */
+const lockSeconds = 40;
+
+/** Why the applicant cannot have the name; undefined if it can. Pure. */
+export function nameProblem({ name, role, publicKey }: Applicant, users: NameUsers): string | undefined {
+  const { members, agentKey, isExternalServer, hasNode } = users;
+  const choose = `choose another --${role === "witness" ? "name" : "node-name"}`;
+  const taken = (by: string, what: string) =>
+    `${by} is already in the cluster: ${choose}, or, if that ${what} is permanently gone, remove it first: ` +
+    `wherry member remove ${name}`;
+  if (!dnsLabel.safeParse(name).success) return `${JSON.stringify(name)} is not a valid name (RFC 1123): ${choose}`;
+  // `member remove` accepts IDs as well as names.
+  if (members.some(({ id }) => idText(id) === name)) return `"${name}" is the ID of a member: ${choose}`;
+
+  const named = members.filter((member) => member.name === name);
+  const isOwn = (member: NameUsers["members"][number]) =>
+    member.publicKey === publicKey && role === (member.role === "witness" ? "witness" : "server");
+  if (role === "agent" ? agentKey === publicKey : agentKey === undefined && named.some(isOwn)) return undefined;
+  if (agentKey !== undefined)
+    return taken(`an agent named "${name}"${role === "agent" ? " with a different key" : ""}`, "agent");
+  if (named.length > 0 || isExternalServer)
+    return taken(`a member named "${name}"${role === "agent" ? "" : " with a different key"}`, "member");
+  // The applicant would get that Node's pods, Secrets and volumes. A server can read all of them anyway.
+  if (hasNode && role !== "server")
+    return (
+      `a Node named "${name}" already exists: ${choose}, or, if that node is permanently gone, delete it first: ` +
+      `wherry delete node ${name}`
+    );
+  return undefined;
+}
+
+/** Linearizable. Rejects with StoreError. */
+export async function readNameProblem(sources: NameSources, applicant: Applicant): Promise<string | undefined> {
+  const { store, cluster, servers } = sources;
+  const { name } = applicant;
+  // These reads also bring the list of members up to date.
+  const [agent, nodes] = await Promise.all([
+    readAgent(store, name),
+    store.range({ key: keyBytes(objectKey(nodeKind, undefined, name)), countOnly: true }),
+  ]);
+  return nameProblem(applicant, {
+    members: cluster?.members() ?? [],
+    agentKey: agent?.record.publicKeyPem,
+    isExternalServer: cluster === undefined && servers.urlOf(name) !== undefined,
+    hasNode: nodes.count > 0,
+  });
+}
+
+/**
+ * Calls `write`, which records the applicant under its name, while no other applicant can take that name. Rejects with
+ * StoreError: InvalidArgument if the name is in use, and Unavailable if another applicant is asking for it right now.
+ */
+export async function claimName<T>(sources: NameSources, applicant: Applicant, write: () => Promise<T>): Promise<T> {
+  const { store } = sources;
+  const check = async () => {
+    const problem = await readNameProblem(sources, applicant);
+    if (problem !== undefined) throw new StoreError("InvalidArgument", problem);
+  };
+  // Before the lock too, so that a rejected applicant causes no writes, however often it asks.
+  await check();
+  const key = keyBytes(locksPrefix + applicant.name);
+  const value = new TextEncoder().encode(`${applicant.role} ${applicant.publicKey}`);
+  const [held] = (await store.range({ key })).kvs;
+  const busy = new StoreError("Unavailable", `another node is asking for the name "${applicant.name}"; try again`);
+  // An applicant that asks again need not wait for its own lock to expire.
+  if (held !== undefined && !Buffer.from(held.value).equals(value)) throw busy;
+  const { id: lease } = await store.leaseGrant(lockSeconds);
+  const { succeeded } = await store.txn({
+    compare: [{ key, target: "mod", result: "=", operand: held?.modRevision ?? 0 }],
+    success: [{ type: "put", key, value, lease }],
+    failure: [],
+  });
+  let mayStillCommit = false;
+  try {
+    if (!succeeded) throw busy;
+    await check();
+    return await write();
+  } catch (error) {
+    mayStillCommit = succeeded && error instanceof StoreError && error.code === "Unavailable";
+    throw error;
+  } finally {
+    // Not awaited, because a joining member may have to start before the store can commit again.
+    if (!mayStillCommit) store.leaseRevoke(lease).catch(() => undefined);
+  }
+}

@@ -1,0 +1,74 @@
+/** The one allocator of pod CIDRs, for servers, agents and Nodes that an administrator creates. See DESIGN.md. */
+import type { Client } from "../../client/client.ts";
+import { freePodCidr } from "../../control/nodes/node_ipam.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { AgentRegistry, PodCidrClaim } from "../agent_hub/registry.ts";
+
+export interface PodCidrsOptions {
+  readonly registry: Pick<AgentRegistry, "readPodCidrs" | "claimPodCidr">;
+  /** With an administrator's rights. */
+  readonly client: () => Client;
+  readonly clusterCidr: string;
+  /** Whether the name is that of a server, even of one that is down. */
+  isServer(name: string): boolean;
+}
+
+/** Writes a claim that replaces `stale`, if any. Resolves with false if another node was quicker. */
+export type WriteClaim = (podCidr: string, stale: PodCidrClaim | undefined) => Promise<boolean>;
+
+const attempts = 50;
+
+/** Methods reject with StatusError or StoreError. */
+export class PodCidrs {
+  readonly #options: PodCidrsOptions;
+  /** Allocations on this server take turns, because all of them want the lowest free CIDR. */
+  #last: Promise<unknown> = Promise.resolve();
+
+  constructor(options: PodCidrsOptions) {
+    this.#options = options;
+  }
+
+  /** The node's pod CIDR, or else the lowest free one. A joining agent passes `write`, which also adds its record. */
+  allocate(name: string, write?: WriteClaim): Promise<string> {
+    const result = this.#last.then(() => this.#allocate(name, write));
+    this.#last = result.catch(() => undefined);
+    return result;
+  }
+
+  async #allocate(name: string, write: WriteClaim | undefined): Promise<string> {
+    const { registry, client, clusterCidr, isServer } = this.#options;
+    const claim: WriteClaim = write ?? ((podCidr, stale) => registry.claimPodCidr(name, podCidr, stale));
+    for (let attempt = 0; attempt < attempts; attempt++) {
+      // In this order, because a Node exists before its claim is made.
+      const claims = await registry.readPodCidrs();
+      const { items } = await client().list(nodeKind);
+      const nodes = new Map(items.map(({ metadata, spec }) => [metadata.name, spec.podCIDR]));
+      // A Node's CIDR cannot change, so a claim for another CIDR is left over.
+      const live = claims.filter(({ name: owner, podCidr, isAgent }) => {
+        const ofNode = nodes.get(owner);
+        return isAgent || (ofNode ? ofNode === podCidr : nodes.has(owner) || isServer(owner));
+      });
+      const others = new Set([
+        ...live.flatMap((one) => (one.name === name ? [] : [one.podCidr])),
+        ...[...nodes].flatMap(([other, podCidr]) => (other === name || !podCidr ? [] : [podCidr])),
+      ]);
+      const ofNode = write === undefined ? nodes.get(name) : undefined;
+      const own = live.find((one) => one.name === name && !others.has(one.podCidr))?.podCidr;
+      if (own !== undefined && write === undefined) return ofNode || own;
+      const podCidr = ofNode || freePodCidr(clusterCidr, others);
+      if (podCidr === undefined) {
+        const advice = "remove a node, and delete its Node";
+        throw new StatusError(409, "Conflict", `no free pod subnet is left in ${clusterCidr}: ${advice}`, {});
+      }
+      const stale = claims.find((one) => one.podCidr === podCidr && !one.isAgent);
+      if (ofNode) {
+        // From a release without claims. The node must start even if the store cannot be written now.
+        if (!others.has(ofNode)) await claim(ofNode, stale).catch(() => false);
+        return ofNode;
+      }
+      if (await claim(podCidr, stale)) return podCidr;
+    }
+    throw new StatusError(503, "ServiceUnavailable", "too many nodes are joining at once; try again", {});
+  }
+}

@@ -1,0 +1,308 @@
+import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { describeError } from "../../env/log.ts";
+import { declaredTaintsAnnotation } from "../../kinds/core/declared_taints.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { ConfigError } from "../../server/process/settings.ts";
+import { agentOf, firstServer, fleet, membersAt } from "../fleet.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
+import { SharedNetwork, SimulatedNode } from "../node.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+const dataDir = "/var/lib/wherry";
+const mergePatch = "application/merge-patch+json";
+
+async function cluster(sim: Simulation, size: 1 | 3) {
+  const { clock } = sim;
+  const one = size === 1 ? await firstServer(sim, new SharedNetwork(sim)) : undefined;
+  const servers = one ? [one.first] : await fleet(sim);
+  const [n1] = servers;
+  if (n1 === undefined) throw new Error("there is a server");
+  const { sharedNetwork } = n1;
+  const joinToken = one?.flags[3] ?? servers[1]?.config.token ?? "";
+  const now = <T>(work: Promise<T>) => clock.complete(work, 90_000);
+  const up = async (node: SimulatedNode) => {
+    await now(node.start().then(() => node.server.ready));
+    return node;
+  };
+  const http = (path: string, init: RequestInit = {}, token = n1.token, via = n1) => {
+    const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
+    return now(via.http.fetch(6443, new Request(`https://n1:6443${path}`, { ...init, headers })));
+  };
+  let hosts = 10;
+  const host = (...flags: string[]) =>
+    new SimulatedNode(sim, { name: `host${++hosts}`, address: `192.0.2.${hosts}`, sharedNetwork, flags });
+  const joinFlags = ["--server", "https://192.0.2.1:6443", "--token", joinToken];
+  return {
+    n1,
+    servers,
+    joinToken,
+    joinFlags,
+    network: sharedNetwork.network,
+    now,
+    up,
+    http,
+    host,
+    admin: n1.client,
+    agent: async (number: number, ...flags: string[]) => up(await agentOf(sim, n1, number, { flags })),
+    outcome: (work: Promise<unknown>) => now(work.then(() => "ok", describeError)),
+    /** Another host, or the same one at another address, with a copy of the agent's identity. */
+    async copyOf(agent: SimulatedNode) {
+      const copy = host("--agent", "--node-name", agent.name);
+      await now(copy.disk.makeDirectory(`${dataDir}/pki`));
+      for (const file of ["agent.json", "cluster-uid", "pki/ca.crt", "pki/node.crt", "pki/node.key"])
+        await now(copy.disk.writeFileAtomic(`${dataDir}/${file}`, await agent.disk.readFile(`${dataDir}/${file}`)));
+      return copy;
+    },
+    async runOn(agent: SimulatedNode) {
+      const spec = { nodeName: agent.name, containers: [{ name: "main", image: "nginx:1" }] };
+      await now(n1.client.create(podKind, { metadata: { namespace: "default", name: "db" }, spec }));
+      await clock.runUntil(() => agent.running().length === 1, 30_000, "the pod");
+    },
+    agents: async () => now((await http("/wherry/v1/agents")).text()),
+    async expectDistinctPodCidrs(count: number) {
+      const { items } = await now(n1.client.list(nodeKind));
+      expect([items.length, new Set(items.flatMap(({ spec }) => spec.podCIDR ?? [])).size]).toEqual([count, count]);
+    },
+  };
+}
+
+describe("a copy of an agent", () => {
+  test("is refused while the original is connected, is reported, and does not take over during a restart", () =>
+    simulate(1, async (sim) => {
+      const { agent, copyOf, runOn, agents, up } = await cluster(sim, 1);
+      const original = await agent(1);
+      await runOn(original);
+      const clone = await copyOf(original);
+      const start = async (ms: number) => {
+        const starting = clone.start().catch((error: Error) => error);
+        await sim.clock.advance(ms);
+        return (await starting) ?? clone.failure;
+      };
+      const refusal = await start(10_000);
+      expect(refusal).toBeInstanceOf(ConfigError);
+      expect(refusal?.message).toContain('the agent "a1" is already connected from another host (192.0.2.101)');
+      expect(await agents()).toContain(`"clone":{"address":"${clone.address}"`);
+
+      original.kill();
+      expect(await start(20_000)).toBeUndefined();
+      await up(original);
+      await sim.clock.runUntil(() => clone.failure !== undefined, 15_000, "the second refusal");
+      expect([original.running().length, clone.running().length]).toEqual([1, 0]);
+
+      original.cutPower();
+      await start(330_000);
+      expect(await agents()).toContain('"servers":["n1"]');
+    }));
+
+  test("gets no tunnel from a server that the original cannot reach, also after that server restarts", () =>
+    simulate(2, async (sim) => {
+      const { servers, agent, copyOf, runOn, network, now, up } = await cluster(sim, 3);
+      const original = await agent(1);
+      await runOn(original);
+      const clone = await copyOf(original);
+      network.partition(["a1"], ["n3"]);
+      network.partition([clone.name], ["n1", "n2"]);
+      await sim.clock.advance(15_000);
+      await now(clone.start());
+      await sim.clock.advance(20_000);
+      for (const server of servers.slice(2)) {
+        server.kill();
+        await up(server);
+      }
+      await sim.clock.advance(20_000);
+      expect([original.running().length, clone.running().length]).toEqual([1, 0]);
+      network.heal();
+      await sim.clock.runUntil(() => clone.failure !== undefined, 15_000, "the refusal");
+      expect(original.failure).toBeUndefined();
+    }));
+
+  test("is the agent itself if the original went silent, and connects before its Node is lost", () =>
+    simulate(3, async (sim) => {
+      const { servers, agent, copyOf, agents, network, up, now, admin } = await cluster(sim, 3);
+      const before = await agent(1);
+      await sim.clock.advance(10_000);
+      const moved = await copyOf(before);
+      const names = servers.map(({ name }) => name);
+      network.partition(["a1"], names);
+      const startedMs = sim.clock.monotonicMs();
+      await up(moved);
+      expect(sim.clock.monotonicMs() - startedMs).toBeLessThan(18_000);
+      await sim.clock.advance(5000);
+      expect(await agents()).toContain('"servers":["n1","n2","n3"]');
+      expect(await agents()).not.toContain("clone");
+      expect((await now(admin.get(nodeKind, { name: "a1" }))).spec.taints ?? []).toEqual([]);
+
+      // A restart of the process is admitted at once, although the servers still hold its tunnels.
+      network.partition([moved.name], names);
+      moved.kill();
+      network.heal();
+      const killedMs = sim.clock.monotonicMs();
+      await up(moved);
+      expect(sim.clock.monotonicMs() - killedMs).toBeLessThan(3000);
+
+      // The earlier host was only cut off, and is now the clone.
+      await sim.clock.runUntil(() => before.failure !== undefined, 15_000, "the refusal");
+      expect(moved.failure).toBeUndefined();
+    }));
+});
+
+describe("pod CIDRs", () => {
+  test("stay with an agent and a server whose Nodes are deleted, and are free again after their removal", () =>
+    simulate(4, async (sim) => {
+      const { servers, agent, host, joinFlags, up, now, admin, http, expectDistinctPodCidrs } = await cluster(sim, 3);
+      const absent = [await agent(1), ...servers.slice(2)];
+      const cidrOf = async (name: string) => (await now(admin.get(nodeKind, { name }))).spec.podCIDR;
+      const before = [await cidrOf("a1"), await cidrOf("n3")];
+      for (const node of absent) {
+        node.kill();
+        await now(admin.delete(nodeKind, { name: node.name }));
+      }
+      await now(admin.create(nodeKind, { metadata: { name: "manual" } }));
+      await agent(2);
+      await up(host(...joinFlags));
+      for (const node of absent) await up(node);
+      await sim.clock.advance(12_000);
+      await expectDistinctPodCidrs(7);
+      expect([await cidrOf("a1"), await cidrOf("n3")]).toEqual(before);
+
+      for (const { name } of absent) expect((await http(`/wherry/v1/members/${name}`, { method: "DELETE" })).ok).toBe(true);
+      for (const node of absent) {
+        node.kill();
+        await now(admin.delete(nodeKind, { name: node.name }));
+      }
+      await agent(3);
+      await agent(4);
+      expect([await cidrOf("a4"), await cidrOf("a3")]).toEqual(before);
+    }));
+
+  test("differ for nodes that join at once through different servers", () =>
+    simulate(5, async (sim) => {
+      const { servers, host, joinToken, now, expectDistinctPodCidrs } = await cluster(sim, 3);
+      const via = ({ address }: SimulatedNode) => ["--server", `https://${address}:6443`, "--token", joinToken];
+      const nodes = servers.flatMap((server, index) => [
+        host("--agent", ...via(server)),
+        ...(index === 0 ? [] : [host(...via(server))]),
+      ]);
+      await now(Promise.all(nodes.map((node) => node.start().then(() => node.server.ready))));
+      await expectDistinctPodCidrs(8);
+    }));
+});
+
+describe("names", () => {
+  test("a server cannot restart under the name of another node, but can under a free one", () =>
+    simulate(6, async (sim) => {
+      const { n1, servers, agent, outcome, up } = await cluster(sim, 3);
+      await agent(1);
+      const names = async () => (await membersAt(n1, sim)).members.map(({ name }) => name).sort();
+      for (const server of servers.slice(2)) {
+        server.kill();
+        for (const nodeName of ["a1", "n2"]) {
+          Object.assign(server.config, { nodeName });
+          expect(await outcome(server.start())).toContain('Cannot rename the server "n3"');
+          expect(await names()).toEqual(["n1", "n2", "n3"]);
+        }
+        Object.assign(server.config, { nodeName: "n9" });
+        await up(server);
+      }
+      expect(await names()).toEqual(["n1", "n2", "n9"]);
+    }));
+
+  test("of a server and an agent that ask for one name at once, only one gets it", () =>
+    simulate(7, async (sim) => {
+      const { host, joinToken, now } = await cluster(sim, 3);
+      const via = (server: number) => ["--server", `https://192.0.2.${server}:6443`, "--token", joinToken];
+      const rivals = [host("--node-name", "x", ...via(2)), host("--agent", "--node-name", "x", ...via(3))];
+      const results = await now(Promise.allSettled(rivals.map((node) => node.start())));
+      expect(results.map(({ status }) => status).sort()).toEqual(["fulfilled", "rejected"]);
+    }));
+
+  test("a witness cannot join with a URL, or under the name of an agent, a server or a Node", () =>
+    simulate(8, async (sim) => {
+      const { agent, http, joinToken, now, admin } = await cluster(sim, 3);
+      await agent(1);
+      await now(admin.create(nodeKind, { metadata: { name: "retired" } }));
+      const join = async (nodeName: string, clientUrls: string[] = []) => {
+        const identity = { publicKey: `${"A".repeat(43)}=`, peerAddresses: ["192.0.2.66:2380"], version: "0.2.0" };
+        const body = JSON.stringify({ ...identity, role: "witness", nodeName, clientUrls });
+        return (await http("/wherry/v1/join", { method: "POST", body }, joinToken)).status;
+      };
+      expect(await join("w", ["https://192.0.2.66:6443"])).toBe(400);
+      for (const name of ["a1", "n2", "retired", "../x"]) expect([name, await join(name)]).toEqual([name, 409]);
+      expect(await join("w")).toBe(200);
+      expect(await join("a1")).toBe(409);
+    }));
+});
+
+describe("--token", () => {
+  test("a join token is never the admin token, and founds no cluster", () =>
+    simulate(9, async (sim) => {
+      const { host, joinFlags, joinToken, up, http, outcome, now } = await cluster(sim, 1);
+      const second = await up(host(...joinFlags));
+      const statusWith = async (token: string) => (await http("/api/v1/secrets", {}, token, second)).status;
+      for (const token of [joinToken, joinToken.slice(0, -1), `"${joinToken}"`]) {
+        second.kill();
+        Object.assign(second.config, { server: undefined, token });
+        await up(second);
+        expect(await statusWith(token)).toBe(401);
+      }
+      second.kill();
+      await now(second.disk.writeFileAtomic(`${dataDir}/pki/admin.token`, new TextEncoder().encode(joinToken)));
+      await up(second);
+      expect(await statusWith(joinToken)).toBe(401);
+      expect(await outcome(host("--token", joinToken).start())).toContain("--server is missing");
+    }));
+
+  test("any other value is the admin token at every start", () =>
+    simulate(10, async (sim) => {
+      const token = "0123456789abcdef";
+      const node = new SimulatedNode(sim, { flags: ["--token", token] });
+      for (let start = 0; start < 2; start++) {
+        await sim.clock.complete(node.start(), 60_000);
+        expect(node.token).toBe(token);
+        node.kill();
+      }
+      Object.assign(node.config, { server: "https://192.0.2.1:6443" });
+      expect(await sim.clock.complete(node.start().catch(describeError), 60_000)).toContain("is not a join token");
+    }));
+
+  test("a node that is given another cluster's token or server does not start", () =>
+    simulate(11, async (sim) => {
+      const { n1, agent, host, joinToken, up, outcome } = await cluster(sim, 1);
+      const [worker, other] = [await agent(1), await up(host())];
+      const server = `https://${other.address}:6443`;
+      const foreign = joinToken.replace(/^w1\.\w+/, `w1.${"0".repeat(64)}`);
+      for (const [node, token] of [
+        [worker, foreign],
+        [worker, joinToken],
+        [worker, undefined],
+        [n1, foreign],
+      ] as const) {
+        node.kill();
+        Object.assign(node.config, { server, token });
+        expect(await outcome(node.start())).toContain("a different cluster than the one");
+      }
+    }));
+});
+
+test("an agent cannot remove an administrator's taint, whatever it declared before", () =>
+  simulate(12, async (sim) => {
+    const { agent, admin, now, outcome } = await cluster(sim, 1);
+    const { client } = (await agent(1)).server;
+    const node = { name: "a1" };
+    const taints = [{ key: "quarantine", effect: "NoSchedule" }];
+    const metadata = { annotations: { [declaredTaintsAnnotation]: "quarantine:NoSchedule" } };
+    for (const remover of [client, admin]) {
+      await now(client.patch(nodeKind, node, mergePatch, { metadata, spec: { taints } }));
+      await now(remover.patch(nodeKind, node, mergePatch, { spec: { taints: [] } }));
+      await outcome(client.patch(nodeKind, node, mergePatch, { metadata }));
+      await now(admin.patch(nodeKind, node, mergePatch, { spec: { taints } }));
+      for (const subresource of [undefined, "status"])
+        await outcome(client.patch(nodeKind, node, mergePatch, { metadata }, subresource ? { subresource } : {}));
+      expect(await outcome(client.patch(nodeKind, node, mergePatch, { spec: { taints: [] } }))).toContain("taints");
+      expect(await outcome(client.delete(nodeKind, node))).toContain("forbidden");
+      await now(admin.patch(nodeKind, node, mergePatch, { spec: { taints: [] } }));
+    }
+  }));
