@@ -168,7 +168,8 @@ describe("pod CIDRs", () => {
       await expectDistinctPodCidrs(7);
       expect([await cidrOf("a1"), await cidrOf("n3")]).toEqual(before);
 
-      for (const { name } of absent) expect((await http(`/wherry/v1/members/${name}`, { method: "DELETE" })).ok).toBe(true);
+      for (const { name } of absent)
+        expect((await http(`/wherry/v1/members/${name}`, { method: "DELETE" })).ok).toBe(true);
       for (const node of absent) {
         node.kill();
         await now(admin.delete(nodeKind, { name: node.name }));
