@@ -9,7 +9,9 @@ const host = "192.0.2.11:6443";
 function server(caKeyPem = "key") {
   const clock = new VirtualClock();
   const asked: (string | null)[] = [];
+  const received: Headers[] = [];
   const note = (request: Request) => {
+    received.push(request.headers);
     asked.push(request.headers.get("authorization"));
     return Promise.resolve(new Response("from the API"));
   };
@@ -32,19 +34,47 @@ function server(caKeyPem = "key") {
   return {
     clock,
     asked,
+    received,
     send: (...what: Parameters<typeof request>) => handler.fetch(request(...what), peer),
     upgrade: (headers: Record<string, string>) => handler.upgrade(request("GET", "/api/v1/x", headers), peer),
   };
 }
 
 const origin = { origin: `https://${host}` };
-const own = { "x-wherry-console": "1" };
 
-async function cookieOf(one: ReturnType<typeof server>): Promise<string> {
+async function sessionOf(one: ReturnType<typeof server>) {
   const answer = await one.send("POST", "/console/session", origin, { token: "good" });
   expect(answer.status).toBe(200);
-  return (answer.headers.get("set-cookie") ?? "").split(";")[0] ?? "";
+  const { key }: { key: string } = await answer.json();
+  const cookie = (answer.headers.get("set-cookie") ?? "").split(";")[0] ?? "";
+  const socket = { "sec-websocket-protocol": `v5.channel.k8s.io, wherry-session-key.${key}` };
+  return { cookie, key, own: { "x-wherry-console": key }, socket };
 }
+
+const cookieOf = async (one: ReturnType<typeof server>) => (await sessionOf(one)).cookie;
+
+test("the cookie is useless without its own key, and no response to the cookie reveals the key", async () => {
+  const one = server();
+  const [{ cookie, key, own }, other] = [await sessionOf(one), await sessionOf(one)];
+  for (const guess of ["1", "", "null", other.key, key.slice(1), `${key}0`]) {
+    await one.send("GET", "/api/v1/pods", { cookie, ...origin, "x-wherry-console": guess });
+    await one.upgrade({ cookie, ...origin, "sec-websocket-protocol": `wherry-session-key.${guess}` });
+  }
+  await one.upgrade({ cookie, ...origin });
+  await one.send("GET", "/api/v1/pods", own);
+  expect(new Set(one.asked)).toEqual(new Set([null]));
+  expect(await (await one.send("GET", "/console/", { cookie })).text()).not.toContain(key);
+});
+
+test("the API receives neither the cookie nor the key", async () => {
+  const one = server();
+  const { cookie, key, own, socket } = await sessionOf(one);
+  await one.send("GET", "/api/v1/namespaces/a/pods/b/proxy/", { cookie, ...own });
+  await one.upgrade({ cookie, ...origin, ...socket });
+  expect(one.asked).toEqual(["Bearer good", "Bearer good"]);
+  expect(JSON.stringify(one.received.map((headers) => [...headers]))).not.toMatch(new RegExp(`${key}|__Host`));
+  expect(one.received[1]?.get("sec-websocket-protocol")).toBe("v5.channel.k8s.io");
+});
 
 test("a link signs in once, and not after two minutes", async () => {
   const one = server();
@@ -71,13 +101,13 @@ test("a link signs in once, and not after two minutes", async () => {
 
 test("a cookie counts for what the page itself asks, on every server of the cluster, for twelve hours", async () => {
   const one = server();
-  const cookie = await cookieOf(one);
+  const { cookie, own, socket } = await sessionOf(one);
   await one.send("GET", "/api/v1/pods", { cookie, ...own });
   // A link, a picture or a form of whatever page.
   await one.send("GET", "/api/v1/pods", { cookie });
-  await one.upgrade({ cookie, ...origin });
-  await one.upgrade({ cookie, origin: "https://elsewhere.example" });
-  await one.upgrade({ cookie });
+  await one.upgrade({ cookie, ...socket, ...origin });
+  await one.upgrade({ cookie, ...socket, origin: "https://elsewhere.example" });
+  await one.upgrade({ cookie, ...socket });
   expect(one.asked).toEqual(["Bearer good", null, "Bearer good", null, null]);
 
   const [sibling, stranger] = [server(), server("another key")];
@@ -94,7 +124,7 @@ test("scripts cannot read the cookie, and a changed one is nobody's", async () =
   const answer = await one.send("POST", "/console/session", origin, { token: "good" });
   expect(answer.headers.get("set-cookie")).toMatch(/^__Host-wherry=.*; Path=\/; Secure; HttpOnly; SameSite=Strict$/);
   expect(answer.headers.get("set-cookie")).not.toContain("good");
-  const cookie = await cookieOf(one);
+  const { cookie, own } = await sessionOf(one);
   for (const wrong of [`${cookie.slice(0, -4)}AAAA`, "__Host-wherry=", "__Host-wherry=%%%", "other=1"])
     await one.send("GET", "/api/v1/pods", { cookie: wrong, ...own });
   expect(one.asked).toEqual([null, null, null, null]);

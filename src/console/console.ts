@@ -5,7 +5,15 @@ import type { AppFiles } from "./app_files.ts";
 import type { CookieKeyOptions } from "./encrypted_cookie.ts";
 import { callbackPath, type Issuer, OidcSignIn } from "./oidc_sign_in.ts";
 import { page, pageHeaders } from "./page.ts";
-import { isConsolePath, isSameOrigin, messageResponse, ownHeader, pathOf } from "./requests.ts";
+import {
+  isConsolePath,
+  isSameOrigin,
+  messageResponse,
+  pathOf,
+  removeSession,
+  requestKey,
+  socketKey,
+} from "./requests.ts";
 import { ServedFiles, textResponse } from "./served_files.ts";
 import { fitsBrowsers, type SessionCookie, sessionCookie } from "./session_cookie.ts";
 import { SignInCodes } from "./sign_in_codes.ts";
@@ -36,20 +44,21 @@ export function withConsole(options: ConsoleOptions): HttpHandler {
   const cookie = sessionCookie(options);
   const codes = new SignInCodes(options.clock, options.random);
   const routes = new ConsoleRoutes(options, cookie, codes);
-  const signed = (request: Request, isOwn: boolean) => {
-    if (!isOwn || request.headers.has("authorization")) return;
-    const token = cookie.read(request)?.token;
-    if (token !== undefined) request.headers.set("authorization", `Bearer ${token}`);
+  const signed = (request: Request, key: string | undefined) => {
+    const token = cookie.tokenOf(request, key);
+    if (token === undefined) return;
+    removeSession(request);
+    if (!request.headers.has("authorization")) request.headers.set("authorization", `Bearer ${token}`);
   };
   return {
     fetch(request, peer) {
       const path = pathOf(request.url);
       if (isConsolePath(path)) return routes.answer(request, path, peer);
-      if (request.headers.has("cookie")) signed(request, request.headers.has(ownHeader));
+      if (request.headers.has("cookie")) signed(request, requestKey(request));
       return api.fetch(request, peer);
     },
     upgrade(request, peer) {
-      if (request.headers.has("cookie")) signed(request, isSameOrigin(request));
+      if (request.headers.has("cookie")) signed(request, socketKey(request));
       return api.upgrade(request, peer);
     },
   };
@@ -98,7 +107,7 @@ class ConsoleRoutes {
     const text = page({
       nonce,
       issuerHost: issuer === undefined ? "" : new URL(issuer.issuerUrl).host,
-      hasSession: this.#cookie.read(request) !== undefined,
+      hasSession: this.#cookie.isPresent(request),
       ...(await this.#files.forPage()),
     });
     return textResponse(text, pageHeaders("text/html; charset=utf-8", nonce), request.headers);
@@ -143,13 +152,16 @@ class ConsoleRoutes {
         401,
         "The cluster rejected this token. It is mistyped, has expired, or belongs to another cluster.",
       );
-    const cookie = this.#cookie.make({ token });
+    const { cookie, key } = this.#cookie.create(token);
     if (!fitsBrowsers(cookie))
       return messageResponse(
         400,
         `This token has ${token.length} characters, which is too long for a browser cookie. Use a token of fewer than 2900 characters.`,
       );
-    return messageResponse(200, "Signed in.", { "set-cookie": cookie });
+    return Response.json(
+      { message: "Signed in.", key },
+      { headers: { "set-cookie": cookie, "cache-control": "no-store" } },
+    );
   }
 }
 

@@ -57,7 +57,10 @@ function setUp(discovery: object = {}, client?: { readonly secret: string; reado
     return { location, query, finish };
   };
   const tokenIn = (answer: Response) =>
-    session.read(new Request(issuerUrl, { headers: { cookie: cookiesOf(answer) } }))?.token;
+    session.tokenOf(
+      new Request(issuerUrl, { headers: { cookie: cookiesOf(answer) } }),
+      answer.headers.get("location")?.split("#key=")[1],
+    );
   return { ...keyOptions, issuer, begin, tokenIn };
 }
 
@@ -75,7 +78,7 @@ test("the code is redeemed with the verifier of its challenge, and the token goe
   const verifier = issuer.redeemed[0]?.get("code_verifier") ?? "";
   expect(query.get("code_challenge")).toBe(createHash("sha256").update(verifier).digest("base64url"));
   expect([answer.headers.get("location"), tokenIn(answer)]).toEqual([
-    "/console/",
+    expect.stringMatching(/^\/console\/#key=[0-9a-f]{32}$/),
     tokenOf({ nonce: query.get("nonce") }),
   ]);
 });
@@ -128,7 +131,7 @@ test.each([
     const { begin, issuer } = setUp({ token_endpoint_auth_methods_supported: methods }, { secret: "s:+ é", accepts });
     const { location, finish } = await begin();
     expect(location).not.toContain("secret");
-    expect((await finish()).headers.get("location")).toBe("/console/");
+    expect((await finish()).headers.get("location")).toStartWith("/console/#key=");
     expect(issuer.redeemed.map((form) => form.has("code_verifier"))).toEqual(Array(requests).fill(true));
   },
 );

@@ -106,8 +106,8 @@ export class OidcSignIn {
     if (typeof tokens === "string") return failed(tokens, ended);
     const token = tokens.id_token;
     if (nonceOf(token) !== attempt.nonce || !(await isKnown(token))) return failed("unknown", ended);
-    const cookie = session.make({ token });
-    return fitsBrowsers(cookie) ? sentTo("/console/", cookie, ended) : failed("long", ended);
+    const { cookie, key } = session.create(token);
+    return fitsBrowsers(cookie) ? sentTo(`/console/#key=${key}`, cookie, ended) : failed("long", ended);
   }
 
   /** An issuer may list both methods but accept only the registered one. A rejected client does not use up the code. */

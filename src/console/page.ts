@@ -1,4 +1,5 @@
 import { firstRequests } from "./app/model/first_requests.ts";
+import { keyHeader, keyItem } from "./app/model/session_key.ts";
 import { strings } from "./app/strings.ts";
 
 /**
@@ -9,7 +10,7 @@ const reloader = `addEventListener("error", ({ target }) => target === window ||
 /** Saves a round trip: the data downloads together with the scripts. app/early_responses.ts takes the responses. */
 const prefetcher = () => `globalThis.earlyRequests = new Map(${JSON.stringify(firstRequests())}.map((path) => {
   const controller = new AbortController();
-  const headers = { accept: "application/json", "x-wherry-console": "1" };
+  const headers = { accept: "application/json", "${keyHeader}": localStorage.getItem("${keyItem}") ?? "" };
   const response = fetch(path, { headers, signal: controller.signal });
   response.catch(() => {});
   return [path, { response, controller }];

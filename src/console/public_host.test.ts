@@ -30,15 +30,29 @@ function server() {
       headers: { "x-wherry-console-host": "1", "x-real-ip": "198.51.100.7", ...headers },
     });
   const status = async (...what: Parameters<typeof request>) => (await handler.fetch(request(...what), peer)).status;
-  const cookie = sessionCookie(key).make({ token: "ada" }).split(";")[0] ?? "";
-  return { handler, request, status, seen, cookie, page: { cookie, "x-wherry-console": "1" } };
+  const session = sessionCookie(key).create("ada");
+  const cookie = session.cookie.split(";")[0] ?? "";
+  return {
+    handler,
+    request,
+    status,
+    seen,
+    cookie,
+    key: session.key,
+    page: { cookie, "x-wherry-console": session.key },
+  };
 }
 
 test("without a session, the hostname serves only the console's page", async () => {
   const { status, seen, cookie } = server();
   expect([await status("/"), await status("/console/"), await status("/console/app.js")]).toEqual([302, 200, 200]);
   for (const path of ["/version", "/healthz", "/cacerts", "/api/v1/pods", "/console/../version"])
-    for (const headers of [{}, { cookie }, { authorization: "Bearer admin", "x-wherry-console": "1" }])
+    for (const headers of [
+      {},
+      { cookie },
+      { cookie, "x-wherry-console": "1" },
+      { authorization: "Bearer admin", "x-wherry-console": "1" },
+    ])
       expect([path, await status(path, headers)]).toEqual([path, 401]);
   expect(seen).toEqual([]);
 });
@@ -58,7 +72,8 @@ test("the routes for nodes are not served even with a session", async () => {
 });
 
 test("only the console's own origin can open a WebSocket", async () => {
-  const { handler, request, seen, cookie } = server();
+  const { handler, request, seen, cookie, key } = server();
+  const socket = { cookie, "sec-websocket-protocol": `wherry-session-key.${key}` };
   for (const origin of [
     "https://shop.example.com",
     `http://${host}`,
@@ -66,7 +81,7 @@ test("only the console's own origin can open a WebSocket", async () => {
     "null",
     `https://${host}`,
   ])
-    await handler.upgrade(request("/api/v1/namespaces/a/pods/b/exec", { cookie, origin }), peer);
+    await handler.upgrade(request("/api/v1/namespaces/a/pods/b/exec", { ...socket, origin }), peer);
   expect(seen.map(({ authorization }) => authorization)).toEqual(["Bearer ada"]);
 });
 

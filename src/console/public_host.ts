@@ -2,7 +2,7 @@
 import type { HttpHandler, Peer } from "../env/http.ts";
 import { consoleHostHeader } from "../kinds/networking/console_ingress.ts";
 import { parseIp } from "../lib/ip.ts";
-import { isConsolePath, isSameOrigin, messageResponse, ownHeader, pathOf } from "./requests.ts";
+import { isConsolePath, messageResponse, pathOf, requestKey, socketKey } from "./requests.ts";
 import type { SessionCookie } from "./session_cookie.ts";
 
 /** Routes for nodes. A join token can sign in, so a session alone does not exclude them. */
@@ -10,25 +10,25 @@ const nodeRoutes = /\/wherry\/+v1\/+(join|agent)\b/;
 
 /** Must be the port's outermost handler. Other requests pass through unchanged. */
 export function withPublicHost(inner: HttpHandler, cookie: SessionCookie): HttpHandler {
-  const rejection = (request: Request, isFromPage: boolean): Response | undefined => {
+  const rejection = (request: Request, key: string | undefined): Response | undefined => {
     request.headers.delete("authorization");
     const path = pathOf(request.url);
     if (path === "/") return new Response(null, { status: 302, headers: { location: "/console/" } });
     if (nodeRoutes.test(decoded(path)))
       return messageResponse(404, "Nodes cannot connect through the console's hostname. Use a server's address.");
-    if (isFromPage && cookie.read(request) !== undefined) return undefined;
+    if (cookie.tokenOf(request, key) !== undefined) return undefined;
     return messageResponse(401, "This hostname serves only the web console. Sign in at /console/.");
   };
   return {
     fetch(request, peer) {
       if (!request.headers.has(consoleHostHeader)) return inner.fetch(request, peer);
-      const response = rejection(request, request.headers.has(ownHeader));
+      const response = rejection(request, requestKey(request));
       if (response !== undefined && !isConsolePath(pathOf(request.url))) return Promise.resolve(response);
       return inner.fetch(request, proxied(request, peer));
     },
     upgrade(request, peer) {
       if (!request.headers.has(consoleHostHeader)) return inner.upgrade(request, peer);
-      const response = rejection(request, isSameOrigin(request));
+      const response = rejection(request, socketKey(request));
       return response === undefined ? inner.upgrade(request, proxied(request, peer)) : Promise.resolve(response);
     },
   };

@@ -1,7 +1,26 @@
 /** How the console classifies a request, and the form of its own responses. */
+import { keyHeader, keyProtocol } from "./app/model/session_key.ts";
 
-/** Only a script of the same origin can set it. Another origin would need a CORS preflight, which is never granted. */
-export const ownHeader = "x-wherry-console";
+const protocolsHeader = "sec-websocket-protocol";
+const protocolsOf = ({ headers }: Request) => headers.get(protocolsHeader)?.split(/\s*,\s*/) ?? [];
+
+export const requestKey = ({ headers }: Request): string | undefined => headers.get(keyHeader) ?? undefined;
+
+export function socketKey(request: Request): string | undefined {
+  const offered = protocolsOf(request).find((protocol) => protocol.startsWith(keyProtocol));
+  return isSameOrigin(request) ? offered?.slice(keyProtocol.length) : undefined;
+}
+
+/** The API forwards some requests to pods and extension servers, which must not receive the session. */
+export function removeSession(request: Request): void {
+  const { headers } = request;
+  headers.delete("cookie");
+  // The API compresses more responses for requests that have this header.
+  if (headers.has(keyHeader)) headers.set(keyHeader, "1");
+  const protocols = protocolsOf(request).filter((protocol) => !protocol.startsWith(keyProtocol));
+  if (protocols.length === 0) headers.delete(protocolsHeader);
+  else headers.set(protocolsHeader, protocols.join(", "));
+}
 
 /** Avoids parsing a URL for every request. */
 export function pathOf(url: string): string {

@@ -53,12 +53,21 @@ const { test, newPage, signedIn, signInLink, open, card, button, confirm, kubect
 const rolledOut = (app: string) =>
   until(app, async () => (await ui.server.kubectl(["rollout", "status", app, "--timeout=30s"])).code === 0);
 
-const kept = (of: Page) => of.evaluate(() => [document.cookie, localStorage.length, sessionStorage.length]);
+const kept = (of: Page) => of.evaluate(() => [document.cookie, Object.keys(localStorage), sessionStorage.length]);
 
-test("the link signs in, and leaves nothing in the address, the storage or what scripts read", async () => {
+test("the link signs in, and leaves only the session's key where scripts can read it", async () => {
   expect(ui.page.url()).toBe(home);
-  expect(await kept(ui.page)).toEqual(["", 0, 0]);
+  expect(await kept(ui.page)).toEqual(["", ["wherry-session-key"], 0]);
   await ui.page.locator(".findings").getByText("the cluster is not backed up").waitFor();
+});
+
+test("a new tab shares the session, and the cookie alone does not", async () => {
+  const tab = await ui.page.context().newPage();
+  await tab.goto(home);
+  await tab.waitForSelector(".facts");
+  const status = () => fetch("/api/v1/nodes", { headers: { "x-wherry-console": "1" } }).then(({ status }) => status);
+  expect(await tab.evaluate(status)).toBe(401);
+  await tab.close();
 });
 
 test("a browser whose network changes loses responses, and still signs in", async () => {
@@ -461,7 +470,7 @@ test("a user signs in with OpenID Connect, and has the permissions of their grou
     await ada.getByText("openid email groups").waitFor();
     await ada.getByRole("link", { name: "I am Ada" }).click();
     await ada.getByTitle("ada@example.com").waitFor();
-    expect([ada.url(), ...(await kept(ada))]).toEqual([home, "", 0, 0]);
+    expect([ada.url(), ...(await kept(ada))]).toEqual([home, "", ["wherry-session-key"], 0]);
     await open("apps", ada);
     await ada.getByRole("link", { name: "web", exact: true }).waitFor();
     await open("browse/v1/secrets", ada);

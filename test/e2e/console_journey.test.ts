@@ -96,7 +96,12 @@ test("a pasted Compose file is deployed, and gets a domain with TLS", async () =
   await picture("3 domain");
   const path = "/api/v1/namespaces/kube-public/configmaps/wherry-internal-authority";
   const ca = await page.evaluate(
-    async (from) => (await (await fetch(from, { headers: { "x-wherry-console": "1" } })).json()).data["ca.crt"],
+    async (from) =>
+      (
+        await (
+          await fetch(from, { headers: { "x-wherry-console": localStorage.getItem("wherry-session-key") ?? "" } })
+        ).json()
+      ).data["ca.crt"],
     path,
   );
   await writeFile(inHost("ca.crt"), ca);

@@ -238,8 +238,10 @@ test("under a hostname, the console has a verified certificate and serves the AP
   await until("the page", async () => (await curl(host, "/console/")).includes("<title>Wherry"));
   expect(await curl(host, "/version")).toContain("serves only the web console");
   const jar = join(ui.server.directory, "cookies");
-  const session = ["-b", jar, "-c", jar, "-H", `Origin: https://${host}`, "-H", "X-Wherry-Console: 1"];
-  expect(await curl(host, "/console/session", ...session, "--json", JSON.stringify({ code }))).toContain("Signed in");
+  const session = ["-b", jar, "-c", jar, "-H", `Origin: https://${host}`];
+  const { key } = JSON.parse(await curl(host, "/console/session", ...session, "--json", JSON.stringify({ code })));
+  expect(await curl(host, "/version", ...session, "-H", "X-Wherry-Console: 1")).toContain("only the web console");
+  session.push("-H", `X-Wherry-Console: ${key}`);
   // Larger than a chunk of an upgrade's archive.
   const upload = join(ui.server.directory, "upload.json");
   await writeFile(upload, JSON.stringify({ metadata: { name: "uploaded" } }).padStart(2 << 20));

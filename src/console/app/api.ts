@@ -3,6 +3,7 @@ import { userManager } from "../../deploy/change_author.ts";
 import { takeEarlyResponse } from "./early_responses.ts";
 import type { Change } from "./model/actions.ts";
 import { withQuery } from "./model/paths.ts";
+import { keyHeader, keyItem, keyProtocol } from "./model/session_key.ts";
 
 export interface Cause {
   readonly field?: string;
@@ -36,6 +37,12 @@ export interface Call {
   readonly isRead?: boolean;
 }
 
+/** Read for each request, because another tab may have signed in again. */
+const sessionKey = () => globalThis.localStorage?.getItem(keyItem) ?? "";
+
+export const openSocket = (path: string, protocol: string): WebSocket =>
+  new WebSocket(`wss://${location.host}${path}`, [protocol, keyProtocol + sessionKey()]);
+
 const signedOut = new Set<() => void>();
 
 /** Calls `callback` when the server responds with 401. Returns a function that unsubscribes. */
@@ -47,7 +54,7 @@ export function whenSignedOut(callback: () => void): () => void {
 /** Rejects with an ApiFailure that has the server's message, or the status 0 if the server is unreachable. */
 export async function call(path: string, options: Call = {}): Promise<Response> {
   const { method = "GET", accept = "application/json", body, contentType = "application/json", signal } = options;
-  const headers: Record<string, string> = { accept, "x-wherry-console": "1" };
+  const headers: Record<string, string> = { accept, [keyHeader]: sessionKey() };
   if (body !== undefined) headers["content-type"] = contentType;
   const ask = () =>
     fetch(path, {

@@ -7,6 +7,7 @@ import { linkTo, useNow, usePolled, useRoute } from "./hooks.ts";
 import { membersPath } from "./model/first_requests.ts";
 import type { Members } from "./model/members.ts";
 import { anyState } from "./model/paths.ts";
+import { keyItem } from "./model/session_key.ts";
 import { homeRoute, type Route, routes } from "./routes.tsx";
 import { strings } from "./strings.ts";
 import { Icon, Notice } from "./ui/index.ts";
@@ -21,7 +22,11 @@ export function Frame({ user }: { readonly user: string }) {
   useEffect(() => void scrollTo(0, 0), [route, rest.slice(0, 3).join("/")]);
   const isUnreachable = members.failure?.status === 0 || cluster.failure?.status === 0;
   const needsNamespace = cluster.failure?.status === 403 && namespace === undefined;
-  const signOut = () => call("/console/session", { method: "DELETE" }).then(() => location.reload());
+  const signOut = () =>
+    call("/console/session", { method: "DELETE" }).then(() => {
+      localStorage.removeItem(keyItem);
+      location.reload();
+    });
   return (
     <>
       <header class="sidebar">

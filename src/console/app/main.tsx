@@ -3,12 +3,13 @@ import { render } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { type ApiFailure, whenSignedOut, whoAmI, withRetries } from "./api.ts";
 import { Frame } from "./frame.tsx";
+import { keyItem } from "./model/session_key.ts";
 import { addStyleNonces } from "./style_nonce.ts";
 import { issuerFailure, SignIn, signIn } from "./views/sign_in.tsx";
 
 const hasSession = document.querySelector<HTMLMetaElement>("meta[name=session]")?.content === "true";
 /** Set by the link from `wherry console`, or by the redirect after an OIDC sign-in. */
-const handedOver = /^#(code|failed)=(\w+)$/;
+const handedOver = /^#(code|key|failed)=(\w+)$/;
 
 function Console() {
   // undefined: not known yet. "": signed in, but the name is not known yet. null: signed out.
@@ -19,8 +20,9 @@ function Console() {
   const identify = () => withRetries(whoAmI).then(setUser, () => setUser(null));
   useLayoutEffect(() => {
     const [, key, value = ""] = handedOver.exec(location.hash) ?? [];
-    // Remove the one-time code from the URL and from the browser's history.
+    // Remove the code or key from the URL and from the browser's history.
     if (key !== undefined) history.replaceState(null, "", "/console/");
+    if (key === "key") localStorage.setItem(keyItem, value);
     if (key === "failed") setFailure(issuerFailure(value));
     const entering = key === "code" ? withRetries(() => signIn({ code: value })) : Promise.resolve();
     void entering.catch(setFailure).then(identify);

@@ -2,6 +2,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { type ProbeCache, probeTargetPorts, type Routes } from "../../diagnosis/closed_ports.ts";
 import type { Named, PodPort } from "../../diagnosis/observation.ts";
+import { openSocket } from "./api.ts";
 import { pathOf } from "./model/paths.ts";
 
 /** The node needs a moment to confirm a refusal. Most open ports respond sooner, by closing the connection. */
@@ -10,7 +11,7 @@ const errorChannel = 1;
 
 function isPortClosed({ namespace, name }: Named["metadata"], port: number): Promise<boolean> {
   const path = `${pathOf("v1", "pods", namespace, name)}/portforward?ports=${port}`;
-  const socket = new WebSocket(`wss://${location.host}${path}`, "v5.channel.k8s.io");
+  const socket = openSocket(path, "v5.channel.k8s.io");
   socket.binaryType = "arraybuffer";
   return new Promise((resolve) => {
     let errorText = "";

@@ -1,8 +1,9 @@
 import { useState } from "preact/hooks";
 import { consoleServerParameter } from "../../../kinds/networking/console_ingress.ts";
 import type { OidcFailure } from "../../oidc_sign_in.ts";
-import { ApiFailure, call, withRetries } from "../api.ts";
+import { ApiFailure, read, withRetries } from "../api.ts";
 import { Failure } from "../components.tsx";
+import { keyItem } from "../model/session_key.ts";
 import { strings } from "../strings.ts";
 import { Icon } from "../ui/index.ts";
 
@@ -72,5 +73,7 @@ export async function signIn(by: { readonly token: string } | { readonly code: s
   // Under the console's hostname, a code ends with the address of the server that created it: "CODE_192_0_2_11".
   const [code, ...server] = "code" in by ? by.code.split("_") : [];
   const query = server.length === 0 ? "" : `?${consoleServerParameter}=${server.join(".")}`;
-  await call(`/console/session${query}`, { method: "POST", body: JSON.stringify({ ...by, code, page }) });
+  const body = JSON.stringify({ ...by, code, page });
+  const { key } = await read<{ readonly key: string }>(`/console/session${query}`, { method: "POST", body });
+  localStorage.setItem(keyItem, key);
 }

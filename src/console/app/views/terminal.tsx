@@ -2,6 +2,7 @@ import { FitAddon } from "@xterm/addon-fit";
 import { Terminal } from "@xterm/xterm";
 import { useEffect, useRef } from "preact/hooks";
 import { command } from "../../../diagnosis/command_text.ts";
+import { openSocket } from "../api.ts";
 import { Command } from "../components.tsx";
 import { pathOf } from "../model/paths.ts";
 import { strings } from "../strings.ts";
@@ -34,10 +35,7 @@ export function TerminalView({ namespace, pod, container }: ShellProps) {
     terminal.attachCustomKeyEventHandler(({ key, shiftKey }) => !(key === "Tab" && shiftKey));
     const query = new URLSearchParams({ container, stdin: "true", stdout: "true", tty: "true" });
     for (const word of ["sh", "-c", shells]) query.append("command", word);
-    const socket = new WebSocket(
-      `wss://${location.host}${pathOf("v1", "pods", namespace, pod)}/exec?${query}`,
-      protocol,
-    );
+    const socket = openSocket(`${pathOf("v1", "pods", namespace, pod)}/exec?${query}`, protocol);
     socket.binaryType = "arraybuffer";
     const send = (channel: number, text: string) => {
       if (socket.readyState !== WebSocket.OPEN) return;

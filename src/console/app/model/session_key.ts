@@ -1,0 +1,9 @@
+/** Where the page keeps and sends the key without which the session cookie is useless (../../session_cookie.ts). */
+
+/** The item in localStorage, which is separate for each port and shared by all tabs. */
+export const keyItem = "wherry-session-key";
+
+export const keyHeader = "x-wherry-console";
+
+/** A WebSocket cannot have headers, so it offers a subprotocol that consists of this prefix and the key. */
+export const keyProtocol = "wherry-session-key.";
