@@ -6,8 +6,14 @@ import type { Observed } from "../../kinds/kind.ts";
 import { withComposeSettings } from "./compose.ts";
 import { containerConfig } from "./config.ts";
 
-function configured(settings: ContainerSettings, volumes: PodSpec["volumes"] = []) {
-  const container = { name: "app", image: "app" };
+function configured(
+  settings: ContainerSettings,
+  volumes: PodSpec["volumes"] = [],
+  { imageUser = "", runAsNonRoot = false, readOnly = false } = {},
+) {
+  const volumeMounts = volumes.map(({ name }) => ({ name, mountPath: `/${name}` }));
+  const mounts = volumeMounts.map(({ mountPath }) => ({ hostPath: "/host", containerPath: mountPath, readOnly }));
+  const container = { name: "app", image: "app", volumeMounts, securityContext: { runAsNonRoot } };
   const annotations = { [composeSettingsAnnotation]: JSON.stringify({ containers: { app: settings } }) };
   const pod: Observed<Pod> = {
     apiVersion: "v1",
@@ -17,14 +23,20 @@ function configured(settings: ContainerSettings, volumes: PodSpec["volumes"] = [
     status: {},
   };
   const plain = containerConfig({
-    ...{ pod, container, attempt: 0, env: [], mounts: [], devices: [], nodeMemoryBytes: 1, profileRoot: "" },
-    ...{ seccompDefault: true, imageUser: "", accounts: undefined, hasAppArmor: false },
+    ...{ pod, container, attempt: 0, env: [], mounts, devices: [], nodeMemoryBytes: 1, profileRoot: "" },
+    ...{
+      seccompDefault: true,
+      imageUser: settings.user ?? imageUser,
+      overrides: settings,
+      accounts: { passwd: "", group: "" },
+      hasAppArmor: false,
+    },
   });
   const image = { id: "1", tags: [], sizeBytes: 1, hasRegistryDigest: false, user: "" };
-  return withComposeSettings(plain, { pod, container, image, isEmpty: () => false });
+  return withComposeSettings(plain, { pod, container, image, isEmpty: () => true });
 }
 
-test("the annotation alone grants no raised ulimit, GPU or device, because Pod Security does not check it", () => {
+test("the annotation alone grants no raised ulimit, GPU or device", () => {
   const ulimits = [{ name: "nofile", soft: 65_536, hard: 65_536 }];
   expect(configured({ ulimits })).toMatchObject({ ulimits });
   const privileged: ContainerSettings[] = [
@@ -37,4 +49,22 @@ test("the annotation alone grants no raised ulimit, GPU or device, because Pod S
     expect(() => configured(settings)).toThrow("hostPath");
     expect(configured(settings, [{ name: "v", hostPath: { path: "/dev/null" } }])).toMatchObject(settings);
   }
+});
+
+test("runAsNonRoot rejects every user that could be root, from the annotation or from the image", () => {
+  const runAsNonRoot = true;
+  for (const user of ["0", "00", "00:5", "root", "+0", "-0", "0x0", " 0", "4294967296", `1${"0".repeat(21)}`]) {
+    expect(() => configured({ user }, [], { runAsNonRoot })).toThrow("runAsNonRoot");
+    expect(() => configured({}, [], { runAsNonRoot, imageUser: user })).toThrow("runAsNonRoot");
+  }
+  expect(configured({}, [], { runAsNonRoot, imageUser: "01000" }).security.runAsUser).toBe(1000);
+});
+
+test("the annotation cannot exceed a volume's sizeLimit, or write to a read-only mount", () => {
+  const memory = [{ name: "v", emptyDir: { medium: "Memory", sizeLimit: "1Mi" } }];
+  const tmpfs = { "/v": ["rw", "size=100%", "exec"] };
+  expect(configured({ tmpfs }, memory, { readOnly: true }).mounts[0]?.tmpfs).toEqual(["exec", "ro", "size=1048576"]);
+  const host = [{ name: "v", hostPath: { path: "/host" } }];
+  const isFilled = (readOnly: boolean) => configured({ fill: ["/v"] }, host, { readOnly }).mounts[0]?.fillFromImage;
+  expect([isFilled(false), isFilled(true)]).toEqual([true, undefined]);
 });

@@ -10,6 +10,7 @@ import {
 } from "../../kinds/core/pod/compose_settings.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { integerValue, parseQuantity } from "../../kinds/machinery/quantity.ts";
 import { hostnameOf } from "./config.ts";
 import { type AnyContainer, ConfigError } from "./environment.ts";
 import type { ContainerConfig, Mount, ObservedContainer, ObservedImage } from "./runtime.ts";
@@ -43,7 +44,9 @@ export interface ComposeInput {
 export function withComposeSettings(config: ContainerConfig, input: ComposeInput): ContainerConfig {
   const { pod, container, image } = input;
   const settings = containerSettings(pod, container);
-  if (settings === undefined) return config;
+  // A container inherits the labels of its image, which must not add a probe to the pod.
+  const labels = { ...config.labels, [healthCheckLabel]: "", [imagePortsLabel]: "" };
+  if (settings === undefined) return { ...config, labels };
   if (needsHostAccess(settings) && !pod.spec.volumes?.some(({ hostPath }) => hostPath !== undefined))
     throw new ConfigError("raised ulimits and GPUs need a pod with a hostPath volume: apply the Compose file again");
   const devices = [...(config.devices ?? [])];
@@ -59,10 +62,13 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
       return [];
     }
     const tmpfs = settings.tmpfs?.[containerPath];
-    if (tmpfs !== undefined && volume.emptyDir?.medium === "Memory") return [{ ...mount, tmpfs }];
+    if (tmpfs !== undefined && volume.emptyDir?.medium === "Memory")
+      return [{ ...mount, tmpfs: withinSpec(tmpfs, mount, volume.emptyDir.sizeLimit) }];
     const isData = (volume.persistentVolumeClaim ?? volume.hostPath ?? volume.nfs) !== undefined;
+    // A policy may allow a host path only because it is read-only.
+    const isWritable = volume.hostPath === undefined || !mount.readOnly;
     const isFilled =
-      (isData || volume.emptyDir) && settings.fill?.includes(containerPath) && input.isEmpty(volume.name);
+      (isData || volume.emptyDir) && isWritable && settings.fill?.includes(containerPath) && input.isEmpty(volume.name);
     if (isFilled) return [{ ...mount, fillFromImage: true }];
     return [isData && mount.readOnly && !mount.recursiveReadOnly ? { ...mount, defaultReadOnly: true } : mount];
   });
@@ -83,11 +89,22 @@ export function withComposeSettings(config: ContainerConfig, input: ComposeInput
     ...(settings.pidsLimit === undefined ? {} : { pidsLimit: settings.pidsLimit }),
     ...(settings.init ? { init: true } : {}),
     labels: {
-      ...config.labels,
+      ...labels,
       ...(check ? { [healthCheckLabel]: JSON.stringify(check) } : {}),
       [imagePortsLabel]: (image.exposedPorts ?? []).slice(0, maxImagePorts).join(","),
     },
   };
+}
+
+/** The spec's `readOnly` and `sizeLimit` take precedence over the options, because admission sees only the spec. */
+function withinSpec(options: readonly string[], { readOnly }: Mount, sizeLimit: string | undefined): string[] {
+  const bytes = sizeLimit === undefined ? 0 : integerValue(parseQuantity(sizeLimit));
+  const isReplaced = (option: string) => (readOnly && /^r[ow]$/.test(option)) || (bytes > 0 && /^size=/.test(option));
+  return [
+    ...options.filter((option) => !isReplaced(option)),
+    ...(readOnly ? ["ro"] : []),
+    ...(bytes > 0 ? [`size=${bytes}`] : []),
+  ];
 }
 
 /** Many programs take KUBERNETES_SERVICE_HOST as the sign to use the API, for which the container has no token. */
@@ -108,7 +125,7 @@ export function imagePortsMessage(pod: Observed<Pod>, containers: readonly Obser
 /** The container's spec, with the probes for the health check of its image. */
 export function withImageProbes(spec: AnyContainer, { labels }: ObservedContainer): AnyContainer {
   const text = labels[healthCheckLabel];
-  if (text === undefined || spec.readinessProbe !== undefined) return spec;
+  if (!text || spec.readinessProbe !== undefined) return spec;
   try {
     const { command, ...timing } = HealthCheck.parse(JSON.parse(text));
     // Probes expand $(NAME), and read "$$" as "$".

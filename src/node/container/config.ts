@@ -1,5 +1,6 @@
 /** Builds the runtime configuration of a pod's sandbox and containers. Pure. */
 
+import { isRootUser } from "../../kinds/core/pod/compose_settings.ts";
 import type { AppArmorProfile, SeccompProfile } from "../../kinds/core/pod/container.ts";
 import { dottedSysctl } from "../../kinds/core/pod/sysctl_names.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
@@ -22,6 +23,8 @@ import type {
 import { type ResolvedUser, resolveUser, type UserInput } from "./user.ts";
 
 export const graceLabel = "io.kubernetes.pod.terminationGracePeriod";
+
+const maxUserId = 2 ** 31 - 1;
 
 export function identityOf(pod: Observed<Pod>): { namespace: string; name: string; uid: string } {
   return { namespace: pod.metadata.namespace ?? "default", name: pod.metadata.name, uid: pod.metadata.uid };
@@ -185,7 +188,7 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
   const words = (list: readonly string[] | undefined) => list?.map((word) => expand(word, variables));
   const command = words(container.command);
   const args = words(container.args);
-  refuseRoot(pod, container, input.imageUser);
+  const verifiedUser = nonRootUser(pod, container, input.imageUser);
   refuseUnenforced(input);
   const { request, user } = resolveUser(input);
   const recursiveReadOnly = input.mounts.filter((mount) => mount.recursiveReadOnly).map((mount) => mount.containerPath);
@@ -206,7 +209,7 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
     stdinOnce: container.stdinOnce ?? false,
     tty: container.tty ?? false,
     resources: resourcesOf(container, pod, input.nodeMemoryBytes),
-    security: securityOf(input, request),
+    security: securityOf(input, { ...verifiedUser, ...request }),
     ...(input.processesOf === undefined ? {} : { processesOf: input.processesOf }),
     labels: {
       [graceLabel]: String(pod.spec.terminationGracePeriodSeconds ?? 30),
@@ -227,19 +230,26 @@ function refuseUnenforced({ container, hasAppArmor }: ContainerConfigInput): voi
     throw new ConfigError("windowsOptions.hostProcess is not supported: it needs a Windows node");
 }
 
-function refuseRoot(pod: Observed<Pod>, container: AnyContainer, imageUser: string): void {
-  if (!(container.securityContext?.runAsNonRoot ?? pod.spec.securityContext?.runAsNonRoot)) return;
+/**
+ * Enforces runAsNonRoot. Returns the user ID to request, because Docker would otherwise take it from the image that
+ * has the tag when the container is created, and a pull may have moved the tag by then.
+ */
+function nonRootUser(pod: Observed<Pod>, container: AnyContainer, imageUser: string): { runAsUser?: number } {
+  if (!(container.securityContext?.runAsNonRoot ?? pod.spec.securityContext?.runAsNonRoot)) return {};
   const user = container.securityContext?.runAsUser ?? pod.spec.securityContext?.runAsUser;
   const where = `(pod: "${pod.metadata.name}_${pod.metadata.namespace}(${pod.metadata.uid})", container: ${container.name})`;
   if (user === 0) throw new ConfigError(`container's runAsUser breaks non-root policy ${where}`);
-  if (user !== undefined) return;
+  if (user !== undefined) return {};
   const named = imageUser.split(":")[0] ?? "";
-  if (named === "" || named === "0" || named === "root")
-    throw new ConfigError(`container has runAsNonRoot and image will run as root ${where}`);
+  if (isRootUser(imageUser)) throw new ConfigError(`container has runAsNonRoot and image will run as root ${where}`);
   if (!/^\d+$/.test(named))
     throw new ConfigError(
       `container has runAsNonRoot and image has non-numeric user (${named}), cannot verify user is non-root ${where}`,
     );
+  // Docker looks a larger number up as a name, and some runtimes truncate it to 32 bits. Both can result in root.
+  if (Number(named) > maxUserId)
+    throw new ConfigError(`container has runAsNonRoot and its user ID ${named} is above ${maxUserId} ${where}`);
+  return { runAsUser: Number(named) };
 }
 
 function isStorage(volume: NonNullable<Observed<Pod>["spec"]["volumes"]>[number]): boolean {

@@ -1,3 +1,4 @@
+import { composeSettingsAnnotation } from "../../../kinds/core/pod/compose_settings.ts";
 import { PodTemplateSpec } from "../../../kinds/core/pod/spec.ts";
 import { Pod, podKind } from "../../../kinds/core/pod.ts";
 import { checkMessage } from "../../../kinds/machinery/check.ts";
@@ -163,6 +164,7 @@ function significantOf({ annotations, spec }: CheckedPod): unknown {
     containers.map((container) => [container.name, container.image]);
   return [
     Object.entries(annotations).filter(([key]) => key.includes("seccomp.security.alpha.kubernetes.io/")),
+    annotations[composeSettingsAnnotation],
     image(spec.containers),
     image(spec.initContainers),
     image(spec.ephemeralContainers),

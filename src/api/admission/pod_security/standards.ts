@@ -1,5 +1,6 @@
 import * as baseline from "./baseline_checks.ts";
 import { type Check, type CheckedPod, unlessUserNamespace, unlessWindows, type Violation } from "./checked_pod.ts";
+import * as compose from "./compose_checks.ts";
 import * as restricted from "./restricted_checks.ts";
 
 export const levels = ["privileged", "baseline", "restricted"] as const;
@@ -42,7 +43,7 @@ const sysctls29 = [
 const sysctls32 = [...sysctls29, "net.ipv4.tcp_rmem", "net.ipv4.tcp_wmem"];
 const seLinuxTypes = ["container_t", "container_init_t", "container_kvm_t"];
 
-/** The published standards up to 1.35, in the order in which violations are told. */
+/** The published standards up to 1.35 and then the checks of Compose settings, in the order of reporting. */
 const standards: readonly Entry[] = [
   { level: "baseline", versions: [[0, baseline.appArmorProfile]] },
   { level: "baseline", replacedSince: 22, versions: [[0, baseline.capabilities]] },
@@ -119,6 +120,8 @@ const standards: readonly Entry[] = [
       [25, unlessWindows(restricted.requiredSeccompProfile)],
     ],
   },
+  { level: "baseline", versions: [[0, compose.hostAccess]] },
+  { level: "restricted", versions: [[0, compose.rootUser]] },
 ];
 
 /** What the pod does that the standard forbids. */

@@ -1,6 +1,6 @@
 /**
  * The settings of a Compose service that a pod's spec cannot express, or that depend on the image. They travel in an
- * annotation, which Pod Security does not check, so none of them may grant more than the spec or an image can.
+ * annotation. None of them may grant more than the spec or an image can: see "Compose settings" in node/DESIGN.md.
  */
 import { z } from "zod";
 
@@ -86,6 +86,9 @@ export function needsHostAccess({ ulimits = [], deviceRequests = [], deviceCgrou
   const isRaised = ({ name, hard }: Ulimit) => (hard < 0 ? Infinity : hard) > (defaultUlimits[name] ?? Infinity);
   return deviceRequests.length > 0 || deviceCgroupRules.length > 0 || ulimits.some(isRaised);
 }
+
+/** Whether a Dockerfile's USER, or a Compose `user`, is root whatever the image contains. */
+export const isRootUser = (user: string): boolean => /^(0*|root)(:|$)/.test(user);
 
 const ComposeSettings = z.object({
   containers: z.record(z.string(), ContainerSettings).default({}),

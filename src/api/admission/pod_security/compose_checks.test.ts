@@ -1,0 +1,30 @@
+import { expect, test } from "bun:test";
+import { type ContainerSettings, composeSettingsAnnotation } from "../../../kinds/core/pod/compose_settings.ts";
+import { type Level, violationsOf } from "./standards.ts";
+
+function reasons(level: Level, settings: ContainerSettings, more = {}): string[] {
+  const securityContext = { allowPrivilegeEscalation: false, capabilities: { drop: ["ALL"] }, ...more };
+  const spec = {
+    securityContext: { runAsNonRoot: true, seccompProfile: { type: "RuntimeDefault" } },
+    containers: [],
+    initContainers: [{ name: "app", securityContext }],
+  };
+  const annotations = { [composeSettingsAnnotation]: JSON.stringify({ containers: { app: settings } }) };
+  return violationsOf({ level, minor: "latest" }, { annotations, spec }).map(({ reason }) => reason);
+}
+
+test("restricted rejects every spelling of root, unless the spec sets the user", () => {
+  for (const user of ["0", "00", "000:1000", "root", "root:staff", "", ":5"]) {
+    expect([user, reasons("restricted", { user })]).toEqual([user, ["root user"]]);
+    expect([...reasons("baseline", { user }), ...reasons("restricted", { user }, { runAsUser: 5 })]).toEqual([]);
+  }
+  for (const user of ["1000", "010", "1000:0"]) expect(reasons("restricted", { user })).toEqual([]);
+});
+
+test("baseline and restricted reject raised ulimits and devices", () => {
+  for (const level of ["baseline", "restricted"] as const) {
+    expect(reasons(level, { deviceCgroupRules: ["b 8:* rwm"] })).toEqual(["raised ulimits or devices"]);
+    expect(reasons(level, { ulimits: [{ name: "rtprio", soft: 1, hard: 1 }] })).toEqual(["raised ulimits or devices"]);
+    expect(reasons(level, { ulimits: [{ name: "nofile", soft: 1024, hard: 1024 }] })).toEqual([]);
+  }
+});

@@ -1,0 +1,34 @@
+/** Applies the Pod Security Standards to the Compose settings annotation. The node enforces the same rules. */
+import {
+  composeSettingsAnnotation,
+  composeSettingsOf,
+  isRootUser,
+  needsHostAccess,
+} from "../../../kinds/core/pod/compose_settings.ts";
+import { type Check, containersOf, namesOf } from "./checked_pod.ts";
+
+export const hostAccess: Check = ({ annotations, spec }) => {
+  // The check of volumes already rejects such a pod.
+  if (spec.volumes?.some(({ hostPath }) => hostPath !== undefined)) return undefined;
+  const settings = composeSettingsOf({ metadata: { annotations } })?.containers ?? {};
+  const bad = containersOf(spec).filter(({ name }) => needsHostAccess(settings[name] ?? {}));
+  if (bad.length === 0) return undefined;
+  return {
+    reason: "raised ulimits or devices",
+    detail: `${namesOf(bad)} must not raise ulimits or request devices in ${composeSettingsAnnotation}`,
+  };
+};
+
+export const rootUser: Check = ({ annotations, spec }) => {
+  const settings = composeSettingsOf({ metadata: { annotations } })?.containers ?? {};
+  const bad = containersOf(spec).filter(({ name, securityContext }) => {
+    const user = settings[name]?.user;
+    const isOverridden = (securityContext?.runAsUser ?? spec.securityContext?.runAsUser) !== undefined;
+    return user !== undefined && !isOverridden && isRootUser(user);
+  });
+  if (bad.length === 0) return undefined;
+  return {
+    reason: "root user",
+    detail: `${namesOf(bad)} must not set the user to root in ${composeSettingsAnnotation}`,
+  };
+};
