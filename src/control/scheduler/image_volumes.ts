@@ -1,10 +1,18 @@
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
-import { composeServiceOf, imageVolumeOf, isClaimed, isSameService } from "../../kinds/storage/image_volumes.ts";
+import {
+  composeServiceOf,
+  imageVolumeOf,
+  isClaimed,
+  isLeftBehind,
+  isSameService,
+} from "../../kinds/storage/image_volumes.ts";
 import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
 /** Schedules a pod of a Compose service to the node where a previous pod left its image volumes, if there is one. */
 export function imageVolumes(host: PluginHost): SchedulerPlugin {
   const volumes = host.informers.of(persistentVolumeKind);
+  const namespaces = host.informers.of(namespaceKind);
   const retry = (volume: Parameters<typeof imageVolumeOf>[0]) => {
     if (imageVolumeOf(volume) !== undefined) host.retry();
   };
@@ -15,7 +23,9 @@ export function imageVolumes(host: PluginHost): SchedulerPlugin {
       const service = composeServiceOf(pod);
       if (service === undefined || pod.metadata.ownerReferences?.some(({ kind }) => kind === "DaemonSet"))
         return undefined;
+      const namespace = namespaces.get(undefined, service.namespace);
       const recorded = volumes.list().flatMap((volume) => {
+        if (namespace !== undefined && isLeftBehind(volume, namespace)) return [];
         const record = imageVolumeOf(volume);
         const isOwn = record !== undefined && isSameService(record, service) && isClaimed(volume);
         return isOwn ? [{ ...record, claim: volume.spec.claimRef?.name }] : [];

@@ -64,6 +64,19 @@ export function isClaimed({ metadata, spec, status }: Observed<PersistentVolume>
   return !spec.claimRef.uid || (status.phase !== "Released" && status.phase !== "Failed");
 }
 
+/**
+ * Whether the volume never got its claim, and was created for an earlier namespace of the same name. Its data is not
+ * for the present namespace. Every other volume belongs to the claim whose UID it has.
+ */
+export function isLeftBehind(
+  { metadata, spec }: Observed<PersistentVolume>,
+  namespace: { readonly metadata: { readonly creationTimestamp: string } },
+): boolean {
+  return (
+    !spec.claimRef?.uid && Date.parse(metadata.creationTimestamp) < Date.parse(namespace.metadata.creationTimestamp)
+  );
+}
+
 /** The slot that each pod has used last, by the pod's UID. */
 export function slotsByPod(volumes: readonly Observed<PersistentVolume>[]): Map<string, string> {
   return new Map(

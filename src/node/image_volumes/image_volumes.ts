@@ -8,11 +8,12 @@ import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { nameSuffix } from "../../env/random.ts";
-import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
+import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { composeSettingsOf } from "../../kinds/core/pod/compose_settings.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { type ComposeService, composeServiceOf } from "../../kinds/storage/image_volumes.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { type ComposeService, composeServiceOf, type ImageVolume } from "../../kinds/storage/image_volumes.ts";
 import { type ContainerConfig, type ContainerRuntime, RuntimeError } from "../container/runtime.ts";
 import type { DockerVolumes, MountedVolume } from "./docker_volumes.ts";
 import {
@@ -43,6 +44,8 @@ interface Existing {
 }
 
 const retryMs = 5000;
+/** After a claim was rejected, the pod does not try again for this long, because each try writes a PersistentVolume. */
+const rejectionMs = 15_000;
 /** Slots that were released within this time count as released together. */
 const togetherMs = 5000;
 
@@ -62,6 +65,8 @@ export class ImageVolumes {
   readonly #locks = new Map<string, Promise<unknown>>();
   /** The UIDs of the pods that have a slot. */
   readonly #users = new Set<string>();
+  /** By pod UID. */
+  readonly #rejections = new Map<string, { readonly error: RuntimeError; readonly untilMs: number }>();
   readonly #firstPass = Promise.withResolvers<void>();
   #isSurveyed = false;
 
@@ -79,6 +84,7 @@ export class ImageVolumes {
   #release(pod: Observed<Pod>): void {
     const { client, clock, log, nodeName } = this.#options;
     const { uid } = pod.metadata;
+    this.#rejections.delete(uid);
     const service = composeServiceOf(pod);
     if (service === undefined || !this.#users.delete(uid)) return;
     this.#locked(service, async () => {
@@ -170,8 +176,14 @@ export class ImageVolumes {
     const slot = known[0]?.slot ?? this.#newSlot();
     await ensureRecreateStrategy(client, service);
     for (const { name, containerPath } of volumes)
-      if (!known.some(({ dockerVolume }) => dockerVolume === name))
-        await this.#record(pod, service, slot, containerPath, name);
+      if (!known.some(({ dockerVolume }) => dockerVolume === name)) {
+        const { volume, record } = await this.#record(pod, service, slot, containerPath, name);
+        // The container already has data in it. The next pod waits until the claim exists.
+        await ensureClaim(client, volume, record).catch((error: unknown) => {
+          const message = `${containerPath} is kept in the PersistentVolume ${volume.metadata.name}, but its claim cannot be created: ${describeError(error)}`;
+          this.#events.report(pod, "Warning", "ImageVolumeUnclaimed", message);
+        });
+      }
   }
 
   async #volumesFor(config: ContainerConfig): Promise<MountedVolume[]> {
@@ -208,6 +220,8 @@ export class ImageVolumes {
   async #assign(pod: Observed<Pod>, service: ComposeService, paths: readonly string[]): Promise<MountedVolume[]> {
     const { client, clock, docker, nodeName } = this.#options;
     const { uid } = pod.metadata;
+    const rejection = this.#rejections.get(uid);
+    if (rejection !== undefined && clock.monotonicMs() < rejection.untilMs) throw rejection.error;
     // This is read first, so that a volume that becomes available in between is among the records.
     const unavailable = await unavailableSlots(client, service);
     const records = (await recordsOf(client, service, nodeName)).filter(({ isLive }) => isLive);
@@ -223,13 +237,13 @@ export class ImageVolumes {
     for (const path of paths) {
       const record = own.find((each) => each.path === path);
       if (record !== undefined) {
-        await this.#claim(pod, record);
+        await this.#claim(pod, record.volume, record);
         if (!(await docker.exists(record.dockerVolume))) {
           const message = `the Docker volume ${record.dockerVolume} was removed outside Wherry, so ${path} starts empty`;
           this.#events.report(pod, "Warning", "ImageVolumeLost", message);
         }
       }
-      const name = record?.dockerVolume ?? (await this.#record(pod, service, slot, path));
+      const name = record?.dockerVolume ?? (await this.#create(pod, service, slot, path));
       volumes.push({ name, containerPath: path });
     }
     return volumes;
@@ -265,42 +279,55 @@ export class ImageVolumes {
     return `${Math.floor(clock.now()).toString(36)}-${nameSuffix(random)}`;
   }
 
-  /** Records the Docker volume `existing`, or a new one. Returns its name. */
+  /** Records the Docker volume `existing`, or a new one, as a PersistentVolume. */
   async #record(
     pod: Observed<Pod>,
     service: ComposeService,
     slot: string,
     path: string,
     existing?: string,
-  ): Promise<string> {
+  ): Promise<{ readonly volume: Observed<PersistentVolume>; readonly record: ImageVolume }> {
     const { client, clock, docker, random, nodeName } = this.#options;
     const id = nameSuffix(random, 12);
     const dockerVolume = existing ?? `wherry_${service.namespace}_${service.project}_${service.service}_${id}`;
     const record = { ...service, slot, path, node: nodeName, dockerVolume };
     const hostPath = await docker.ensure(dockerVolume);
     const volume = await createVolume(client, record, { id, hostPath, podUid: pod.metadata.uid, nowMs: clock.now() });
-    await this.#claim(pod, { ...record, volume });
-    return dockerVolume;
+    return { volume, record };
   }
 
-  /** The volume works without its claim, so a quota on claims does not stop the pod. */
-  async #claim(
-    pod: Observed<Pod>,
-    { volume, ...record }: Omit<Recorded, "lastPod" | "lastUsedMs" | "isLive">,
-  ): Promise<void> {
-    const { namespace, project, service, slot, path, node, dockerVolume } = record;
-    await ensureClaim(this.#options.client, volume, {
-      namespace,
-      project,
-      service,
-      slot,
-      path,
-      node,
-      dockerVolume,
-    }).catch((error: unknown) => {
-      const message = `${path} is kept in the PersistentVolume ${volume.metadata.name}, but its claim cannot be created: ${describeError(error)}`;
-      this.#events.report(pod, "Warning", "ImageVolumeUnclaimed", message);
-    });
+  /** Creates a volume with its claim, and returns its name in Docker. Leaves nothing behind if the claim is rejected. */
+  async #create(pod: Observed<Pod>, service: ComposeService, slot: string, path: string): Promise<string> {
+    const { client, docker } = this.#options;
+    const { volume, record } = await this.#record(pod, service, slot, path);
+    try {
+      await this.#claim(pod, volume, record);
+    } catch (error) {
+      // After any other error the claim may exist, and the next try uses this volume.
+      if (error instanceof RuntimeError) {
+        const { name, uid } = volume.metadata;
+        await client.delete(persistentVolumeKind, { name }, { preconditions: { uid } });
+        await docker.remove(record.dockerVolume);
+      }
+      throw error;
+    }
+    return record.dockerVolume;
+  }
+
+  /** Rejects with RuntimeError if admission denies the claim, for example because of a quota. */
+  async #claim(pod: Observed<Pod>, volume: Observed<PersistentVolume>, record: ImageVolume): Promise<void> {
+    const { client, clock } = this.#options;
+    try {
+      await ensureClaim(client, volume, record);
+    } catch (cause) {
+      if (!(cause instanceof StatusError) || ![400, 403, 422].includes(cause.code)) throw cause;
+      const error = new RuntimeError(
+        "Unknown",
+        `the image's VOLUME ${record.path} needs a claim, which was rejected: ${cause.message}. Have an administrator allow the claim, or mount a volume or a tmpfs at that path`,
+      );
+      this.#rejections.set(pod.metadata.uid, { error, untilMs: clock.monotonicMs() + rejectionMs });
+      throw error;
+    }
   }
 
   async #locked<T>({ namespace, project, service }: ComposeService, work: () => Promise<T>): Promise<T> {

@@ -1,6 +1,7 @@
 /** The PersistentVolumes and claims that record image volumes. */
 import type { Client } from "../../client/client.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -12,6 +13,7 @@ import {
   imageVolumeKey,
   imageVolumeOf,
   isClaimed,
+  isLeftBehind,
   isSameService,
   lastPodAnnotation,
   lastUsedAnnotation,
@@ -37,11 +39,16 @@ export async function recordsOf(client: Client, service: ComposeService, node: s
   const labelSelector = `${imageVolumeKey},${composeProjectLabel}=${service.project}`;
   const { items } = await client.list(persistentVolumeKind, { labelSelector });
   const claims = await client.list(persistentVolumeClaimKind, { namespace: service.namespace, labelSelector });
+  const namespace = await client.get(namespaceKind, { name: service.namespace });
   return items.flatMap((volume) => {
     const record = imageVolumeOf(volume);
     if (record?.node !== node || !isSameService(record, service)) return [];
     const uid = volume.spec.claimRef?.uid;
-    const hasClaim = !uid || claims.items.some(({ metadata }) => metadata.uid === uid && !metadata.deletionTimestamp);
+    // A restore creates both the volume and its claim, and they may not be bound yet.
+    const hasClaim = uid
+      ? claims.items.some(({ metadata }) => metadata.uid === uid && !metadata.deletionTimestamp)
+      : !isLeftBehind(volume, namespace) ||
+        claims.items.some(({ metadata }) => metadata.name === volume.spec.claimRef?.name);
     const lastPod = volume.metadata.annotations?.[lastPodAnnotation];
     const lastUsedMs = Number(volume.metadata.annotations?.[lastUsedAnnotation]) || 0;
     return [{ ...record, volume, lastPod, lastUsedMs, isLive: isClaimed(volume) && hasClaim }];
@@ -60,7 +67,9 @@ export async function unavailableSlots(client: Client, service: ComposeService):
   for (const claim of claims.items) {
     const record = imageVolumeOf(claim);
     if (record === undefined || !isSameService(record, service) || claim.metadata.deletionTimestamp) continue;
-    const volume = items.find(({ metadata }) => metadata.name === claim.spec.volumeName);
+    const volume = items.find(
+      ({ metadata, spec }) => metadata.name === claim.spec.volumeName && spec.claimRef?.namespace === service.namespace,
+    );
     const hold = volume && holdOf(volume);
     if (hold !== undefined) slots.set(record.slot, `${record.path}: ${describeHold(hold)}`);
     else if (volume === undefined)
@@ -128,7 +137,7 @@ export async function ensureClaim(
 ): Promise<void> {
   const { claimRef } = volume.spec;
   if (claimRef?.name === undefined || claimRef.uid) return;
-  const annotations = { [imageVolumeKey]: JSON.stringify(record) };
+  const annotations = { [imageVolumeKey]: JSON.stringify(imageVolumeOf(volume)) };
   await client
     .create(persistentVolumeClaimKind, {
       metadata: { namespace: record.namespace, name: claimRef.name, labels: labelsOf(record), annotations },

@@ -1,11 +1,14 @@
 /** Tests image volumes of Compose services, on simulated nodes with Docker volumes in memory. */
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { type Deployment, deploymentKind } from "../../kinds/apps/deployment.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { podKind } from "../../kinds/core/pod.ts";
+import { resourceQuotaKind } from "../../kinds/core/resource_quota.ts";
 import { editable } from "../../kinds/kind.ts";
 import { composeProjectLabel, composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
+import { createVolume } from "../../node/image_volumes/records.ts";
 import { SimDockerVolumes } from "../devices/docker_volumes.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SimulatedNode } from "../node.ts";
@@ -201,5 +204,35 @@ test("scaling down keeps the oldest volumes, whichever pods are newest", async (
     await mounted();
     await scale(1, { metadata: { annotations: { change: "1" } } });
     expect(await mounted()).toEqual(one);
+  });
+});
+
+test("a pod waits while a quota denies the claim of its image volume, and leaves no volume behind", async () => {
+  await simulate(1, async (sim) => {
+    const { client, volumes, now, mounted } = await boot(sim);
+    const quota = { namespace, name: "no-storage" };
+    await now(client.create(resourceQuotaKind, { metadata: quota, spec: { hard: { persistentvolumeclaims: "0" } } }));
+    await sim.clock.advance(2000);
+    await now(client.create(deploymentKind, deployment()));
+    expect([await mounted(), [...volumes]]).toEqual([[], []]);
+    expect((await now(client.list(persistentVolumeKind))).items).toEqual([]);
+    const [pod] = (await now(client.list(podKind, { namespace }))).items;
+    expect(pod?.status.containerStatuses?.[0]?.state?.waiting?.message).toContain("exceeded quota: no-storage");
+    await now(client.delete(resourceQuotaKind, quota));
+    await mounted();
+    expect(await mounted()).toHaveLength(1);
+  });
+});
+
+test("a volume that never got a claim is not given to a later namespace of the same name", async () => {
+  await simulate(1, async (sim) => {
+    const { node, client, now, mounted } = await boot(sim);
+    const service = { namespace: "team", project: "shop", service: "db" };
+    const record = { ...service, slot: "1", path: "/data", node: node.config.nodeName, dockerVolume: "earlier" };
+    await now(createVolume(client, record, { id: "abcde", hostPath: "/earlier", podUid: "gone" }));
+    await sim.clock.advance(2000);
+    await now(client.create(namespaceKind, { metadata: { name: "team" } }));
+    await now(client.create(deploymentKind, { ...deployment(), metadata: { namespace: "team", name: "db" } }));
+    expect(await mounted()).toEqual([expect.stringContaining("wherry_team_shop_db_")]);
   });
 });
