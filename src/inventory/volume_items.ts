@@ -24,6 +24,20 @@ export function isOwner({ metadata }: Claim, { spec: { claimRef } }: Volume): bo
   return claimRef.uid === metadata.uid;
 }
 
+/** Whether the volume has no owner yet, and only a claim of this name can bind it. */
+export function isReservedFor(
+  { spec: { claimRef } }: Volume,
+  { namespace, name }: { readonly namespace?: string | undefined; readonly name: string },
+): boolean {
+  return claimRef?.namespace === namespace && claimRef?.name === name && !claimRef.uid;
+}
+
+/** The claim's own volume among `volumes`. Its `volumeName` may name the volume of any other claim. */
+export function volumeOfClaim(claim: Claim, volumes: readonly Volume[]): Volume | undefined {
+  const volume = volumes.find(({ metadata }) => metadata.name === claim.spec.volumeName);
+  return volume !== undefined && (isOwner(claim, volume) || isReservedFor(volume, claim.metadata)) ? volume : undefined;
+}
+
 /** The node that has the data: the holder of a replicated volume, or the only node that the node affinity names. */
 export function nodeOfVolume(volume: Volume): string | undefined {
   const named = (volume.spec.nodeAffinity?.required?.nodeSelectorTerms ?? [])

@@ -1,5 +1,6 @@
 import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { type AnyMeta, readList, readObject } from "../../client/rest/object.ts";
+import { volumeOfClaim } from "../../inventory/volume_items.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import {
   accessModesText,
@@ -44,9 +45,10 @@ export async function describeClaim({ api, namespace, name, nowMs }: DescribeTar
     podReferences(pod.spec, pod.metadata.name).claims.has(name),
   );
   const { dataSource } = spec;
-  const volume = spec.volumeName
+  const named = spec.volumeName
     ? await readIfAllowed(readObject(api, persistentVolumeKind, undefined, spec.volumeName))
     : undefined;
+  const volume = named && volumeOfClaim(claim, [named]);
   return [
     `Name:\t${metadata.name}`,
     `Namespace:\t${metadata.namespace}`,

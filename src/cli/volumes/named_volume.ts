@@ -1,4 +1,5 @@
 import type { Client } from "../../client/client.ts";
+import { isOwner } from "../../inventory/volume_items.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -11,8 +12,9 @@ export async function namedVolume(cli: Cli, client: Client, argument: string): P
   if (name === undefined) throw new UsageError(`"${argument}" is not a volume: specify CLAIM, pvc/CLAIM or pv/VOLUME`);
   if (type === "pv") return client.get(persistentVolumeKind, { name });
   const { namespace } = await cli.session();
-  const { metadata, spec } = await client.get(persistentVolumeClaimKind, { namespace, name });
+  const claim = await client.get(persistentVolumeClaimKind, { namespace, name });
+  const { spec } = claim;
   const volume = spec.volumeName ? await client.get(persistentVolumeKind, { name: spec.volumeName }) : undefined;
-  if (volume?.spec.claimRef?.uid === metadata.uid) return volume;
+  if (volume !== undefined && isOwner(claim, volume)) return volume;
   throw new UsageError(`the PVC ${namespace}/${name} is not bound to a volume; see "wherry describe pvc ${name}"`);
 }

@@ -1,6 +1,9 @@
 /** Shared by `wherry volume promote` and `wherry volume copies`. */
+
 import type { Client } from "../../client/client.ts";
 import { readLines } from "../../client/rest/watch.ts";
+import { volumeOfClaim } from "../../inventory/volume_items.ts";
+import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { Cli } from "../cli.ts";
@@ -16,7 +19,16 @@ export async function volumeNameOf(cli: Cli, client: Client, argument: string): 
   });
   if (claim === undefined) return name;
   if (!claim.spec.volumeName) throw new Error(`claim "${namespace}/${name}" has no volume yet`);
-  return claim.spec.volumeName;
+  const { volumeName } = claim.spec;
+  const volume = await client.get(persistentVolumeKind, { name: volumeName }).catch((error) => {
+    if (!isNotFound(error)) throw error;
+  });
+  // A lost volume can still have copies. Only the binder writes the phase.
+  if (volume === undefined ? claim.status.phase === "Pending" : !volumeOfClaim(claim, [volume]))
+    throw new Error(
+      `claim "${namespace}/${name}" is not bound to the volume ${volumeName}; see "wherry describe pvc ${name}"`,
+    );
+  return volumeName;
 }
 
 export async function isConfirmed({ env: { terminal } }: Cli): Promise<boolean> {

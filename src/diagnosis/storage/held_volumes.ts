@@ -19,7 +19,14 @@ function heldVolumes({ pods, volumes = [] }: Pick<StorageState, "pods" | "volume
     if (hold === undefined || namespace === undefined || name === undefined) return [];
     const about = `${namespace}/${name}`;
     const summary = `the volume of the PVC ${about} is held because ${hold.reason}`;
-    return [{ hold, about, summary, isNeeded: podsUsing(pods, { namespace, name }).length > 0 }];
+    return [
+      {
+        hold,
+        about,
+        summary,
+        isNeeded: volume.status.phase !== "Released" && podsUsing(pods, { namespace, name }).length > 0,
+      },
+    ];
   });
 }
 

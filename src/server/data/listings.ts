@@ -1,6 +1,7 @@
 /** The volumes and the trash, limited to the namespaces that the caller may see. */
 import { rfc3339 } from "../../env/clock.ts";
 import { describeKeepReason } from "../../inventory/gate.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { DataList, TrashItem, VolumeSummary } from "../../kinds/storage/data_api.ts";
 import type { VolumeCluster } from "../../volumes/cluster.ts";
 import { listVolumes } from "../../volumes/listing/list_volumes.ts";
@@ -9,12 +10,23 @@ import { listDeletions, volumesIn } from "../../volumes/trash/deletions.ts";
 /** Undefined stands for all namespaces, and for a volume without a claim. */
 export type IsVisible = (namespace: string | undefined) => boolean;
 
+/** A user of one namespace does not see what an earlier namespace of the same name left behind. */
+async function visibleSince({ client }: VolumeCluster, isVisible: IsVisible) {
+  const namespaces = isVisible(undefined) ? [] : (await client.listAll(namespaceKind)).items;
+  const createdMs = new Map(namespaces.map(({ metadata }) => [metadata.name, Date.parse(metadata.creationTimestamp)]));
+  return (namespace: string | undefined, atMs: number) =>
+    isVisible(namespace) && atMs >= (createdMs.get(namespace ?? "") ?? 0);
+}
+
 export async function visibleVolumes(
   cluster: VolumeCluster,
   isVisible: IsVisible,
   namespace: string | undefined,
 ): Promise<DataList<VolumeSummary>> {
-  const { volumes, warnings } = await listVolumes(cluster, namespace, isVisible);
+  const isOwn = await visibleSince(cluster, isVisible);
+  const { volumes, warnings } = await listVolumes(cluster, namespace, ({ metadata, spec, status }) =>
+    isOwn(spec.claimRef?.namespace, status.phase === "Bound" ? Infinity : Date.parse(metadata.creationTimestamp)),
+  );
   return { items: volumes, warnings, isFiltered: !isVisible(undefined) };
 }
 
@@ -22,8 +34,9 @@ export async function visibleTrash(cluster: VolumeCluster, isVisible: IsVisible)
   const isFiltered = !isVisible(undefined);
   // Sizes are measured for a node's entire trash, which a user of one namespace must not be able to cause.
   const { deletions, unreachable } = await listDeletions(cluster, !isFiltered);
+  const isOwn = await visibleSince(cluster, isVisible);
   const items = deletions
-    .filter(({ namespace }) => isVisible(namespace || undefined))
+    .filter(({ namespace, deletedAtMs }) => isOwn(namespace || undefined, deletedAtMs))
     .map(({ id, kind, namespace, name, reason, deletedAtMs, expiresAtMs, keptBecause, kept, entries }) => {
       const sizes = entries.flatMap(({ bytes }) => bytes ?? []);
       return {

@@ -24,13 +24,12 @@ const isMeasurable = (volume: Observed<PersistentVolume>) => isReplicated(volume
 export async function listVolumes(
   cluster: VolumeCluster,
   namespace: string | undefined,
-  isVisible = (_namespace: string | undefined) => true,
+  isVisible = (_volume: Observed<PersistentVolume>) => true,
 ): Promise<VolumeList> {
   const { client, caller, clock } = cluster;
   const { items } = await client.listAll(persistentVolumeKind);
   const volumes = items.filter(
-    ({ spec: { claimRef } }) =>
-      (namespace === undefined || claimRef?.namespace === namespace) && isVisible(claimRef?.namespace),
+    (volume) => (namespace === undefined || volume.spec.claimRef?.namespace === namespace) && isVisible(volume),
   );
   const sizes = new Map<string, number>();
   const warnings: string[] = [];

@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { BackupError } from "../../backup/backup_error.ts";
 import type { Client } from "../../client/client.ts";
-import { isOwner } from "../../inventory/volume_items.ts";
+import { isOwner, isReservedFor } from "../../inventory/volume_items.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
@@ -91,10 +91,6 @@ export async function prepareClaim(cluster: VolumeCluster, request: ClaimRestore
       return { ...staged, commit };
     },
   };
-}
-
-function isReservedFor({ spec: { claimRef } }: Volume, { namespace, name }: ClaimRestore["into"]): boolean {
-  return claimRef?.namespace === namespace && claimRef.name === name && !claimRef.uid;
 }
 
 /** A volume that an administrator has reserved for the claim has other data, so only a restore's own volume counts. */

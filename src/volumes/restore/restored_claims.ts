@@ -1,5 +1,7 @@
 /** Decides which volume a restored claim gets. Pure; namespace_volumes.ts applies the plans. */
+
 import { isDeepStrictEqual } from "node:util";
+import { isOwner, isReservedFor } from "../../inventory/volume_items.ts";
 import type { PersistentVolume } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, storageClassAnnotation } from "../../kinds/core/persistent_volume_claim.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -46,9 +48,8 @@ export function planRestoredClaim(claim: Claim, state: VolumeState): ClaimPlan {
   const old = backedUp.find(({ metadata }) => metadata.name === volumeName);
   const volume = present.find(({ metadata }) => metadata.name === volumeName);
   // Any user can write a claim's volumeName and annotations. Only the volume says whose it was.
-  const owner = old?.spec.claimRef;
-  if (old && owner && owner.uid !== claim.metadata.uid && !namesClaim(old, claim) && boundLater === undefined)
-    return { action: "keep" };
+  const isForeign = old?.spec.claimRef !== undefined && !isOwner(claim, old) && !isReservedFor(old, claim.metadata);
+  if (isForeign && boundLater === undefined) return { action: "keep" };
   if (!wasBound && (volume === undefined || !namesClaim(volume, claim))) return { action: "keep" };
   if (volume === undefined) return planWithoutVolume(claim, volumeName, old, { ...state, present });
   if (volume.metadata.deletionTimestamp !== undefined)

@@ -1,8 +1,10 @@
 /** Runs on the leader: keeps the objects of namespaces and claims before they are removed, and expires them. */
+
 import { createHash } from "node:crypto";
 import type { Client } from "../../client/client.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
+import { volumeOfClaim } from "../../inventory/volume_items.ts";
 import { type Namespace, namespaceKind } from "../../kinds/core/namespace.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
@@ -115,7 +117,7 @@ export class DeletionRecorder {
         const claims = claimsIn(objects).flatMap(({ metadata: { name, uid }, spec: { volumeName } }) =>
           volumeName ? [{ name, uid, volumeName }] : [],
         );
-        const packed = packContents({ objects: [...objects], volumes: await this.#volumesOf(claims) });
+        const packed = packContents({ objects: [...objects], volumes: await this.#volumesOf(claimsIn(objects)) });
         const deletedAtMs = clock.now();
         const about = { id, ...subject, deletedAtMs, retentionMs, objectCount: objects.length, claims };
         await this.#mutex.take("save", async () => {
@@ -154,11 +156,10 @@ export class DeletionRecorder {
     return items.map((object) => ({ plural: kind.plural, object: { ...object } }));
   }
 
-  async #volumesOf(claims: KeptSummary["claims"]): Promise<KeptContents["volumes"]> {
+  async #volumesOf(claims: ReturnType<typeof claimsIn>): Promise<KeptContents["volumes"]> {
     if (claims.length === 0) return [];
     const { items } = await this.#options.client.listAll(persistentVolumeKind);
-    const names = new Set(claims.map(({ volumeName }) => volumeName));
-    return items.filter(({ metadata }) => names.has(metadata.name)).map((volume) => ({ ...volume }));
+    return claims.flatMap((claim) => volumeOfClaim(claim, items) ?? []).map((volume) => ({ ...volume }));
   }
 }
 

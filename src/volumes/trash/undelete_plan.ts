@@ -1,5 +1,6 @@
 /** Finds out what an undelete has to bring back, and how. It changes nothing. */
 
+import { volumeOfClaim } from "../../inventory/volume_items.ts";
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
 import { holdOf } from "../../kinds/storage/volume_hold.ts";
@@ -187,7 +188,7 @@ async function readSource(
       // An earlier release recorded the entry's ID for a deletion without objects.
       const entry = kind === "pvc" ? deletion.entries.find(({ id }) => id === deletion.id) : undefined;
       const recorded = kept.claims.find(({ name }) => name === claim.metadata.name)?.uid ?? claim.metadata.uid;
-      const oldVolume = volumes.find(({ metadata }) => metadata.name === claim.spec.volumeName) ?? entry?.volume;
+      const oldVolume = volumeOfClaim(claim, volumes) ?? entry?.volume;
       return { deletion, claim, key: entry === undefined ? recorded : dataKeyOf(entry), oldVolume };
     });
   return { deletion, isWhole, objects, wanted };
