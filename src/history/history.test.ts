@@ -203,3 +203,18 @@ test("the store of another cluster begins a history of its own", async () => {
   world.keep();
   expect(await world.read()).toEqual(["old 1", "new 1"]);
 });
+
+test("one namespace cannot push out the entries of another", async () => {
+  const world = new World({ maxBytes: 100_000 });
+  const random = new SeededRandom(1);
+  world.keep();
+  world.say("Monday");
+  await world.clock.advance(24 * hourMs);
+  for (let hour = 0; hour < 6; hour++) {
+    for (let count = 0; count < 100; count++) world.say(random.bytes(600).toBase64(), { namespace: "noisy" });
+    await world.clock.advance(hourMs);
+  }
+  const left = await world.read();
+  expect(left[0]).toBe("Monday 1");
+  expect(left.length).toBeLessThan(200);
+});

@@ -7,6 +7,8 @@ import { timeMs } from "../kinds/meta/timestamp.ts";
 /** One line of the history: an event on an object, with the number of its occurrences. */
 export const HistoryEvent = z.object({
   namespace: z.string(),
+  /** The owner. "" is an earlier namespace of that name. Absent in the entries of earlier releases. */
+  namespaceUid: z.string().optional(),
   /** What it is about: "Pod", "web-0", "spec.containers{web}". */
   kind: z.string(),
   name: z.string(),
@@ -28,6 +30,17 @@ export const HistoryEvent = z.object({
 });
 export type HistoryEvent = z.infer<typeof HistoryEvent>;
 
+export interface NamespaceIdentity {
+  readonly uid: string;
+  readonly createdMs: number;
+}
+
+/** Whether the entry is of this namespace, and not of an earlier one with the same name. */
+export function belongsTo({ namespaceUid, firstMs }: HistoryEvent, { uid, createdMs }: NamespaceIdentity): boolean {
+  return namespaceUid === undefined ? firstMs >= createdMs : namespaceUid === uid;
+}
+
+/** Applies to every text, because the API does not limit all fields of an Event. */
 const longestMessage = 1024;
 const cut = (text: string) => (text.length > longestMessage ? `${text.slice(0, longestMessage - 3)}...` : text);
 
@@ -37,13 +50,13 @@ export function historyEvent(event: Observed<Event>): HistoryEvent {
     timeMs(series?.lastObservedTime ?? event.lastTimestamp ?? event.eventTime ?? metadata.creationTimestamp) ?? 0;
   return {
     namespace: metadata.namespace ?? "",
-    kind: involvedObject.kind ?? "",
-    name: involvedObject.name ?? "",
-    ...(involvedObject.fieldPath ? { part: involvedObject.fieldPath } : {}),
-    type: event.type ?? "Normal",
-    reason: event.reason ?? "",
+    kind: cut(involvedObject.kind ?? ""),
+    name: cut(involvedObject.name ?? ""),
+    ...(involvedObject.fieldPath ? { part: cut(involvedObject.fieldPath) } : {}),
+    type: cut(event.type ?? "Normal"),
+    reason: cut(event.reason ?? ""),
     message: cut(event.message ?? ""),
-    by: [source?.component || reportingComponent, source?.host].filter(Boolean).join("/"),
+    by: cut([source?.component || reportingComponent, source?.host].filter(Boolean).join("/")),
     firstMs: timeMs(event.firstTimestamp ?? event.eventTime ?? metadata.creationTimestamp) ?? lastMs,
     lastMs,
     uid: metadata.uid,
@@ -53,10 +66,19 @@ export function historyEvent(event: Observed<Event>): HistoryEvent {
 }
 
 /** Equal for what happened again: numbers, addresses and ids in its words may differ. */
-export function deduplicationKey({ namespace, kind, name, part, type, reason, message }: HistoryEvent): string {
+export function deduplicationKey({
+  namespace,
+  namespaceUid,
+  kind,
+  name,
+  part,
+  type,
+  reason,
+  message,
+}: HistoryEvent): string {
   // user1 is not user2.
   const words = reason === changeReason ? message : message.replace(/[0-9a-f]{12,}|\d+/g, "#");
-  return JSON.stringify([namespace, kind, name, part, type, reason, words]);
+  return JSON.stringify([namespace, namespaceUid, kind, name, part, type, reason, words]);
 }
 
 /** Of two that are the same, in the words of the later one. What one Event says is counted once, however often it was read. */

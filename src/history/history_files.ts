@@ -1,4 +1,4 @@
-/** The event history on disk: immutable files that are written atomically and deleted when they are old. */
+/** The event history on disk: files that are written atomically and deleted when they are old. */
 import { gunzipSync, gzipSync } from "node:zlib";
 import type { Disk } from "../env/disk.ts";
 import { describeError, type Log } from "../env/log.ts";
@@ -25,6 +25,8 @@ interface Piece {
 const [mostPieces, largestBytes] = [24, 256 * 1024];
 /** Of one piece, unpacked. Far more than is ever written. */
 const unpackedBytes = 64 * 1024 * 1024;
+/** The least that a namespace keeps of each day, unpacked, before the oldest days are deleted. */
+const minShareBytes = 16 * 1024;
 const dayMs = 86_400_000;
 
 const stampOf = (ms: number) => `${new Date(ms).toISOString().slice(0, 19).replace(/[-:]/g, "")}Z`;
@@ -45,6 +47,8 @@ const holds = (whole: Piece, part: Piece) =>
 
 export class HistoryFiles {
   readonly #options: HistoryFilesOptions;
+  /** Past days in which no namespace exceeds its share. */
+  readonly #trimmedDays = new Set<string>();
 
   constructor(options: HistoryFilesOptions) {
     this.#options = options;
@@ -64,6 +68,7 @@ export class HistoryFiles {
     while (await disk.exists(`${directory}/${fileOf(rangeAt(ms))}`)) ms += 1000;
     await this.#save(rangeAt(ms), events);
     await this.#join(stampOf(ms));
+    await this.#trim(nowMs);
     await this.#drop(nowMs);
   }
 
@@ -133,6 +138,37 @@ export class HistoryFiles {
       return await opened.size();
     } finally {
       await opened.close();
+    }
+  }
+
+  /**
+   * While the history is too large, reduces each namespace to its share of a day, starting with the oldest day. One
+   * namespace therefore cannot push out the entries of the others.
+   */
+  async #trim(nowMs: number): Promise<void> {
+    const { maxDays, maxBytes } = this.#options;
+    const shareBytes = Math.max(minShareBytes, maxBytes / maxDays / 4);
+    const pieces = (await this.#pieces()).filter(({ to }) => to >= stampOf(nowMs - maxDays * dayMs));
+    let bytes = 0;
+    for (const { file } of pieces) bytes += await this.#size(file);
+    for (const [day, ofDay] of Map.groupBy(pieces, ({ to }) => dayOf(to))) {
+      if (bytes <= maxBytes) return;
+      if (this.#trimmedDays.has(day)) continue;
+      const used = new Map<string, number>();
+      const fits = (event: HistoryEvent) => {
+        const total = (used.get(event.namespace) ?? 0) + JSON.stringify(event).length;
+        used.set(event.namespace, total);
+        return total <= shareBytes;
+      };
+      for (const piece of ofDay.toReversed()) {
+        const events = await this.#load(piece);
+        const kept = events.toReversed().filter(fits).reverse();
+        if (kept.length === events.length) continue;
+        bytes -= await this.#size(piece.file);
+        await this.#save(piece, kept);
+        bytes += await this.#size(piece.file);
+      }
+      if (day < dayOf(stampOf(nowMs))) this.#trimmedDays.add(day);
     }
   }
 

@@ -138,6 +138,8 @@ export interface Kubelet {
   readonly images: ImageExchange;
   /** Resolves when the API says that this node is ready. */
   readonly ready: Promise<void>;
+  /** Deletes the usage history of a namespace that no longer exists. */
+  readonly forgetUsage: (namespace: string) => void;
 }
 
 const networkRetryMs = 1000;
@@ -363,6 +365,8 @@ class NodeKubelet implements Kubelet {
       pods,
     });
   }
+
+  readonly forgetUsage = (namespace: string): void => this.#stats.usage.forget(namespace);
 
   async run(signal: AbortSignal): Promise<void> {
     this.#signal = signal;

@@ -1,5 +1,6 @@
 /** The resource usage of the node and its containers over the last 24 hours, including containers that have exited. */
 import type { PastUsage, UsageHistoryReport, UsageSeries, UsageTimeSeries } from "../../kinds/metrics/usage_report.ts";
+import { deleteNamespace, evictFairly } from "../../lib/namespaced_map.ts";
 import { type MinuteSample, MinuteSamples, maxMinutes } from "./minute_samples.ts";
 
 export interface ContainerMinute extends MinuteSample {
@@ -8,7 +9,7 @@ export interface ContainerMinute extends MinuteSample {
   readonly container: string;
 }
 
-/** A job that runs each minute leaves so many a day; beyond that the oldest go. */
+/** A job that runs each minute leaves so many a day; beyond that the oldest of the largest namespace go. */
 const maxContainers = 3000;
 
 export class UsageHistory {
@@ -27,9 +28,14 @@ export class UsageHistory {
       this.#containers.set(key, minutes);
     }
     for (const [key, { end }] of this.#containers) {
-      if (end > minute - maxMinutes && this.#containers.size <= maxContainers) break;
+      if (end > minute - maxMinutes) break;
       this.#containers.delete(key);
     }
+    evictFairly(this.#containers, maxContainers);
+  }
+
+  forget(namespace: string): void {
+    deleteNamespace(this.#containers, namespace);
   }
 
   /** The same minutes in `steps` parts of whole minutes, with the pods of one namespace. */

@@ -97,6 +97,11 @@ export class UsageTracker {
     return this.#history.course(this.#minuteNow(), minutes, steps, namespace);
   }
 
+  /** Deletes the history of a namespace that no longer exists. */
+  forget(namespace: string): void {
+    this.#history.forget(namespace);
+  }
+
   #minuteNow(): number {
     return Math.floor(this.#options.clock.monotonicMs() / minuteMs);
   }

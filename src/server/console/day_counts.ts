@@ -1,8 +1,9 @@
 /** The increase of counters in each minute of the last day. Minutes without an increase take no memory. */
 import type { CountSeries } from "../../kinds/metrics/forecast.ts";
+import { deleteNamespace, evictFairly } from "../../lib/namespaced_map.ts";
 
 export const dayMinutes = 1440;
-/** Beyond that those go that grew longest ago. */
+/** Beyond that the largest namespace loses the keys that grew longest ago. */
 const mostKeys = 1000;
 
 export class DayCounts {
@@ -28,8 +29,13 @@ export class DayCounts {
         if (old > minute - dayMinutes) break;
         minutes.delete(old);
       }
-      if (minutes.size === 0 || this.#grown.size > mostKeys) this.#grown.delete(key);
+      if (minutes.size === 0) this.#grown.delete(key);
     }
+    evictFairly(this.#grown, mostKeys);
+  }
+
+  forget(namespace: string): void {
+    deleteNamespace(this.#grown, namespace);
   }
 
   sum(key: string): number {

@@ -82,6 +82,12 @@ export class NodeStatsRecorder {
     };
   }
 
+  /** Deletes the counts of a namespace that no longer exists. */
+  forget(namespace: string): void {
+    this.#restarts.forget(namespace);
+    this.#requests.forget(namespace);
+  }
+
   async forecast(): Promise<NodeForecast> {
     const { clock, revision } = this.#options;
     await this.#look();

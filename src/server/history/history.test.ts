@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { crashReason, historyPath, lastLinesAnnotation } from "../../kinds/core/event_history.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import { serviceAccountKind } from "../../kinds/core/service_account.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -98,6 +99,45 @@ test(
       expect(await done(node.disk.exists("/var/lib/wherry/history"))).toBe(false);
       await clock.advance(40 * 60_000);
       expect(await done(node.disk.list("/var/lib/wherry/history"))).toHaveLength(1);
+    }),
+  120_000,
+);
+
+test(
+  "a namespace that is created again gets nothing of its predecessor's history, also for a pod of the same name",
+  () =>
+    simulate(23, async (sim) => {
+      const { clock } = sim;
+      const node = new SimulatedNode(sim);
+      const done = <T>(work: Promise<T>) => clock.complete(work, 60_000);
+      await done(node.start());
+      await done(node.server.ready);
+      const { client } = node;
+      const read = (query = "?namespace=team") => history(sim, node, undefined, query);
+      const create = async (...output: string[]) => {
+        await done(client.create(namespaceKind, { metadata: { name: "team" } }));
+        await clock.advance(2000);
+        expect((await read()).items).toEqual([]);
+        const containers = [{ name: "main", image: "nginx:1", command: ["sim", ...output, "exit", "3"] }];
+        const metadata = { namespace: "team", name: "web" };
+        await done(client.create(podKind, { metadata, spec: { restartPolicy: "Never", containers } }));
+        await clock.advance(15_000);
+      };
+      const remove = async () => {
+        await done(client.delete(namespaceKind, { name: "team" }));
+        await clock.advance(30_000);
+      };
+      await create("print", "first");
+      expect((await read()).lines).toBe("first");
+      await remove();
+      // The server does not read this record before its namespace is gone.
+      await create("print", "second");
+      await remove();
+      expect((await read()).lines).toBe("second");
+      await create();
+      const { crash, lines } = await read();
+      expect([crash?.count, lines ?? ""]).toEqual([1, ""]);
+      expect((await read("")).crash?.count).toBe(3);
     }),
   120_000,
 );

@@ -3,13 +3,23 @@ import type { HistoryQuery, HistoryService } from "../../api/history_service.ts"
 import { abortAfter, rfc3339 } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { History } from "../../history/history.ts";
-import { addTo, asEvent, type HistoryEvent, historyEventOf, mergeReplicas } from "../../history/history_event.ts";
+import {
+  addTo,
+  asEvent,
+  belongsTo,
+  type HistoryEvent,
+  historyEventOf,
+  mergeReplicas,
+  type NamespaceIdentity,
+} from "../../history/history_event.ts";
 import { historyPath } from "../../kinds/core/event_history.ts";
 import type { Event } from "../../kinds/core/event_versions.ts";
 import type { Observed } from "../../kinds/kind.ts";
 
 export interface HistoryServiceOptions extends Pick<Env, "clock" | "httpClient"> {
   readonly history: History;
+  /** The namespaces that exist now, by name. */
+  readonly namespaces: () => Promise<ReadonlyMap<string, NamespaceIdentity>>;
   /** The APIs of the other servers. */
   readonly others: () => readonly string[];
   readonly caPem: string;
@@ -27,14 +37,16 @@ export function historyService(options: HistoryServiceOptions): HistoryService {
   return {
     async read(query) {
       const { namespace, sinceMs, withLines, isOwn } = query;
-      const isWanted = (event: HistoryEvent) => namespace === undefined || event.namespace === namespace;
+      const owner = namespace === undefined ? undefined : (await options.namespaces()).get(namespace);
+      const isWanted = (event: HistoryEvent) =>
+        namespace === undefined || (event.namespace === namespace && (owner === undefined || belongsTo(event, owner)));
       const [own, ...told] = await Promise.all([
         history.read(sinceMs, isWanted),
         ...(isOwn ? [] : others()).map((server) => ask(options, server, query).catch(() => [])),
       ]);
       const all = new Map<string, HistoryEvent>();
-      for (const event of own) addTo(all, event);
-      for (const event of told.flat()) addTo(all, event, mergeReplicas);
+      for (const { namespaceUid: _, ...event } of own) addTo(all, event);
+      for (const event of told.flat().filter(isWanted)) addTo(all, event, mergeReplicas);
       const latest = [...all.values()].sort((a, b) => a.lastMs - b.lastMs).slice(-most);
       return latest.map(({ lastLines, ...event }) => asEvent(withLines && lastLines ? { ...event, lastLines } : event));
     },

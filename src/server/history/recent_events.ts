@@ -1,11 +1,13 @@
 /** What the store retains for an hour: Events, containers' last log lines, and the authors of workload changes. */
+import { objectKey } from "../../api/registry/storage/keys.ts";
 import type { TtlLeases } from "../../api/registry/storage/ttl_leases.ts";
 import type { Client } from "../../client/client.ts";
 import type { Recent } from "../../history/history.ts";
-import { HistoryEvent, historyEvent } from "../../history/history_event.ts";
+import { HistoryEvent, historyEvent, type NamespaceIdentity } from "../../history/history_event.ts";
 import { eventKind } from "../../kinds/core/event.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { keyBytes } from "../../store/bytes.ts";
-import type { Store } from "../../store/store.ts";
+import type { KeyValue, Store } from "../../store/store.ts";
 
 /** POD-UID/CONTAINER behind it, or WORKLOAD-UID/GENERATION. */
 export const crashLogPrefix = "/wherry/last-words/";
@@ -21,6 +23,32 @@ export async function storeHistoryRecord(store: Store, expiry: TtlLeases, event:
   await store.txn({ compare: [], success: [{ type: "put", key, value, lease }], failure: [] });
 }
 
+/** The namespaces that exist now, by name. It needs no quorum. */
+export async function readNamespaces(client: Client): Promise<ReadonlyMap<string, NamespaceIdentity>> {
+  const { items } = await client.list(namespaceKind, { resourceVersion: "0" });
+  return new Map(
+    items.map(({ metadata: { name, uid, creationTimestamp } }) => [
+      name,
+      { uid, createdMs: Date.parse(creationTimestamp) },
+    ]),
+  );
+}
+
+/** A record outlives its namespace. It is of the present one if it was written after that was created. */
+async function withOwners(client: Client, store: Store, records: readonly KeyValue[]): Promise<HistoryEvent[]> {
+  if (records.length === 0) return [];
+  const namespaces = await readNamespaces(client);
+  const owned: HistoryEvent[] = [];
+  for (const { value, createRevision } of records) {
+    const event = HistoryEvent.parse(JSON.parse(new TextDecoder().decode(value)));
+    const key = keyBytes(objectKey(namespaceKind, undefined, event.namespace));
+    const [stored] = (await store.range({ key, serializable: true })).kvs;
+    const owner = stored && stored.createRevision < createRevision ? namespaces.get(event.namespace) : undefined;
+    owned.push({ ...event, namespaceUid: owner?.uid ?? "" });
+  }
+  return owned;
+}
+
 /** As this server has them, also while it hears of no other. */
 export async function recentEvents(client: Client, store: Store, afterRevision: number): Promise<Recent> {
   const first = await client.list(eventKind, { limit: pageSize, resourceVersion: "0" });
@@ -32,9 +60,17 @@ export async function recentEvents(client: Client, store: Store, afterRevision: 
       minModRevision: afterRevision + 1,
       serializable: true,
     });
-    yield kvs.map(({ value }) => HistoryEvent.parse(JSON.parse(new TextDecoder().decode(value))));
+    yield await withOwners(client, store, kvs);
+    let namespaces: ReadonlyMap<string, NamespaceIdentity> | undefined;
     for (let page = first; ; page = await client.list(eventKind, { limit: pageSize, continue: page.continue })) {
-      yield page.items.filter(({ metadata }) => Number(metadata.resourceVersion) > afterRevision).map(historyEvent);
+      const changed = page.items.filter(({ metadata }) => Number(metadata.resourceVersion) > afterRevision);
+      if (changed.length > 0) namespaces ??= await readNamespaces(client);
+      yield changed.map((event) => {
+        const owner = namespaces?.get(event.metadata.namespace ?? "");
+        // An Event is deleted with its namespace, but that may have happened since the list.
+        const isOwn = owner !== undefined && Date.parse(event.metadata.creationTimestamp) >= owner.createdMs;
+        return { ...historyEvent(event), namespaceUid: isOwn ? owner.uid : "" };
+      });
       if (page.continue === undefined) return;
     }
   }

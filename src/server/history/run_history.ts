@@ -6,7 +6,7 @@ import type { Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { historyService } from "./history_service.ts";
-import { recentEvents } from "./recent_events.ts";
+import { readNamespaces, recentEvents } from "./recent_events.ts";
 
 /** Runs the event history, which retains Events beyond their one-hour lifetime. */
 export function runHistory(
@@ -29,6 +29,7 @@ export function runHistory(
   return historyService({
     ...env,
     history,
+    namespaces: () => readNamespaces(api.admin),
     others: () => servers.others(),
     caPem: api.ca.certificatePem,
     token: () => api.core.authentication.servers.issue(nodeName),

@@ -4,6 +4,7 @@ import { gitVersion } from "../../api/http/version.ts";
 import type { KubeletLink } from "../../api/kubelet_link.ts";
 import { Informer } from "../../client/informer.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import { ImageVolumes } from "../../node/image_volumes/image_volumes.ts";
@@ -151,12 +152,16 @@ async function withImageVolumes(
 
 /** What the console shows of this node's last day. Returns the kubelet, answering for that too. */
 export function startNodeStats(
-  kubelet: KubeletLink,
+  { link: kubelet, forgetUsage }: { readonly link: KubeletLink; readonly forgetUsage: (namespace: string) => void },
   { access, pods, runtime, http, httpMetrics }: KubeletNeeds,
   { dataDir, localStoragePath }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
 ): KubeletLink {
+  // The statistics are kept by name, and must not pass to a later namespace of that name.
+  const namespaces = new Informer(namespaceKind, { ...env, client: access.client });
+  namespaces.on({ delete: ({ metadata }) => forgetUsage(metadata.name) });
+  lifecycle.run("namespace informer", namespaces.run(lifecycle.ending));
   if (env.consoleApp === undefined) return kubelet;
   let engineDir: string | undefined;
   const stats = new NodeStatsRecorder({
@@ -174,6 +179,7 @@ export function startNodeStats(
     },
     revision: () => access.revision(),
   });
+  namespaces.on({ delete: ({ metadata }) => stats.forget(metadata.name) });
   lifecycle.run("node statistics", stats.run(lifecycle.ending));
   return stats.link;
 }

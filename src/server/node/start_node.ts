@@ -73,8 +73,8 @@ export async function startNode(
   });
   handlers.start();
   const needs = { access, pods, proxy, runtime, fence, httpMetrics, http: () => http, ...volumes };
-  const { link, images, ready } = await startKubelet(needs, config, env, lifecycle);
-  const kubelet = startNodeStats(link, needs, config, env, lifecycle);
+  const { link, images, ready, forgetUsage } = await startKubelet(needs, config, env, lifecycle);
+  const kubelet = startNodeStats({ link, forgetUsage }, needs, config, env, lifecycle);
   if (!config.disable.includes("local-storage")) startLocalStorage(access, volumes.trash, config, env, lifecycle);
   return { kubelet, images, pods, runtime, ready };
 }
