@@ -7,6 +7,7 @@ import { matchesSelector } from "../kinds/meta/label_selector.ts";
 import type { NetworkPolicyPeer, NetworkPolicyPort } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { formatIp, type IpFamily, parseIp } from "../lib/ip.ts";
+import { enforcedPolicies } from "./generated_policies.ts";
 import { selectedControllers, selectsPod } from "./ingress_proxy.ts";
 import { type PolicyInputs, type PolicyPod, restricts, rulesOf } from "./policy_plan.ts";
 import { joined, type Range } from "./ranges.ts";
@@ -32,7 +33,7 @@ export function admittedClients(inputs: Inputs): AdmittedClients {
         matchesSelector(spec?.podSelector ?? {}, pod.labels),
     );
     if (selecting.length === 0) return undefined;
-    const rules = selecting
+    const rules = enforcedPolicies(selecting)
       .flatMap(({ spec }) => rulesOf(spec, "ingress"))
       .filter(({ ports }) => ports.length === 0 || ports.some((one) => isPort(one, pod, port)));
     const peers = rules.flatMap((rule) => rule.peers);

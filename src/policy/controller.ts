@@ -10,6 +10,7 @@ import type { Observed } from "../kinds/kind.ts";
 import { type NetworkPolicy, networkPolicyKind } from "../kinds/networking/network_policy.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
 import { type AdmittedClients, admittedClients } from "./admitted_clients.ts";
+import { LimitEvents } from "./limit_events.ts";
 import { type PolicyInputs, type PolicyPod, policyView } from "./policy_plan.ts";
 import { policyPod } from "./policy_pod.ts";
 import type { NodeNetwork, PolicyLink } from "./policy_view.ts";
@@ -46,6 +47,7 @@ interface OwnPod {
 export class PolicyController {
   readonly #options: PolicyControllerOptions;
   readonly #policies: Informer<NetworkPolicy>;
+  readonly #limitEvents: LimitEvents;
   readonly #own = new Map<string, OwnPod>();
   readonly #waiting = new Set<{ readonly since: number; readonly resolve: () => void }>();
   #referenced: ReferencedObjects | undefined;
@@ -60,6 +62,7 @@ export class PolicyController {
   constructor(options: PolicyControllerOptions) {
     this.#options = options;
     this.#policies = new Informer(networkPolicyKind, options);
+    this.#limitEvents = new LimitEvents({ ...options, host: options.nodeName });
     const changed = () => this.#changed();
     this.#policies.on({
       add: changed,
@@ -158,6 +161,10 @@ export class PolicyController {
     this.#options.restricted?.(new Set(view?.sets.get("ingress")?.elements.keys()), admitted);
     await this.#inTurn(() => this.#options.link.apply(view));
     this.#carriedOut = observed;
+    this.#limitEvents.update(
+      inputs?.policies ?? [],
+      [...this.#own.values()].map(({ pod }) => pod),
+    );
     for (const waiting of this.#waiting) {
       if (waiting.since > observed) continue;
       this.#waiting.delete(waiting);

@@ -4,6 +4,7 @@ import type { LabelSelector } from "../kinds/meta/meta.ts";
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicySpec } from "../kinds/networking/network_policy.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 import { blockedDnsProtocols } from "./dns_access.ts";
+import { enforcedPolicies } from "./generated_policies.ts";
 import { type Frontend, type ProxyInputs, proxyRuleText } from "./ingress_proxy.ts";
 import type { NodeNetwork, PolicySet, PolicyView } from "./policy_view.ts";
 import { type Direction, type PolicyRule, peerKey, type RuleSets, ruleText, shortHash } from "./rule_text.ts";
@@ -62,7 +63,7 @@ export function policyView({ node, clusterDns, frontends, policies, pods, namesp
     for (const direction of pod.isLocal ? directions : (["ingress"] as const)) {
       const read = selecting.filter((one) => one[direction]);
       if (read.length === 0) continue;
-      const restricting = read.map(({ policy }) => policy);
+      const restricting = enforcedPolicies(read.map(({ policy }) => policy));
       const key = `${direction} ${read.map(({ index }) => index).join()}`;
       const chain = shared.get(key) ?? chainOf(direction, restricting);
       shared.set(key, chain);

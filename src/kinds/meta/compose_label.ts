@@ -13,6 +13,8 @@ export const imagePullLabel = "wherry.io/image-pull";
 export const imagePulledReason = "ImagePulled";
 /** On a pod of `compose run`: its service. The pod lacks the service's own label, so that it gets no traffic. */
 export const oneOffLabel = "compose.wherry.io/one-off";
+/** On a pod of `compose run`: its name, by which its NetworkPolicy selects it. */
+export const runLabel = "compose.wherry.io/run";
 
 type Labels = Readonly<Record<string, string>> | null | undefined;
 

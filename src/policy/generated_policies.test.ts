@@ -1,0 +1,63 @@
+import { expect, test } from "bun:test";
+import type { NetworkPolicy } from "../kinds/networking/network_policy.ts";
+import { admittedClients } from "./admitted_clients.ts";
+import { policyView } from "./policy_plan.ts";
+
+const network = { "network.compose.wherry.io/back": "true", "compose.wherry.io/networks": "true" };
+const service = { "compose.wherry.io/project": "shop", "app.kubernetes.io/name": "db" };
+const oneOff = { "compose.wherry.io/run": "db-run-1" };
+const member = { namespaceSelector: {}, podSelector: { matchLabels: { "network.compose.wherry.io/back": "true" } } };
+const plain = {
+  namespaceSelector: {},
+  podSelector: { matchExpressions: [{ key: "compose.wherry.io/networks", operator: "DoesNotExist" }] },
+};
+const dns = { namespaceSelector: {}, podSelector: { matchLabels: { "k8s-app": "kube-dns" } } };
+
+const policy = (name: string, spec: NetworkPolicy["spec"]): NetworkPolicy => ({
+  metadata: { namespace: "shop", name },
+  spec,
+});
+const pod = (host: number, namespace: string, labels: Record<string, string>) => ({
+  ...{ namespace, labels, ports: [], isLocal: true },
+  address: `10.42.0.${host}`,
+});
+
+test.each([
+  ["db-networks", service],
+  ["db-run-1", oneOff],
+])("%s opens only its networks in its namespace if a policy of the user selects the pod", (name, matchLabels) => {
+  const generated = policy(name, {
+    podSelector: { matchLabels },
+    policyTypes: ["Ingress", "Egress"],
+    ingress: [{ from: [member, plain] }, { ports: [{ port: 80 }] }],
+    egress: [{ to: [member] }, { to: [dns] }],
+  });
+  const pods = [
+    pod(1, "shop", { ...matchLabels, ...network }),
+    ...[pod(3, "shop", network), pod(5, "shop", {}), pod(7, "other", network), pod(9, "other", {})],
+  ];
+  const outcome = (...own: NetworkPolicy["spec"][]) => {
+    const policies = [generated, ...own.map((spec) => policy("own", spec))];
+    const inputs = { policies, pods, namespaces: new Map(["shop", "other"].map((one) => [one, {}])) };
+    const node = { podCidr: "10.42.0.0/24", clusterCidr: "10.42.0.0/16", bridge: "wherry0" };
+    const { sets, chains } = policyView({ ...inputs, node, clusterDns: "10.43.0.10" });
+    const rules = chains.get(sets.get("ingress")?.elements.get("10.42.0.1")?.replace("jump ", "") ?? "") ?? [];
+    const sources = (rule: string) => sets.get(/@(\S+)/.exec(rule)?.[1] ?? "")?.elements.keys() ?? [rule];
+    const hosts = (addresses?: readonly string[]) =>
+      addresses
+        ?.map((one) => one.replace(/^10.42.0.|.32$/g, ""))
+        .sort()
+        .join();
+    return {
+      kernel: hosts(rules.filter((rule) => rule !== "drop").flatMap((rule) => [...sources(rule)])),
+      proxy: hosts(admittedClients(inputs)("10.42.0.1", 80)),
+      hasDns: !sets.get("nameless")?.elements.has("10.42.0.1 . udp"),
+    };
+  };
+  const open = { kernel: "1,3,5,7,9,tcp dport { 80 } return", proxy: undefined, hasDns: true };
+  expect(outcome()).toEqual(open);
+  expect(outcome({ podSelector: { matchLabels: { app: "unrelated" } } })).toEqual(open);
+  expect(outcome({ podSelector: {} })).toEqual({ kernel: "1,3", proxy: "1,3", hasDns: true });
+  expect(outcome({ podSelector: {}, policyTypes: ["Egress"] })).toEqual({ ...open, hasDns: false });
+  expect(outcome({ podSelector: {} }, { podSelector: {}, ingress: [{ ports: [{ port: 80 }] }] }).proxy).toBeUndefined();
+});

@@ -1,0 +1,44 @@
+/** Reports on a Compose service's pod that the user's policies limit its generated policy (generated_policies.ts). */
+import { type EventOptions, EventRecorder } from "../client/events.ts";
+import type { Pod } from "../kinds/core/pod.ts";
+import type { Observed } from "../kinds/kind.ts";
+import { matchesSelector } from "../kinds/meta/label_selector.ts";
+import { isGenerated, isLimited } from "./generated_policies.ts";
+import { type PolicyInputs, restricts } from "./policy_plan.ts";
+
+const advice = {
+  ingress: "Allow other clients, including those of published ports and Ingresses, in a policy of your own",
+  egress: "Allow other destinations, including DNS, in a policy of your own",
+};
+
+export class LimitEvents {
+  readonly #events: EventRecorder;
+  #reported = new Set<string>();
+
+  constructor(options: Omit<EventOptions, "component">) {
+    this.#events = new EventRecorder({ ...options, component: "network-policy" });
+  }
+
+  /** Reports each pod once for the same policies. */
+  update(policies: PolicyInputs["policies"], pods: readonly Observed<Pod>[]): void {
+    const before = this.#reported;
+    this.#reported = new Set();
+    const byNamespace = Map.groupBy(policies, ({ metadata }) => metadata?.namespace);
+    for (const pod of pods) {
+      const near = byNamespace.get(pod.metadata.namespace) ?? [];
+      if (!isLimited(near)) continue;
+      for (const direction of ["ingress", "egress"] as const) {
+        const selecting = near.filter(
+          ({ spec }) => restricts(spec, direction) && matchesSelector(spec?.podSelector ?? {}, pod.metadata.labels),
+        );
+        if (!isLimited(selecting)) continue;
+        const names = (generated: boolean) =>
+          selecting.flatMap((policy) => (isGenerated(policy) === generated ? [policy.metadata?.name] : [])).join(", ");
+        const message = `the NetworkPolicy ${names(false)} restricts this pod's ${direction}, so ${names(true)} allows only the services of its Compose networks in this namespace. ${advice[direction]}`;
+        const key = `${pod.metadata.uid} ${message}`;
+        this.#reported.add(key);
+        if (!before.has(key)) this.#events.report(pod, "Warning", "ComposePolicyLimited", message);
+      }
+    }
+  }
+}
