@@ -16,12 +16,13 @@ import type { Report } from "./report.ts";
 import { Canaries } from "./rules/canaries.ts";
 import { listenerHosts } from "./rules/listener_table.ts";
 import { type ParsedIngress, parseIngress } from "./rules/parsed_ingress.ts";
+import type { SecretUse } from "./secret_uses.ts";
 import type { ServiceObjects } from "./service_backends.ts";
 
 export interface IngressObjects extends ServiceObjects {
   readonly ingresses: readonly Observed<Ingress>[];
   readonly classes: readonly Observed<IngressClass>[];
-  secret(namespace: string, name: string): Observed<Secret> | undefined;
+  secret(namespace: string, name: string, use: SecretUse): Observed<Secret> | undefined;
   configMap?(namespace: string, name: string): Observed<ConfigMap> | undefined;
 }
 
@@ -63,7 +64,7 @@ export function ingressRoutes(objects: IngressObjects, nowMs: number): IngressRo
   for (const ingress of others) reportReservedHosts(ingress, reservedHosts, reporter(ingress));
   for (const ingress of [...ofConsole, ...others]) {
     const { namespace = "" } = ingress.metadata;
-    certificates.add(ingress, (name) => objects.secret(namespace, name), reporter(ingress));
+    certificates.add(ingress, (name) => objects.secret(namespace, name, "certificate"), reporter(ingress));
     if (servingOf(ingress) === "adopted")
       reporter(ingress, "Normal")(
         "ServedByWherry",
@@ -112,7 +113,7 @@ function olderFirst({ metadata: a }: Observed<Ingress>, { metadata: b }: Observe
 /** The responses to pending ACME challenges. They take precedence over every Ingress. */
 function challengeRoutes(objects: IngressObjects): HostRoute[] {
   const { namespace, name } = challengeSecret;
-  return challengesIn(objects.secret(namespace, name)?.data).map(({ host, token, answer }) => {
+  return challengesIn(objects.secret(namespace, name, "challenges")?.data).map(({ host, token, answer }) => {
     const path = { type: "exact", value: `${challengePath}${token}` } as const;
     const filters: HttpFilter[] = [{ type: "answer", status: 200, body: answer, contentType: "text/plain" }];
     return { host, route: { key: `acme/${host}`, path, filters, backends: [] } };

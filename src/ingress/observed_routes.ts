@@ -1,8 +1,10 @@
 import type { Informer } from "../client/informer.ts";
 import type { Informers } from "../client/informers.ts";
 import { type ConfigMap, configMapKind } from "../kinds/core/config_map.ts";
+import type { Secret } from "../kinds/core/secret.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
+import type { Observed } from "../kinds/kind.ts";
 import { type Ingress, ingressKind } from "../kinds/networking/ingress.ts";
 import { type IngressClass, ingressClassKind } from "../kinds/networking/ingress_class.ts";
 import { type GatewayRoutes, gatewayRoutes } from "./gateway/gateway_routes.ts";
@@ -11,6 +13,7 @@ import type { HttpState } from "./http_state.ts";
 import { type IngressRoutes, ingressRoutes } from "./ingress_routes.ts";
 import { mergedState } from "./merged_state.ts";
 import { NamedObjects, NamedSecrets, type WatchOptions } from "./named_secrets.ts";
+import { dataFor, type SecretUse } from "./secret_uses.ts";
 import { onSpecChange } from "./spec_changes.ts";
 
 /** The label that names an EndpointSlice's Service. */
@@ -38,6 +41,8 @@ export class ObservedRoutes {
   readonly #classes: Informer<IngressClass>;
   readonly #gateways: ObservedGateways;
   readonly #secrets: NamedSecrets;
+  /** By "NAMESPACE/NAME", as of the last call of `routes`. */
+  readonly #secretUses = new Map<string, Set<SecretUse>>();
   readonly #configMaps: NamedObjects<ConfigMap>;
   readonly synced: Promise<unknown>;
   /** Ports are taken from the machine only once there is something to serve, and kept from then on. */
@@ -66,12 +71,17 @@ export class ObservedRoutes {
 
   routes(): { readonly ingresses: IngressRoutes; readonly gateways: GatewayRoutes } {
     const { services, slices, clock, clusterDomain } = this.#options;
+    this.#secretUses.clear();
     const named = {
       clusterDomain,
       serviceByClusterIp: (address: string) => services.list().find(({ spec }) => spec.clusterIP === address),
       service: (namespace: string, name: string) => services.get(namespace, name),
       slices: (namespace: string, name: string) => slices?.byIndex(byService, `${namespace}/${name}`) ?? [],
-      secret: (namespace: string, name: string) => this.#secrets.get(namespace, name),
+      secret: (namespace: string, name: string, use: SecretUse) => {
+        const key = `${namespace}/${name}`;
+        this.#secretUses.set(key, (this.#secretUses.get(key) ?? new Set<SecretUse>()).add(use));
+        return this.#secrets.get(namespace, name);
+      },
       configMap: (namespace: string, name: string) => this.#configMaps.get(namespace, name),
     };
     const ofIngresses = { ingresses: this.#ingresses.list(), classes: this.#classes.list() };
@@ -85,6 +95,19 @@ export class ObservedRoutes {
   /** Whether the last call of `routes` needed the object. */
   refersTo(resource: "secrets" | "configmaps", namespace: string, name: string): boolean {
     return (resource === "secrets" ? this.#secrets : this.#configMaps).isWatched(namespace, name);
+  }
+
+  /** Resolves when the Secrets that the last call of `routes` needed are loaded. */
+  secretsLoaded(): Promise<void> {
+    return this.#secrets.synced();
+  }
+
+  /** A Secret that the last call of `routes` needed, with the part of its data that the routes use. */
+  usedSecret(namespace: string, name: string): { secret: Observed<Secret>; data: Record<string, string> } | undefined {
+    const uses = this.#secretUses.get(`${namespace}/${name}`);
+    const secret = uses && this.#secrets.get(namespace, name);
+    if (uses === undefined || secret === undefined) return undefined;
+    return { secret, data: Object.fromEntries([...uses].flatMap((use) => Object.entries(dataFor(use, secret)))) };
   }
 
   current(): HttpState {

@@ -26,7 +26,8 @@ export function basicAuthOf(given: Annotations, context: AnnotationContext): Bas
   // A map would turn any key of any Secret into a password. Files in other namespaces stay valid for compatibility.
   if (reference.isForeign && secretType === "auth-map")
     return close("auth-secret", foreignProblem("Secret", reference));
-  const found = context.objects.secret(reference.namespace, reference.name);
+  const use = secretType === "auth-map" ? "auth-map" : "auth-file";
+  const found = context.objects.secret(reference.namespace, reference.name, use);
   if (found === undefined) return close("auth-secret", `Secret "${secret}" does not exist`);
   const { data = {} } = found;
   const file = secretType === "auth-map" ? mapAsFile(data) : data.auth === undefined ? undefined : decoded(data.auth);

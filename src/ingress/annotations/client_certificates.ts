@@ -65,7 +65,7 @@ function trustOf(
   const reference = parseReference(text, context);
   if ("problem" in reference) return reference;
   if (reference.isForeign) return { problem: foreignProblem("Secret", reference) };
-  const secret = context.objects.secret(reference.namespace, reference.name);
+  const secret = context.objects.secret(reference.namespace, reference.name, "ca");
   if (secret === undefined) return { problem: `Secret "${text}" does not exist` };
   const { "ca.crt": ca = "", "ca.crl": crl } = secret.data ?? {};
   const certificates = pemBlocks(decoded(ca), "CERTIFICATE");

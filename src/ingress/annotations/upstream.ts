@@ -80,7 +80,7 @@ function trustedCa(given: Annotations, { ingress, objects }: AnnotationContext):
   }
   const { namespace = "" } = ingress.metadata;
   const name = reference.startsWith(`${namespace}/`) ? reference.slice(namespace.length + 1) : reference;
-  const data = name.includes("/") ? undefined : objects.secret(namespace, name)?.data;
+  const data = name.includes("/") ? undefined : objects.secret(namespace, name, "ca")?.data;
   if (data?.["tls.key"] !== undefined)
     given.ignore("proxy-ssl-secret", `the client certificate in "${reference}" is not sent; only ca.crt is used`);
   const ca = Buffer.from(data?.["ca.crt"] ?? "", "base64").toString();

@@ -5,6 +5,7 @@ import type { GRPCRoute } from "../../kinds/gateway/grpc_route.ts";
 import type { HTTPRoute } from "../../kinds/gateway/http_route.ts";
 import type { ReferenceGrant } from "../../kinds/gateway/reference_grant.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import type { SecretUse } from "../secret_uses.ts";
 import type { ServiceObjects } from "../service_backends.ts";
 
 /** The controllerName of the GatewayClasses that Wherry serves. */
@@ -22,7 +23,7 @@ export interface GatewayObjects extends ServiceObjects {
   readonly grpcRoutes: readonly Observed<GRPCRoute>[];
   readonly grants: readonly Observed<ReferenceGrant>[];
   namespaceLabels(name: string): Readonly<Record<string, string>> | undefined;
-  secret(namespace: string, name: string): Observed<Secret> | undefined;
+  secret(namespace: string, name: string, use: SecretUse): Observed<Secret> | undefined;
 }
 
 /** A condition without its time: whoever writes it knows when it began. */

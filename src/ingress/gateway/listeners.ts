@@ -125,7 +125,7 @@ function certificatesOf(
         "RefNotPermitted",
       );
     else {
-      const secret = objects.secret(inNamespace, name);
+      const secret = objects.secret(inNamespace, name, "certificate");
       const found = secret === undefined ? { problem: "does not exist" } : certificateIn(secret);
       if ("problem" in found) invalid(`Secret "${name}" ${found.problem}`);
       else certificates.push(found);

@@ -1,6 +1,7 @@
 /** A server's side of its agents. See ../agent/DESIGN.md. */
 
 import type { ClusterService } from "../../api/cluster_service.ts";
+import type { NodeIndex } from "../../api/rbac/node_index.ts";
 import type { ApiCoreOptions } from "../../api/registry/api_core.ts";
 import type { VolumeService } from "../../api/volume_service.ts";
 import type { Client } from "../../client/client.ts";
@@ -21,6 +22,7 @@ import { HostGate } from "./host_gate.ts";
 import { AgentRegistry } from "./registry.ts";
 import { AgentRestriction } from "./restriction.ts";
 import { RouteReferences } from "./route_references.ts";
+import { RouteSecrets } from "./route_secrets.ts";
 import { withAgentRoutes } from "./routes.ts";
 import { AgentTunnels } from "./tunnels.ts";
 import { AgentVolumeCalls } from "./volume_calls.ts";
@@ -66,6 +68,7 @@ export async function openAgentHub(
 
   let admin: Client | undefined;
   let references: RouteReferences | undefined;
+  let nodeIndex: NodeIndex | undefined;
   const client = () => {
     if (admin === undefined) throw new StatusError(503, "ServiceUnavailable", "this server is starting", {});
     return admin;
@@ -82,14 +85,17 @@ export async function openAgentHub(
     podCidrs,
     tunnels,
     volumeCalls,
-    nodeRules: (index) => ({
-      authorizer: new AgentAuthorizer({
-        registry,
-        index,
-        isRouteReference: (...object) => references?.has(...object) === true,
-      }),
-      admission: new AgentRestriction({ registry, index, client }),
-    }),
+    nodeRules(index) {
+      nodeIndex = index;
+      return {
+        authorizer: new AgentAuthorizer({
+          registry,
+          index,
+          isRouteReference: (...object) => references?.has("configmaps", ...object) === true,
+        }),
+        admission: new AgentRestriction({ registry, index, client }),
+      };
+    },
     connect(api, clusterUid, volumes) {
       admin = api.admin;
       // A cluster without agents does not pay for these watches.
@@ -110,10 +116,17 @@ export async function openAgentHub(
         config,
       });
       const hosts = new HostGate({ ...env, registry, tunnels });
-      const parts = { ...env, enrollment, registry, tunnels, hosts, volumeCalls, volumes, client: admin };
       // A member is removed without a read of the agents, which needs a quorum.
       const removeAgent = async (name: string) =>
         (records.get(name)?.role ?? "agent") === "agent" && enrollment.remove(name);
+      const routeSecrets = new RouteSecrets({
+        client: admin,
+        clock: env.clock,
+        references: () => references,
+        servesIngress: (agent) => registry.get(agent)?.ingress === true,
+        isForPod: (...secret) => nodeIndex?.needsSecret(...secret) === true,
+      });
+      const parts = { ...env, routeSecrets, enrollment, registry, tunnels, hosts, volumeCalls, volumes, client: admin };
       return {
         handler: (inner) => withAgentRoutes(inner, parts),
         clusterService: (members) => ({

@@ -27,8 +27,8 @@ const rules = [
 export interface AgentAuthorizerOptions {
   readonly registry: Pick<AgentRegistry, "get">;
   readonly index: NodeIndex;
-  /** Whether an Ingress or a Gateway that Wherry serves refers to the object. */
-  isRouteReference(resource: "secrets" | "configmaps", namespace: string, name: string): boolean;
+  /** Whether an Ingress or a Gateway that Wherry serves refers to the ConfigMap. For Secrets, see route_secrets.ts. */
+  isRouteReference(namespace: string, name: string): boolean;
 }
 
 export class AgentAuthorizer implements Authorizer {
@@ -49,15 +49,10 @@ export class AgentAuthorizer implements Authorizer {
     const { verb, group, resource, subresource, namespace = "", name = "" } = attributes;
     if (subresource) return false;
     const reads = verb === "get" || verb === "list" || verb === "watch";
-    const isForRoutes = (kind: "secrets" | "configmaps") =>
-      registry.get(agent)?.ingress === true && isRouteReference(kind, namespace, name);
+    const isForRoutes = () => registry.get(agent)?.ingress === true && isRouteReference(namespace, name);
     switch (`${group}/${resource}`) {
-      case "/secrets":
-        return reads && isForRoutes("secrets");
       case "/configmaps":
-        return (
-          reads && ((namespace === "kube-system" && dnsConfigMapNames.includes(name)) || isForRoutes("configmaps"))
-        );
+        return reads && ((namespace === "kube-system" && dnsConfigMapNames.includes(name)) || isForRoutes());
       case "coordination.k8s.io/leases":
         // The holders of load balancer addresses.
         return reads && namespace === "kube-system";

@@ -1,4 +1,4 @@
-/** The Secrets and ConfigMaps that the Ingresses and Gateways of the cluster refer to, which agents may read. */
+/** The Secrets and ConfigMaps that the Ingresses and Gateways of the cluster refer to. */
 import { Informers } from "../../client/informers.ts";
 import type { WatchOptions } from "../../ingress/named_secrets.ts";
 import { ObservedRoutes } from "../../ingress/observed_routes.ts";
@@ -7,6 +7,7 @@ import { serviceKind } from "../../kinds/core/service.ts";
 /** It computes the routes as an agent's proxy does, so the two agree on what is needed. */
 export class RouteReferences {
   readonly #routes: ObservedRoutes;
+  readonly #listeners = new Set<() => void>();
   #isStale = true;
 
   constructor(options: WatchOptions & { readonly clusterDomain: string }, signal: AbortSignal) {
@@ -14,6 +15,7 @@ export class RouteReferences {
     const services = informers.of(serviceKind);
     const changed = () => {
       this.#isStale = true;
+      for (const listener of this.#listeners) listener();
     };
     services.on({ add: changed, update: changed, delete: changed });
     this.#routes = new ObservedRoutes({ ...options, informers, services }, changed, signal);
@@ -21,10 +23,25 @@ export class RouteReferences {
   }
 
   has(resource: "secrets" | "configmaps", namespace: string, name: string): boolean {
+    return this.#current().refersTo(resource, namespace, name);
+  }
+
+  async usedSecret(namespace: string, name: string): Promise<ReturnType<ObservedRoutes["usedSecret"]>> {
+    await this.#current().secretsLoaded();
+    return this.#current().usedSecret(namespace, name);
+  }
+
+  /** Returns a function that unsubscribes. */
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  #current(): ObservedRoutes {
     if (this.#isStale) {
       this.#isStale = false;
       this.#routes.routes();
     }
-    return this.#routes.refersTo(resource, namespace, name);
+    return this.#routes;
   }
 }

@@ -26,12 +26,14 @@ import { type Enrollment, isAgent } from "./enrollment.ts";
 import type { HostGate } from "./host_gate.ts";
 import { servePolicyPods } from "./policy_pods.ts";
 import type { AgentRecord, AgentRegistry } from "./registry.ts";
+import type { RouteSecrets } from "./route_secrets.ts";
 import type { AgentTunnels } from "./tunnels.ts";
 import type { AgentVolumeCalls } from "./volume_calls.ts";
 
 export interface AgentRoutesOptions {
   readonly enrollment: Enrollment;
   readonly registry: AgentRegistry;
+  readonly routeSecrets: RouteSecrets;
   readonly tunnels: AgentTunnels;
   readonly hosts: HostGate;
   readonly volumeCalls: AgentVolumeCalls;
@@ -70,7 +72,7 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
       case `GET ${agentPaths.pods}`:
         return servePolicyPods(client, url.searchParams);
       default:
-        return api.fetch(request, peer);
+        return (await options.routeSecrets.serve(agent.name, request.method, url)) ?? api.fetch(request, peer);
     }
   };
 

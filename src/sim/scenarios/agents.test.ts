@@ -1,5 +1,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
+import { silentLog } from "../../api/registry/cluster.test_support.ts";
 import type { Client } from "../../client/client.ts";
+import { Informer } from "../../client/informer.ts";
 import { describeError } from "../../env/log.ts";
 import { bootstrapTokenSecret, type JoinRole } from "../../kinds/core/bootstrap_token.ts";
 import { configMapKind } from "../../kinds/core/config_map.ts";
@@ -16,6 +18,7 @@ import { ConfigError } from "../../server/process/settings.ts";
 import { agentOf, firstServer, fleet, joinToken } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SharedNetwork, SimulatedNode, type SimulatedNodeOptions } from "../node.ts";
+import { SeededRandom } from "../random.ts";
 import { type Simulation, simulate } from "../simulation.ts";
 
 setDefaultTimeout(simulationTimeoutMs);
@@ -458,4 +461,54 @@ test("the fourth server is told that it adds no fault tolerance, and the others 
   expect(lines.filter((line) => line.includes("adds no fault tolerance"))).toEqual([
     expect.stringContaining("4 voting members tolerate the loss of 1, as 3 do"),
   ]);
+});
+
+test("an agent gets only the data of a Secret that a route can use, and follows changes of that use", async () => {
+  await simulate(2, async (sim) => {
+    const { now, admin, join, run } = await oneServer(sim);
+    const { client } = (await join(1)).server;
+    const login = { namespace, name: "login" };
+    const token = { namespace: "kube-system", name: `bootstrap-token-${joinToken.id}` };
+    const stringData = { auth: "ada:{PLAIN}one\ndatabase:hunter2", bob: "{PLAIN}two", other: "hunter2" };
+    await now(admin().create(secretKind, { metadata: { ...login, annotations: { copy: "hunter2" } }, stringData }));
+    const prefix = "nginx.ingress.kubernetes.io/";
+    const defaultBackend = { service: { name: "web", port: { number: 80 } } };
+    for (const [name, secret] of Object.entries({ own: "login", foreign: `${token.namespace}/${token.name}` })) {
+      const annotations = { [`${prefix}auth-type`]: "basic", [`${prefix}auth-secret`]: secret };
+      const rules = [
+        { host: `${name}.example`, http: { paths: [{ path: "/", pathType: "Prefix", backend: defaultBackend }] } },
+      ];
+      await now(admin().create(ingressKind, { metadata: { namespace, name, annotations }, spec: { rules } }));
+    }
+    await sim.clock.advance(2000);
+    expect((await now(client.get(secretKind, token))).data ?? {}).toEqual({});
+    expect(JSON.stringify(await now(client.get(secretKind, login)))).not.toContain("hunter2");
+
+    const stop = new AbortController();
+    const select = { namespace, fieldSelector: "metadata.name=login" };
+    const watched = new Informer(secretKind, {
+      client,
+      clock: sim.clock,
+      random: new SeededRandom(1),
+      log: silentLog,
+      select,
+    });
+    void watched.run(stop.signal);
+    const seen = async () => {
+      await sim.clock.advance(2000);
+      return Object.entries(watched.get(namespace, "login")?.data ?? {}).map(([key, value]) => `${key}=${atob(value)}`);
+    };
+    expect(await seen()).toEqual(["auth=ada:{PLAIN}one\n"]);
+    const asMap = { metadata: { annotations: { [`${prefix}auth-secret-type`]: "auth-map" } } };
+    await now(admin().patch(ingressKind, { namespace, name: "own" }, mergePatch, asMap));
+    expect(await seen()).toEqual(["bob={PLAIN}two"]);
+    await now(admin().patch(secretKind, login, mergePatch, { stringData: { bob: "{PLAIN}three" } }));
+    expect(await seen()).toEqual(["bob={PLAIN}three"]);
+
+    await run("reader", "a1", { volumes: [{ name: "s", secret: { secretName: "login" } }] });
+    expect(Object.keys((await now(client.get(secretKind, login))).data ?? {})).toHaveLength(3);
+    await now(admin().delete(secretKind, login));
+    expect(await seen()).toEqual([]);
+    stop.abort();
+  });
 });

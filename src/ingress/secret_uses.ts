@@ -1,0 +1,35 @@
+/** What routes use a Secret for, and the data that each use needs. Agents receive only that data. Pure. */
+import type { Secret } from "../kinds/core/secret.ts";
+import type { Observed } from "../kinds/kind.ts";
+import { certificateIn } from "./certificates.ts";
+import { hashesByUser, hashScheme, htpasswdLines } from "./htpasswd_file.ts";
+
+export type SecretUse = "certificate" | "ca" | "auth-file" | "auth-map" | "challenges";
+
+type Data = Readonly<Record<string, string>>;
+
+const decoded = (base64: string) => Buffer.from(base64, "base64").toString();
+const firstHash = (text: string) => /^\s*([^:\r\n]*)/.exec(text)?.[1]?.trim() ?? "";
+const isHash = (hash: string) => typeof hashScheme(hash) === "string";
+
+/** Contains nothing that the use cannot work with, so naming an unrelated Secret reveals none of it. */
+export function dataFor(use: SecretUse, secret: Observed<Secret>): Data {
+  const { data = {} } = secret;
+  const where = (isNeeded: (key: string, value: string) => boolean): Data =>
+    Object.fromEntries(Object.entries(data).filter(([key, value]) => isNeeded(key, value)));
+  switch (use) {
+    case "certificate":
+      return "problem" in certificateIn(secret) ? {} : where((key) => key === "tls.crt" || key === "tls.key");
+    case "ca":
+      return where((key) => key === "ca.crt" || key === "ca.crl");
+    case "auth-file": {
+      if (data.auth === undefined) return {};
+      const users = [...hashesByUser(htpasswdLines(decoded(data.auth)))].filter(([, hash]) => isHash(hash));
+      return { auth: Buffer.from(users.map(([user, hash]) => `${user}:${hash}\n`).join("")).toString("base64") };
+    }
+    case "auth-map":
+      return where((_, value) => isHash(firstHash(decoded(value))));
+    case "challenges":
+      return data;
+  }
+}
