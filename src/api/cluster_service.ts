@@ -123,6 +123,8 @@ export const ClusterMembers = z.object({
       missingSinceStart: z.boolean().optional(),
       /** Its disk is full: the directory there that wants room. */
       fullDisk: z.string().optional(),
+      /** The last host that the server that was asked has rejected because it has this member's key too. */
+      clone: z.object({ address: z.string(), refusedAt: z.string() }).optional(),
     }),
   ),
   /** How many of those that vote may be lost now, from here, before nothing can be written any more. */

@@ -4,6 +4,8 @@ import type { KeyPair } from "./pki.ts";
 
 /** The reason sent to a peer that connects but is not admitted. */
 export const notAdmitted = "not admitted";
+/** The reason sent to a peer if another process with its key is connected. */
+export const alreadyConnected = "another process with this key is connected";
 /** Longest frame; a snapshot travels in chunks far below it. */
 export const maxFrameBytes = 8 << 20;
 /** What may wait for one peer; `send` refuses what would go beyond. */
@@ -85,6 +87,10 @@ export interface PeerStatus {
   readonly connected: boolean;
   /** It was reached last time, and did not admit us. */
   readonly refuses: boolean;
+  /** Set if it has just rejected us because another process with our key is connected to it. */
+  readonly hasOurKey?: true;
+  /** Where a second process with its key was last rejected, and how long ago. */
+  readonly clone?: { readonly address: string; readonly agoMs: number };
   /** Of the other end: where we reached it, or where it called from. */
   readonly address: string | undefined;
   readonly build: string | undefined;

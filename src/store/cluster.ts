@@ -34,6 +34,10 @@ export interface MemberConnection {
   /** Of the other end. */
   readonly address: string | undefined;
   readonly roundTripMs: number | undefined;
+  /** Set if it rejects this member because another process with this member's key is connected to it. */
+  readonly hasOurKey?: true;
+  /** Where a second process with its key was last rejected, and how long ago. */
+  readonly clone?: { readonly address: string; readonly agoMs: number };
   /** Of one that is not connected: for how long. `wasThere`: false when this member has not met it since it started. */
   readonly missing?: { readonly forMs: number; readonly wasThere: boolean } | undefined;
 }

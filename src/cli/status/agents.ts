@@ -6,7 +6,6 @@ import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { agentStateFile } from "../../kinds/core/agent_state.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
-import { ageOf } from "../../lib/duration.ts";
 import type { Cli } from "../cli.ts";
 
 const Agent = z.object({
@@ -29,27 +28,6 @@ export function agentsText(agents: readonly Agent[]): string {
   const lost = agents.filter(({ servers }) => servers.length === 0).map(({ name }) => name);
   const connected = `${agents.length - lost.length} of ${agents.length} connected`;
   return lost.length === 0 ? connected : `${connected}; disconnected: ${lost.join(", ")}`;
-}
-
-/** A rejected clone exits, so nothing shows whether it is still there. It is a problem at first, and then a warning. */
-const cloneProblemMs = 5 * 60_000;
-const cloneWarningMs = 24 * 3_600_000;
-
-export interface CloneReport {
-  readonly agent: string;
-  readonly message: string;
-  readonly isProblem: boolean;
-}
-
-export function cloneReports(agents: readonly Agent[], nowMs: number): CloneReport[] {
-  return agents.flatMap(({ name, clone }) => {
-    const ageMs = nowMs - Date.parse(clone?.refusedAt ?? "");
-    if (clone === undefined || !(ageMs < cloneWarningMs)) return [];
-    const message =
-      `a second host (${clone.address}) with this agent's key was refused ${ageOf(clone.refusedAt, nowMs)} ago. ` +
-      "Run wherry uninstall on that clone; if you did not make it, remove the agent and join it again";
-    return [{ agent: name, message, isProblem: ageMs < cloneProblemMs }];
-  });
 }
 
 const AgentState = z.object({

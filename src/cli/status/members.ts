@@ -15,6 +15,7 @@ const Members = z.object({
       missingSince: z.string().optional(),
       missingSinceStart: z.boolean().optional(),
       fullDisk: z.string().optional(),
+      clone: z.object({ address: z.string(), refusedAt: z.string() }).optional(),
     }),
   ),
   tolerates: z.number(),

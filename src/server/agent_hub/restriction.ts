@@ -176,7 +176,9 @@ export class AgentRestriction implements AdmissionPlugin {
 /** `volume` is undefined for a deletion. */
 function volumeProblem(agent: string, volume: Volume | undefined, old: Volume): Problem {
   if (volume === undefined) {
-    const isOurs = isOn(agent, old) || deletableHostPath(old) !== undefined;
+    const isReleased = old.status.phase === "Released" || old.metadata.deletionTimestamp !== undefined;
+    // A host path under /tmp belongs to no node, so any node reclaims it once it is released.
+    const isOurs = isOn(agent, old) || (deletableHostPath(old) !== undefined && isReleased);
     return isOurs && old.status.phase !== "Bound" ? undefined : "can only delete unbound volumes on its own disk";
   }
   const [before, after] = [replicaRecordOf(old), replicaRecordOf(volume)];

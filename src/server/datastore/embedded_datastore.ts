@@ -9,7 +9,7 @@ import { containsStore, recovering } from "../../store/recovery/recovery.ts";
 import { StoreError } from "../../store/store.ts";
 import { faultToleranceNotice, joinAsServer, membershipOf, ownMemberDetails } from "../members/join.ts";
 import { type Datastore, logLeaderChanges, maintainMembership, memberServers } from "../members/membership.ts";
-import { serverRemoved, untilRemoved } from "../members/removal.ts";
+import { memberCloned, serverRemoved, untilRemoved } from "../members/removal.ts";
 import { serveUntilStoreReady } from "../members/startup_listener.ts";
 import { checkLaterStart, rejectFoundingWithJoinToken } from "../members/token_flag.ts";
 import type { Config } from "../process/config.ts";
@@ -83,6 +83,7 @@ export async function openEmbeddedDatastore(
     { ...config, isWanted: config.recover === "majority" },
     ending,
   );
+  const whyShutOut = () => memberCloned(cluster, config.dataDir) ?? serverRemoved(config, cluster.members());
   const removed = untilRemoved(cluster, env, ending);
   const settled = Promise.race([cluster.ready, removed]);
   const isPortFree = serveUntilStoreReady(cluster, config, env, credentials, settled, ending);
@@ -94,7 +95,7 @@ export async function openEmbeddedDatastore(
       throw error;
     });
   if (isRemoved) {
-    const why = serverRemoved(config, cluster.members());
+    const why = whyShutOut();
     await cluster.close();
     throw why;
   }
@@ -108,7 +109,7 @@ export async function openEmbeddedDatastore(
     ...datastore,
     async maintainMembership(signal) {
       const told = { clock, log: log.with({ area: "store" }) };
-      const leave = removed.then((isOver) => isOver && env.failed(serverRemoved(config, cluster.members())));
+      const leave = removed.then((isOver) => isOver && env.failed(whyShutOut()));
       await Promise.all([
         maintainMembership(cluster, config, env, signal),
         logLeaderChanges(cluster, told, signal),

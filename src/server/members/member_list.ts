@@ -12,7 +12,7 @@ export function listMembers(
   const connections = store.connections();
   const fullDisks = store.fullDisks();
   const members = store.members().map((member) => {
-    const { address, roundTripMs, missing, connected } = connections.find(({ id }) => id === member.id) ?? {};
+    const { address, roundTripMs, missing, connected, clone } = connections.find(({ id }) => id === member.id) ?? {};
     const fullDisk = fullDisks.get(member.id);
     return {
       ...memberText(member),
@@ -23,6 +23,7 @@ export function listMembers(
       ...(missing === undefined ? {} : { missingSince: rfc3339(clock.now() - missing.forMs) }),
       ...(missing?.wasThere === false ? { missingSinceStart: true } : {}),
       ...(fullDisk === undefined ? {} : { fullDisk }),
+      ...(clone && { clone: { address: clone.address, refusedAt: rfc3339(clock.now() - clone.agoMs) } }),
     };
   });
   const voting = members.filter(({ role }) => role !== "learner");

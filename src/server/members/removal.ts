@@ -33,6 +33,16 @@ export async function untilRemoved(
   return true;
 }
 
+/** The error for a member that the others reject as a clone; undefined if they reject it for another reason. */
+export function memberCloned(member: Pick<ClusterStore, "connections">, dataDir: string): ConfigError | undefined {
+  if (!member.connections().some(({ hasOurKey }) => hasOurKey)) return undefined;
+  return new ConfigError(
+    `This host is a clone: another host with a copy of ${dataDir} is already connected to the cluster. To add this ` +
+      `host as a separate node, run wherry uninstall --data-dir ${dataDir}, and join again under another name. ` +
+      "To move the node here, stop it on the other host first",
+  );
+}
+
 /** What is wrong is the data directory: started again with it, a server ends in the same way. `members`: those that are left. */
 export function serverRemoved(
   { dataDir, nodeName }: Pick<Config, "dataDir" | "nodeName">,

@@ -106,3 +106,18 @@ test("uninstall keeps mounted volumes and storage disks when the data directory 
     rmSync(top, { recursive: true });
   }
 });
+
+test("the backups of upgrades and the copies of the store are removed, because they hold the cluster's keys", async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), "wherry-uninstall-"));
+  // As a witness's, so that nothing outside the directory is touched.
+  for (const entry of ["witness", "upgrade/backups", "store.damaged-2", "store.restoring", "store.mine"])
+    mkdirSync(join(dataDir, entry), { recursive: true });
+  for (const file of ["upgrade/backups/passphrase", "minimum-version.json", "majority-recovered", "api-address"])
+    writeFileSync(join(dataDir, file), "");
+  try {
+    await removeNode({ dataDir, dockerHost: undefined }, async () => {});
+    expect(readdirSync(dataDir)).toEqual(["store.mine"]);
+  } finally {
+    rmSync(dataDir, { recursive: true });
+  }
+});

@@ -16,7 +16,7 @@ import { installationOfProcess } from "../../upgrade/real/this_process.ts";
 import { rejectAgentDirectory } from "../agent/agent_files.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import { JoinError, membershipOf, requestJoin } from "../members/join.ts";
-import { untilRemoved, witnessRemoved } from "../members/removal.ts";
+import { memberCloned, untilRemoved, witnessRemoved } from "../members/removal.ts";
 import { checkLaterStart, rememberCluster } from "../members/token_flag.ts";
 import { serveWitnessCall } from "../upgrade/witness_calls.ts";
 import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, waitForAddress } from "./host.ts";
@@ -80,8 +80,10 @@ export async function witness(argv: readonly string[], version: string): Promise
   process.on("SIGHUP", () => {});
   for (const output of [process.stdout, process.stderr]) output.on("error", () => {});
 
+  let running: Witness | undefined;
   const leave = () => {
-    say(`error: ${witnessRemoved(config.dataDir).message}`);
+    const why = (running && memberCloned(running, config.dataDir)) ?? witnessRemoved(config.dataDir);
+    say(`error: ${why.message}`);
     ended.resolve(2);
   };
   const start = async (): Promise<Witness> => {
@@ -121,7 +123,6 @@ export async function witness(argv: readonly string[], version: string): Promise
       onFailure: (error) => (error instanceof WitnessRemoved ? leave() : ended.resolve(1)),
     });
   };
-  let running: Witness | undefined;
   try {
     const starting = start();
     starting.catch(() => undefined);

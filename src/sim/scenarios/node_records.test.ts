@@ -1,9 +1,16 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { MemberGrant } from "../../api/cluster_service.ts";
 import { describeError } from "../../env/log.ts";
 import { declaredTaintsAnnotation } from "../../kinds/core/declared_taints.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { podKind } from "../../kinds/core/pod.ts";
+import { membershipOf } from "../../server/members/join.ts";
 import { ConfigError } from "../../server/process/settings.ts";
+import type { MemberSlot } from "../../store/cluster.ts";
+import { markRejoinRequired } from "../../store/membership/members_file.ts";
+import { startWitness } from "../../store/witness/witness.ts";
+import { SimulatedDisk } from "../devices/disk.ts";
+import { SimulatedPki } from "../devices/pki.ts";
 import { agentOf, firstServer, fleet, membersAt } from "../fleet.ts";
 import { simulationTimeoutMs } from "../limits.test_support.ts";
 import { SharedNetwork, SimulatedNode } from "../node.ts";
@@ -234,6 +241,41 @@ describe("names", () => {
       for (const name of ["a1", "n2", "retired", "../x"]) expect([name, await join(name)]).toEqual([name, 409]);
       expect(await join("w")).toBe(200);
       expect(await join("a1")).toBe(409);
+    }));
+
+  test("a witness that restarts or rejoins gets no URL and no name that is in use, and still votes", () =>
+    simulate(13, async (sim) => {
+      const { n1, agent, http, joinToken, now, network } = await cluster(sim, 3);
+      const { clock, log } = sim;
+      await agent(1);
+      const machine = network.host("witness", "192.0.2.66");
+      const disk = new SimulatedDisk({ random: sim.random.fork(), clock });
+      const identity = await now(new SimulatedPki(clock, "witness").createPeerIdentity("w"));
+      const [publicKey, peerAddresses] = [identity.publicKeySha256, ["192.0.2.66:2380"]];
+      const listen = { address: "0.0.0.0", port: 2380 };
+      const recordAfterStartAs = async (name: string, slot?: MemberSlot) => {
+        const self = { name, peerAddresses, clientUrls: ["https://192.0.2.66:6443"] };
+        const options = { link: machine.link, listen, identity, publicKey, self };
+        const witness = await now(
+          startWitness({ disk, clock, log, directory: "/w", cluster: options, ...(slot && { slot }) }),
+        );
+        await clock.advance(5000);
+        const record = (await membersAt(n1, sim)).members.find(({ role }) => role === "witness");
+        expect([record?.connected, witness.members().find(({ role }) => role === "witness")?.clientUrls]).toEqual([
+          true,
+          [],
+        ]);
+        await now(witness.close());
+        return record?.name;
+      };
+      const applicant = { role: "witness", nodeName: "w", publicKey, peerAddresses, clientUrls: [], version: "0.2.0" };
+      const response = await http("/wherry/v1/join", { method: "POST", body: JSON.stringify(applicant) }, joinToken);
+      expect(await recordAfterStartAs("w", membershipOf(MemberGrant.parse(await now(response.json()))))).toBe("w");
+      for (const name of ["a1", "n2"]) expect(await recordAfterStartAs(name)).toBe("w");
+      await now(markRejoinRequired(disk, "/w"));
+      expect(await recordAfterStartAs("a1")).toBe("w");
+      expect(await recordAfterStartAs("free")).toBe("free");
+      expect((await http("/wherry/v1/members/free", { method: "DELETE" })).status).toBe(200);
     }));
 });
 

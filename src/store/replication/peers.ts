@@ -156,10 +156,10 @@ export class Peers {
     const status = this.#network.status();
     const connections = [...this.#keys].map(([id, key]) => {
       const found = status.find(({ publicKey }) => publicKey === key);
-      const { connected = false, address, roundTripMs } = found ?? {};
+      const { connected = false, address, roundTripMs, hasOurKey, clone } = found ?? {};
       const since = connected ? undefined : this.#missing.get(key);
       const missing = since && { forMs: this.#clock.monotonicMs() - since.sinceMs, wasThere: since.wasThere };
-      return { id, connected, address, roundTripMs, missing };
+      return { id, connected, address, roundTripMs, missing, ...(hasOurKey && { hasOurKey }), ...(clone && { clone }) };
     });
     if (this.#registerId === undefined) return connections;
     const connected = this.#register?.isReached === true;
@@ -169,8 +169,12 @@ export class Peers {
   /** Most of those that vote are there and do not admit this one, nor does anybody else. A few may not have heard of it yet. */
   get isShutOut(): boolean {
     const members = this.#network.status().filter(({ publicKey }) => this.#ids.has(publicKey));
-    const refusing = members.filter(({ publicKey, refuses }) => refuses && this.#voters.has(publicKey));
-    return refusing.length > this.#voters.size / 2 && !members.some(({ connected }) => connected);
+    const refusing = members.filter(
+      ({ publicKey, refuses, hasOurKey }) => (refuses || hasOurKey) && this.#voters.has(publicKey),
+    );
+    return (
+      refusing.length > this.#voters.size / 2 && !members.some(({ connected, hasOurKey }) => connected && !hasOurKey)
+    );
   }
 
   /** Rejects with Unavailable when there is no answer in time: what became of the call is unknown then. */

@@ -23,9 +23,10 @@ import { ExitError } from "../../errors.ts";
 import { alignTabs, describeStops } from "../../output/tab_writer.ts";
 import { visibleSources } from "../../sources/source_api.ts";
 import { sourceCounts } from "../../sources/source_details.ts";
-import { agentsText, agentWithoutKubeconfig, cloneReports, localAgentLines, readAgents } from "../../status/agents.ts";
+import { agentsText, agentWithoutKubeconfig, localAgentLines, readAgents } from "../../status/agents.ts";
 import { alertsLine } from "../../status/alerts.ts";
 import { appCounts, appStatus, findingLines, readApps, readDiskFindings } from "../../status/apps.ts";
+import { cloneReports } from "../../status/clones.ts";
 import { faultToleranceText, fullDisksText, readMembers, unreachableMembersText } from "../../status/members.ts";
 import { leftOutLines, otherDataLines, otherDataReport } from "../../status/other_data.ts";
 import { readVolumesReport, volumeLines, volumeProblemsOf } from "../../status/volumes.ts";
@@ -93,9 +94,9 @@ function statusCommand(cli: Cli, probes: ProbeCache) {
       const agents = await readAgents(api);
       if (agents.length > 0) lines.push(`Agents:\t${agentsText(agents)}`);
       healthy = healthy && agents.every((agent) => agent.servers.length > 0);
-      const clones = cloneReports(agents, cli.env.clock.now());
+      const clones = cloneReports([...(servers?.members ?? []), ...agents], cli.env.clock.now());
       if (clones.length > 0) report.clones = clones;
-      lines.push(...clones.map(({ agent, message }) => `Clone of ${agent}:\t${message}`));
+      lines.push(...clones.map(({ node, message }) => `Clone of ${node}:\t${message}`));
       healthy = healthy && !clones.some(({ isProblem }) => isProblem);
       if (servers?.hasQuorum === false) {
         // Without quorum, no server knows whether its data is current, so list requests would only time out.

@@ -9,6 +9,7 @@ import { createServer, type Server, type TLSSocket } from "node:tls";
 import type { Clock, Timer } from "../../clock.ts";
 import { describeError, type Log } from "../../log.ts";
 import {
+  alreadyConnected,
   maxFrameBytes,
   notAdmitted,
   type PeerHandler,
@@ -30,6 +31,8 @@ const handshakeLimitMs = 5000;
 const maxHandshakes = 64;
 /** How long `close` and a refusal wait for the last bytes to go out. */
 const lingerMs = 1000;
+/** A rejection as a clone counts for this long, which is more than the time between two attempts. */
+const rejectedForMs = 4000;
 
 export interface PeerLinkEffects {
   readonly clock: Clock;
@@ -61,6 +64,10 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   readonly #rejections = new Map<string, string>();
   /** By key, for the log. */
   readonly #names = new Map<string, string>();
+  /** By key: when that peer last rejected this process as a clone. */
+  readonly #rejectedMs = new Map<string, number>();
+  /** By key: the last clone of that peer. */
+  readonly #clones = new Map<string, { readonly address: string; readonly atMs: number }>();
   #server: Server | undefined;
   #port = 0;
   #ticker: Timer | undefined;
@@ -145,10 +152,13 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     const keys = new Set([...this.#dialers.keys(), ...this.#pairs.keys()]);
     return [...keys].sort().map((publicKey) => {
       const connection = this.#pairs.get(publicKey)?.inUse?.connection;
+      const clone = this.#clones.get(publicKey);
       return {
         publicKey,
         connected: connection !== undefined,
         refuses: connection === undefined && this.#dialers.get(publicKey)?.hasFailedFor(notAdmitted) === true,
+        ...(this.#wasRejected(publicKey) ? { hasOurKey: true } : {}),
+        ...(clone && { clone: { address: clone.address, agoMs: this.monotonicMs() - clone.atMs } }),
         address: connection?.address,
         build: connection?.hello?.build,
         roundTripMs: connection?.roundTripMs,
@@ -177,6 +187,10 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     this.#pairs.clear();
     await Promise.all([empty, stopped]);
     limit.cancel();
+  }
+
+  #wasRejected(key: string): boolean {
+    return this.monotonicMs() - (this.#rejectedMs.get(key) ?? Number.NEGATIVE_INFINITY) < rejectedForMs;
   }
 
   #isAlone(key: string): boolean {
@@ -307,13 +321,18 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
         const build = hello?.build === "" ? undefined : hello?.build;
         this.#effects.log.info("peer connected", { peer: this.#nameOf(key), address, build });
         this.#rejections.delete(key);
-        this.#dialers.get(key)?.succeeded();
+        // A clone that decides uses each connection until its rejection arrives, and must still back off.
+        if (!this.#wasRejected(key)) this.#dialers.get(key)?.succeeded();
         this.#handler.connected?.(key);
       },
       drop: ({ connection }, reason) => {
         const wasUp = connection.isUp;
         connection.end(reason);
         if (wasUp) this.#notifyLost(key, reason);
+      },
+      cloned: ({ host, connection: { address } }) => {
+        this.#clones.set(key, { address: host, atMs: this.monotonicMs() });
+        this.#refused(key, address, alreadyConnected);
       },
     });
     this.#pairs.set(key, pair);
@@ -340,13 +359,15 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     const pair = this.#pairs.get(publicKey);
     if (this.#isClosed || linked === undefined) return;
     const wasInUse = pair?.inUse === linked;
+    const isRejected = reason === alreadyConnected;
+    if (isRejected) this.#rejectedMs.set(publicKey, this.monotonicMs());
     if (wasInUse) this.#notifyLost(publicKey, reason);
     else if (!connection.isDialled && connection.hello === undefined) this.#refused(publicKey, address, reason);
     pair?.gone(linked);
     if (!this.#isAlone(publicKey)) return;
     this.#pairs.delete(publicKey);
     const dialer = this.#dialers.get(publicKey);
-    if (connection.isDialled && !wasInUse) dialer?.failed(address, reason, true);
+    if (connection.isDialled && (!wasInUse || isRejected)) dialer?.failed(address, reason, true);
     else dialer?.seek();
   }
 
@@ -372,6 +393,11 @@ class Linked {
 
   get instance(): string {
     return this.connection.hello?.instance ?? "";
+  }
+
+  get host(): string {
+    const { address } = this.connection;
+    return address.slice(0, address.lastIndexOf(":"));
   }
 
   probe(): void {

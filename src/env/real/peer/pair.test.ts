@@ -4,10 +4,16 @@ import { Pair } from "./pair.ts";
 /** The pairs of both sides, and the actions that each requested: "use c1", "drop c2: reason", "probe c1". */
 function pair(decides: boolean) {
   const said: string[] = [];
-  const make = (name: string, instance = "i1") => ({ name, instance, probe: () => void said.push(`probe ${name}`) });
+  const make = (name: string, instance = "i1", host = "h1") => ({
+    name,
+    instance,
+    host,
+    probe: () => void said.push(`probe ${name}`),
+  });
   const made = new Pair<ReturnType<typeof make>>(decides, {
     use: ({ name }) => void said.push(`use ${name}`),
     drop: ({ name }, reason) => void said.push(`drop ${name}: ${reason}`),
+    cloned: ({ name }) => void said.push(`cloned ${name}`),
   });
   return { said, make, pair: made };
 }
@@ -58,6 +64,34 @@ test("a process that has started anew needs no proof that its old connection is 
   ours.greeted(make("c2", "i2"));
   expect(said).toEqual(["use c1", "drop c1: the peer reconnected", "use c2"]);
 });
+
+test.each([true, false])("a clone never displaces a live peer, and is reported (this side decides: %p)", (decides) => {
+  const { said, make, pair: ours } = pair(decides);
+  const one = make("c1");
+  for (const connection of [one, make("c2", "i2", "h2"), make("c3", "i2", "h2")]) {
+    ours.greeted(connection);
+    if (!decides) ours.chosen(connection);
+    ours.answered(one);
+  }
+  expect(ours.connections()).toEqual([one]);
+  expect(said.filter((line) => line.includes("another process"))).toHaveLength(2);
+  expect(said.filter((line) => line.startsWith("cloned"))).toEqual(["cloned c3"]);
+});
+
+test.each([true, false])(
+  "a peer that moved is used once its old connection ends (this side decides: %p)",
+  (decides) => {
+    const { said, make, pair: ours } = pair(decides);
+    const [one, three] = [make("c1"), make("c3", "i2", "h2")];
+    for (const connection of [one, make("c2", "i2", "h2"), three]) {
+      if (connection === three) ours.gone(one);
+      ours.greeted(connection);
+      if (!decides) ours.chosen(connection);
+    }
+    expect(ours.inUse?.instance).toBe("i2");
+    expect(said.filter((line) => line.startsWith("cloned"))).toEqual([]);
+  },
+);
 
 test("the other side uses what was chosen, and nothing before", () => {
   const { said, make, pair: theirs } = pair(false);

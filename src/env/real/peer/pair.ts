@@ -1,9 +1,13 @@
 /** Chooses which of the connections between two peers carries their data. See ../../DESIGN.md. */
 
+import { alreadyConnected } from "../../peer_link.ts";
+
 /** The part of a connection that a pair uses. */
 export interface Candidate {
-  /** Another one means that the peer's process has started anew. */
+  /** Differs if the peer has restarted, or if it is a clone. */
   readonly instance: string;
+  /** The other end's address, without the port. */
+  readonly host: string;
   /** Asks for a sign of life; the pair is told by `answered`. */
   probe(): void;
 }
@@ -13,6 +17,8 @@ export interface PairActions<C extends Candidate> {
   use(connection: C): void;
   /** This one is not needed, or no longer. */
   drop(connection: C, reason: string): void;
+  /** Its process has kept connecting while the process in use was alive. */
+  cloned(connection: C): void;
 }
 
 /** Ticks that the connection in use has to prove that it lives when the peer comes with another one: 1 to 1.5 s. */
@@ -21,8 +27,8 @@ const probeLimitTicks = 3;
 /**
  * Which of the connections with one peer is in use. Both sides may dial, at the same time too, and one may have noticed the end
  * of a connection that the other still believes in. So one side decides, the one with the lower key, and says so over the
- * connection that it chooses; the other follows. A connection in use is replaced only when the peer's process is another one, or
- * when it gives no sign of life: two that dial each other at once keep the first, and lose nothing.
+ * connection that it chooses; the other follows. A connection in use is replaced only if it gives no sign of life,
+ * or if the peer has restarted on the same host: two that dial each other at once keep the first and lose nothing, and a clone cannot displace its original.
  */
 export class Pair<C extends Candidate> {
   readonly #decides: boolean;
@@ -30,6 +36,8 @@ export class Pair<C extends Candidate> {
   readonly #waiting = new Set<C>();
   #inUse: C | undefined;
   #probeTicks = 0;
+  /** The last connection of another process than the one in use. Once is no proof: it may come late from a dead one. */
+  #rival: { readonly connection: C; readonly isRepeated: boolean } | undefined;
 
   constructor(decides: boolean, actions: PairActions<C>) {
     this.#decides = decides;
@@ -46,8 +54,12 @@ export class Pair<C extends Candidate> {
   }
 
   greeted(connection: C): void {
-    if (!this.#decides) this.#waiting.add(connection);
-    else if (this.#inUse?.instance === connection.instance) {
+    if (!this.#decides) {
+      if (!this.#rejectRival(connection)) this.#waiting.add(connection);
+    } else if (
+      this.#inUse !== undefined &&
+      (this.#inUse.instance === connection.instance || this.#noteRival(connection))
+    ) {
       for (const older of this.#waiting) this.#actions.drop(older, "replaced by a newer connection");
       this.#waiting.clear();
       this.#waiting.add(connection);
@@ -58,13 +70,21 @@ export class Pair<C extends Candidate> {
 
   /** The peer, which decides, has chosen this one. */
   chosen(connection: C): void {
-    if (this.#waiting.delete(connection)) this.#use(connection);
+    if (this.#waiting.delete(connection) && !this.#rejectRival(connection)) this.#use(connection);
   }
 
   /** The connection in use lives. */
   answered(connection: C): void {
     if (connection !== this.#inUse) return;
-    for (const other of this.#waiting) this.#actions.drop(other, "there is a connection already");
+    if (this.#rival?.isRepeated) this.#actions.cloned(this.#rival.connection);
+    if (this.#rival !== undefined) this.#rival = { ...this.#rival, isRepeated: false };
+    // The peer may be about to choose one of those.
+    if (!this.#decides) return;
+    for (const other of this.#waiting)
+      this.#actions.drop(
+        other,
+        other.instance === connection.instance ? "there is a connection already" : alreadyConnected,
+      );
     this.#waiting.clear();
   }
 
@@ -86,7 +106,24 @@ export class Pair<C extends Candidate> {
     return [...(this.#inUse === undefined ? [] : [this.#inUse]), ...this.#waiting];
   }
 
+  /** Whether another process on another host is in use. On the same host, the peer has simply restarted. */
+  #noteRival(connection: C): boolean {
+    const inUse = this.#inUse;
+    if (inUse === undefined || inUse.instance === connection.instance || inUse.host === connection.host) return false;
+    this.#rival = { connection, isRepeated: this.#rival?.connection.instance === connection.instance };
+    return true;
+  }
+
+  /** The peer would send data at once, so it cannot be kept waiting. If it has restarted, it dials again. */
+  #rejectRival(connection: C): boolean {
+    if (!this.#noteRival(connection)) return false;
+    this.#actions.drop(connection, alreadyConnected);
+    this.#inUse?.probe();
+    return true;
+  }
+
   #use(connection: C): void {
+    this.#rival = undefined;
     const before = this.#inUse;
     this.#waiting.delete(connection);
     this.#inUse = connection;

@@ -1,0 +1,11 @@
+import { expect, test } from "bun:test";
+import { cloneReports } from "./clones.ts";
+
+test("a refused clone is a problem for five minutes, and a warning for a day", () => {
+  const refusedAt = "2026-01-01T00:00:00Z";
+  const nodes = [{ name: "a1", clone: { address: "192.0.2.9", refusedAt } }, { name: "a2" }];
+  const after = (minutes: number) => cloneReports(nodes, Date.parse(refusedAt) + minutes * 60_000);
+  expect(after(1)).toEqual([{ node: "a1", message: expect.stringContaining("192.0.2.9"), isProblem: true }]);
+  expect(after(6)).toMatchObject([{ isProblem: false }]);
+  expect(after(24 * 60)).toEqual([]);
+});

@@ -1,0 +1,29 @@
+/** The hosts that were refused because they are copies of a running node. */
+import { ageOf } from "../../lib/duration.ts";
+
+/** A refused clone exits, so nothing shows whether it is still there. It is a problem at first, and then a warning. */
+const problemMs = 5 * 60_000;
+const warningMs = 24 * 3_600_000;
+
+interface Cloneable {
+  readonly name: string;
+  readonly clone?: { readonly address: string; readonly refusedAt: string } | undefined;
+}
+
+export interface CloneReport {
+  readonly node: string;
+  readonly message: string;
+  readonly isProblem: boolean;
+}
+
+export function cloneReports(nodes: readonly Cloneable[], nowMs: number): CloneReport[] {
+  return nodes.flatMap(({ name, clone }) => {
+    if (clone === undefined) return [];
+    const ageMs = nowMs - Date.parse(clone.refusedAt);
+    if (ageMs >= warningMs) return [];
+    const message =
+      `a second host (${clone.address}) with this node's key was refused ${ageOf(clone.refusedAt, nowMs)} ago. ` +
+      "Run wherry uninstall on that clone. If you did not make it, the key is stolen: remove this node";
+    return [{ node: name, message, isProblem: ageMs < problemMs }];
+  });
+}
