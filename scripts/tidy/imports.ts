@@ -15,7 +15,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   inventory: ["kinds"],
   rpc: ["kinds", "env"],
   store: ["raft", "env"],
-  api: ["rpc", "upgrade", "store", "cel", "kinds", "env"],
+  api: ["upgrade", "store", "cel", "kinds", "env"],
   backup: ["api", "inventory", "store", "kinds", "env"],
   client: ["kinds", "env"],
   control: ["client", "ingress", "inventory", "kinds", "env"],

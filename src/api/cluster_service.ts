@@ -132,3 +132,6 @@ export const ClusterMembers = z.object({
   hasQuorum: z.boolean(),
 });
 export type ClusterMembers = z.infer<typeof ClusterMembers>;
+
+/** A header of the response to /cacerts. It shows other servers that this one serves their calls (rpc/DESIGN.md). */
+export const rpcVersionHeader = "wherry-rpc-version";

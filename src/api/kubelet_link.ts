@@ -1,6 +1,6 @@
 /**
  * The API server's interface to a kubelet, for pods/log, pods/exec, pods/attach, pods/portforward and nodes/proxy. The
- * local kubelet implements it directly, and remote_kubelet.ts implements it for other nodes.
+ * local kubelet implements it directly, and server/rpc/ implements it for other nodes.
  */
 export interface KubeletLink {
   /** Rejects with StatusError: NotFound for an unknown container, BadRequest for one that has not started. */

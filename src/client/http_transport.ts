@@ -16,8 +16,6 @@ export interface HttpTransportOptions {
   };
   /** Becomes the field manager of writes that name none. */
   readonly userAgent?: string;
-  /** Requests are authorized as this user. One group at most, because fetch joins repeated headers with commas. */
-  readonly impersonate?: { readonly name: string; readonly group: string | undefined };
 }
 
 export const methods: Readonly<Record<ApiCall["verb"], "GET" | "POST" | "PUT" | "PATCH" | "DELETE">> = {
@@ -37,10 +35,6 @@ export function httpTransport(options: HttpTransportOptions): Transport {
     headers.set("accept", "application/json");
     headers.set("user-agent", options.userAgent ?? "wherry");
     if (options.token !== undefined) headers.set("authorization", `Bearer ${options.token}`);
-    if (options.impersonate !== undefined) {
-      headers.set("impersonate-user", options.impersonate.name);
-      if (options.impersonate.group !== undefined) headers.set("impersonate-group", options.impersonate.group);
-    }
     return options.http.fetch(`${options.server}${path}`, {
       ...init,
       headers,

@@ -47,5 +47,11 @@ export const operations: readonly NodeOperation[] = [
     "replica-sync": "Makes a standby fetch a volume's changes",
     "replica-stream": "Streams a volume's changes",
     upgrade: "Replaces the node's executable",
+    history: "Returns a server's own history of events, with containers' last log lines",
+    "image-offer": "Reports whether a server offers an image",
+    "image-archive": "Streams an image",
+    "source-checks": "Returns the times of the leader's last polls of Git sources",
+    "encryption-keys": "Gives a server the keys for encryption at rest",
+    quorum: "Confirms that a server has a quorum",
   }),
 ];

@@ -28,6 +28,7 @@ const group = (listener: Route["listener"], origin: "Wherry" | "Kubernetes", row
 const backups = "`create` on `backups.wherry`";
 const asCaller = "The caller's rights for each object";
 const agent = "An agent's certificate";
+const signature = "Another server's signature of this request";
 const url = "`get` on the URL";
 const nodeProxy = "`get` on `nodes/proxy`";
 
@@ -106,6 +107,11 @@ export const routes: readonly Route[] = [
     ["GET /wherry/v1/upgrade", "admins", "`get` on `upgrades.wherry`", "Returns the nodes' versions and the upgrade's progress"],
     ["POST /wherry/v1/upgrade", "admins", "`cluster-admin`", "Replaces the executable on every node"],
     ["PUT /wherry/v1/upgrade/archive", "admins", "`cluster-admin`", "Uploads a release"],
+    ["GET /wherry/v1/rpc", "servers", signature, "Opens a stream to a kubelet, or reads the API for a server whose disk is full"],
+    ["POST /wherry/v1/rpc", "servers", signature, "Runs a node operation, or creates an object for a server whose disk is full"],
+    ["PUT /wherry/v1/rpc", "servers", signature, "Updates an object for a server whose disk is full"],
+    ["PATCH /wherry/v1/rpc", "servers", signature, "Patches an object for a server whose disk is full"],
+    ["DELETE /wherry/v1/rpc", "servers", signature, "Deletes an object for a server whose disk is full"],
     ["POST /wherry/v1/nodes/:node/volumes/:operation", "servers", "`create` on `volumeoperations.wherry`", "Runs a node operation as root"],
   ]),
   ...group("kubelet", "Wherry", [

@@ -4,7 +4,7 @@ import { describeError } from "../env/log.ts";
 import { StatusError } from "../kinds/meta/status_error.ts";
 import type { NodeOperationRequest } from "../kinds/storage/node_operations.ts";
 import { abortedWith } from "../lib/abort.ts";
-import type { NodeCaller } from "./operation.ts";
+import type { CallOptions, NodeCaller, Operation } from "./operation.ts";
 import { decodeFrames, decodeMessages, errorOf, frameType, idleTimeoutMs } from "./wire.ts";
 
 type Call = Pick<NodeOperationRequest, "nodeName" | "operation" | "body">;
@@ -13,22 +13,39 @@ type Call = Pick<NodeOperationRequest, "nodeName" | "operation" | "body">;
 export type NodeTransport = (request: Call & { readonly signal: AbortSignal }) => Promise<AsyncIterable<Uint8Array>>;
 
 export function nodeCaller(transport: NodeTransport, clock: Clock): NodeCaller {
-  return {
-    async call(nodeName, operation, body, { signal, onProgress } = {}) {
-      const call = { nodeName, operation: operation.name, body };
-      for await (const { type, value } of decodeMessages(await open(transport, clock, call, signal))) {
-        if (type === "error") throw errorOf(value);
-        if (type === "result") {
-          const result = operation.result.safeParse(value);
-          if (result.success) return result.data;
-          const problem = `node "${nodeName}" returned an invalid result for the volume operation "${operation.name}"`;
-          throw new StatusError(502, "InternalError", `${problem}: ${result.error.message}`);
-        }
-        const progress = type === "progress" ? operation.progress?.safeParse(value) : undefined;
-        if (progress?.success) onProgress?.(progress.data);
+  const run = async <Request, Result, Progress>(
+    call: Call,
+    operation: Operation<Request, Result, Progress>,
+    { signal, onProgress }: CallOptions<Progress>,
+  ): Promise<Result> => {
+    for await (const { type, value } of decodeMessages(await open(transport, clock, call, signal))) {
+      if (type === "error") throw errorOf(value);
+      if (type === "result") {
+        const result = operation.result.safeParse(value);
+        if (result.success) return result.data;
+        const problem = `node "${call.nodeName}" returned an invalid result for the operation "${operation.name}"`;
+        throw new StatusError(502, "InternalError", `${problem}: ${result.error.message}`);
       }
-      signal?.throwIfAborted();
-      throw unavailable(call, "the connection closed before the operation finished");
+      const progress = type === "progress" ? operation.progress?.safeParse(value) : undefined;
+      if (progress?.success) onProgress?.(progress.data);
+    }
+    signal?.throwIfAborted();
+    throw unavailable(call, "the connection closed before the operation finished");
+  };
+
+  return {
+    call(nodeName, operation, body, options = {}) {
+      const call = { nodeName, operation: operation.name, body };
+      const { signal, timeoutMs } = options;
+      if (timeoutMs === undefined) return run(call, operation, options);
+      const limit = signal === undefined ? new AbortController() : abortedWith(signal);
+      const timer = clock.schedule(timeoutMs, () =>
+        limit.abort(unavailable(call, `the request timed out after ${timeoutMs / 1000} s`)),
+      );
+      return run(call, operation, { ...options, signal: limit.signal }).finally(() => {
+        timer.cancel();
+        limit.abort();
+      });
     },
 
     async stream(nodeName, download, body, signal) {
@@ -52,7 +69,7 @@ export function nodeCaller(transport: NodeTransport, clock: Clock): NodeCaller {
 }
 
 function unavailable({ nodeName, operation }: Call, why: string, cause?: unknown): StatusError {
-  const message = `the volume operation "${operation}" on node "${nodeName}" failed: ${why}`;
+  const message = `the operation "${operation}" on node "${nodeName}" failed: ${why}`;
   return new StatusError(503, "ServiceUnavailable", message, undefined, cause);
 }
 

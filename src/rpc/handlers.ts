@@ -40,7 +40,6 @@ export class NodeOperations implements OperationHandlers {
     operation: Operation<Request, Result, Progress>,
     handler: (request: Request, context: OperationContext<Progress>) => Promise<Result>,
   ): void {
-    if (operation.isAlwaysAvailable === true) this.#alwaysAvailable.add(operation.name);
     this.#register(operation, (request, signal) =>
       messages(this.#clock, (report) => handler(request, { signal, report })),
     );
@@ -53,31 +52,40 @@ export class NodeOperations implements OperationHandlers {
     this.#register(download, (request, signal) => frames(this.#clock, () => handler(request, signal)));
   }
 
+  has(operation: string): boolean {
+    return this.#responders.has(operation);
+  }
+
   /** Returns the response body; the handler starts when it is read. Throws StatusError if the request is rejected. */
   open(request: NodeOperationRequest): AsyncIterable<Uint8Array> {
     const node = `node "${this.#nodeName}"`;
     const notStarted = this.#alwaysAvailable.has(request.operation) ? undefined : this.#unavailable;
     const unavailable = this.#ending.aborted ? "it is shutting down" : notStarted;
     if (unavailable !== undefined)
-      throw new StatusError(503, "ServiceUnavailable", `${node} cannot run volume operations: ${unavailable}`);
+      throw new StatusError(
+        503,
+        "ServiceUnavailable",
+        `${node} cannot run the operation "${request.operation}": ${unavailable}`,
+      );
     const respond = this.#responders.get(request.operation);
     if (respond !== undefined) return respond(request);
-    const problem = `${node} does not support the volume operation "${request.operation}"`;
+    const problem = `${node} does not support the operation "${request.operation}"`;
     throw new StatusError(501, "NotImplemented", `${problem}: upgrade Wherry on that node`);
   }
 
   #register<Request>(
-    { name, allowed, request: schema }: Download<Request>,
+    { name, allowed, request: schema, isAlwaysAvailable }: Download<Request>,
     respond: (request: Request, signal: AbortSignal) => AsyncIterable<Uint8Array>,
   ): void {
-    if (this.#responders.has(name)) throw new Error(`the volume operation "${name}" is registered twice`);
+    if (this.#responders.has(name)) throw new Error(`the operation "${name}" is registered twice`);
+    if (isAlwaysAvailable === true) this.#alwaysAvailable.add(name);
     this.#responders.set(name, ({ access, body, signal }) => {
       if (allowed === "servers" && access !== "servers")
-        throw new StatusError(403, "Forbidden", `only the cluster's servers can run the volume operation "${name}"`);
+        throw new StatusError(403, "Forbidden", `only the cluster's servers can run the operation "${name}"`);
       const parsed = schema.safeParse(body);
       if (parsed.success) return this.#abortable(signal, (own) => respond(parsed.data, own));
       const faults = parsed.error.issues.map(({ path, message }) => `${path.join(".") || "body"}: ${message}`);
-      throw badRequest(`the request for the volume operation "${name}" is invalid: ${faults.join("; ")}`);
+      throw badRequest(`the request for the operation "${name}" is invalid: ${faults.join("; ")}`);
     });
   }
 

@@ -1,5 +1,5 @@
 /**
- * Operations on one node's volumes, which the CLI, the leader or another node requests through any server's API.
+ * Operations on one node, which the CLI, the leader or another node requests through any server's API.
  * The caller and the node share a definition; `handlers.ts` serves it and `caller.ts` calls it.
  */
 import type { z } from "zod";
@@ -22,6 +22,7 @@ export interface Download<Request> {
   readonly name: string;
   readonly allowed: "admins" | "servers";
   readonly request: z.ZodType<Request>;
+  readonly isAlwaysAvailable?: boolean;
 }
 
 export interface OperationContext<Progress> {
@@ -44,6 +45,8 @@ export interface OperationHandlers {
 
 export interface CallOptions<Progress> {
   readonly signal?: AbortSignal;
+  /** For the whole call, which then fails with 503. Without it, a call lasts as long as the node responds. */
+  readonly timeoutMs?: number;
   readonly onProgress?: (progress: Progress) => void;
 }
 

@@ -3,7 +3,7 @@
  * the same function with simulated effects.
  */
 
-import type { KubeletDirectory } from "../api/kubelet_link.ts";
+import { loadCa } from "../api/credentials.ts";
 import { ControllerMetrics } from "../client/controller_meters.ts";
 import { namespaceKind } from "../kinds/core/namespace.ts";
 import { rejectAgentDirectory } from "./agent/agent_files.ts";
@@ -11,7 +11,6 @@ import { openAgentHub } from "./agent_hub/agent_hub.ts";
 import { serveApi } from "./api/api_port.ts";
 import { openApiServer } from "./api/api_server.ts";
 import { serveKubelet } from "./api/kubelet_port.ts";
-import { kubeletDirectory } from "./api/kubelets.ts";
 import { createRequestFilters } from "./api/request_filters.ts";
 import { openApiAddress, startApiAddress } from "./api_address/api_address.ts";
 import { dataRoute } from "./data/data_route.ts";
@@ -26,16 +25,17 @@ import { startAlerts, startControlLoops, startReencryption, startScheduledBackup
 import { runWhileLeader } from "./leadership.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import { serverAccess } from "./node/server_access.ts";
+import { serveImages } from "./node/server_images.ts";
 import { type RunningNode, startNode } from "./node/start_node.ts";
 import type { Config } from "./process/config.ts";
 import { startRejoining } from "./rejoining.ts";
+import { openRpc } from "./rpc/open_rpc.ts";
 import type { Server } from "./running_server.ts";
 import type { ServerEnv } from "./server_env.ts";
 import { openSources } from "./sources/open_sources.ts";
 import { startUpgrades } from "./upgrade/start_upgrades.ts";
 import { startReplicaController } from "./volumes/start_replication.ts";
 import { resumeClusterRestore } from "./volumes/start_restore.ts";
-import { openVolumeOperations } from "./volumes/start_volumes.ts";
 
 export type { Server };
 
@@ -63,51 +63,46 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   lifecycle.run("membership", datastore.maintainMembership(lifecycle.ending));
 
   const agents = await openAgentHub(datastore, config, env, lifecycle);
-  const { tunnels } = agents;
   const meters = new ControllerMetrics(env.clock);
   let node: RunningNode | undefined;
-  let kubelets: KubeletDirectory = () => undefined;
-  const api = await openApiServer(
-    datastore,
-    config,
+  const ca = await loadCa(env.pki, credentials);
+  const rpc = openRpc(
+    { ...datastore, ...agents, nodeName: config.nodeName, ca, kubelet: () => node?.kubelet, ending: lifecycle.ending },
     env,
-    credentials,
-    (nodeName) => kubelets(nodeName),
-    agents,
-    lifecycle,
   );
-  kubelets = kubeletDirectory({ api, datastore, tunnels }, () => node?.kubelet, config, env);
+  const { kubelets } = rpc;
+  if (config.disable.includes("kubelet")) rpc.handlers.disable("it runs with --disable kubelet");
+  serveImages(rpc.handlers, () => node?.images);
+  const api = await openApiServer(datastore, config, env, credentials, rpc, agents, lifecycle);
   const clusterUid = (await api.admin.get(namespaceKind, { name: "kube-system" })).metadata.uid;
   await saveClusterUid(disk, config.dataDir, clusterUid);
 
   // What clients reach from outside.
   const front = await createRequestFilters({ api, store: datastore.store, credentials }, config, env, lifecycle.ending);
   lifecycle.atEnd("audit log", () => front.close());
-  const history = runHistory(api, datastore, config, env, lifecycle);
-  const operations = openVolumeOperations(api, datastore, agents, config, env, lifecycle);
+  const history = runHistory(api, datastore, rpc, config, env, lifecycle);
   // Before the API listens, because an agent that is still running would act on a restored store at once.
-  const { restored } = await resumeClusterRestore(api, operations.caller, config, env, lifecycle);
-  const sources = openSources(api, datastore, env, lifecycle);
+  const { restored } = await resumeClusterRestore(api, rpc.caller, config, env, lifecycle);
+  const sources = openSources(api, datastore, rpc, env, lifecycle);
   const { port: apiPort, clientAs } = await serveApi(
     {
       api,
       front,
-      agents: agents.connect(api, clusterUid, operations.route),
+      agents: agents.connect(api, clusterUid, rpc.route),
       datastore,
       credentials,
-      kubelets,
+      rpc,
       meters,
       history,
       images: () => node?.images,
-      volumes: operations.route,
-      routes: [...sources.routes, dataRoute(api, datastore, operations.caller, config, env, lifecycle)],
-      upgrades: startUpgrades(api, datastore, operations.caller, config, env, lifecycle),
+      routes: [...sources.routes, dataRoute(api, datastore, rpc.caller, config, env, lifecycle)],
+      upgrades: startUpgrades(api, datastore, rpc.caller, config, env, lifecycle),
     },
     config,
     env,
     lifecycle,
   );
-  await startApiAddress(apiAddress, api, datastore, config, env, lifecycle);
+  await startApiAddress(apiAddress, api, datastore, rpc, config, env, lifecycle);
   const { etcdPort } = config;
   if (etcdPort !== undefined && datastore.cluster !== undefined) {
     const port = await serveEtcd(datastore.cluster, { ...config, etcdPort }, env, lifecycle.ending);
@@ -116,23 +111,23 @@ async function startParts(config: Config, env: ServerEnv, lifecycle: Lifecycle):
   }
 
   startReencryption(api, datastore, env, lifecycle);
-  startScheduledBackups(api, datastore, operations.caller, config, env, lifecycle, restored);
+  startScheduledBackups(api, datastore, rpc.caller, config, env, lifecycle, restored);
   if (history !== undefined) {
     const options = { ...env, registry: agents.registry, client: api.admin, kubelets, store: datastore.store };
     const record = (_term: number, signal: AbortSignal) => recordAgentCrashLogs(options, signal);
     lifecycle.run("last container log lines of agents", runWhileLeader(datastore.store, lifecycle.ending, record));
   }
-  startAlerts(api, datastore, { kubelets, caller: operations.caller }, config, env, lifecycle);
+  startAlerts(api, datastore, { kubelets, caller: rpc.caller }, config, env, lifecycle);
   // Of a new cluster: what comes now has its rights by them.
   await api.defaultRoles;
   startControlLoops(api, front, datastore, agents, meters, config, env, lifecycle);
   sources.start(clientAs);
   if (!config.disable.includes("controllers"))
-    startReplicaController(api, datastore, operations.caller, config, env, lifecycle);
+    startReplicaController(api, datastore, rpc.caller, config, env, lifecycle);
 
   // The node comes last, because it runs what the others have decided.
-  const access = serverAccess({ api, datastore, podCidrs: agents.podCidrs, apiPort, clusterUid }, config, env);
-  node = await startNode(access, operations, config, env, lifecycle);
+  const access = serverAccess({ api, datastore, rpc, podCidrs: agents.podCidrs, apiPort, clusterUid }, config);
+  node = await startNode(access, rpc, config, env, lifecycle);
   if (node !== undefined) {
     const { pods, kubelet } = node;
     if (history !== undefined) {

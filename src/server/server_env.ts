@@ -1,6 +1,7 @@
+import type { WebSocketClient } from "../env/http.ts";
 import type { ContainerRuntime } from "../node/container/runtime.ts";
 import type { PluginLink } from "../node/csi/plugin_link.ts";
-import type { HostInfo, PodFiles, ShutdownInhibitor } from "../node/host.ts";
+import type { Dialer, HostInfo, PodFiles, ShutdownInhibitor } from "../node/host.ts";
 import type { DockerVolumes } from "../node/image_volumes/docker_volumes.ts";
 import type { AddressLink } from "../node/load_balancer/address_link.ts";
 import type { StorageDirectories } from "../node/local_path/storage_directories.ts";
@@ -19,20 +20,13 @@ import type { DirectoryCopies } from "../volumes/move/directory_copies.ts";
 import type { Pool } from "../volumes/pool/pool.ts";
 import type { RestoreFiles } from "../volumes/restore/files.ts";
 import type { ApiPortEnv } from "./api/api_port.ts";
-import type { KubeletsEnv } from "./api/kubelets.ts";
 import type { ApiAddressEnv } from "./api_address/api_address.ts";
 import type { EmbeddedDatastoreEnv } from "./datastore/embedded_datastore.ts";
 import type { EtcdEnv } from "./datastore/etcd_port.ts";
 import type { ExternalEtcdEnv } from "./datastore/external_etcd.ts";
 
 /** Every effect of a node: what its parts need, and what the node itself does. */
-export interface ServerEnv
-  extends ApiAddressEnv,
-    ApiPortEnv,
-    KubeletsEnv,
-    EmbeddedDatastoreEnv,
-    EtcdEnv,
-    ExternalEtcdEnv {
+export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreEnv, EtcdEnv, ExternalEtcdEnv {
   /** The engine, speaking only of containers of this cluster. */
   readonly containerRuntime: (clusterUid: string) => ContainerRuntime;
   /** Absent where the runtime is not Docker. */
@@ -46,6 +40,8 @@ export interface ServerEnv
   readonly restoreFiles?: RestoreFiles;
   /** This node's executable. Absent in the simulator. */
   readonly installation?: Installation;
+  readonly dialer: Dialer;
+  readonly webSocketClient: WebSocketClient;
   readonly podNetwork: PodNetwork;
   /** Freezes the pods of volumes whose lease has expired. */
   readonly guard: Guard;

@@ -16,6 +16,9 @@ export const NodeRequest = z.discriminatedUnion("type", [
 ]);
 export type NodeRequest = z.infer<typeof NodeRequest>;
 
+export const timeoutMsOf = ({ type }: NodeRequest): number =>
+  type === "stage" ? 240_000 : type === "status" ? 10_000 : 60_000;
+
 export const NodeStatus = z.object({
   version: z.string(),
   isReady: z.boolean(),
@@ -40,7 +43,7 @@ export interface Installation {
   handle(request: NodeRequest): Promise<NodeStatus>;
 }
 
-/** The definition for `volumes/operations`. Administrators cannot call it, so they cannot skip the service's checks. */
+/** The definition for `rpc/`. Administrators cannot call it, so they cannot skip the service's checks. */
 export const upgradeOperation = {
   name: "upgrade",
   allowed: "servers",

@@ -15,6 +15,8 @@ export interface AuthenticationOptions {
   readonly knownTokens: () => readonly KnownToken[];
   /** Of tokens that others issue. */
   readonly verifiers?: readonly TokenVerifier[];
+  /** Whether that server runs a release that authenticates with a token. Default: none does. */
+  readonly isEarlierServer?: (name: string) => Promise<boolean>;
 }
 
 /** Who is who by tokens, and what the API answers about it. */
@@ -23,20 +25,19 @@ export interface Authentication {
   readonly tokens: BearerTokens;
   readonly accounts: ServiceAccountTokens;
   readonly keys: SigningKeys;
-  readonly servers: ServerTokens;
   readonly procedures: Procedures;
   stop(): void;
 }
 
 export function createAuthentication(
-  { issuer, knownTokens, verifiers = [] }: AuthenticationOptions,
+  { issuer, knownTokens, verifiers = [], isEarlierServer = async () => false }: AuthenticationOptions,
   { storage, ...options }: SigningKeysOptions & { readonly storage: ObjectStorage },
 ): Authentication {
   const { clock, random } = options;
   const objects = new ObjectReader(storage);
   const keys = new SigningKeys(options);
   const accounts = new ServiceAccountTokens({ keys, objects, issuer, clock, random });
-  const servers = new ServerTokens(keys, clock);
+  const servers = new ServerTokens(keys, clock, isEarlierServer);
   const audiences = [issuer];
   const tokens = new BearerTokens({
     known: knownTokens,
@@ -48,5 +49,5 @@ export function createAuthentication(
     ...reviews(tokens),
     ["serviceaccounts./token", requestToken({ tokens: accounts, objects, audiences })] as const,
   ]);
-  return { issuer, tokens, accounts, keys, servers, procedures, stop: () => keys.stop() };
+  return { issuer, tokens, accounts, keys, procedures, stop: () => keys.stop() };
 }

@@ -1,36 +1,24 @@
 import type { Clock } from "../../env/clock.ts";
 import { InvalidToken, type TokenVerifier, type VerifiedToken } from "./bearer_tokens.ts";
-import { isSignedBy, readJwt, signJwt, timeProblem } from "./jwt.ts";
+import { isSignedBy, readJwt, timeProblem } from "./jwt.ts";
 import type { SigningKeys } from "./signing_keys.ts";
 
 const issuer = "wherry/server";
-const validMs = 600_000;
 const leewayMs = 60_000;
 
 /**
- * How the servers of a cluster know each other at their APIs: by tokens of ten minutes, signed with the keys that lie in the store. What a
- * server may ask of another one is the ClusterRole wherry:servers.
+ * Verifies the tokens with which servers of earlier releases call this one. They grant the ClusterRole wherry:servers.
+ * A token is accepted only while the server that it names still runs such a release, so none is after an upgrade.
  */
 export class ServerTokens implements TokenVerifier {
   readonly #keys: SigningKeys;
   readonly #clock: Clock;
-  #own: { readonly token: string; readonly untilMs: number } | undefined;
+  readonly #isEarlierServer: (name: string) => Promise<boolean>;
 
-  constructor(keys: SigningKeys, clock: Clock) {
+  constructor(keys: SigningKeys, clock: Clock, isEarlierServer: (name: string) => Promise<boolean>) {
     this.#keys = keys;
     this.#clock = clock;
-  }
-
-  /** For the server on the node `name`, which is this one. */
-  async issue(name: string): Promise<string> {
-    const now = this.#clock.now();
-    if (this.#own && this.#own.untilMs > now) return this.#own.token;
-    await this.#keys.load();
-    const { privateKey, id } = this.#keys.current();
-    const seconds = Math.floor(now / 1000);
-    const token = signJwt({ iss: issuer, sub: name, nbf: seconds, exp: seconds + validMs / 1000 }, privateKey, id);
-    this.#own = { token, untilMs: now + validMs / 2 };
-    return token;
+    this.#isEarlierServer = isEarlierServer;
   }
 
   async verify(token: string): Promise<VerifiedToken | undefined> {
@@ -44,6 +32,8 @@ export class ServerTokens implements TokenVerifier {
       throw new InvalidToken("the token was not issued by a server of this cluster");
     const problem = timeProblem(jwt, this.#clock.now(), leewayMs);
     if (problem !== undefined) throw new InvalidToken(problem);
+    if (!(await this.#isEarlierServer(sub)))
+      throw new InvalidToken(`"${sub}" is not a server of a release that uses such tokens`);
     return { identity: { name: `system:wherry:server:${sub}`, groups: ["system:wherry:servers"] } };
   }
 }

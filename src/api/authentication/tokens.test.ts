@@ -9,8 +9,14 @@ import { signJwt } from "./jwt.ts";
 
 const hourMs = 3_600_000;
 
+const authentication = {
+  issuer: "https://kubernetes.default.svc.cluster.local",
+  knownTokens: () => [],
+  isEarlierServer: async (name: string) => name === "boat",
+};
+
 async function started(): Promise<TestCluster> {
-  const cluster = await TestCluster.started();
+  const cluster = await TestCluster.started({ authentication });
   await cluster.create("serviceaccounts", { metadata: { name: "till" } });
   return cluster;
 }
@@ -138,10 +144,17 @@ test("a token in a Secret counts for as long as the Secret has it", async () => 
   expect(await tokens.identityOf(token)).toBeUndefined();
 });
 
+/** As a server of an earlier release signs it. */
+async function serverToken({ core, clock }: Awaited<ReturnType<typeof started>>, sub: string): Promise<string> {
+  await core.authentication.keys.load();
+  const { privateKey, id } = core.authentication.keys.current();
+  return signJwt({ iss: "wherry/server", sub, exp: Math.floor(clock.now() / 1000) + 600 }, privateKey, id);
+}
+
 test("a token that says nothing of audiences is for this API only: a TokenReview for others does not take it", async () => {
   const cluster = await started();
-  const { servers, tokens } = cluster.core.authentication;
-  const token = await servers.issue("boat");
+  const { tokens } = cluster.core.authentication;
+  const token = await serverToken(cluster, "boat");
   expect(await tokens.review(token, ["vault"])).toBeUndefined();
   const [own = ""] = tokens.audiences;
   expect(await tokens.review(token, ["vault", own])).toMatchObject({ audiences: [own] });
@@ -175,10 +188,11 @@ test("a bootstrap token signs in where it is meant to, as a bootstrapper", async
   expect(await tokens.identityOf("abcdef.0123456789abcdef")).toBeUndefined();
 });
 
-test("a server's token says which server it is, on every other one, for ten minutes", async () => {
+test("a server's token is valid for ten minutes, and only while that server runs an earlier release", async () => {
   const cluster = await started();
-  const { servers, tokens, keys } = cluster.core.authentication;
-  const token = await servers.issue("boat");
+  const { tokens, keys } = cluster.core.authentication;
+  const token = await serverToken(cluster, "boat");
+  expect(await tokens.identityOf(await serverToken(cluster, "upgraded"))).toBeUndefined();
   expect(await tokens.identityOf(token)).toEqual({
     name: "system:wherry:server:boat",
     groups: ["system:wherry:servers", "system:authenticated"],
@@ -189,5 +203,4 @@ test("a server's token says which server it is, on every other one, for ten minu
   expect(await tokens.identityOf(signJwt({ iss: "wherry/server", sub: "boat" }, privateKey, id))).toBeUndefined();
   cluster.clock.advance(12 * 60_000);
   expect(await tokens.identityOf(token)).toBeUndefined();
-  expect(await servers.issue("boat")).not.toBe(token);
 });

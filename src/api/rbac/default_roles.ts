@@ -162,7 +162,7 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on("list watch", "discovery.k8s.io", "endpointslices"),
   ],
   "system:kube-scheduler": schedulerRules,
-  /** Not Kubernetes': what a server of the cluster asks of the one on a pod's node. */
+  /** Not in Kubernetes: what a server of an earlier release requests from the server on a pod's node. */
   "wherry:servers": [
     on("get create", "", "pods/log pods/exec pods/attach pods/portforward"),
     on(allVerbs, "", "nodes/proxy"),

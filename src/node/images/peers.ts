@@ -17,3 +17,6 @@ export interface PeerOffer extends ImageOffer {
 }
 
 export const noImagePeers: ImagePeers = { offers: async () => [] };
+
+/** The longest that an unreachable server delays a pull. */
+export const offerTimeoutMs = 3000;

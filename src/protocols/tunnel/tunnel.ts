@@ -13,6 +13,8 @@ export interface TunnelOptions {
   readonly clock: Clock;
   /** The side that dialed uses odd stream IDs, and the other side even ones. */
   readonly isDialer: boolean;
+  /** If true, this side ends the connection when its first stream has finished. */
+  readonly isSingleUse?: boolean;
   /** Serves a stream that the peer opened. The stream is closed when this settles, and reset if it rejects. */
   serve(header: unknown, stream: TunnelStream): Promise<void>;
 }
@@ -32,6 +34,7 @@ export class Tunnel {
   readonly #closing = Promise.withResolvers<string>();
   readonly #streams = new Map<number, TunnelStream>();
   #reason: string | undefined;
+  #hasEnded = false;
   #nextId: number;
   #silentPings = 0;
   #pinger: Timer | undefined;
@@ -76,15 +79,27 @@ export class Tunnel {
   #add(id: number): TunnelStream {
     const stream = new TunnelStream(
       (type, channel, payload) => this.#send(type, channel, id, payload),
-      () => this.#streams.delete(id),
+      () => {
+        this.#streams.delete(id);
+        if (this.#options.isSingleUse) this.#end();
+      },
     );
     this.#streams.set(id, stream);
     return stream;
   }
 
+  /** A half-close, so that the peer still reads everything that was sent. The peer then closes the connection. */
+  #end(): void {
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    void this.#lastWrite.then(() => {
+      if (this.#reason === undefined) this.#options.connection.end();
+    });
+  }
+
   /** Frames that are sent while a write is in flight share the next write. Never rejects. */
   #send(type: number, channel: number, id: number, payload: Uint8Array): Promise<void> {
-    if (this.#reason !== undefined) return Promise.resolve();
+    if (this.#reason !== undefined || this.#hasEnded) return Promise.resolve();
     if (this.#batch === undefined) {
       const frames: Uint8Array[] = [];
       const written = this.#lastWrite

@@ -9,10 +9,8 @@ import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import { isForbidden, type StatusError } from "../../kinds/meta/status_error.ts";
 import type { NodeOperationRequest } from "../../kinds/storage/node_operations.ts";
-import type { TunnelStream } from "../../protocols/tunnel/tunnel_stream.ts";
 import { nodeCaller } from "../../rpc/caller.ts";
 import { NodeOperations } from "../../rpc/handlers.ts";
-import { imagePeers } from "../api/image_peers.ts";
 import { Lifecycle } from "../lifecycle.ts";
 import type { NodeAccess } from "../node/node_access.ts";
 import { type RunningNode, startNode } from "../node/start_node.ts";
@@ -21,13 +19,14 @@ import { ConfigError } from "../process/settings.ts";
 import type { Server } from "../running_server.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { AgentCertificate, AgentSettings, agentPaths, clonedReason } from "../tunnel/agent_protocol.ts";
-import { fetchThrough, HttpStreamHeader, serveHttpStream } from "../tunnel/http_stream.ts";
-import { KubeletStreamHeader, serveKubeletStream } from "../tunnel/kubelet_stream.ts";
-import { operationBody, serveOperation } from "../tunnel/volume_stream.ts";
+import { fetchThrough } from "../tunnel/http_stream.ts";
+import { operationBody } from "../tunnel/operation_stream.ts";
 import { offlineCacheDirectory } from "./agent_files.ts";
 import { AgentIdentity, wantsIngress } from "./identity.ts";
+import { imagePeers } from "./image_peers.ts";
 import { OfflineCache } from "./offline_cache.ts";
 import { poolTransport, tunnelClient } from "./pool_transport.ts";
+import { serveServer } from "./serve_server.ts";
 import { ServerPool } from "./server_pool.ts";
 
 /** How soon an agent learns of a new server. */
@@ -70,7 +69,7 @@ async function startParts(given: Config, env: ServerEnv, lifecycle: Lifecycle): 
       ...env,
       log,
       tls: () => identity.tls,
-      serve: async (header, stream) => serveServer(header, stream, await started.promise, handlers),
+      serve: async (header, stream) => serveServer(header, stream, (await started.promise).kubelet, handlers),
       hostId: hostIdOf(config, bootId),
       rejected: (error) =>
         rejected.resolve(error.reason === clonedReason ? agentCloned(config, error) : agentRemoved(config)),
@@ -154,15 +153,6 @@ function agentAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSetti
     revision: () => 0,
     requestMetrics: () => requests.families(),
   };
-}
-
-/** Serves a stream that a server has opened. The server has authorized its own client. */
-function serveServer(header: unknown, stream: TunnelStream, { kubelet }: RunningNode, handlers: NodeOperations) {
-  const http = HttpStreamHeader.safeParse(header).data;
-  if (http === undefined) return serveKubeletStream(KubeletStreamHeader.parse(header), stream, kubelet);
-  return serveHttpStream(http, stream, "http://agent", (request) =>
-    http.type === "volumes" ? serveOperation(handlers, request) : kubelet.serve(http.method, http.path, request.signal),
-  );
 }
 
 /** Calls another node through a server. During a move, only the server that runs it permits that, so each is tried. */

@@ -78,7 +78,7 @@ export async function openAgentHub(
   const isServer = (name: string) =>
     name === nodeName || records.get(name)?.role === "server" || datastore.servers.reachability(name) !== undefined;
   const podCidrs = new PodCidrs({ registry, client, clusterCidr: config.clusterCidr, isServer });
-  const volumeCalls = new AgentVolumeCalls(tunnels, client);
+  const volumeCalls = new AgentVolumeCalls(client);
   return {
     registry,
     records,

@@ -3,6 +3,7 @@
 import { errorResponse, jsonResponse } from "../../api/http/respond.ts";
 import { pullStream } from "../../api/http/streams/pull_stream.ts";
 import { readJson } from "../../api/http/wherry/cluster_routes.ts";
+import { operationResponse } from "../../api/http/wherry/volume_route.ts";
 import { storeUnavailable } from "../../api/registry/storage/object_storage.ts";
 import type { VolumeService } from "../../api/volume_service.ts";
 import type { Client } from "../../client/client.ts";
@@ -21,7 +22,6 @@ import {
   tunnelProtocol,
 } from "../tunnel/agent_protocol.ts";
 import { HttpStreamHeader, serveHttpStream } from "../tunnel/http_stream.ts";
-import { operationResponse } from "../tunnel/volume_stream.ts";
 import { type Enrollment, isAgent } from "./enrollment.ts";
 import type { HostGate } from "./host_gate.ts";
 import { servePolicyPods } from "./policy_pods.ts";
@@ -67,7 +67,7 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
       case `POST ${agentPaths.volumes}`: {
         const { body, ...target } = await readJson(request, AgentVolumeCall);
         await volumeCalls.authorize(agent.name, { ...target, body });
-        return operationResponse(await volumes({ ...target, body, access: "servers", signal: request.signal }));
+        return operationResponse(request.signal, (signal) => volumes({ ...target, body, access: "servers", signal }));
       }
       case `GET ${agentPaths.pods}`:
         return servePolicyPods(client, url.searchParams);

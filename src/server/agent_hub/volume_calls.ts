@@ -1,5 +1,5 @@
 /**
- * Volume operations to and from agents. An agent may call another node only about a volume that it holds, that it is the
+ * Authorizes the calls of agents. An agent may call another node only about a volume that it holds, that it is the
  * standby of, or that a server is moving to or from it just now.
  */
 import { z } from "zod";
@@ -8,8 +8,6 @@ import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
 import type { NodeOperationRequest } from "../../kinds/storage/node_operations.ts";
 import { replicaRecordOf } from "../../kinds/storage/replicated.ts";
-import { operateThrough } from "../tunnel/volume_stream.ts";
-import type { AgentTunnels } from "./tunnels.ts";
 
 /** By an operation that a server runs on an agent: what the agent may meanwhile call for the same volume. */
 const delegated: ReadonlyMap<string, readonly string[]> = new Map([
@@ -24,22 +22,21 @@ const OfMove = z.object({ volumeName: z.string() });
 const OfReplica = z.object({ volume: z.string() });
 
 export class AgentVolumeCalls {
-  readonly #tunnels: Pick<AgentTunnels, "to">;
   readonly #client: () => Client;
   /** The delegating operations that are in flight. */
   readonly #running = new Set<NodeOperationRequest>();
 
   /** `client` has an administrator's rights. */
-  constructor(tunnels: Pick<AgentTunnels, "to">, client: () => Client) {
-    this.#tunnels = tunnels;
+  constructor(client: () => Client) {
     this.#client = client;
   }
 
-  /** Runs an operation on an agent. Undefined if this server has no tunnel to the node. */
-  send(request: NodeOperationRequest): Promise<AsyncIterable<Uint8Array>> | undefined {
-    const tunnel = this.#tunnels.to(request.nodeName);
-    if (tunnel === undefined) return undefined;
-    if (!delegated.has(request.operation)) return operateThrough(tunnel, request);
+  /** Runs an operation on an agent with `send`. Until it ends, the agent may make the calls that it needs for it. */
+  delegating(
+    request: NodeOperationRequest,
+    send: () => Promise<AsyncIterable<Uint8Array>>,
+  ): Promise<AsyncIterable<Uint8Array>> {
+    if (!delegated.has(request.operation)) return send();
     const end = () => {
       this.#running.delete(request);
       request.signal.removeEventListener("abort", end);
@@ -53,7 +50,7 @@ export class AgentVolumeCalls {
         end();
       }
     }
-    return operateThrough(tunnel, request).then(untilEnd, (error: unknown) => {
+    return send().then(untilEnd, (error: unknown) => {
       end();
       throw error;
     });
@@ -73,7 +70,7 @@ export class AgentVolumeCalls {
       const [holder, standby] = operation === "replica-sync" ? [agent, nodeName] : [nodeName, agent];
       if (record?.holder === holder && record.standby === standby) return;
     }
-    const message = `agent "${agent}" may not run the volume operation "${operation}" on node "${nodeName}"`;
+    const message = `agent "${agent}" may not run the operation "${operation}" on node "${nodeName}"`;
     throw new StatusError(403, "Forbidden", message, {});
   }
 

@@ -2,18 +2,19 @@
  * A server with a full disk falls behind the others, so its own API can neither write nor show current state. Meanwhile
  * its kubelet, proxy and other in-process clients use the API of another server, under their usual identities.
  */
-import { type HttpTransportOptions, httpTransport } from "../../client/http_transport.ts";
+
+import { httpTransport } from "../../client/http_transport.ts";
 import type { ApiCall, Transport, TransportEvent, WatchCall } from "../../client/transport.ts";
 import { abortAfter, nextAlignedTick } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { Servers } from "../members/membership.ts";
+import type { ApiUser } from "../rpc/earlier_servers.ts";
+import type { Rpc } from "../rpc/open_rpc.ts";
 
-export interface ApiFailoverOptions extends Pick<Env, "clock" | "log" | "httpClient"> {
+export interface ApiFailoverOptions extends Pick<Env, "clock" | "log"> {
   readonly servers: Pick<Servers, "failoverUrl" | "others">;
-  readonly caPem: string;
-  /** The same on every server. It is used only to impersonate the client's own identity. */
-  readonly adminToken: string;
+  readonly rpc: Pick<Rpc, "apiAt">;
 }
 
 /** Longer than the other server waits for a quorum, so that its own error arrives first. */
@@ -31,13 +32,9 @@ export class ApiFailover {
   }
 
   /** Uses `local` unless there is a server to fail over to. A request is sent once, to one server. */
-  transport(
-    local: Transport,
-    impersonate: NonNullable<HttpTransportOptions["impersonate"]>,
-    userAgent: string,
-  ): Transport {
-    const { servers, httpClient: http, caPem, adminToken: token } = this.#options;
-    const remote = (server: string) => httpTransport({ http, server, token, tls: { caPem }, userAgent, impersonate });
+  transport(local: Transport, user: ApiUser, userAgent: string): Transport {
+    const { servers, rpc } = this.#options;
+    const remote = (server: string) => httpTransport({ http: rpc.apiAt(server, user), server, userAgent });
     return {
       send: (call, signal) => {
         const url = servers.failoverUrl();

@@ -13,9 +13,7 @@ import type { HistoryService } from "../../api/history_service.ts";
 import { type ApiHandler, createHttpHandler } from "../../api/http/app.ts";
 import { createAuthenticator } from "../../api/http/authentication.ts";
 import type { ImageService } from "../../api/image_service.ts";
-import type { KubeletDirectory } from "../../api/kubelet_link.ts";
 import { createJsonBytes } from "../../api/registry/storage/json_bytes.ts";
-import type { VolumeService } from "../../api/volume_service.ts";
 import type { ControllerMetrics } from "../../client/controller_meters.ts";
 import type { AppFiles } from "../../console/app_files.ts";
 import { withConsole } from "../../console/console.ts";
@@ -37,6 +35,7 @@ import { externalEtcdClusterService } from "../datastore/external_etcd.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import { createClusterService, type Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
+import type { Rpc } from "../rpc/open_rpc.ts";
 import { volumeMetricsText } from "../volumes/volume_metrics.ts";
 import { readAddedNames, saveAddedNames, watchAddedNames } from "./added_names.ts";
 import type { ApiServer } from "./api_server.ts";
@@ -60,12 +59,11 @@ export interface ApiPortOptions {
   readonly agents: AgentFront;
   readonly datastore: Datastore;
   readonly credentials: CredentialOptions;
-  readonly kubelets: KubeletDirectory;
+  readonly rpc: Rpc;
   readonly meters: ControllerMetrics;
   readonly upgrades?: UpgradeService | undefined;
   readonly history: HistoryService | undefined;
   readonly images: () => ImageService | undefined;
-  readonly volumes: VolumeService;
   readonly routes: readonly CallerRoute[];
 }
 
@@ -76,7 +74,7 @@ export async function serveApi(
   env: ApiPortEnv,
   lifecycle: Lifecycle,
 ): Promise<{ readonly port: number; readonly clientAs: ClientAs }> {
-  const { api, front, datastore } = options;
+  const { api, front, datastore, rpc } = options;
   const { core, ca: authority } = api;
   const { clock, disk, random, log } = env;
   const certificate = await loadCertificate(options, config, env);
@@ -96,12 +94,12 @@ export async function serveApi(
     authenticate: createAuthenticator(core.authentication.tokens),
     authorizer: core.authorizer,
     issuer: core.authentication,
-    kubelets: options.kubelets,
-    traffic: (isSeen) => clusterTraffic({ client: api.admin, kubelets: options.kubelets, clock }, isSeen),
+    kubelets: rpc.kubelets,
+    traffic: (isSeen) => clusterTraffic({ client: api.admin, kubelets: rpc.kubelets, clock }, isSeen),
     stats: clusterStats({
       ...env,
       client: api.admin,
-      kubelets: options.kubelets,
+      kubelets: rpc.kubelets,
       caPem: authority.certificatePem,
     }),
     clock,
@@ -126,7 +124,7 @@ export async function serveApi(
     ...(options.history === undefined ? {} : { history: options.history }),
     upgrades: options.upgrades,
     images: options.images,
-    volumes: options.volumes,
+    volumes: rpc.route,
     routes: actingAsCaller([...callerRoutes(env, lifecycle), ...options.routes], clientAs),
     checks: healthChecks({
       store: datastore.store,
@@ -164,7 +162,7 @@ export async function serveApi(
       port: config.httpsListenPort,
       tls: { ...certificate, clientCaPem: authority.certificatePem },
     },
-    withPublicHost(options.agents.handler(served), sessionCookie(cookieKey)),
+    withPublicHost(rpc.serve(options.agents.handler(served), handler), sessionCookie(cookieKey)),
   );
   lifecycle.first("https", () => listening.close(1000));
   lifecycle.run(

@@ -3,7 +3,6 @@
 import { takeoverIdentity } from "../../api/admission/matching.ts";
 import { signingKeysStoreKey } from "../../api/authentication/signing_keys.ts";
 import { type CredentialOptions, loadAdminToken, loadCa } from "../../api/credentials.ts";
-import type { KubeletDirectory } from "../../api/kubelet_link.ts";
 import { ensureDefaultRoles } from "../../api/rbac/ensure_default_roles.ts";
 import { createApiCore, type RunningApiCore } from "../../api/registry/api_core.ts";
 import { ValueCipher } from "../../api/registry/storage/encryption.ts";
@@ -25,6 +24,8 @@ import type { Lifecycle } from "../lifecycle.ts";
 import { type Datastore, syncApiAddresses } from "../members/membership.ts";
 import { adminTokenOf } from "../members/token_flag.ts";
 import type { Config } from "../process/config.ts";
+import type { Rpc } from "../rpc/open_rpc.ts";
+import { adoptEncryptionKeys } from "../rpc/server_operations.ts";
 import { ApiFailover } from "./api_failover.ts";
 import { authenticationOptions } from "./authentication.ts";
 import { frontProxyCaKey } from "./front_proxy.ts";
@@ -58,7 +59,7 @@ export async function openApiServer(
   config: Config,
   env: Env,
   credentials: CredentialOptions,
-  kubelets: KubeletDirectory,
+  rpc: Rpc,
   agents: Pick<AgentHub, "nodeRules" | "tunnels">,
   lifecycle: Lifecycle,
 ): Promise<ApiServer> {
@@ -87,8 +88,8 @@ export async function openApiServer(
     nodeRules: agents.nodeRules,
     cipher,
     httpClient: env.httpClient,
-    kubelets,
-    authentication: await authenticationOptions(config, adminToken, env),
+    kubelets: rpc.kubelets,
+    authentication: { ...(await authenticationOptions(config, adminToken, env)), isEarlierServer: rpc.isEarlierServer },
     builtInDefinitions: loadGatewayDefinitions,
     changed: config.history.maxDays === 0 ? undefined : recordChanges(store, env),
   });
@@ -110,9 +111,9 @@ export async function openApiServer(
   );
 
   const requests = new ClientMetrics(clock, `${config.nodeIp}:${config.httpsListenPort}`);
-  const failover = new ApiFailover({ ...env, servers, caPem: authority.certificatePem, adminToken });
+  const failover = new ApiFailover({ ...env, servers, rpc });
   lifecycle.run("api failover", failover.run(lifecycle.ending));
-  // Other servers' requests for logs and exec are verified with these keys, and a full disk would prevent reading them.
+  // Tokens are verified with these keys, and a full disk would prevent reading them later.
   core.authentication.keys.load().catch(() => undefined);
   const clientOf = (name: string, group?: string) => {
     const local = inProcessTransport(
@@ -122,26 +123,18 @@ export async function openApiServer(
     );
     return new Client(requests.follow(failover.transport(local, { name, group }, agentOf(name))));
   };
+  const encryption = new KeyRing(
+    { credentials, cipher, callServers: rpc.callServers, reseal: () => core.reseal(), log },
+    encryptionKeys,
+  );
+  rpc.handlers.handle(adoptEncryptionKeys, (keys) => encryption.adopt(keys).then(() => ({})));
   return {
     core,
     kinds,
     ca: authority,
     adminToken,
     cipher,
-    encryption: new KeyRing(
-      {
-        credentials,
-        cipher,
-        httpClient: env.httpClient,
-        clock,
-        others: () => servers.others(),
-        caPem: authority.certificatePem,
-        adminToken,
-        reseal: () => core.reseal(),
-        log,
-      },
-      encryptionKeys,
-    ),
+    encryption,
     admin: clientOf("system:wherry", "system:masters"),
     takeoverClient: new Client(inProcessTransport(core, takeoverIdentity, agentOf(takeoverIdentity.name))),
     defaultRoles,

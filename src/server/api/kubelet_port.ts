@@ -1,10 +1,12 @@
 /** Serves the kubelet port for monitoring, with the API server's certificate and authentication. */
-import { createAuthenticator } from "../../api/http/authentication.ts";
+
+import { createAuthenticator, unauthorized } from "../../api/http/authentication.ts";
 import { createKubeletHandler } from "../../api/http/kubelet_handler.ts";
 import type { KubeletLink } from "../../api/kubelet_link.ts";
 import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
+import { isAgent } from "../agent_hub/enrollment.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Config } from "../process/config.ts";
 import { type ApiPortOptions, loadCertificate, renewCertificate } from "./api_port.ts";
@@ -21,9 +23,14 @@ export async function serveKubelet(
 ): Promise<void> {
   const { core, ca: authority } = options.api;
   const { ending } = lifecycle;
+  const authenticate = createAuthenticator(core.authentication.tokens);
   const handler = createKubeletHandler({
     nodeName: config.nodeName,
-    authenticate: createAuthenticator(core.authentication.tokens),
+    authenticate(request, peer) {
+      // Only the API port checks whether an agent was removed, and agents have no use for this port.
+      if (isAgent(peer)) throw unauthorized();
+      return authenticate(request, peer);
+    },
     authorizer: core.authorizer,
     kubelet,
   });

@@ -1,4 +1,5 @@
 /** Checks `--api-address`, and connects its election to the store and to the other servers. */
+
 import { abortAfter, sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
@@ -8,6 +9,8 @@ import { listMembers } from "../members/member_list.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
+import type { Rpc } from "../rpc/open_rpc.ts";
+import { confirmQuorum } from "../rpc/server_operations.ts";
 import { runElection } from "./election.ts";
 import type { FloatingAddressLink } from "./link.ts";
 
@@ -56,6 +59,7 @@ export async function startApiAddress(
   link: FloatingAddressLink | undefined,
   api: ApiServer,
   datastore: Datastore,
+  rpc: Rpc,
   config: Config,
   env: Env,
   lifecycle: Lifecycle,
@@ -63,6 +67,8 @@ export async function startApiAddress(
   const { apiAddress: address = "" } = config;
   const { clock } = env;
   const { store, cluster, servers } = datastore;
+  const confirmOwnQuorum = () => store.range({ key: new Uint8Array([0]), countOnly: true });
+  rpc.handlers.handle(confirmQuorum, () => confirmOwnQuorum().then(() => ({})));
   const isChanged = (await previousAddress(config, env)) !== address;
   if (link === undefined && !isChanged) return;
   const log = env.log.with({ area: "api-address", address });
@@ -73,18 +79,17 @@ export async function startApiAddress(
   lifecycle.run("API address record", recorded);
   if (link === undefined) return;
 
-  const get = async (url: string, headers: Record<string, string> = {}) => {
+  const get = async (url: string) => {
     const limit = abortAfter(clock, requestTimeoutMs);
     try {
       const tls = { caPem: api.ca.certificatePem };
-      const response = await env.httpClient.fetch(url, { headers, tls, signal: limit.signal });
+      const response = await env.httpClient.fetch(url, { tls, signal: limit.signal });
       await response.arrayBuffer();
       if (!response.ok) throw new Error(`HTTP status ${response.status}`);
     } finally {
       limit.cancel();
     }
   };
-  const authorization = `Bearer ${api.adminToken}`;
   let verified = { mac: "", atMs: Number.NEGATIVE_INFINITY, failures: 0 };
   const election = runElection(
     {
@@ -95,9 +100,11 @@ export async function startApiAddress(
       others: () => servers.others().map((url) => new URL(url).hostname),
       isEligible: () =>
         servers.failoverUrl() === undefined && (cluster === undefined || listMembers(cluster, clock).hasQuorum),
-      confirmOwnQuorum: () => store.range({ key: new Uint8Array([0]), countOnly: true }),
-      confirmOtherQuorum: () =>
-        Promise.any(servers.others().map((url) => get(`${url}/api/v1/namespaces/default`, { authorization }))),
+      confirmOwnQuorum,
+      async confirmOtherQuorum() {
+        for await (const { ok } of rpc.callServers(confirmQuorum, {}, requestTimeoutMs)) if (ok) return;
+        throw new Error("no other server has a quorum");
+      },
       heardHolder(mac) {
         const atMs = clock.monotonicMs();
         if (mac !== verified.mac) verified = { mac, atMs: Number.NEGATIVE_INFINITY, failures: 0 };

@@ -2,13 +2,14 @@
  * The cluster's keys for encryption at rest, in DATA-DIR/pki/encryption.keys (mode 0600, one base64 key per line). The
  * first key encrypts, and every key decrypts. A joining server receives them with the cluster's other secrets.
  */
+
 import { EncryptionKeys } from "../../api/cluster_service.ts";
 import type { CredentialOptions } from "../../api/credentials.ts";
 import { derivedKey, type ValueCipher } from "../../api/registry/storage/encryption.ts";
-import { abortAfter, type Clock } from "../../env/clock.ts";
-import type { HttpClient } from "../../env/http.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { GroupCall } from "../../rpc/call_all.ts";
+import { adoptEncryptionKeys } from "../rpc/server_operations.ts";
 
 const requestTimeoutMs = 20_000;
 
@@ -45,12 +46,8 @@ export const keyBytes = (keys: readonly string[]) => keys.map((key) => new Uint8
 export interface KeyRingOptions {
   readonly credentials: CredentialOptions;
   readonly cipher: ValueCipher;
-  readonly httpClient: HttpClient;
-  readonly clock: Clock;
-  /** The APIs of all other servers of the cluster, also of those that are away. */
-  readonly others: () => readonly string[];
-  readonly caPem: string;
-  readonly adminToken: string;
+  /** Calls all other servers, including those that are down. */
+  readonly callServers: GroupCall;
   /** Writes anew what is not sealed by the newest key; resolves with how many values that were. */
   readonly reseal: () => Promise<number>;
   readonly log: Log;
@@ -100,25 +97,10 @@ export class KeyRing {
   }
 
   async #everywhere(keys: readonly string[]): Promise<void> {
-    const { httpClient, others, caPem, adminToken, clock } = this.#options;
-    await Promise.all(
-      others().map(async (server) => {
-        const timeout = abortAfter(clock, requestTimeoutMs);
-        const answer = await httpClient
-          .fetch(`${server}/wherry/v1/encryption-keys`, {
-            method: "PUT",
-            headers: { authorization: `Bearer ${adminToken}`, "content-type": "application/json" },
-            body: JSON.stringify(keys),
-            tls: { caPem },
-            signal: timeout.signal,
-          })
-          .finally(() => timeout.cancel())
-          .catch((cause: unknown) => {
-            throw notEverywhere(server, timeout.signal.aborted ? "the request timed out" : describeError(cause), cause);
-          });
-        if (!answer.ok) throw notEverywhere(server, `it responded with HTTP status ${answer.status}`);
-      }),
-    );
+    // Wait for all of them, so that no call of this rotation overlaps with the next one.
+    const outcomes = await Array.fromAsync(this.#options.callServers(adoptEncryptionKeys, [...keys], requestTimeoutMs));
+    for (const outcome of outcomes)
+      if (!outcome.ok) throw notEverywhere(outcome.nodeName, describeError(outcome.error), outcome.error);
     await this.adopt(keys);
   }
 }

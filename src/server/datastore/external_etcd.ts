@@ -195,6 +195,10 @@ export class EtcdServers implements Servers {
     return [...this.#servers.values()].flatMap((server) => (server === undefined ? [] : [server.url]));
   }
 
+  otherNames(): string[] {
+    return [...this.#servers].flatMap(([name, server]) => (server && name !== this.#own.name ? [name] : []));
+  }
+
   /** The store is not on this server's disk. */
   failoverUrl(): undefined {
     return undefined;

@@ -4,6 +4,7 @@ import type { ApiServer } from "../api/api_server.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
+import type { Rpc } from "../rpc/open_rpc.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { historyService } from "./history_service.ts";
 import { readNamespaces, recentEvents } from "./recent_events.ts";
@@ -11,8 +12,9 @@ import { readNamespaces, recentEvents } from "./recent_events.ts";
 /** Runs the event history, which retains Events beyond their one-hour lifetime. */
 export function runHistory(
   api: ApiServer,
-  { store, servers }: Datastore,
-  { history: limits, dataDir, nodeName }: Config,
+  { store }: Datastore,
+  rpc: Rpc,
+  { history: limits, dataDir }: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
 ): HistoryService | undefined {
@@ -26,12 +28,5 @@ export function runHistory(
     recent: (afterRevision) => recentEvents(api.admin, store, afterRevision),
   });
   lifecycle.run("history", history.keep(lifecycle.ending));
-  return historyService({
-    ...env,
-    history,
-    namespaces: () => readNamespaces(api.admin),
-    others: () => servers.others(),
-    caPem: api.ca.certificatePem,
-    token: () => api.core.authentication.servers.issue(nodeName),
-  });
+  return historyService({ history, namespaces: () => readNamespaces(api.admin), rpc });
 }

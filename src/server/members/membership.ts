@@ -183,6 +183,8 @@ export interface Servers {
   reachability(nodeName: string): boolean | undefined;
   /** The APIs of all other servers, also of those that are away. */
   others(): string[];
+  /** The names of all other servers, including those that are down. */
+  otherNames(): string[];
   /** The addresses of the servers that are not known to be down or to have a full disk, sorted. */
   apiAddresses(): string[];
   /** While this server's disk is full: the API of a server that can write, preferably the leader's. */
@@ -222,6 +224,11 @@ export function memberServers(store: ClusterStore, own: string): Servers {
     others() {
       const { memberId } = store.status();
       return store.members().flatMap((member) => (member.id === memberId ? [] : (apiUrlOf(member) ?? [])));
+    },
+
+    otherNames() {
+      const { memberId } = store.status();
+      return store.members().flatMap(({ id, role, name }) => (id === memberId || role === "witness" ? [] : [name]));
     },
 
     apiAddresses() {

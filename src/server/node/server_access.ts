@@ -1,27 +1,27 @@
 /** Connects the node components of a server to its own API. */
 
-import type { Env } from "../../env/env.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import type { ApiServer } from "../api/api_server.ts";
-import { imagePeers } from "../api/image_peers.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
 import { serverPortsOf } from "../process/server_ports.ts";
 import type { PodCidrs } from "../records/pod_cidrs.ts";
+import type { Rpc } from "../rpc/open_rpc.ts";
 import type { NodeAccess } from "./node_access.ts";
+import { serverImagePeers } from "./server_images.ts";
 
 export interface LocalApi {
   readonly api: ApiServer;
   readonly datastore: Datastore;
   readonly podCidrs: PodCidrs;
+  readonly rpc: Rpc;
   readonly apiPort: number;
   readonly clusterUid: string;
 }
 
 export function serverAccess(
-  { api, datastore, podCidrs, apiPort, clusterUid }: LocalApi,
+  { api, datastore, rpc, podCidrs, apiPort, clusterUid }: LocalApi,
   config: Config,
-  env: Env,
 ): NodeAccess {
   const { store, servers } = datastore;
   return {
@@ -31,14 +31,7 @@ export function serverAccess(
     storageClient: api.clientOf("system:wherry:local-path"),
     policyClient: api.admin,
     client: api.admin,
-    imagePeers: imagePeers({
-      clock: env.clock,
-      others: () => servers.others(),
-      async request(url, signal) {
-        const headers = { authorization: `Bearer ${await api.core.authentication.servers.issue(config.nodeName)}` };
-        return env.httpClient.fetch(url, { headers, tls: { caPem: api.ca.certificatePem }, signal });
-      },
-    }),
+    imagePeers: serverImagePeers(rpc, servers),
     localServer: { apiPort, ports: serverPortsOf(config, apiPort) },
     podCidr: () => podCidrs.allocate(config.nodeName),
     // A server whose disk is full reaches the cluster through another one, and keeps its load balancer addresses.

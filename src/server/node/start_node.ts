@@ -1,4 +1,5 @@
 /** Starts the components that every node runs, whether it is a server or an agent. */
+
 import type { ImageService } from "../../api/image_service.ts";
 import type { KubeletLink } from "../../api/kubelet_link.ts";
 import type { Informer } from "../../client/informer.ts";
@@ -12,9 +13,10 @@ import { withHttpObserver } from "../../proxy/traffic/http_requests.ts";
 import { upgradeOperation } from "../../upgrade/node_protocol.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Config } from "../process/config.ts";
+import type { Rpc } from "../rpc/open_rpc.ts";
 import type { ServerEnv } from "../server_env.ts";
 import { startFencing } from "../volumes/start_fencing.ts";
-import { startVolumes, type VolumeOperations } from "../volumes/start_volumes.ts";
+import { startVolumes } from "../volumes/start_volumes.ts";
 import type { NodeAccess } from "./node_access.ts";
 import { startKubelet, startLocalStorage, startNodeStats, watchNodePods } from "./start_kubelet.ts";
 import { announceAddresses, startProxy } from "./start_proxy.ts";
@@ -32,7 +34,7 @@ export interface RunningNode {
 /** The proxy starts first, because the kubelet waits for it. Resolves with undefined if the kubelet is disabled. */
 export async function startNode(
   access: NodeAccess,
-  { handlers, caller }: Pick<VolumeOperations, "handlers" | "caller">,
+  { handlers, caller }: Pick<Rpc, "handlers" | "caller">,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,

@@ -18,7 +18,7 @@ import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import { JoinError, membershipOf, requestJoin } from "../members/join.ts";
 import { memberCloned, untilRemoved, witnessRemoved } from "../members/removal.ts";
 import { checkLaterStart, rememberCluster } from "../members/token_flag.ts";
-import { serveWitnessCall } from "../upgrade/witness_calls.ts";
+import { serveWitnessCall } from "../rpc/witness_link.ts";
 import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, waitForAddress } from "./host.ts";
 import { ConfigError, serverHelp } from "./settings.ts";
 import { whyNoUpgrade } from "./upgrade_flags.ts";

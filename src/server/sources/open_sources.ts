@@ -1,8 +1,10 @@
 /** Connects Git sources to the API and to the leader. Their code is loaded when the first source is used. */
+
 import { Client } from "../../client/client.ts";
 import { Informer } from "../../client/informer.ts";
 import { describeError } from "../../env/log.ts";
 import { secretKind } from "../../kinds/core/secret.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
 import type { SourceContext } from "../../sources/context.ts";
 import type { Poller } from "../../sources/poller.ts";
 import { sourceSecrets } from "../../sources/source_secrets.ts";
@@ -13,6 +15,8 @@ import { componentIdentity, inProcessTransport } from "../api/in_process_transpo
 import { runWhileLeader } from "../leadership.ts";
 import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
+import type { Rpc } from "../rpc/open_rpc.ts";
+import { readSourceChecks } from "../rpc/server_operations.ts";
 import type { ServerEnv } from "../server_env.ts";
 
 export interface Sources {
@@ -21,7 +25,13 @@ export interface Sources {
   start(clientAs: ClientAs): void;
 }
 
-export function openSources(api: ApiServer, datastore: Datastore, env: ServerEnv, lifecycle: Lifecycle): Sources {
+export function openSources(
+  api: ApiServer,
+  datastore: Datastore,
+  rpc: Rpc,
+  env: ServerEnv,
+  lifecycle: Lifecycle,
+): Sources {
   const { git, clock, random } = env;
   if (git === undefined) return { routes: [], start: () => {} };
   const log = env.log.with({ area: "sources" });
@@ -47,6 +57,10 @@ export function openSources(api: ApiServer, datastore: Datastore, env: ServerEnv
     return shared;
   };
   let poller: Poller | undefined;
+  rpc.handlers.handle(readSourceChecks, async () => {
+    if (poller === undefined) throw new StatusError(404, "NotFound", "this server does not poll Git sources");
+    return poller.checks();
+  });
 
   const poll = async (clientAs: ClientAs, term: number, signal: AbortSignal) => {
     const client = new Client(inProcessTransport(api.core, identity, "wherry", term));
@@ -73,7 +87,7 @@ export function openSources(api: ApiServer, datastore: Datastore, env: ServerEnv
 
   const handle: CallerRoute["handle"] = async (request, caller) => {
     const { serveSources } = await import("./source_routes.ts");
-    const options = { ...env, api, servers: datastore.servers, ownChecks: () => poller?.checks() };
+    const options = { ...env, api, rpc, ownChecks: () => poller?.checks() };
     return serveSources({ ...options, context: { ...(await context()), clientAs: () => caller.api } }, request, caller);
   };
   const paths = [

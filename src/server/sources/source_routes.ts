@@ -1,10 +1,10 @@
 /** The HTTP side of sources/source_service.ts. */
-import { z } from "zod";
+
+import type { z } from "zod";
 import { authorize } from "../../api/authorization.ts";
 import { readBody } from "../../api/http/codec/body.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound } from "../../api/http/respond.ts";
 import { hazardText } from "../../deploy/plan/hazard.ts";
-import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { abortedWith } from "../../lib/abort.ts";
@@ -16,19 +16,20 @@ import { SourceService } from "../../sources/source_service.ts";
 import { publicSource, type StoredSource } from "../../sources/stored_source.ts";
 import type { ApiServer } from "../api/api_server.ts";
 import type { Caller } from "../api/caller_routes.ts";
-import type { Servers } from "../members/membership.ts";
+import type { Rpc } from "../rpc/open_rpc.ts";
+import { readSourceChecks } from "../rpc/server_operations.ts";
 
-const Checks = z.record(z.string(), z.string());
-type Checks = z.infer<typeof Checks>;
+type Checks = z.infer<typeof readSourceChecks.result>;
 
-export interface SourceRouteOptions extends Pick<Env, "clock" | "httpClient"> {
+export interface SourceRouteOptions extends Pick<Env, "clock"> {
   readonly context: SourceContext;
-  readonly api: Pick<ApiServer, "ca" | "adminToken" | "core">;
-  readonly servers: Pick<Servers, "others">;
+  readonly api: Pick<ApiServer, "core">;
+  readonly rpc: Pick<Rpc, "callServers">;
   /** The times of the last polls. Undefined unless this server polls. */
   ownChecks(): Checks | undefined;
 }
 
+/** Servers of earlier releases request this path. */
 const checksPath = "/wherry/v1/source-checks";
 const maxBodyBytes = 512 * 1024;
 /** The API's own deadline is 60 seconds, and its error would not name the repository. */
@@ -39,6 +40,7 @@ export async function serveSources(options: SourceRouteOptions, request: Request
   const { pathname } = new URL(request.url);
   if (pathname.startsWith(checksPath)) {
     authorize(options.api.core.authorizer, { identity, verb: "list", group: "wherry", resource: "sources" });
+    if (request.method !== "GET") throw methodNotAllowed();
     const checks = options.ownChecks();
     return checks === undefined ? pathNotFound() : jsonResponse(200, checks);
   }
@@ -117,21 +119,9 @@ async function readJson<T>(request: Request, schema: z.ZodType<T>): Promise<T> {
 }
 
 /** A follower requests the times from the leader. If no server responds, clients see when the status last changed. */
-async function lastChecks({ ownChecks, servers, api, clock, httpClient }: SourceRouteOptions): Promise<Checks> {
+async function lastChecks({ ownChecks, rpc }: SourceRouteOptions): Promise<Checks> {
   const own = ownChecks();
   if (own !== undefined) return own;
-  const timeout = abortAfter(clock, 1000);
-  const request = async (server: string) => {
-    const response = await httpClient.fetch(`${server}${checksPath}`, {
-      headers: { authorization: `Bearer ${api.adminToken}` },
-      tls: { caPem: api.ca.certificatePem },
-      signal: timeout.signal,
-    });
-    const body: unknown = await response.json();
-    if (!response.ok) throw new Error(`${server} does not poll`);
-    return Checks.parse(body);
-  };
-  const requests = servers.others().map(request);
-  void Promise.allSettled(requests).then(() => timeout.cancel());
-  return Promise.any(requests).catch(() => ({}));
+  for await (const outcome of rpc.callServers(readSourceChecks, {}, 1000)) if (outcome.ok) return outcome.result;
+  return {};
 }

@@ -1,6 +1,6 @@
 /** Connects `upgrade/` to a server. An idle server only watches two keys. */
 import { formatsConfigMap, requiredRelease } from "../../client/stored_formats.ts";
-import { abortAfter, type Clock, sleep } from "../../env/clock.ts";
+import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { versionInKubelet } from "../../lib/version.ts";
@@ -11,7 +11,7 @@ import type { Store } from "../../store/store.ts";
 import type { UpgradeCluster, UpgradeNode } from "../../upgrade/cluster.ts";
 import { runUpgrade } from "../../upgrade/coordinator.ts";
 import { requireVersion } from "../../upgrade/data_version.ts";
-import { upgradeOperation } from "../../upgrade/node_protocol.ts";
+import { timeoutMsOf, upgradeOperation } from "../../upgrade/node_protocol.ts";
 import { upgradeService } from "../../upgrade/service.ts";
 import { Upgrade, type UpgradeService } from "../../upgrade/status.ts";
 import type { ApiServer } from "../api/api_server.ts";
@@ -21,7 +21,6 @@ import type { Lifecycle } from "../lifecycle.ts";
 import type { Datastore } from "../members/membership.ts";
 import type { Config } from "../process/config.ts";
 import type { ServerEnv } from "../server_env.ts";
-import { callWitness } from "./witness_calls.ts";
 
 const upgradeKey = keyBytes("/wherry/upgrade");
 const formatsKey = keyBytes(`/registry/core/configmaps/${formatsConfigMap.namespace}/${formatsConfigMap.name}`);
@@ -81,12 +80,7 @@ function upgradeCluster(
         if (name !== "") nodes.set(name, { name, role: role === "witness" ? role : "server" });
       return [...nodes.values()].sort((a, b) => a.name.localeCompare(b.name));
     },
-    async call({ name, role }, request) {
-      const timeoutMs = request.type === "stage" ? 240_000 : request.type === "status" ? 10_000 : 60_000;
-      if (role === "witness" && cluster !== undefined) return callWitness(cluster, name, request, timeoutMs);
-      const { signal, cancel } = abortAfter(env.clock, timeoutMs);
-      return caller.call(name, upgradeOperation, request, { signal }).finally(cancel);
-    },
+    call: ({ name }, request) => caller.call(name, upgradeOperation, request, { timeoutMs: timeoutMsOf(request) }),
     isConnected({ name }) {
       const id = memberId(name);
       if (id === undefined || name === nodeName) return true;

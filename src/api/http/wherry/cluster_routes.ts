@@ -1,7 +1,7 @@
 import type { z } from "zod";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { authorize } from "../../authorization.ts";
-import { EncryptionKeys, JoiningMember, JoinTokenRequest } from "../../cluster_service.ts";
+import { EncryptionKeys, JoiningMember, JoinTokenRequest, rpcVersionHeader } from "../../cluster_service.ts";
 import type { Identity } from "../../core.ts";
 import { unauthorized } from "../authentication.ts";
 import { readBody } from "../codec/body.ts";
@@ -11,7 +11,10 @@ import { pullStream } from "../streams/pull_stream.ts";
 
 /** Open to anyone, as k3s has it: a certificate is no secret. */
 export function caCertResponse({ cluster }: HttpOptions): Response {
-  return cluster === undefined ? pathNotFound() : textResponse(200, cluster.caPem);
+  if (cluster === undefined) return pathNotFound();
+  const response = textResponse(200, cluster.caPem);
+  response.headers.set(rpcVersionHeader, "1");
+  return response;
 }
 
 /** A server joins: its token is not one of the API's, and lets it in here only. */
@@ -30,7 +33,7 @@ export async function serveTokens(options: HttpOptions, identity: Identity, requ
   return jsonResponse(201, await cluster.createToken(await readJson(request, JoinTokenRequest)));
 }
 
-/** POST rotates, PUT is how the server that does tells the others: an administrator's affair. */
+/** For administrators. POST rotates the key. Servers of earlier releases distribute their keys with PUT. */
 export async function serveEncryptionKeys(
   options: HttpOptions,
   identity: Identity,

@@ -24,11 +24,19 @@ export async function serveVolumeOperation(
     authorize(authorizer, { identity, verb: "create", group: "wherry", resource: "volumeoperations", name: operation });
   const forwarded = request.headers.get(forwardedAccessHeader);
   const access = isServer && (forwarded === null || forwarded === "servers") ? "servers" : "admins";
-  const body = parseBody(await readBody(request, maxBodyBytes));
-  const done = abortedWith(request.signal);
+  const body = parseOperationBody(await readBody(request, maxBodyBytes));
+  const call = { nodeName, operation, body, access, isForwarded: forwarded !== null } as const;
+  return operationResponse(request.signal, (signal) => volumes({ ...call, signal }));
+}
+
+/** Starts an operation, and aborts it when the client stops reading the response. */
+export async function operationResponse(
+  client: AbortSignal,
+  open: (signal: AbortSignal) => Promise<AsyncIterable<Uint8Array>>,
+): Promise<Response> {
+  const done = abortedWith(client);
   try {
-    const isForwarded = forwarded !== null;
-    const chunks = await volumes({ nodeName, operation, body, access, isForwarded, signal: done.signal });
+    const chunks = await open(done.signal);
     const source = chunks[Symbol.asyncIterator]();
     // If the node fails, the response ends without its final message, which the caller reports as a cut stream.
     const stream = pullStream({
@@ -44,7 +52,7 @@ export async function serveVolumeOperation(
   }
 }
 
-function parseBody(bytes: Uint8Array): unknown {
+export function parseOperationBody(bytes: Uint8Array): unknown {
   if (bytes.length === 0) return undefined;
   try {
     return JSON.parse(new TextDecoder().decode(bytes));

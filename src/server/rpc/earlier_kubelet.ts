@@ -1,25 +1,32 @@
+import type {
+  AttachRequest,
+  ByteStream,
+  ContainerStream,
+  ExecRequest,
+  KubeletLink,
+  PodRef,
+} from "../../api/kubelet_link.ts";
 import {
   bodyChunks,
+  type ClientTls,
   type HttpClient,
   type WebSocketClient,
   type WebSocketClientConnection,
   WebSocketRejected,
-} from "../env/http.ts";
-import { describeError } from "../env/log.ts";
-import { readStatus } from "../kinds/meta/read_status.ts";
-import { StatusError } from "../kinds/meta/status_error.ts";
-import { isRecord } from "../lib/record.ts";
-import type { AttachRequest, ByteStream, ContainerStream, ExecRequest, KubeletLink, PodRef } from "./kubelet_link.ts";
+} from "../../env/http.ts";
+import { describeError } from "../../env/log.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { isRecord } from "../../lib/record.ts";
 
-export interface RemoteKubeletOptions {
+export interface EarlierKubeletOptions {
   readonly nodeName: string;
   readonly httpClient: HttpClient;
   readonly webSocketClient: WebSocketClient;
   /** The other server's API: "https://192.0.2.8:6443". */
   readonly server: string;
-  readonly caPem: string;
-  /** Of this server, for the other one: see authentication/server_tokens.ts. */
-  readonly token: () => Promise<string>;
+  /** With this server's client certificate. */
+  readonly tls: () => Promise<ClientTls>;
   /** A connection to a port of the pod, over the pods' network. */
   readonly connect: (pod: PodRef, port: number) => Promise<ByteStream>;
 }
@@ -27,13 +34,9 @@ export interface RemoteKubeletOptions {
 const protocol = "v5.channel.k8s.io";
 const channel = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 255 } as const;
 
-/**
- * The kubelet of another node, through the API of the server there: who asked was authorized here, and the servers trust each
- * other. What goes wrong there comes back as the StatusError that it is.
- */
-export function remoteKubelet(options: RemoteKubeletOptions): KubeletLink {
-  const { server, caPem, token } = options;
-  const headers = async () => ({ authorization: `Bearer ${await token()}` });
+/** The kubelet of another node, through the API of a server of an earlier release. Its StatusErrors are passed on. */
+export function earlierKubelet(options: EarlierKubeletOptions): KubeletLink {
+  const { server, tls } = options;
   const urlOf = (pod: PodRef, subresource: string, query: readonly (readonly [string, string])[]) => {
     const path = `/api/v1/namespaces/${encodeURIComponent(pod.namespace)}/pods/${encodeURIComponent(pod.name)}/${subresource}`;
     return `${server}${path}?${new URLSearchParams(query.map(([name, value]) => [name, value]))}`;
@@ -60,9 +63,7 @@ export function remoteKubelet(options: RemoteKubeletOptions): KubeletLink {
     const query = [...command.map((word) => ["command", word] as const), ["container", request.container] as const];
     const url = urlOf(request.pod, subresource, [...query, ...flags]).replace(/^https/, "wss");
     return containerStream(
-      await reached(
-        options.webSocketClient.connect(url, { protocols: [protocol], headers: await headers(), tls: { caPem } }),
-      ),
+      await reached(options.webSocketClient.connect(url, { protocols: [protocol], tls: await tls() })),
     );
   };
   return {
@@ -79,9 +80,7 @@ export function remoteKubelet(options: RemoteKubeletOptions): KubeletLink {
         stream: request.stream,
       }).flatMap(([name, value]) => (value === undefined || value === false ? [] : [[name, String(value)] as const]));
       const url = urlOf(request.pod, "log", query);
-      const response = await reached(
-        options.httpClient.fetch(url, { headers: await headers(), tls: { caPem }, signal }),
-      );
+      const response = await reached(options.httpClient.fetch(url, { tls: await tls(), signal }));
       if (!response.ok) throw statusOf(response.status, await response.text());
       return bodyChunks(response.body);
     },
@@ -90,7 +89,7 @@ export function remoteKubelet(options: RemoteKubeletOptions): KubeletLink {
     portForward: (pod, port) => options.connect(pod, port),
     serve: async (method, pathAndQuery, signal) => {
       const url = `${server}/api/v1/nodes/${encodeURIComponent(options.nodeName)}/proxy${pathAndQuery}`;
-      return reached(options.httpClient.fetch(url, { method, headers: await headers(), tls: { caPem }, signal }));
+      return reached(options.httpClient.fetch(url, { method, tls: await tls(), signal }));
     },
   };
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { type WebSocketClientConnection, WebSocketRejected } from "../env/http.ts";
-import { StatusError } from "../kinds/meta/status_error.ts";
-import { remoteKubelet } from "./remote_kubelet.ts";
+import { type WebSocketClientConnection, WebSocketRejected } from "../../env/http.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { earlierKubelet } from "./earlier_kubelet.ts";
 
 const pod = { namespace: "default", name: "web", uid: "u" };
 const request = { pod, container: "c", stdin: true, stdout: true, stderr: true, tty: false, command: ["cat", "a b"] };
@@ -22,11 +22,10 @@ function neighbour(frames: readonly Uint8Array[], answer: () => Response = () =>
     close: () => undefined,
     closed: Promise.resolve({ code: 1000, reason: "" }),
   };
-  const link = remoteKubelet({
+  const link = earlierKubelet({
     nodeName: "n2",
     server: "https://192.0.2.8:6443",
-    caPem: "CA",
-    token: async () => "T",
+    tls: async () => ({}),
     httpClient: {
       fetch: async (url) => {
         urls.push(url);
@@ -96,8 +95,8 @@ test("logs are passed on as they come, and a refusal keeps its code and reason",
 test("a server that does not answer is told with its node and the reason; one that refuses a stream keeps its words", async () => {
   const refused = () => Promise.reject(new Error("dial tcp 192.0.2.8:6443: connect: connection refused"));
   const body = JSON.stringify({ kind: "Status", reason: "BadRequest", message: "no such container", code: 400 });
-  const options = { nodeName: "n2", server: "https://192.0.2.8:6443", caPem: "CA", token: async () => "T" };
-  const link = remoteKubelet({
+  const options = { nodeName: "n2", server: "https://192.0.2.8:6443", tls: async () => ({}) };
+  const link = earlierKubelet({
     ...options,
     httpClient: { fetch: refused },
     webSocketClient: { connect: (url) => Promise.reject(new WebSocketRejected(url, 400, body)) },

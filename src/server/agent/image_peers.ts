@@ -1,20 +1,18 @@
-/** Fetches images from servers through their APIs. */
+/** Fetches an agent's images from the servers, through their APIs. */
 import { z } from "zod";
 import { imagePath } from "../../api/image_service.ts";
 import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { bodyChunks } from "../../env/http.ts";
-import type { ImagePeers, PeerOffer } from "../../node/images/peers.ts";
+import { type ImagePeers, offerTimeoutMs, type PeerOffer } from "../../node/images/peers.ts";
 
 export interface ImagePeersOptions extends Pick<Env, "clock"> {
-  /** The APIs of the other servers. */
+  /** The APIs of the connected servers. */
   readonly others: () => readonly string[];
   /** Sends a GET request with this node's credentials. */
   request(url: string, signal: AbortSignal): Promise<Response>;
 }
 
-/** So long a server that is away holds up a pull. */
-const offerMs = 3000;
 const Offer = z.object({ id: z.string(), isPublic: z.boolean() });
 
 export function imagePeers({ clock, others, request }: ImagePeersOptions): ImagePeers {
@@ -26,7 +24,7 @@ export function imagePeers({ clock, others, request }: ImagePeersOptions): Image
     throw new Error(`it responded with HTTP status ${answer.status}`);
   };
   const ask = async (server: string, name: string): Promise<PeerOffer[]> => {
-    const limit = abortAfter(clock, offerMs);
+    const limit = abortAfter(clock, offerTimeoutMs);
     try {
       const offer = Offer.parse(await (await get(server, { name }, limit.signal)).json());
       const archive = async (signal: AbortSignal) =>

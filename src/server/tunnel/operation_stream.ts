@@ -1,8 +1,8 @@
-/** Volume operations as streams of a tunnel: the server's client, and the agent's handler. */
+/** Operations as streams of a tunnel: the server's client, and the agent's handler. */
 
 import { z } from "zod";
 import { errorResponse } from "../../api/http/respond.ts";
-import { pullStream } from "../../api/http/streams/pull_stream.ts";
+import { operationResponse } from "../../api/http/wherry/volume_route.ts";
 import { bodyChunks, readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
@@ -39,17 +39,11 @@ export function operateThrough(
   return operationBody(nodeName, fetchThrough(tunnel, "volumes", "/", init));
 }
 
-export function operationResponse(body: AsyncIterable<Uint8Array>): Response {
-  return new Response(
-    pullStream({ source: body[Symbol.asyncIterator](), encode: (bytes) => bytes, release: () => undefined }),
-  );
-}
-
 /** Serves a request of `operateThrough`. The server has authorized it. */
 export async function serveOperation(handlers: NodeOperations, request: Request): Promise<Response> {
   const { body, ...call } = Call.parse(await request.json());
   try {
-    return operationResponse(handlers.open({ ...call, body, signal: request.signal }));
+    return await operationResponse(request.signal, async (signal) => handlers.open({ ...call, body, signal }));
   } catch (error) {
     if (error instanceof StatusError) return errorResponse(error);
     throw error;

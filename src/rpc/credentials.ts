@@ -1,0 +1,58 @@
+/** The credential with which one server calls another. It is valid for one request at one server, for a short time. */
+import { createHash, createHmac, hkdfSync, timingSafeEqual } from "node:crypto";
+import type { Clock } from "../env/clock.ts";
+import { StatusError } from "../kinds/meta/status_error.ts";
+
+/** The path and the query name the node and the purpose, so the credential is bound to both. */
+export interface SignedRequest {
+  readonly method: string;
+  readonly url: URL;
+}
+
+/** A credential is accepted this long before and after its time, which allows for clocks that differ. */
+export const validMs = 300_000;
+
+const format = /^Wherry-RPC (\d{1,15})\.([\w-]{43})\.([\w-]{43})$/;
+const digestOf = (body: Uint8Array) => createHash("sha256").update(body).digest("base64url");
+const rejected = (message: string) => new StatusError(401, "Unauthorized", message);
+
+export class CallCredentials {
+  readonly #key: Uint8Array;
+  readonly #clock: Pick<Clock, "now">;
+
+  /** The key is derived from the CA's, which only servers have. It needs neither a quorum nor a writable disk. */
+  constructor(caKeyPem: string, clock: Pick<Clock, "now">) {
+    this.#key = new Uint8Array(hkdfSync("sha256", caKeyPem, "", "wherry rpc 1", 32));
+    this.#clock = clock;
+  }
+
+  /** Returns the value of the Authorization header. */
+  sign(server: string, request: SignedRequest, body: Uint8Array): string {
+    const [time, digest] = [String(Math.floor(this.#clock.now())), digestOf(body)];
+    return `Wherry-RPC ${time}.${digest}.${this.#signature(server, request, time, digest)}`;
+  }
+
+  /** Resolves to the body, which is read only if the signature is valid. Rejects with StatusError 401. */
+  async verify(
+    server: string,
+    request: SignedRequest,
+    authorization: string | null,
+    readBody: () => Promise<Uint8Array>,
+  ): Promise<Uint8Array> {
+    const [, time, digest, signature] = format.exec(authorization ?? "") ?? [];
+    if (time === undefined || digest === undefined || signature === undefined)
+      throw rejected("only the cluster's servers can use this route");
+    if (!timingSafeEqual(Buffer.from(signature), Buffer.from(this.#signature(server, request, time, digest))))
+      throw rejected("the credential was issued for another server or another request");
+    if (Math.abs(this.#clock.now() - Number(time)) > validMs)
+      throw rejected(`the credential has expired: check that the servers' clocks agree within ${validMs / 1000} s`);
+    const body = await readBody();
+    if (digestOf(body) !== digest) throw rejected("the credential was issued for another request body");
+    return body;
+  }
+
+  #signature(server: string, { method, url }: SignedRequest, time: string, digest: string): string {
+    const signed = JSON.stringify([server, method, url.pathname, url.search, time, digest]);
+    return createHmac("sha256", this.#key).update(signed).digest("base64url");
+  }
+}

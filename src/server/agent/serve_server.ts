@@ -1,0 +1,15 @@
+import type { KubeletLink } from "../../api/kubelet_link.ts";
+import type { TunnelStream } from "../../protocols/tunnel/tunnel_stream.ts";
+import type { NodeOperations } from "../../rpc/handlers.ts";
+import { HttpStreamHeader, serveHttpStream } from "../tunnel/http_stream.ts";
+import { KubeletStreamHeader, serveKubeletStream } from "../tunnel/kubelet_stream.ts";
+import { serveOperation } from "../tunnel/operation_stream.ts";
+
+/** Serves a stream that a server has opened. The server has authorized its own client. */
+export function serveServer(header: unknown, stream: TunnelStream, kubelet: KubeletLink, handlers: NodeOperations) {
+  const http = HttpStreamHeader.safeParse(header).data;
+  if (http === undefined) return serveKubeletStream(KubeletStreamHeader.parse(header), stream, kubelet);
+  return serveHttpStream(http, stream, "http://agent", (request) =>
+    http.type === "volumes" ? serveOperation(handlers, request) : kubelet.serve(http.method, http.path, request.signal),
+  );
+}

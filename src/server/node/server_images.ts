@@ -1,0 +1,34 @@
+/** Exchanges images between servers. An agent uses ../agent/image_peers.ts. */
+import type { ImageService } from "../../api/image_service.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { type ImagePeers, offerTimeoutMs, type PeerOffer } from "../../node/images/peers.ts";
+import type { OperationHandlers } from "../../rpc/operation.ts";
+import type { Servers } from "../members/membership.ts";
+import type { Rpc } from "../rpc/open_rpc.ts";
+import { downloadImage, offerImage } from "../rpc/server_operations.ts";
+
+/** `images` returns undefined until the kubelet runs. */
+export function serveImages(handlers: OperationHandlers, images: () => ImageService | undefined): void {
+  const found = <T>(value: T | undefined, name: string): T => {
+    if (value !== undefined) return value;
+    throw new StatusError(404, "NotFound", `this node does not offer the image "${name}"`);
+  };
+  handlers.handle(offerImage, async ({ name }) => found(await images()?.offer(name), name));
+  handlers.serve(downloadImage, async ({ name, id }, signal) => found(await images()?.archive(name, id, signal), name));
+}
+
+export function serverImagePeers(rpc: Rpc, servers: Pick<Servers, "urlOf">): ImagePeers {
+  return {
+    async offers(name) {
+      const outcomes = await Array.fromAsync(rpc.callServers(offerImage, { name }, offerTimeoutMs));
+      return outcomes.flatMap((outcome): PeerOffer[] => {
+        const url = servers.urlOf(outcome.nodeName);
+        if (!outcome.ok || url === undefined) return [];
+        const { nodeName, result: offer } = outcome;
+        const archive = (signal: AbortSignal) =>
+          rpc.caller.stream(nodeName, downloadImage, { name, id: offer.id }, signal);
+        return [{ ...offer, node: new URL(url).hostname, archive }];
+      });
+    },
+  };
+}

@@ -1,0 +1,219 @@
+/**
+ * Every kind of node in memory, connected by the real router, transports and routes. Calls start at the server "n1".
+ * "n2" is another server and "old" one of an earlier release. "a1", "a2" and "a3" are their agents; "w" is a witness.
+ */
+import { rpcVersionHeader } from "../../api/cluster_service.ts";
+import { testServer } from "../../api/http/http.test_support.ts";
+import type { ByteStream, ContainerStream, KubeletLink } from "../../api/kubelet_link.ts";
+import type { HttpClient, HttpHandler, HttpRelay, RawConnection } from "../../env/http.ts";
+import { badRequest } from "../../kinds/meta/status_error.ts";
+import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
+import { NodeOperations } from "../../rpc/handlers.ts";
+import { VirtualClock } from "../../sim/clock.ts";
+import { SimulatedHttp } from "../../sim/devices/http.ts";
+import { connectionPair } from "../../sim/devices/raw_connection.ts";
+import type { Member } from "../../store/cluster.ts";
+import type { Installation } from "../../upgrade/node_protocol.ts";
+import { upgradeOperation } from "../../upgrade/node_protocol.ts";
+import { serveServer } from "../agent/serve_server.ts";
+import { openRpc, type Rpc, type RpcEnv } from "./open_rpc.ts";
+import { serveWitnessCall } from "./witness_link.ts";
+
+export const bytesOf = (text: string) => new TextEncoder().encode(text);
+export const never = new AbortController().signal;
+const unused = () => Promise.reject(new Error("not used in this test"));
+const agentOf: Readonly<Record<string, string>> = { n1: "a1", n2: "a2", old: "a3" };
+const port = 443;
+
+export class TestNodes {
+  readonly clock = new VirtualClock();
+  /** Every request that a server has sent to another. */
+  readonly sent: { readonly url: string; readonly init: RequestInit }[] = [];
+  /** The servers that run an earlier release. */
+  readonly earlier = new Set(["old"]);
+  readonly urls = new Map(["n1", "n2", "old"].map((name) => [name, `https://${name}`]));
+  /** Serves the upgrade operation on every node. */
+  install: Installation["handle"] = unused;
+  /** The number of upgraded connections that the serving side has not closed. */
+  openConnections = 0;
+  readonly #servers = new Map<string, Rpc>();
+  readonly #handlers = new Map<string, NodeOperations>();
+  readonly #listeners = new Map<string, SimulatedHttp>();
+  readonly #stops = new Map<string, () => void>();
+
+  constructor() {
+    for (const name of this.urls.keys()) this.#startServer(name);
+    for (const handlers of this.#handlers.values()) {
+      handlers.handle(upgradeOperation, (request) => this.install(request));
+      handlers.start();
+    }
+  }
+
+  server(name = "n1"): Rpc {
+    return found(this.#servers, name);
+  }
+
+  handlers(name: string): NodeOperations {
+    return found(this.#handlers, name);
+  }
+
+  /** Cuts the node's connections, and refuses new ones. */
+  stop(name: string): void {
+    found(this.#stops, name)();
+  }
+
+  /** A client certificate is simulated by its list of groups. */
+  readonly httpClient: HttpClient = {
+    fetch: (url, { tls, ...init } = {}) => {
+      this.sent.push({ url, init });
+      const organizations = tls?.certificatePem?.split(",");
+      const peer = { address: "192.0.2.1", ...(organizations && { certificate: { commonName: "c", organizations } }) };
+      return found(this.#listeners, new URL(url).host).fetch(port, new Request(url, init), peer);
+    },
+  };
+
+  readonly httpRelay: HttpRelay = {
+    send: ({ url, headers, signal }) => {
+      this.sent.push({ url, init: { headers } });
+      const request = new Request(url, { headers, signal });
+      const connect = () => this.#connect();
+      return found(this.#listeners, new URL(url).host).upgrade(port, request, { address: "192.0.2.1" }, connect);
+    },
+  };
+
+  #connect(): [RawConnection, RawConnection] {
+    const [client, server] = connectionPair(this.clock);
+    let isOpen = true;
+    this.openConnections++;
+    const close = () => {
+      if (isOpen) this.openConnections--;
+      isOpen = false;
+      server.close();
+    };
+    return [client, { ...server, close }];
+  }
+
+  #startServer(nodeName: string): void {
+    const { clock, httpClient, httpRelay } = this;
+    const agent = agentOf[nodeName] ?? "";
+    const tunnel = this.#startAgent(agent);
+    const ending = new AbortController();
+    const env: RpcEnv = {
+      ...{ clock, httpClient, httpRelay },
+      pki: {
+        issue: async (_, { organizations = [] }) => ({ certificatePem: organizations.join(), privateKeyPem: "" }),
+      },
+      dialer: { connect: unused },
+      webSocketClient: { connect: unused },
+    };
+    const otherNames = () => [...this.urls.keys()].filter((name) => name !== nodeName);
+    const rpc = openRpc(
+      {
+        nodeName,
+        ca: { certificatePem: "CA", privateKeyPem: "key" },
+        servers: { urlOf: (name) => this.urls.get(name), otherNames },
+        cluster: nodeName === "n1" ? this.#startWitness() : undefined,
+        tunnels: {
+          to: (name) => (name === agent ? tunnel : undefined),
+          forwardUrl: (name) => this.urls.get(otherNames().find((server) => agentOf[server] === name) ?? ""),
+        },
+        volumeCalls: { delegating: (_, send) => send() },
+        kubelet: () => testKubelet(nodeName),
+        ending: ending.signal,
+      },
+      env,
+    );
+    const http = new SimulatedHttp();
+    void http.listen({ address: "0.0.0.0", port }, this.#handlerOf(nodeName, rpc));
+    this.#servers.set(nodeName, rpc);
+    this.#handlers.set(nodeName, rpc.handlers);
+    this.#listeners.set(nodeName, http);
+    this.#stops.set(nodeName, () => (nodeName === "n1" ? ending.abort() : http.cut()));
+  }
+
+  /** An earlier release has the same API, without the route in front of it. */
+  #handlerOf(name: string, rpc: Rpc): HttpHandler {
+    const { handler: api } = testServer({
+      clock: this.clock,
+      volumes: rpc.route,
+      kubelets: rpc.kubelets,
+      // A pod is named after its node.
+      readPod: async (_, nodeName) => ({ metadata: {}, spec: { nodeName, containers: [{ name: "c" }] } }),
+    });
+    const current = rpc.serve(api, api);
+    const serving = () => (this.earlier.has(name) ? api : current);
+    return {
+      fetch: async (request, peer) =>
+        request.url.endsWith("/cacerts")
+          ? new Response("CA", { headers: this.earlier.has(name) ? {} : { [rpcVersionHeader]: "1" } })
+          : serving().fetch(request, peer),
+      upgrade: (request, peer) => serving().upgrade(request, peer),
+    };
+  }
+
+  /** Returns the server's end of the tunnel. */
+  #startAgent(name: string): Tunnel {
+    const { clock } = this;
+    const [agentEnd, serverEnd] = connectionPair(clock);
+    const handlers = new NodeOperations(name, clock, never);
+    const tunnel = new Tunnel({
+      connection: agentEnd,
+      clock,
+      isDialer: true,
+      serve: (header, stream) => serveServer(header, stream, testKubelet(name), handlers),
+    });
+    this.#handlers.set(name, handlers);
+    this.#stops.set(name, () => tunnel.close("stopped"));
+    return new Tunnel({ connection: serverEnd, clock, isDialer: false, serve: unused });
+  }
+
+  #startWitness() {
+    const member: Member = { id: 9n, name: "w", role: "witness", publicKey: "", peerAddresses: [], clientUrls: [] };
+    const lost = Promise.withResolvers<never>();
+    lost.promise.catch(() => undefined);
+    this.#stops.set("w", () => lost.reject(new Error("the connection was lost")));
+    return {
+      members: () => [member],
+      connections: () => [],
+      callWitness: (_id: bigint, request: Uint8Array) =>
+        Promise.race([lost.promise, serveWitnessCall({ handle: (one) => this.install(one) }, request)]),
+    };
+  }
+}
+
+function found<T>(map: ReadonlyMap<string, T>, name: string): T {
+  const value = map.get(name);
+  if (value === undefined) throw new Error(`no route to host ${name}`);
+  return value;
+}
+
+/** Logs are the node's name, and do not end if followed. Processes and ports echo their input. */
+function testKubelet(nodeName: string): KubeletLink {
+  const echo = (): ByteStream => {
+    const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
+    const writer = writable.getWriter();
+    const end = () => void writer.close().catch(() => undefined);
+    return { input: readable, write: (bytes) => writer.write(bytes), end, close: end };
+  };
+  const process = async (): Promise<ContainerStream> => {
+    const { input, write, end, close } = echo();
+    async function* output() {
+      for await (const bytes of input) yield { stream: "stdout", bytes } as const;
+    }
+    const resize = async () => {};
+    return { output: output(), writeStdin: write, endStdin: end, resize, exitCode: Promise.resolve(3), close };
+  };
+  return {
+    async logs({ follow, previous }) {
+      if (previous) throw badRequest("there is no previous container");
+      return (async function* () {
+        yield bytesOf(nodeName);
+        if (follow) await new Promise(() => {});
+      })();
+    },
+    exec: process,
+    attach: process,
+    portForward: async () => echo(),
+    serve: async (method, path) => new Response(`${nodeName} ${method} ${path}`, { status: 202 }),
+  };
+}

@@ -1,0 +1,195 @@
+/** What every transport to a node guarantees. A new transport gets a line in `transports`. */
+import { describe, expect, test } from "bun:test";
+import { z } from "zod";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { Download, Operation } from "../../rpc/operation.ts";
+import { upgradeOperation } from "../../upgrade/node_protocol.ts";
+import { bytesOf, never, TestNodes } from "./cluster.test_support.ts";
+import { confirmQuorum } from "./server_operations.ts";
+
+type Feature = "operations" | "kubelet" | "remote kubelet" | "processes";
+const everything: readonly Feature[] = ["operations", "kubelet", "remote kubelet", "processes"];
+/** Exec on an earlier release uses WebSockets: see earlier_kubelet.test.ts. */
+const earlier: readonly Feature[] = ["operations", "kubelet", "remote kubelet"];
+
+/** `fails` is the node that is stopped in the cases about failures. */
+const transports: readonly { title: string; node: string; fails: string; has: readonly Feature[] }[] = [
+  { title: "this server", node: "n1", fails: "n1", has: ["operations", "kubelet"] },
+  { title: "an agent", node: "a1", fails: "a1", has: everything },
+  { title: "another server", node: "n2", fails: "n2", has: everything },
+  { title: "another server's agent", node: "a2", fails: "a2", has: everything },
+  { title: "an agent whose server fails", node: "a2", fails: "n2", has: everything },
+  { title: "a server of an earlier release", node: "old", fails: "old", has: earlier },
+  { title: "an agent of an earlier server", node: "a3", fails: "a3", has: earlier },
+  { title: "a witness", node: "w", fails: "w", has: [] },
+];
+
+const work: Operation<object, string, number> = {
+  name: "work",
+  allowed: "servers",
+  request: z.object({}),
+  result: z.string(),
+  progress: z.number(),
+};
+const data: Download<object> = { name: "data", allowed: "servers", request: z.object({}) };
+const forever = () => new Promise<never>(() => {});
+const textOf = async (chunks: AsyncIterable<Uint8Array>) => Buffer.concat(await Array.fromAsync(chunks)).toString();
+
+describe.each([...transports])("$title", ({ node, fails, has }) => {
+  function start() {
+    const nodes = new TestNodes();
+    const { clock } = nodes;
+    const { caller, kubelets } = nodes.server();
+    const run = <T>(work: Promise<T>) => clock.complete(work, 120_000);
+    const failure = (work: Promise<unknown>) => run(work.then(() => "it succeeded").catch((error: unknown) => error));
+    const status = (timeoutMs = 100_000) => caller.call(node, upgradeOperation, { type: "status" }, { timeoutMs });
+    const stopSoon = () => clock.schedule(1000, () => nodes.stop(fails));
+    const kubelet = () => kubelets(node) ?? expect.unreachable("there is no kubelet");
+    return { nodes, clock, caller, run, failure, status, stopSoon, kubelet };
+  }
+  const testIf = (feature: Feature, title: string, body: () => Promise<void>) => {
+    if (has.includes(feature)) test(title, body);
+  };
+  const pod = { namespace: "default", name: node, uid: "" };
+  const log = { pod, container: "c", follow: false, previous: false, timestamps: false };
+  const exec = { pod, container: "c", command: ["cat"], stdin: true, stdout: true, stderr: true, tty: false };
+
+  test("returns the result, or the handler's error", async () => {
+    const { nodes, run, failure, status } = start();
+    nodes.install = async () => ({ version: "1", isReady: true });
+    expect(await run(status())).toEqual({ version: "1", isReady: true });
+    nodes.install = () => Promise.reject(new StatusError(422, "UpgradeRejected", "the disk is read-only"));
+    expect(await failure(status())).toMatchObject({ code: 422, message: expect.stringContaining("read-only") });
+  });
+
+  test("fails with 503 and the node's name if the node is dead", async () => {
+    const { nodes, failure, status } = start();
+    nodes.stop(fails);
+    expect(await failure(status())).toMatchObject({ code: 503, message: expect.stringMatching(/"(n\d|a\d|old|w)"/) });
+  });
+
+  test("fails with 503 if the node dies during the call, and does not repeat the call", async () => {
+    const { nodes, failure, status, stopSoon } = start();
+    let calls = 0;
+    nodes.install = () => {
+      calls++;
+      return forever();
+    };
+    stopSoon();
+    expect(await failure(status())).toMatchObject({ code: 503, message: expect.not.stringContaining("timed out") });
+    expect(calls).toBe(1);
+  });
+
+  test("waits for a slow handler until the caller's timeout", async () => {
+    const { nodes, clock, failure, status } = start();
+    nodes.install = forever;
+    const startMs = clock.monotonicMs();
+    expect(await failure(status(45_000))).toMatchObject({ code: 503, message: expect.stringContaining("timed out") });
+    expect(Math.round((clock.monotonicMs() - startMs) / 1000)).toBe(45);
+  });
+
+  testIf("operations", "fails with 501 if the node's release lacks the operation", async () => {
+    const { caller, failure } = start();
+    expect(await failure(caller.call(node, work, {}))).toMatchObject({ code: 501 });
+    expect(await failure(caller.stream(node, data, {}, never))).toMatchObject({ code: 501 });
+  });
+
+  testIf("operations", "does not raise an administrator's rights to a server's", async () => {
+    const { nodes, failure } = start();
+    nodes.handlers(node).handle(work, async () => "done");
+    const request = { nodeName: node, operation: "work", body: {}, access: "admins", signal: never } as const;
+    expect(await failure(nodes.server().route(request))).toMatchObject({ code: 403 });
+  });
+
+  testIf("operations", "reports progress, and aborts the handler with the caller", async () => {
+    const { nodes, caller, run, failure } = start();
+    const aborted = Promise.withResolvers<void>();
+    nodes.handlers(node).handle(work, (_, { signal, report }) => {
+      signal.addEventListener("abort", () => aborted.resolve());
+      report(1);
+      return forever();
+    });
+    const abort = new AbortController();
+    const onProgress = () => abort.abort(new Error("enough"));
+    const calling = caller.call(node, work, {}, { signal: abort.signal, onProgress });
+    expect(await failure(calling)).toMatchObject({ message: "enough" });
+    await run(aborted.promise);
+  });
+
+  testIf("operations", "streams bytes, and never mistakes a cut stream for a complete one", async () => {
+    const { nodes, caller, run, failure, stopSoon } = start();
+    const text = "x".repeat(1_500_000);
+    let ends = true;
+    async function* chunks() {
+      yield bytesOf(text);
+      if (!ends) await forever();
+    }
+    nodes.handlers(node).serve(data, async () => chunks());
+    const read = () => caller.stream(node, data, {}, never).then(textOf);
+    expect((await run(read())) === text).toBe(true);
+    ends = false;
+    stopSoon();
+    expect(await failure(read())).toMatchObject({ code: 503 });
+  });
+
+  testIf("kubelet", "serves logs and the kubelet's API, and passes on the kubelet's errors", async () => {
+    const { kubelet, run, failure } = start();
+    expect(await run(kubelet().logs(log, never).then(textOf))).toBe(node);
+    expect(await failure(kubelet().logs({ ...log, previous: true }, never))).toMatchObject({ code: 400 });
+    const response = await run(kubelet().serve("GET", "/stats?a=b%26c", never));
+    expect([response.status, await run(response.text())]).toEqual([202, `${node} GET /stats?a=b%26c`]);
+  });
+
+  testIf("remote kubelet", "fails a followed log that is cut, and later requests with 503", async () => {
+    const { kubelet, failure, stopSoon } = start();
+    stopSoon();
+    const following = kubelet().logs({ ...log, follow: true }, never);
+    expect(await failure(following.then(textOf))).toBeInstanceOf(Error);
+    expect(await failure(kubelet().logs(log, never))).toMatchObject({ code: 503 });
+  });
+
+  testIf("processes", "carries a process's streams and a port's bytes, and leaves no connection open", async () => {
+    const { nodes, clock, kubelet, run } = start();
+    for (const type of ["exec", "attach"] as const) {
+      const process = await run(kubelet()[type](exec));
+      await run(process.writeStdin(bytesOf("hello")));
+      process.endStdin();
+      const output = await run(Array.fromAsync(process.output, ({ bytes }) => Buffer.from(bytes).toString()));
+      expect([output, await process.exitCode]).toEqual([["hello"], 3]);
+    }
+    const socket = await run(kubelet().portForward(pod, 80));
+    void socket.write(bytesOf("x".repeat(1_500_000))).then(() => socket.end());
+    expect((await run(textOf(socket.input))).length).toBe(1_500_000);
+    const abort = new AbortController();
+    await run(kubelet().logs({ ...log, follow: true }, abort.signal));
+    abort.abort();
+    await clock.advance(100);
+    expect(nodes.openConnections).toBe(0);
+  });
+
+  testIf("processes", "reports no exit code for a process whose stream is cut", async () => {
+    const { kubelet, run, failure, stopSoon } = start();
+    const process = await run(kubelet().exec(exec));
+    stopSoon();
+    expect(await failure(Array.fromAsync(process.output))).toMatchObject({ code: 503 });
+    expect(await failure(process.exitCode)).toMatchObject({ code: 503 });
+  });
+});
+
+test("calling all servers yields the fastest first, and a dead or silent one fails alone", async () => {
+  const nodes = new TestNodes();
+  nodes.urls.set("dead", "https://dead");
+  nodes.handlers("n2").handle(confirmQuorum, forever);
+  const outcomes = Array.fromAsync(nodes.server().callServers(confirmQuorum, {}, 2000));
+  expect(await nodes.clock.complete(outcomes, 2100)).toMatchObject([
+    { nodeName: "dead", ok: false, error: { code: 503 } },
+    { nodeName: "old", ok: true },
+    { nodeName: "n2", ok: false, error: { code: 503 } },
+  ]);
+});
+
+test("a witness gets only upgrades", async () => {
+  const { caller, kubelets } = new TestNodes().server();
+  expect(kubelets("w")).toBeUndefined();
+  expect(await caller.call("w", work, {}).catch((error: unknown) => error)).toMatchObject({ code: 503 });
+});

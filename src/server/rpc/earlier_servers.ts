@@ -1,0 +1,182 @@
+/**
+ * Calls servers of releases that lack the route for calls between servers, through the routes that those releases have.
+ * This server authenticates with a short-lived client certificate, so the receiver gets nothing that it could reuse.
+ */
+
+import { imagePath } from "../../api/image_service.ts";
+import type { KubeletLink, PodRef } from "../../api/kubelet_link.ts";
+import { Client } from "../../client/client.ts";
+import { httpTransport } from "../../client/http_transport.ts";
+import { abortAfter, rfc3339 } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import { bodyChunks, type ClientTls, type HttpClient, readBodyText, type WebSocketClient } from "../../env/http.ts";
+import { describeError } from "../../env/log.ts";
+import type { KeyPair, Pki } from "../../env/pki.ts";
+import { historyPath } from "../../kinds/core/event_history.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
+import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
+import {
+  forwardedAccessHeader,
+  type NodeOperationRequest,
+  nodeOperationPath,
+} from "../../kinds/storage/node_operations.ts";
+import type { Dialer } from "../../node/host.ts";
+import { NodeOperations } from "../../rpc/handlers.ts";
+import { earlierKubelet } from "./earlier_kubelet.ts";
+import { type NodeLink, type ServerAddress, unreachable } from "./node_link.ts";
+import {
+  adoptEncryptionKeys,
+  confirmQuorum,
+  downloadImage,
+  offerImage,
+  readHistory,
+  readSourceChecks,
+} from "./server_operations.ts";
+
+export interface EarlierServersOptions extends Pick<Env, "clock" | "httpClient"> {
+  readonly nodeName: string;
+  readonly ca: KeyPair;
+  readonly pki: Pick<Pki, "issue">;
+  readonly dialer: Pick<Dialer, "connect">;
+  readonly webSocketClient: WebSocketClient;
+  readonly ending: AbortSignal;
+}
+
+/** One group at most, because fetch joins repeated headers with commas. */
+export interface ApiUser {
+  readonly name: string;
+  readonly group: string | undefined;
+}
+
+const certificateDays = 1 / 24;
+const renewAfterMs = 600_000;
+const dialTimeoutMs = 10_000;
+const maxStatusBytes = 64 * 1024;
+
+export class EarlierServers {
+  readonly #options: EarlierServersOptions;
+  #certificate: { readonly tls: ClientTls; readonly issuedMs: number } | undefined;
+
+  constructor(options: EarlierServersOptions) {
+    this.#options = options;
+  }
+
+  /** `nodeName` is that server, or an agent that has a tunnel to it. */
+  link(server: ServerAddress, nodeName: string): NodeLink & { readonly kubelet: KubeletLink } {
+    const { httpClient, webSocketClient } = this.#options;
+    const tls = () => this.#tls();
+    const connect = (pod: PodRef, port: number) => this.#connectToPod(server, pod, port);
+    return {
+      open: async (request) => {
+        const translated = nodeName === server.name ? this.#translated(server) : undefined;
+        return translated?.has(request.operation) ? translated.open(request) : this.#forward(server, request);
+      },
+      kubelet: earlierKubelet({ nodeName, server: server.url, httpClient, webSocketClient, tls, connect }),
+    };
+  }
+
+  /** Sends API requests with the rights of that user. */
+  api({ name, group }: ApiUser): HttpClient {
+    return {
+      fetch: async (url, init) => {
+        const headers = new Headers(init?.headers);
+        headers.set("impersonate-user", name);
+        if (group !== undefined) headers.set("impersonate-group", group);
+        return this.#options.httpClient.fetch(url, { ...init, headers, tls: await this.#tls() });
+      },
+    };
+  }
+
+  async #forward(server: ServerAddress, { nodeName, operation, body, access, signal }: NodeOperationRequest) {
+    const headers = { "content-type": "application/json", [forwardedAccessHeader]: access };
+    const init = { method: "POST", headers, body: JSON.stringify(body), signal };
+    try {
+      return bodyChunks((await this.#fetch(server, nodeOperationPath(nodeName, operation), init)).body);
+    } catch (error) {
+      if (!(error instanceof StatusError) || error.code !== 404) throw error;
+      const problem = `node "${nodeName}" runs a release without volume operations`;
+      throw new StatusError(501, "NotImplemented", `${problem}: upgrade Wherry on that node`);
+    }
+  }
+
+  /** The operations for which those releases have a separate route. */
+  #translated(server: ServerAddress): NodeOperations {
+    const operations = new NodeOperations(server.name, this.#options.clock, this.#options.ending);
+    const get = (path: string, query: Record<string, string>, signal: AbortSignal) =>
+      this.#fetch(server, `${path}?${new URLSearchParams(query)}`, { signal });
+    const json = async (responding: Promise<Response>): Promise<unknown> => (await responding).json();
+    operations.handle(readHistory, async ({ namespace, sinceMs }, { signal }) => {
+      const query = { own: "", since: rfc3339(sinceMs), ...(namespace ? { namespace } : {}) };
+      return readHistory.result.parse(await json(get(historyPath, query, signal)));
+    });
+    operations.handle(offerImage, async (query, { signal }) =>
+      offerImage.result.parse(await json(get(imagePath, query, signal))),
+    );
+    operations.serve(downloadImage, async (query, signal) => bodyChunks((await get(imagePath, query, signal)).body));
+    operations.handle(readSourceChecks, async (_, { signal }) =>
+      readSourceChecks.result.parse(await json(get("/wherry/v1/source-checks", {}, signal))),
+    );
+    operations.handle(confirmQuorum, async (_, { signal }) => {
+      await (await this.#client(server, signal)).get(namespaceKind, { name: "default" });
+      return {};
+    });
+    operations.handle(adoptEncryptionKeys, async (keys, { signal }) => {
+      const headers = { "content-type": "application/json" };
+      const init = { method: "PUT", headers, body: JSON.stringify(keys), signal };
+      await json(this.#fetch(server, "/wherry/v1/encryption-keys", init));
+      return {};
+    });
+    return operations;
+  }
+
+  /** Rejects with StatusError unless the response is a success. */
+  async #fetch({ name, url }: ServerAddress, path: string, init: RequestInit): Promise<Response> {
+    const response = await this.#options.httpClient
+      .fetch(url + path, { ...init, tls: await this.#tls() })
+      .catch((error: unknown) => {
+        throw unreachable(name, describeError(error));
+      });
+    if (response.ok) return response;
+    throw readStatus(response.status, await readBodyText(response.body, maxStatusBytes));
+  }
+
+  async #client({ url }: ServerAddress, signal: AbortSignal): Promise<Client> {
+    const api = httpTransport({ http: this.#options.httpClient, server: url, tls: await this.#tls() });
+    return new Client({ ...api, send: (call) => api.send(call, signal) });
+  }
+
+  /** Connects over the pod network, which reaches the pods of every node. */
+  async #connectToPod(server: ServerAddress, { namespace, name }: PodRef, port: number) {
+    const { clock, dialer } = this.#options;
+    const limit = abortAfter(clock, dialTimeoutMs);
+    try {
+      const client = await this.#client(server, limit.signal);
+      const { status } = await client.get(podKind, { namespace, name });
+      if (!status.podIP) throw badRequest(`pod "${name}" has no IP address yet: it is ${status.phase}`);
+      return await dialer.connect(status.podIP, port, limit.signal);
+    } catch (cause) {
+      if (cause instanceof StatusError) throw cause;
+      throw new StatusError(500, "InternalError", `cannot forward to port ${port} of pod "${name}"`, {}, cause);
+    } finally {
+      limit.cancel();
+    }
+  }
+
+  /** Those releases require an administrator for some of the routes. The private key exists only in memory. */
+  async #tls(): Promise<ClientTls> {
+    const { clock, pki, ca, nodeName } = this.#options;
+    const issuedMs = clock.now();
+    if (this.#certificate !== undefined && Math.abs(issuedMs - this.#certificate.issuedMs) < renewAfterMs)
+      return this.#certificate.tls;
+    const pair = await pki.issue(ca, {
+      commonName: `system:wherry:server:${nodeName}`,
+      organizations: ["system:wherry:servers", "system:masters"],
+      usages: ["client"],
+      validDays: certificateDays,
+    });
+    this.#certificate = { tls: { ...pair, caPem: ca.certificatePem }, issuedMs };
+    return this.#certificate.tls;
+  }
+}

@@ -1,0 +1,20 @@
+import type { KubeletLink } from "../../api/kubelet_link.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { NodeOperationRequest } from "../../kinds/storage/node_operations.ts";
+
+/** One transport to one node. Every implementation passes contract.test.ts. */
+export interface NodeLink {
+  /** Resolves to the response body once the node has accepted the request. Rejects with StatusError. */
+  open(request: NodeOperationRequest): Promise<AsyncIterable<Uint8Array>>;
+  /** Undefined if the node is known to run no kubelet. */
+  readonly kubelet: KubeletLink | undefined;
+}
+
+export interface ServerAddress {
+  readonly name: string;
+  /** Its API: "https://192.0.2.8:6443". */
+  readonly url: string;
+}
+
+export const unreachable = (nodeName: string, why: string): StatusError =>
+  new StatusError(503, "ServiceUnavailable", `cannot reach node "${nodeName}": ${why}`, {});

@@ -1,0 +1,117 @@
+/** Connects a server to the other nodes. See ../../rpc/DESIGN.md. */
+import type { ApiHandler } from "../../api/http/app.ts";
+import type { KubeletDirectory, KubeletLink } from "../../api/kubelet_link.ts";
+import type { VolumeService } from "../../api/volume_service.ts";
+import type { Env } from "../../env/env.ts";
+import type { HttpClient, HttpHandler } from "../../env/http.ts";
+import { describeError } from "../../env/log.ts";
+import type { KeyPair } from "../../env/pki.ts";
+import { callAll, type GroupCall } from "../../rpc/call_all.ts";
+import { nodeCaller } from "../../rpc/caller.ts";
+import { CallCredentials } from "../../rpc/credentials.ts";
+import { NodeOperations } from "../../rpc/handlers.ts";
+import type { NodeCaller } from "../../rpc/operation.ts";
+import type { AgentTunnels } from "../agent_hub/tunnels.ts";
+import type { AgentVolumeCalls } from "../agent_hub/volume_calls.ts";
+import type { Servers } from "../members/membership.ts";
+import { tunnelKubelet } from "../tunnel/kubelet_stream.ts";
+import { operateThrough } from "../tunnel/operation_stream.ts";
+import { type ApiUser, EarlierServers, type EarlierServersOptions } from "./earlier_servers.ts";
+import { type ServerAddress, unreachable } from "./node_link.ts";
+import { NodeRouter } from "./router.ts";
+import { ServerLinks } from "./server_links.ts";
+import { withServerRoutes } from "./server_routes.ts";
+import { witnessLink } from "./witness_link.ts";
+
+export type RpcEnv = Pick<Env, "clock" | "httpClient" | "httpRelay"> &
+  Pick<EarlierServersOptions, "pki" | "dialer" | "webSocketClient">;
+
+export interface RpcOptions {
+  readonly nodeName: string;
+  readonly ca: KeyPair;
+  readonly servers: Pick<Servers, "urlOf" | "otherNames">;
+  /** Undefined with an external etcd, which has no witnesses. */
+  readonly cluster: Parameters<typeof witnessLink>[0] | undefined;
+  readonly tunnels: Pick<AgentTunnels, "to" | "forwardUrl">;
+  readonly volumeCalls: Pick<AgentVolumeCalls, "delegating">;
+  /** This node's kubelet, once it runs. */
+  readonly kubelet: () => KubeletLink | undefined;
+  readonly ending: AbortSignal;
+}
+
+export interface Rpc {
+  /** The operations that this node serves. */
+  readonly handlers: NodeOperations;
+  /** Calls any node with a server's rights. */
+  readonly caller: NodeCaller;
+  /** Calls all other servers, including those that are down. */
+  readonly callServers: GroupCall;
+  /** Delivers a request that the API or the agent hub has authorized. */
+  readonly route: VolumeService;
+  readonly kubelets: KubeletDirectory;
+  /** The API of the other server at `url`, with the rights of `user`. */
+  apiAt(url: string, user: ApiUser): HttpClient;
+  /** Whether another server has that name and runs an earlier release now. Rejects with 503 if it does not respond. */
+  isEarlierServer(name: string): Promise<boolean>;
+  /** Adds the route for the other servers' calls to `inner`. */
+  serve(inner: HttpHandler, api: Pick<ApiHandler, "fetchAs">): HttpHandler;
+}
+
+export function openRpc(options: RpcOptions, env: RpcEnv): Rpc {
+  const { nodeName, ca, servers, cluster, tunnels, volumeCalls, ending } = options;
+  const { clock } = env;
+  const handlers = new NodeOperations(nodeName, clock, ending);
+  const credentials = new CallCredentials(ca.privateKeyPem, clock);
+  const earlier = new EarlierServers({ ...env, nodeName, ca, ending });
+  const links = new ServerLinks({ ...env, caPem: ca.certificatePem, credentials, earlier });
+  const serverNamed = (name: string): ServerAddress | undefined => {
+    const url = servers.otherNames().includes(name) ? servers.urlOf(name) : undefined;
+    return url === undefined ? undefined : { name, url };
+  };
+  const serverAt = (url: string | undefined): ServerAddress | undefined => {
+    const name = servers.otherNames().find((name) => servers.urlOf(name) === url);
+    return name === undefined ? undefined : serverNamed(name);
+  };
+  const router = new NodeRouter({
+    nodeName,
+    own: {
+      open: async (request) => handlers.open(request),
+      get kubelet() {
+        return options.kubelet();
+      },
+    },
+    agent(name) {
+      const tunnel = tunnels.to(name);
+      if (tunnel === undefined) return undefined;
+      return {
+        open: (request) => volumeCalls.delegating(request, () => operateThrough(tunnel, request)),
+        kubelet: tunnelKubelet(tunnel, name),
+      };
+    },
+    witness: (name) => cluster && witnessLink(cluster, name, clock, ending),
+    serverOf: (name) => serverNamed(name) ?? serverAt(tunnels.forwardUrl(name)),
+    through: (server, name) => links.link(server, name),
+  });
+  const caller = nodeCaller((request) => router.open({ ...request, access: "servers" }), clock);
+  return {
+    handlers,
+    caller,
+    callServers: (operation, request, timeoutMs) =>
+      callAll(caller, servers.otherNames(), operation, request, { timeoutMs }),
+    route: (request) => router.open(request),
+    kubelets: (name) => router.kubelet(name),
+    apiAt(url, user) {
+      const server = serverAt(url);
+      if (server !== undefined) return links.api(server, user);
+      return { fetch: () => Promise.reject(new Error("it is no longer a server of this cluster")) };
+    },
+    async isEarlierServer(name) {
+      const server = serverNamed(name);
+      if (server === undefined) return false;
+      return links.isEarlier(server).catch((error: unknown) => {
+        throw unreachable(name, describeError(error));
+      });
+    },
+    serve: (inner, api) => withServerRoutes(inner, api, { nodeName, router, credentials, clock, ending }),
+  };
+}

@@ -1,0 +1,168 @@
+/** The transport to other servers, and through them to their agents. server_routes.ts is the other side. */
+import { rpcVersionHeader } from "../../api/cluster_service.ts";
+import type { KubeletLink } from "../../api/kubelet_link.ts";
+import type { Env } from "../../env/env.ts";
+import { type HttpClient, readBodyText } from "../../env/http.ts";
+import { describeError } from "../../env/log.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
+import type { CallCredentials } from "../../rpc/credentials.ts";
+import { tunnelProtocol } from "../tunnel/agent_protocol.ts";
+import { type KubeletStreamHeader, tunnelKubelet } from "../tunnel/kubelet_stream.ts";
+import { operationBody } from "../tunnel/operation_stream.ts";
+import type { ApiUser, EarlierServers } from "./earlier_servers.ts";
+import { type NodeLink, type ServerAddress, unreachable } from "./node_link.ts";
+import { type ServerCall, urlOfCall } from "./server_protocol.ts";
+
+export interface ServerLinksOptions extends Pick<Env, "clock" | "httpClient" | "httpRelay"> {
+  readonly caPem: string;
+  readonly credentials: CallCredentials;
+  readonly earlier: Pick<EarlierServers, "link" | "api">;
+}
+
+type Signal = AbortSignal | null | undefined;
+
+const connectTimeoutMs = 10_000;
+const maxStatusBytes = 64 * 1024;
+const noBody = new Uint8Array();
+
+export class ServerLinks {
+  readonly #options: ServerLinksOptions;
+  /** The URLs of the servers that are known to serve the route. A failure removes one, because it may be a rollback. */
+  readonly #current = new Set<string>();
+
+  constructor(options: ServerLinksOptions) {
+    this.#options = options;
+  }
+
+  /** `node` is that server, or an agent that has a tunnel to it. */
+  link(server: ServerAddress, node: string): NodeLink {
+    const earlier = () => this.#options.earlier.link(server, node);
+    const stream = <T>(purpose: KubeletStreamHeader["type"], use: (kubelet: KubeletLink) => Promise<T>) =>
+      this.#send(server, node, undefined, {
+        current: async () => use(tunnelKubelet(await this.#dial(server, { purpose, node }), node)),
+        earlier: () => use(earlier().kubelet),
+      });
+    return {
+      open: (request) => {
+        const { operation, access, body, signal } = request;
+        const init = { method: "POST", body: JSON.stringify(body), signal };
+        return this.#send(server, node, signal, {
+          current: () =>
+            operationBody(node, this.#fetch(server, { purpose: "operation", node, operation, access }, init)),
+          earlier: () => earlier().open(request),
+        });
+      },
+      kubelet: {
+        logs: (request, signal) => stream("logs", (kubelet) => kubelet.logs(request, signal)),
+        exec: (request) => stream("exec", (kubelet) => kubelet.exec(request)),
+        attach: (request) => stream("attach", (kubelet) => kubelet.attach(request)),
+        portForward: (pod, port) => stream("portForward", (kubelet) => kubelet.portForward(pod, port)),
+        serve: (method, path, signal) =>
+          this.#send(server, node, signal, {
+            current: () => this.#fetch(server, { purpose: "kubelet", node, path }, { method, signal }),
+            earlier: () => earlier().kubelet.serve(method, path, signal),
+          }),
+      },
+    };
+  }
+
+  /** The server's API, with the rights of `user`. Request bodies must be strings. */
+  api(server: ServerAddress, user: ApiUser): HttpClient {
+    return {
+      fetch: (url, init = {}) => {
+        const { pathname, search } = new URL(url);
+        const identity = { user: user.name, ...(user.group === undefined ? {} : { group: user.group }) };
+        return this.#send(server, server.name, init.signal, {
+          current: () => this.#fetch(server, { purpose: "api", ...identity, path: pathname + search }, init),
+          earlier: () => this.#options.earlier.api(user).fetch(url, init),
+        });
+      },
+    };
+  }
+
+  /** Whether the server runs a release without the route. It sends no credential, and rejects if it cannot tell. */
+  async isEarlier({ url }: ServerAddress, signal?: Signal): Promise<boolean> {
+    const { httpClient, caPem } = this.#options;
+    const response = await this.#connecting(signal, async (signal) => {
+      const response = await httpClient.fetch(`${url}/cacerts`, { tls: { caPem }, signal });
+      await readBodyText(response.body, maxStatusBytes);
+      return response;
+    });
+    if (!response.ok) throw new Error(`it is not ready (HTTP status ${response.status})`);
+    const isCurrent = response.headers.has(rpcVersionHeader);
+    if (isCurrent) this.#current.add(url);
+    else this.#current.delete(url);
+    return !isCurrent;
+  }
+
+  /** Sends a call in the form that the server's release understands. */
+  async #send<T>(
+    server: ServerAddress,
+    node: string,
+    signal: Signal,
+    forms: { current(): Promise<T>; earlier(): Promise<T> },
+  ): Promise<T> {
+    if (!server.url.startsWith("https://")) throw unreachable(node, `the URL of server "${server.name}" is not HTTPS`);
+    for (let isRepeat = false; ; isRepeat = true)
+      try {
+        const isEarlier = !this.#current.has(server.url) && (await this.isEarlier(server, signal));
+        return await (isEarlier ? forms.earlier() : forms.current());
+      } catch (error) {
+        if (signal?.aborted) throw error;
+        const code = error instanceof StatusError ? error.code : undefined;
+        if (code === undefined || code === 401 || code === 503) this.#current.delete(server.url);
+        if (code === undefined) throw unreachable(node, describeError(error));
+        if (code !== 401) throw error;
+        // A call that got 401 has not run. That code must not reach a user, whose own credentials are valid.
+        if (isRepeat) throw unreachable(node, `${server.url} rejected this server: ${describeError(error)}`);
+      }
+  }
+
+  /** Rejects if the response is 401. */
+  async #fetch(server: ServerAddress, call: ServerCall, init: RequestInit): Promise<Response> {
+    const { httpClient, caPem, credentials } = this.#options;
+    const { method = "GET", body } = init;
+    const url = urlOfCall(server.url, call);
+    const headers = new Headers(init.headers);
+    const bytes = typeof body === "string" ? Buffer.from(body) : noBody;
+    headers.set("authorization", credentials.sign(server.name, { method, url }, bytes));
+    const response = await httpClient.fetch(url.href, { ...init, headers, tls: { caPem } });
+    if (response.status === 401) throw readStatus(401, await readBodyText(response.body, maxStatusBytes));
+    return response;
+  }
+
+  /** Opens a tunnel for one stream. */
+  async #dial(server: ServerAddress, call: ServerCall): Promise<Tunnel> {
+    const { httpRelay, clock, caPem, credentials } = this.#options;
+    const url = urlOfCall(server.url, call);
+    const authorization = credentials.sign(server.name, { method: "GET", url }, noBody);
+    const headers = new Headers({ authorization, connection: "Upgrade", upgrade: tunnelProtocol });
+    const connection = await this.#connecting(undefined, async (signal) => {
+      const request = { url: url.href, method: "GET", headers, body: null, tls: { caPem }, signal };
+      const { status, body, switched } = await httpRelay.send(request);
+      if (switched === undefined) throw readStatus(status, await readBodyText(body, maxStatusBytes));
+      return switched;
+    });
+    const serve = () => Promise.reject(new Error("only the caller opens streams"));
+    return new Tunnel({ connection, clock, isDialer: true, isSingleUse: true, serve });
+  }
+
+  /** The signal of `work` is never aborted afterwards, because that would close an upgraded connection. */
+  async #connecting<T>(signal: Signal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    signal?.throwIfAborted();
+    const attempt = new AbortController();
+    const cancel = () => attempt.abort();
+    const timeout = this.#options.clock.schedule(connectTimeoutMs, cancel);
+    signal?.addEventListener("abort", cancel);
+    try {
+      return await work(attempt.signal);
+    } catch (error) {
+      throw attempt.signal.aborted ? new Error(`no response within ${connectTimeoutMs / 1000} s`) : error;
+    } finally {
+      timeout.cancel();
+      signal?.removeEventListener("abort", cancel);
+    }
+  }
+}

@@ -1,0 +1,59 @@
+/** The operations that servers run on each other. They need no kubelet. */
+import { z } from "zod";
+import { EncryptionKeys } from "../../api/cluster_service.ts";
+import type { Event } from "../../kinds/core/event_versions.ts";
+import type { Observed } from "../../kinds/kind.ts";
+
+const Empty = z.object({});
+
+/** The events in one server's own history, with the containers' last log lines. */
+export const readHistory = {
+  name: "history",
+  allowed: "servers",
+  isAlwaysAvailable: true,
+  request: z.object({ namespace: z.string().optional(), sinceMs: z.number() }),
+  // Sound: the other server built them from entries that it has validated.
+  result: z.object({ items: z.array(z.custom<Observed<Event>>((item) => typeof item === "object")) }),
+} as const;
+
+/** Fails with 404 if the server does not offer the image. */
+export const offerImage = {
+  name: "image-offer",
+  allowed: "servers",
+  isAlwaysAvailable: true,
+  request: z.object({ name: z.string() }),
+  result: z.object({ id: z.string(), isPublic: z.boolean() }),
+} as const;
+
+export const downloadImage = {
+  name: "image-archive",
+  allowed: "servers",
+  isAlwaysAvailable: true,
+  request: z.object({ name: z.string(), id: z.string() }),
+} as const;
+
+/** The time of each Git source's last poll. Fails with 404 on a server that does not poll. */
+export const readSourceChecks = {
+  name: "source-checks",
+  allowed: "servers",
+  isAlwaysAvailable: true,
+  request: Empty,
+  result: z.record(z.string(), z.string()),
+} as const;
+
+export const adoptEncryptionKeys = {
+  name: "encryption-keys",
+  allowed: "servers",
+  isAlwaysAvailable: true,
+  request: EncryptionKeys,
+  result: Empty,
+} as const;
+
+/** Succeeds if the server completes a consistent read. */
+export const confirmQuorum = {
+  name: "quorum",
+  allowed: "servers",
+  isAlwaysAvailable: true,
+  request: Empty,
+  result: Empty,
+} as const;

@@ -1,0 +1,132 @@
+import { expect, test } from "bun:test";
+import { z } from "zod";
+import { token as adminToken } from "../../api/http/http.test_support.ts";
+import { bodyChunks } from "../../env/http.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
+import { nodeOperationPath } from "../../kinds/storage/node_operations.ts";
+import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
+import { nodeCaller } from "../../rpc/caller.ts";
+import { validMs } from "../../rpc/credentials.ts";
+import type { Operation } from "../../rpc/operation.ts";
+import { tunnelKubelet } from "../tunnel/kubelet_stream.ts";
+import { never, TestNodes } from "./cluster.test_support.ts";
+
+const operation = (allowed: "admins" | "servers"): Operation<object, string> => ({
+  name: allowed,
+  allowed,
+  request: z.object({}),
+  result: z.string(),
+});
+const pod = { namespace: "default", name: "n2", uid: "" };
+const log = { pod, container: "c", follow: false, previous: false, timestamps: false };
+
+function start() {
+  const nodes = new TestNodes();
+  for (const name of ["n1", "n2", "old"])
+    for (const allowed of ["admins", "servers"] as const)
+      nodes.handlers(name).handle(operation(allowed), async () => name);
+  const run = <T>(work: Promise<T>) => nodes.clock.complete(work, 60_000);
+  const call = (name: string) => run(nodes.server().caller.call(name, operation("servers"), {}).catch(String));
+  const lastSent = () => nodes.sent.at(-1) ?? expect.unreachable("nothing was sent");
+  return { nodes, run, call, lastSent };
+}
+
+test("an operation that arrives through the API runs with the rights of its original caller", async () => {
+  const { nodes, run } = start();
+  const callerWith = (init: { headers?: Record<string, string>; tls?: { certificatePem: string } }) => {
+    const caller = nodeCaller(async ({ nodeName, operation: name, signal }) => {
+      const url = `https://n1${nodeOperationPath(nodeName, name)}`;
+      const response = await nodes.httpClient.fetch(url, { ...init, method: "POST", body: "{}", signal });
+      if (!response.ok) throw readStatus(response.status, await response.text());
+      return bodyChunks(response.body);
+    }, nodes.clock);
+    return (nodeName: string, allowed: "admins" | "servers") =>
+      run(caller.call(nodeName, operation(allowed), {}).catch((error: { code: number }) => error.code));
+  };
+  const admin = callerWith({ headers: { authorization: `Bearer ${adminToken}` } });
+  const server = callerWith({ tls: { certificatePem: "system:wherry:servers" } });
+  const user = callerWith({ tls: { certificatePem: "users" } });
+  const stranger = callerWith({ headers: { authorization: "Bearer wrong" } });
+  for (const node of ["n1", "n2", "old"]) {
+    expect([await server(node, "admins"), await server(node, "servers")]).toEqual([node, node]);
+    expect([await admin(node, "admins"), await admin(node, "servers")]).toEqual([node, 403]);
+    expect([await user(node, "admins"), await stranger(node, "admins")]).toEqual([403, 401]);
+  }
+});
+
+test("a credential is valid only for its request, at its server, for a short time", async () => {
+  const { nodes, run, call, lastSent } = start();
+  nodes.earlier.clear();
+  expect(await call("n2")).toBe("n2");
+  const { url, init } = lastSent();
+  const status = async (to: string, change: RequestInit = {}) =>
+    (await run(nodes.httpClient.fetch(to, { ...init, signal: never, ...change }))).status;
+  expect(await status(url)).toBe(200);
+  const credential = new Headers(init.headers).get("authorization")?.split(" ")[1];
+  const rejected = [
+    await status(url.replace("//n2", "//old")),
+    await status(url.replace("node=n2", "node=a2")),
+    await status(url.replace("operation=servers", "operation=upgrade")),
+    await status(`${url}&purpose=api&user=admin&path=/api`),
+    await status(url, { body: '{"a":1}' }),
+    await status(url, { method: "PUT" }),
+    await status(url, { headers: {} }),
+    await status(url, { headers: { authorization: `Bearer ${adminToken}` } }),
+    await status(`https://n2${nodeOperationPath("n2", "servers")}`),
+    await status("https://n2/api/v1/namespaces", { headers: { authorization: `Bearer ${credential}` } }),
+  ];
+  expect(rejected).toEqual(rejected.map(() => 401));
+  await nodes.clock.advance(validMs + 1000);
+  expect(await status(url)).toBe(401);
+});
+
+test("a credential for logs does not open a process", async () => {
+  const { nodes, run, lastSent } = start();
+  await run(nodes.server().kubelets("n2")?.logs(log, never) ?? expect.unreachable());
+  const { url, init } = lastSent();
+  const request = { url, method: "GET", headers: new Headers(init.headers), body: null, signal: never };
+  const connection = (await run(nodes.httpRelay.send(request))).switched ?? expect.unreachable();
+  const kubelet = tunnelKubelet(
+    new Tunnel({ connection, clock: nodes.clock, isDialer: true, serve: async () => {} }),
+    "n2",
+  );
+  const exec = { pod, container: "c", command: ["id"], stdin: false, stdout: true, stderr: true, tty: false };
+  expect(await run(kubelet.exec(exec).catch(String))).toContain("only one stream of the type logs");
+});
+
+test("calls follow a server through an upgrade and a rollback, and no bearer token is ever sent", async () => {
+  const { nodes, call, lastSent } = start();
+  for (const isEarlier of [true, false, true, false]) {
+    if (isEarlier) nodes.earlier.add("old");
+    else nodes.earlier.delete("old");
+    expect(await call("old")).toBe("old");
+    expect(lastSent().url.includes("/wherry/v1/rpc")).toBe(!isEarlier);
+    expect(await nodes.server().isEarlierServer("old")).toBe(isEarlier);
+  }
+  const schemes = nodes.sent.map(({ init }) => new Headers(init.headers).get("authorization")?.split(" ")[0]);
+  expect(new Set(schemes)).toEqual(new Set([undefined, "Wherry-RPC"]));
+  for (const name of ["n1", "n2", "a3", "w", "removed"]) expect(await nodes.server().isEarlierServer(name)).toBe(false);
+});
+
+test("nothing runs on a server that has taken another's address, and nothing is sent without TLS", async () => {
+  const { nodes, call } = start();
+  nodes.urls.set("plain", "http://n2");
+  expect(await call("plain")).toContain("is not HTTPS");
+  expect(nodes.sent).toEqual([]);
+  for (const holder of ["n2", "old"]) {
+    nodes.urls.set("gone", `https://${holder}`);
+    expect(await call("gone")).toContain('cannot reach node "gone"');
+  }
+});
+
+test("a server with a full disk gets the rights of the named component, whatever the headers say", async () => {
+  const { nodes, run } = start();
+  for (const server of ["https://n2", "https://old"]) {
+    const status = async (group: string | undefined, headers = {}) => {
+      const api = nodes.server().apiAt(server, { name: "system:kube-proxy", group });
+      return (await run(api.fetch(`${server}/metrics`, { headers }))).status;
+    };
+    expect([await status("system:masters"), await status(undefined)]).toEqual([200, 403]);
+    expect(await status(undefined, { "impersonate-user": "admin" })).toBe(403);
+  }
+});

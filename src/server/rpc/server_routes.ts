@@ -1,0 +1,121 @@
+/** Serves the calls of other servers, in front of the API. It accepts only their credentials, and the API never does. */
+import type { ApiHandler } from "../../api/http/app.ts";
+import { readBody } from "../../api/http/codec/body.ts";
+import { errorResponse } from "../../api/http/respond.ts";
+import { operationResponse, parseOperationBody } from "../../api/http/wherry/volume_route.ts";
+import type { KubeletLink } from "../../api/kubelet_link.ts";
+import type { Clock } from "../../env/clock.ts";
+import type { HttpHandler, Peer, ProtocolSwitch } from "../../env/http.ts";
+import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
+import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
+import type { CallCredentials } from "../../rpc/credentials.ts";
+import { componentIdentity } from "../api/in_process_transport.ts";
+import { tunnelProtocol } from "../tunnel/agent_protocol.ts";
+import { KubeletStreamHeader, serveKubeletStream } from "../tunnel/kubelet_stream.ts";
+import { unreachable } from "./node_link.ts";
+import type { NodeRouter } from "./router.ts";
+import { rpcPath, ServerCall } from "./server_protocol.ts";
+
+export interface ServerRoutesOptions {
+  readonly nodeName: string;
+  readonly router: NodeRouter;
+  readonly credentials: CallCredentials;
+  readonly clock: Clock;
+  readonly ending: AbortSignal;
+}
+
+/** Above the API's own limit, so that the API reports a body that is too large. */
+const maxBodyBytes = 4 * 1024 * 1024;
+/** Headers are not signed, so none that affects the caller's rights is passed on. */
+const apiHeaders = ["accept", "content-type", "user-agent"];
+
+/** `inner` serves all other requests. */
+export function withServerRoutes(
+  inner: HttpHandler,
+  api: Pick<ApiHandler, "fetchAs">,
+  { nodeName, router, credentials, clock, ending }: ServerRoutesOptions,
+): HttpHandler {
+  const authenticate = async (request: Request) => {
+    const { method, headers } = request;
+    const url = new URL(request.url);
+    const read = () => readBody(request, maxBodyBytes);
+    const body = await credentials.verify(nodeName, { method, url }, headers.get("authorization"), read);
+    const call = ServerCall.safeParse(Object.fromEntries(url.searchParams)).data;
+    if (call !== undefined) return { call, body, origin: url.origin };
+    throw new StatusError(
+      501,
+      "NotImplemented",
+      `server "${nodeName}" does not support this call: upgrade Wherry there`,
+    );
+  };
+
+  const kubeletOf = (node: string): KubeletLink => {
+    const kubelet = router.kubelet(node, true);
+    if (kubelet !== undefined) return kubelet;
+    throw unreachable(node, `its kubelet is not running, or is not connected to server "${nodeName}"`);
+  };
+
+  const serve = async (request: Request, peer: Peer): Promise<Response> => {
+    const { call, body, origin } = await authenticate(request);
+    const { method, signal } = request;
+    switch (call.purpose) {
+      case "operation": {
+        const { node, operation, access } = call;
+        const forwarded = { nodeName: node, operation, access, body: parseOperationBody(body), isForwarded: true };
+        return operationResponse(signal, (signal) => router.open({ ...forwarded, signal }));
+      }
+      case "kubelet":
+        return kubeletOf(call.node).serve(method, call.path, signal);
+      case "api": {
+        const identity = componentIdentity(call.user, ...(call.group === undefined ? [] : [call.group]));
+        const headers = [...request.headers].filter(([name]) => apiHeaders.includes(name));
+        const init = { method, headers, signal, body: body.length === 0 ? null : Buffer.from(body) };
+        return api.fetchAs(identity, new Request(origin + call.path, init), peer);
+      }
+      default:
+        throw badRequest(`a call for ${call.purpose} must upgrade the connection to ${tunnelProtocol}`);
+    }
+  };
+
+  const accept = async (request: Request): Promise<ProtocolSwitch> => {
+    const { call } = await authenticate(request);
+    if (call.purpose === "operation" || call.purpose === "kubelet" || call.purpose === "api")
+      throw badRequest(`a call for ${call.purpose} cannot upgrade the connection`);
+    const kubelet = kubeletOf(call.node);
+    return {
+      switchTo: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol }),
+      async serveRaw(connection) {
+        let isUsed = false;
+        const tunnel = new Tunnel({
+          connection,
+          clock,
+          isDialer: false,
+          async serve(given, stream) {
+            const header = KubeletStreamHeader.parse(given);
+            if (isUsed || header.type !== call.purpose)
+              throw new Error(`the credential is valid for only one stream of the type ${call.purpose}`);
+            isUsed = true;
+            await serveKubeletStream(header, stream, kubelet);
+          },
+        });
+        const close = () => tunnel.close("the server is shutting down");
+        ending.addEventListener("abort", close);
+        await tunnel.closed;
+        ending.removeEventListener("abort", close);
+      },
+    };
+  };
+
+  return {
+    fetch: (request, peer) => (isCall(request) ? serve(request, peer).catch(rejection) : inner.fetch(request, peer)),
+    upgrade: (request, peer) => (isCall(request) ? accept(request).catch(rejection) : inner.upgrade(request, peer)),
+  };
+}
+
+/** Every API request passes here, so the URL is parsed only if it may match. */
+const isCall = ({ url }: Request) => url.includes(rpcPath) && new URL(url).pathname === rpcPath;
+
+function rejection(error: unknown): Response {
+  if (error instanceof StatusError) return errorResponse(error);
+  throw error;
+}

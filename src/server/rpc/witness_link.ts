@@ -1,0 +1,57 @@
+/** The transport to a witness: the peer link, on which both ends are pinned to their keys. It only carries upgrades. */
+import { z } from "zod";
+import type { Clock } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { NodeOperations } from "../../rpc/handlers.ts";
+import type { ClusterStore } from "../../store/cluster.ts";
+import {
+  type Installation,
+  NodeRequest,
+  NodeStatus,
+  timeoutMsOf,
+  upgradeOperation,
+} from "../../upgrade/node_protocol.ts";
+import type { NodeLink } from "./node_link.ts";
+
+const Response = z.union([z.object({ status: NodeStatus }), z.object({ error: z.string() })]);
+const encode = (value: unknown) => new TextEncoder().encode(JSON.stringify(value));
+const decode = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(bytes));
+
+/** The link gives up before the caller does, because its error is more specific. */
+const marginMs = 1000;
+
+/** Undefined if no witness has that name. */
+export function witnessLink(
+  store: Pick<ClusterStore, "members" | "connections" | "callWitness">,
+  name: string,
+  clock: Clock,
+  ending: AbortSignal,
+): NodeLink | undefined {
+  const id = store.members().find((member) => member.role === "witness" && member.name === name)?.id;
+  if (id === undefined) return undefined;
+  const operations = new NodeOperations(name, clock, ending);
+  operations.handle(upgradeOperation, async (request) => {
+    const timeoutMs = timeoutMsOf(request) - marginMs;
+    const bytes = await store.callWitness(id, encode(request), timeoutMs).catch((error: unknown) => {
+      // An older release ignores the request.
+      const isConnected = store.connections().some((member) => member.id === id && member.connected);
+      const why = isConnected ? "does not respond, and may need one manual upgrade" : "is unreachable";
+      throw new StatusError(503, "ServiceUnavailable", `the witness "${name}" ${why} (${describeError(error)})`);
+    });
+    const response = Response.parse(decode(bytes));
+    if ("error" in response) throw new StatusError(422, "UpgradeRejected", response.error);
+    return response.status;
+  });
+  operations.start();
+  return { open: async (request) => operations.open(request), kubelet: undefined };
+}
+
+/** The witness's side. */
+export async function serveWitnessCall(installation: Installation, request: Uint8Array): Promise<Uint8Array> {
+  try {
+    return encode({ status: await installation.handle(NodeRequest.parse(decode(request))) });
+  } catch (error) {
+    return encode({ error: describeError(error) });
+  }
+}

@@ -1,0 +1,55 @@
+import { expect, test } from "bun:test";
+import { podKind } from "../../kinds/core/pod.ts";
+import { agentOf, fleet } from "../fleet.ts";
+import type { SimulatedNode } from "../node.ts";
+import { simulate } from "../simulation.ts";
+
+test("servers reach each other and an agent without bearer tokens, and a dead server fails only its own part", async () => {
+  await simulate(1, async (sim) => {
+    const { clock } = sim;
+    const [first, second, third] = await fleet(sim);
+    if (!first || !second || !third) throw new Error("there are three");
+    const run = <T>(work: Promise<T>) => clock.complete(work, 60_000);
+    const agent = await agentOf(sim, first, 1);
+    await run(agent.start());
+    await run(agent.server.ready);
+    for (const nodeName of ["n2", "a1"]) {
+      const spec = { nodeName, containers: [{ name: "c", image: "nginx:1" }] };
+      await run(first.server.client.create(podKind, { metadata: { namespace: "default", name: nodeName }, spec }));
+    }
+    await clock.advance(5000);
+
+    const schemes = new Set<string>();
+    for (const { http } of [second, third]) {
+      const fetch = http.fetch.bind(http);
+      http.fetch = (port, request, peer) => {
+        schemes.add(request.headers.get("authorization")?.split(" ")[0] ?? "none");
+        return fetch(port, request, peer);
+      };
+    }
+    const read = async (node: SimulatedNode, file: string) =>
+      new TextDecoder().decode(await node.disk.readFile(`/var/lib/wherry/pki/${file}`)).trim();
+    const headers = { authorization: `Bearer ${await read(first, "admin.token")}` };
+    const send = async (path: string, method = "GET") => {
+      const response = await run(first.http.fetch(6443, new Request(`https://n1:6443${path}`, { method, headers })));
+      return { code: response.status, text: await run(response.text()) };
+    };
+
+    for (const name of ["n2", "a1"]) {
+      expect(await send(`/api/v1/namespaces/default/pods/${name}/log`)).toMatchObject({ code: 200 });
+      expect((await send(`/api/v1/nodes/${name}/proxy/pods`)).text).toContain(`"nodeName":"${name}"`);
+    }
+    const before = await read(first, "encryption.keys");
+    expect(await send("/wherry/v1/encryption-keys", "POST")).toMatchObject({ code: 200 });
+    const keys = new Set(await Promise.all([first, second, third].map((node) => read(node, "encryption.keys"))));
+    expect([keys.size, keys.has(before)]).toEqual([1, false]);
+
+    second.kill();
+    await clock.advance(10_000);
+    expect((await send("/wherry/v1/history?namespace=default")).text).toContain("Started");
+    const dead = { code: 503, text: expect.stringContaining("n2") };
+    expect(await send("/api/v1/namespaces/default/pods/n2/log")).toEqual(dead);
+    expect(await send("/wherry/v1/encryption-keys", "POST")).toEqual(dead);
+    expect([...schemes].sort()).toEqual(["Wherry-RPC", "none"]);
+  });
+});
