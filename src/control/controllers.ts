@@ -96,7 +96,7 @@ export interface ControllersOptions {
   readonly ingress?: boolean;
   /** By which the certificates are made that Ingresses ask for; absent: none are. */
   readonly certificates?: CertificateOptions;
-  /** Absent: addresses of Services of type LoadBalancer are somebody else's affair. */
+  /** If absent, Services get no load balancer addresses, and their ports are not recorded. */
   readonly loadBalancer?: LoadBalancerOptions | undefined;
   /** What the server serves, custom resources among it. Default: the built-in kinds. */
   readonly kinds?: KindRegistry;
@@ -172,7 +172,9 @@ function startAllOthers(
     ...(context.ingress ? [runIngressController({ ...context, httpPorts, hasAddressPool }, signal)] : []),
     ...(context.ingress && certificates ? [runCertificates({ ...context, certificates }, signal)] : []),
     ...(loadBalancer ? [runLoadBalancerController({ ...context, loadBalancer, httpPorts }, signal)] : []),
-    ...(loadBalancer ? [runAddressLeases({ ...context, pool: loadBalancer.pool }, signal)] : []),
+    ...(loadBalancer && !loadBalancer.isDisabled
+      ? [runAddressLeases({ ...context, pool: loadBalancer.pool }, signal)]
+      : []),
     ...(clusterDns ? [runClusterDnsController({ ...context, clusterDns }, signal)] : []),
   ];
 }

@@ -208,6 +208,23 @@ const cases: readonly (readonly [name: string, given: object, state: HealthState
     { ingresses: withTls, events: [event("CertificateFailed", 9), event("CertificateMade", 1)], tlsSecrets: issued },
     "healthy",
   ],
+  [
+    "a host of another namespace",
+    { ingresses: [ingress({})], events: [event("HostTaken", 1)] },
+    "down",
+    "RouteRefused",
+  ],
+  [
+    "a host that was refused earlier",
+    { ingresses: [ingress({})], events: [event("HostTaken", 9), event("RulesAccepted", 1)] },
+    "healthy",
+  ],
+  [
+    "a taken node port",
+    { services: [service({}, { conditions: [{ ...taken, type: "PortsAvailable" }] })] },
+    "degraded",
+    "PortPending",
+  ],
   ["Secrets that the user may not list", { ingresses: withTls }, "healthy"],
   ["a last run that failed", { ...cronJob, jobs: [job("Failed", 50)] }, "failed", "JobFailed"],
   ["a good run after a failed one", { ...cronJob, jobs: [job("Failed", 50), job("Complete", 5)] }, "completed"],

@@ -48,6 +48,7 @@ export type CauseId =
   | "NoEndpoints"
   | "WrongPort"
   | "PortPending"
+  | "RouteRefused"
   | "CertificateNotIssued"
   | "PodRejected"
   | "JobFailed"

@@ -1,5 +1,7 @@
-/** Problems of the Ingresses in front of an app: a backend port that does not exist, or no certificate. */
+/** Problems of the Ingresses in front of an app: a refused host, a backend port that does not exist, or no certificate. */
+
 import type { Observed } from "../kinds/kind.ts";
+import { refusalEndedReason, refusalReasons, refusalRepeatMs } from "../kinds/networking/host_record.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import { tlsAnnotation } from "../kinds/networking/tls_annotation.ts";
 import { command } from "./command_text.ts";
@@ -19,9 +21,33 @@ export function requestsCertificate({ metadata: { annotations = {} } }: Observed
 
 export function ingressProblems(input: Reachability): Problem[] {
   return (input.ingresses ?? []).flatMap((ingress) => [
+    ...refusal(input, ingress),
     ...backendPorts(input, ingress),
     ...certificate(input, ingress),
   ]);
+}
+
+/** Reads the leader's verdict from events, because a namespace's users cannot see who else names the host. */
+function refusal({ events = [], nowMs }: Reachability, { metadata, status }: Observed<Ingress>): Problem[] {
+  const { name, namespace, uid } = metadata;
+  const [last] = events
+    .filter(({ involvedObject }) => involvedObject.uid === uid)
+    .filter(({ reason = "" }) => reason === refusalEndedReason || refusalReasons.includes(reason))
+    .sort((a, b) => lastSeenMs(b) - lastSeenMs(a));
+  if (last === undefined || last.reason === refusalEndedReason) return [];
+  if (nowMs - lastSeenMs(last) > 2 * refusalRepeatMs) return [];
+  const isPartlyServed = (status?.loadBalancer?.ingress ?? []).length > 0;
+  return [
+    {
+      impact: isPartlyServed ? "degraded" : "down",
+      cause: {
+        id: "RouteRefused",
+        summary: `the Ingress ${name} is ${isPartlyServed ? "served only for some of its hosts" : "not served"}`,
+        evidence: last.message,
+        remedy: { text: "Change the Ingress's rules", command: command(["edit", "ingress", name], namespace) },
+      },
+    },
+  ];
 }
 
 function backendPorts({ services }: Reachability, ingress: Observed<Ingress>): Problem[] {

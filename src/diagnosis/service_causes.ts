@@ -1,4 +1,5 @@
 import { imagePortsOf } from "../kinds/core/pod/image_ports.ts";
+import { portConflictCondition } from "../kinds/core/service/held_ports.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { command } from "./command_text.ts";
@@ -35,6 +36,7 @@ export function serviceProblems(input: Reachability): Problem[] {
       }),
     ),
     ...pendingPort(input, service),
+    ...takenPort(service),
   ]);
 }
 
@@ -63,6 +65,19 @@ function pendingPort({ nowMs, pods, services, ingresses = [] }: Reachability, se
       },
     },
   ];
+}
+
+/** A node port or a port of an external IP that has another holder. */
+function takenPort({ metadata: { name, namespace }, status }: Observed<Service>): Problem[] {
+  const conflict = status?.conditions?.find(({ type }) => type === portConflictCondition);
+  if (conflict === undefined) return [];
+  const cause: Cause = {
+    id: "PortPending",
+    summary: `the Service ${name} is not published on all of its ports`,
+    evidence: conflict.message,
+    remedy: { text: "Free the port, or choose another one", command: command(["edit", "service", name], namespace) },
+  };
+  return [{ impact: "degraded", cause }];
 }
 
 const pairs = (labels: Readonly<Record<string, string>>) =>

@@ -1,16 +1,20 @@
 /** Finds the Ingresses that return 503 because their access control cannot be enforced. */
+
 import { configMapKind } from "../kinds/core/config_map.ts";
+import { namespaceKind } from "../kinds/core/namespace.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { secretKind } from "../kinds/core/secret.ts";
 import { serviceKind } from "../kinds/core/service.ts";
 import type { Kind, KubeObject, Observed } from "../kinds/kind.ts";
-import { isNotFound } from "../kinds/meta/status_error.ts";
+import { isNotFound, StatusError } from "../kinds/meta/status_error.ts";
 import type { ClosedRoute } from "../kinds/networking/closed_route.ts";
 import { type Ingress, ingressKind } from "../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../kinds/networking/ingress_class.ts";
 import { closedReason } from "./annotations/closing.ts";
 import { type IngressObjects, ingressRoutes } from "./ingress_routes.ts";
 import { ingressReady } from "./node_condition.ts";
+import { ingressClaims } from "./owners/host_claims.ts";
+import { HostOwners } from "./owners/host_owners.ts";
 
 /** Both methods reject with StatusError, for example if the user lacks the permission. */
 export interface ObjectReader {
@@ -27,10 +31,14 @@ export async function findClosedRoutes(
 ): Promise<ClosedRoute[]> {
   const ingresses = await reader.list(ingressKind, only);
   if (ingresses.length === 0) return [];
-  const [classes, nodes, services] = await Promise.all([
+  const [classes, nodes, services, namespaces] = await Promise.all([
     reader.list(ingressClassKind, undefined),
     reader.list(nodeKind, undefined),
     reader.list(serviceKind, undefined),
+    reader.list(namespaceKind, undefined).catch((error: unknown) => {
+      if (error instanceof StatusError && error.code === 403) return [];
+      throw error;
+    }),
   ]);
   const isProxyEnabled = nodes.some(({ status }) => status.conditions?.some(({ type }) => type === ingressReady));
   if (!isProxyEnabled) return [];
@@ -45,8 +53,9 @@ export async function findClosedRoutes(
     secret: (namespace, name) => secrets.get(namespace, name),
     configMap: (namespace: string, name: string) => configMaps.get(namespace, name),
   } satisfies IngressObjects & { configMap: unknown };
+  const owners = new HostOwners(ingressClaims(objects), namespaces);
   for (;;) {
-    const { findings } = ingressRoutes(objects, nowMs);
+    const { findings } = ingressRoutes(objects, nowMs, owners);
     const loaded = await Promise.all([secrets.load(), configMaps.load()]);
     if (loaded.includes(true)) continue;
     const found = findings

@@ -11,6 +11,7 @@ import type { HttpRoute } from "./http_state.ts";
 import { type IngressObjects, ingressRoutes } from "./ingress_routes.ts";
 import { mergedState } from "./merged_state.ts";
 import { clusterOf, ingressOf, responseFor, routeFor, stored } from "./objects.test_support.ts";
+import { HostOwners } from "./owners/host_owners.ts";
 
 const host = "console.example.com";
 const nginx = "nginx.ingress.kubernetes.io";
@@ -81,7 +82,7 @@ test("older Ingresses cannot add a path, a canary or a restriction to the consol
   expect(responseFor(secure, "shop.example.com", "/api")).toBe("web");
   const reserved = findings.filter(({ reason }) => reason === "HostReserved");
   expect(reserved.map(({ ingress }) => ingress.metadata.name)).toEqual(["root", "path", "closing", "canary"]);
-  expect([...certificateSpecs(all)].map(([key, { hosts }]) => [key, hosts])).toEqual([
+  expect([...certificateSpecs(all, new HostOwners([], []))].map(([key, { hosts }]) => [key, hosts])).toEqual([
     ["shop/root-tls", []],
     ["kube-system/wherry-console-tls", [host]],
   ]);

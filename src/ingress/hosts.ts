@@ -1,4 +1,5 @@
 import type { HttpHost, HttpPathMatch, HttpRoute } from "./http_state.ts";
+import { type HostOwners, namespaceOfRoute } from "./owners/host_owners.ts";
 
 /** A route for a host: "shop.example.com", "*.example.com", or "" for every host. */
 export interface HostRoute {
@@ -26,17 +27,15 @@ function compareRegexes({ path: a }: HttpRoute, { path: b }: HttpRoute): number 
   return a.value === b.value ? 0 : a.value > b.value ? -1 : 1;
 }
 
-/** Whether what holds for `pattern` holds for `host` too: "*.example.com" for "a.example.com" by one label. */
-function covers(pattern: string, host: string): boolean {
-  if (pattern === "" || pattern === host) return true;
-  return pattern.startsWith("*.") && !host.startsWith("*.") && host.replace(/^[^.]+/, "") === pattern.slice(1);
-}
-
 /**
- * One table a host. The engine asks only the most exact one that fits, so each holds the rules of the less exact ones too, after its own: a rule
- * without a host holds for every host. `lastResorts` come after all rules.
+ * One table for each host. The proxy consults only the most exact table, so each one ends with the rules of the less
+ * exact ones, as far as the host's owner admits their namespaces. `lastResorts` come after all rules.
  */
-export function ingressHosts(rules: readonly HostRoute[], lastResorts: readonly HostRoute[]): HttpHost[] {
+export function ingressHosts(
+  rules: readonly HostRoute[],
+  lastResorts: readonly HostRoute[],
+  owners: HostOwners,
+): HttpHost[] {
   const byHost = new Map<string, HttpRoute[]>();
   for (const { host, route } of rules) {
     const routes = byHost.get(host);
@@ -45,17 +44,20 @@ export function ingressHosts(rules: readonly HostRoute[], lastResorts: readonly 
   }
   for (const { host } of lastResorts) if (!byHost.has(host)) byHost.set(host, []);
   for (const routes of byHost.values()) routes.sort((a, b) => compareRoutes(a, b) || compareRegexes(a, b));
-  return [...byHost.keys()].sort().map((name) => {
-    const lessExact =
-      name === "" ? [name] : name.startsWith("*.") ? [name, ""] : [name, `*${name.replace(/^[^.]+/, "")}`, ""];
-    const routes = lessExact.flatMap((one) => byHost.get(one) ?? []);
-    const fitting = lastResorts.filter(({ host }) => covers(host, name));
-    fitting.sort((a, b) => b.host.length - a.host.length);
-    return {
-      name,
-      ...(name.startsWith("*.") ? { wildcardLabels: "one" } : {}),
-      routes: reachable([...routes, ...fitting.map(({ route }) => route)]),
-    };
+  const resorts = Map.groupBy(lastResorts, ({ host }) => host);
+  // Hosts without Ingress rules are included, so that a table with another namespace's routes does not serve them.
+  return [...new Set([...byHost.keys(), ...owners.hosts()])].sort().flatMap((name) => {
+    const lessExact = [...new Set([name, name.replace(/^[^.]+/, "*"), ""])];
+    const routes = [
+      ...lessExact.flatMap((one) => byHost.get(one) ?? []),
+      ...lessExact.flatMap((one) => resorts.get(one)?.map(({ route }) => route) ?? []),
+    ];
+    const admitted = routes.filter((route) => {
+      const namespace = namespaceOfRoute(route);
+      return namespace === undefined || owners.reaches(namespace, name);
+    });
+    if (!byHost.has(name) && admitted.length === routes.length) return [];
+    return { name, ...(name.startsWith("*.") ? { wildcardLabels: "one" } : {}), routes: reachable(admitted) };
   });
 }
 

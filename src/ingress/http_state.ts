@@ -13,6 +13,17 @@ export interface HttpState {
   readonly certificates: readonly HttpCertificate[];
   /** If a setting is absent, its default applies. */
   readonly settings?: Partial<HttpSettings>;
+  /** The proxy never connects to these. */
+  readonly restrictedFrontends?: RestrictedFrontends;
+}
+
+/** Where the kernel forwards TCP to pods that have a NetworkPolicy. */
+export interface RestrictedFrontends {
+  /** "ADDRESS:PORT" */
+  readonly addressed: readonly string[];
+  /** On every address of this host, and on `nodeAddresses`. */
+  readonly nodePorts: readonly number[];
+  readonly nodeAddresses: readonly string[];
 }
 
 /** A port of the node, on every address of it or on one. */

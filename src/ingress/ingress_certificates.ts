@@ -1,23 +1,32 @@
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
-import { certificateIn, matchesHost, type ServedCertificate } from "./certificates.ts";
-import type { HttpCertificate } from "./http_state.ts";
+import { certificateIn, matchesHost } from "./certificates.ts";
 import { tlsModeOf, tlsOf } from "./managed_tls.ts";
+import type { HostOwners } from "./owners/host_owners.ts";
+import type { OfferedCertificate } from "./owners/owned_certificates.ts";
 import type { Report } from "./report.ts";
 
-/** The certificates of the hosts in Ingresses. If several Ingresses name a host, the first one wins. */
+/** The certificates that Ingresses offer. owners/owned_certificates.ts chooses among them. */
 export class HostCertificates {
-  readonly #byHost = new Map<string, ServedCertificate>();
+  readonly offers: OfferedCertificate[] = [];
+  /** The namespaces that offer a certificate, by host. */
+  readonly #byHost = new Map<string, Set<string>>();
+  /** The hosts that list themselves under `tls`, with or without a Secret. */
+  readonly #wanted = new Set<string>();
   readonly #nowMs: number;
+  readonly #owners: HostOwners;
 
-  constructor(nowMs: number) {
+  constructor(nowMs: number, owners: HostOwners) {
     this.#nowMs = nowMs;
+    this.#owners = owners;
   }
 
   /** What is wrong is told, and the rest is served. */
   add(ingress: Observed<Ingress>, secretOf: (name: string) => Observed<Secret> | undefined, report: Report): void {
+    const { namespace = "" } = ingress.metadata;
     for (const { hosts = [], secretName } of tlsOf(ingress)) {
+      for (const host of hosts) if (this.#owners.allows(namespace, host)) this.#wanted.add(host);
       if (!secretName) continue;
       const secret = secretOf(secretName);
       const named = `Secret "${secretName}"`;
@@ -42,31 +51,25 @@ export class HostCertificates {
           `the certificate in ${named} expired on ${ended}, so browsers reject it: renew it`,
         );
       }
-      for (const host of (hosts.length > 0 ? hosts : found.names).map((one) => one.toLowerCase())) {
+      const names = (hosts.length > 0 ? hosts : found.names).map((one) => one.toLowerCase());
+      this.offers.push({ namespace, hosts: names, certificate: found.certificate, key: found.key });
+      for (const host of names) {
         if (!matchesHost(found.names, host))
           report(
             "TLSHostMismatch",
             `the certificate in ${named} is for ${found.names.join(", ") || "no name"}, not for ${host}, so browsers reject it`,
           );
-        if (!this.#byHost.has(host)) this.#byHost.set(host, found);
+        this.#byHost.set(host, (this.#byHost.get(host) ?? new Set<string>()).add(namespace));
       }
     }
   }
 
+  /** Another namespace's wildcard counts only if the host asks for TLS, because this turns on the redirect to HTTPS. */
   has(host: string): boolean {
-    return this.#byHost.has(host) || this.#byHost.has(host.replace(/^[^.]+/, "*"));
-  }
-
-  /** Names in full come first: the first that fits is taken. */
-  list(): HttpCertificate[] {
-    const hostsOf = new Map<ServedCertificate, string[]>();
-    for (const [host, certificate] of this.#byHost)
-      hostsOf.set(certificate, [...(hostsOf.get(certificate) ?? []), host]);
-    const part = (isWanted: (host: string) => boolean) =>
-      [...hostsOf].flatMap(([{ certificate, key }, all]) => {
-        const hosts = all.filter(isWanted).sort();
-        return hosts.length === 0 ? [] : [{ hosts, certificate, key }];
-      });
-    return [...part((host) => !host.startsWith("*.")), ...part((host) => host.startsWith("*."))];
+    const [exact = [], wildcard = []] = [host, host.replace(/^[^.]+/, "*")].map((name) => [
+      ...(this.#byHost.get(name) ?? []),
+    ]);
+    if (wildcard.length > 0 && this.#wanted.has(host)) return true;
+    return [...exact, ...wildcard].some((namespace) => this.#owners.reaches(namespace, host));
   }
 }

@@ -4,6 +4,7 @@ import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { IngressClass } from "../kinds/networking/ingress_class.ts";
 import { ingressController } from "./ingress_classes.ts";
 import { ingressRoutes } from "./ingress_routes.ts";
+import { mergedState } from "./merged_state.ts";
 import {
   certificateSecret,
   clusterOf,
@@ -145,7 +146,8 @@ test("Certificates are served by their hosts, names in full first, and what is w
     tls: [{ secretName, ...(hosts && { hosts }) }],
   });
   const both = [ingressOf("wild", withTls("wild")), ingressOf("shop", withTls("shop", [host]))];
-  const { certificates } = ingressRoutes(clusterOf(both, { secrets }), nowMs);
+  const noGateways = { listeners: [], certificates: [] };
+  const { certificates } = mergedState(ingressRoutes(clusterOf(both, { secrets }), nowMs), noGateways, true);
   expect(certificates.map(({ hosts }) => hosts)).toEqual([[host], ["*.example.com"]]);
   expect(certificates[0]?.certificate).toStartWith("-----BEGIN CERTIFICATE-----");
   const reason = (specs: IngressSpecs, atMs?: number) => messages(specs, { secrets }, atMs).join("; ");
@@ -210,4 +212,22 @@ test("An ImplementationSpecific path with a trailing slash also handles the path
   const paths = [{ host, path: "/docs/", type: "ImplementationSpecific", to: "docs" }] as const;
   expectAnswers([ingressOf("web", { paths })], { [`${host} /docs`]: "docs", [`${host} /docsx`]: "404" });
   expectAnswers([ingressOf("web", { paths, className: "nginx" })], { [`${host} /docs`]: "301" });
+});
+
+test("An Ingress that only redirects needs no paths, and other rules of its host come first", () => {
+  for (const [name, status] of [
+    ["permanent-redirect", "301"],
+    ["temporal-redirect", "302"],
+  ]) {
+    const annotations = { [`nginx.ingress.kubernetes.io/${name}`]: "https://new.example/" };
+    const redirect = { ...ingressOf("old", { annotations }), spec: { rules: [{ host }] } };
+    const api = ingressOf("api", { paths: [{ host, path: "/api", to: "api" }] });
+    const { plain, findings } = ingressRoutes(clusterOf([redirect, api]), nowMs);
+    const responses = [
+      responseFor(plain, host, "/x"),
+      responseFor(plain, host, "/api"),
+      responseFor(plain, "other", "/"),
+    ];
+    expect([responses, findings]).toEqual([[status ?? "", "api", "404"], []]);
+  }
 });

@@ -2,16 +2,22 @@ import type { ConfigMap } from "../kinds/core/config_map.ts";
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { consoleHosts } from "../kinds/networking/console_ingress.ts";
+import { hostTakenReason, tooManyRoutesReason } from "../kinds/networking/host_record.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { IngressClass } from "../kinds/networking/ingress_class.ts";
 import { certificateHosts } from "./annotations/certificate_hosts.ts";
 import { closedHosts } from "./annotations/closed_hosts.ts";
 import { reportReservedHosts, withConsoleHosts, withSignInRoutes } from "./console_routes.ts";
 import type { HostRoute } from "./hosts.ts";
-import type { HttpCertificate, HttpFilter, HttpHost } from "./http_state.ts";
+import type { HttpFilter, HttpHost } from "./http_state.ts";
 import { HostCertificates } from "./ingress_certificates.ts";
 import { classNameOf, servedIngresses } from "./ingress_classes.ts";
 import { challengePath, challengeSecret, challengesIn, tlsModeOf } from "./managed_tls.ts";
+import { allowedIngress } from "./owners/allowed_ingress.ts";
+import { ingressClaims } from "./owners/host_claims.ts";
+import { HostOwners } from "./owners/host_owners.ts";
+import { limitMessage, oversizedIngresses } from "./owners/namespace_limits.ts";
+import type { OfferedCertificate } from "./owners/owned_certificates.ts";
 import type { Report } from "./report.ts";
 import { Canaries } from "./rules/canaries.ts";
 import { listenerHosts } from "./rules/listener_table.ts";
@@ -37,17 +43,27 @@ export interface IngressFinding {
 export interface IngressRoutes {
   /** The Ingresses that Wherry serves, the oldest first. */
   readonly served: readonly Observed<Ingress>[];
+  /** The UIDs of those that get no routes, because of the owners of their hosts or the limit of their namespace. */
+  readonly refused: ReadonlySet<string>;
+  readonly owners: HostOwners;
   /** For plain HTTP, and for HTTPS. */
   readonly plain: readonly HttpHost[];
   readonly secure: readonly HttpHost[];
-  readonly certificates: readonly HttpCertificate[];
+  readonly certificates: readonly OfferedCertificate[];
   /** The console's hostnames. */
   readonly reservedHosts: readonly string[];
   readonly findings: readonly IngressFinding[];
 }
 
-/** Translates Ingresses to routes. The order of the input does not matter. `nowMs` decides which certificates have expired. */
-export function ingressRoutes(objects: IngressObjects, nowMs: number): IngressRoutes {
+/**
+ * Translates Ingresses to routes. The order of the input does not matter. `nowMs` decides which certificates have
+ * expired. By default, `owners` are those of a cluster without records.
+ */
+export function ingressRoutes(
+  objects: IngressObjects,
+  nowMs: number,
+  owners = new HostOwners(ingressClaims(objects), []),
+): IngressRoutes {
   const servingOf = servedIngresses(objects.classes);
   const served = objects.ingresses.filter((ingress) => servingOf(ingress) !== undefined).sort(olderFirst);
   // A rule is read once for each listener, but its problems are reported once.
@@ -57,11 +73,20 @@ export function ingressRoutes(objects: IngressObjects, nowMs: number): IngressRo
     return (reason, message) =>
       findings.set(`${namespace}/${name} ${reason} ${message}`, { ingress, type, reason, message });
   };
-  const certificates = new HostCertificates(nowMs);
+  const certificates = new HostCertificates(nowMs, owners);
   const ofConsole = served.filter((ingress) => consoleHosts(ingress).length > 0);
-  const others = served.filter((ingress) => !ofConsole.includes(ingress));
   const reservedHosts = ofConsole.flatMap(consoleHosts);
-  for (const ingress of others) reportReservedHosts(ingress, reservedHosts, reporter(ingress));
+  const oversized = oversizedIngresses(served);
+  const refused = new Set<string>();
+  const others = served.flatMap((ingress) => {
+    if (ofConsole.includes(ingress)) return [];
+    const report = reporter(ingress);
+    reportReservedHosts(ingress, reservedHosts, report);
+    if (oversized.has(ingress)) report(tooManyRoutesReason, `this Ingress is not served: ${limitMessage}`);
+    const allowed = oversized.has(ingress) ? undefined : withOwnHosts(ingress, owners, reservedHosts, report);
+    if (allowed === undefined) refused.add(ingress.metadata.uid);
+    return allowed ?? [];
+  });
   for (const ingress of [...ofConsole, ...others]) {
     const { namespace = "" } = ingress.metadata;
     certificates.add(ingress, (name) => objects.secret(namespace, name, "certificate"), reporter(ingress));
@@ -80,12 +105,12 @@ export function ingressRoutes(objects: IngressObjects, nowMs: number): IngressRo
       ...overrides,
     }));
     const mains = parsed.filter(({ settings }) => settings.canary === undefined);
-    const canaries = new Canaries(parsed);
-    const closeHosts = closedHosts(ingresses, reporter);
-    const withClientCertificates = certificateHosts(ingresses, objects, reporter);
+    const canaries = new Canaries(parsed, owners);
+    const closeHosts = closedHosts(ingresses, owners, reporter);
+    const withClientCertificates = certificateHosts(ingresses, objects, owners, reporter);
     const hostsOf = (isSecure: boolean) =>
       withClientCertificates(
-        closeHosts(listenerHosts(mains, challenges, { isSecure, hasCertificate, canaries })),
+        closeHosts(listenerHosts(mains, challenges, { isSecure, hasCertificate, canaries, owners })),
         isSecure,
       );
     const tables = { plain: hostsOf(false), secure: hostsOf(true) };
@@ -97,12 +122,28 @@ export function ingressRoutes(objects: IngressObjects, nowMs: number): IngressRo
   const own = tablesOf(ofConsole, { schemes: { http: false, https: true } });
   return {
     served,
+    refused,
+    owners,
     plain: withConsoleHosts(shared.plain, reservedHosts, own.plain),
     secure: withConsoleHosts(shared.secure, reservedHosts, own.secure.map(withSignInRoutes)),
-    certificates: certificates.list(),
+    certificates: certificates.offers,
     reservedHosts,
     findings: [...findings.values()],
   };
+}
+
+/** An Ingress can name thousands of hosts, and each report is an event. */
+const maxReportedHosts = 5;
+
+function withOwnHosts(ingress: Observed<Ingress>, owners: HostOwners, reserved: readonly string[], report: Report) {
+  const { namespace = "" } = ingress.metadata;
+  const { allowed, refusedRules, refusedCertificates } = allowedIngress(ingress, owners);
+  const reported = (hosts: readonly string[]) =>
+    hosts.filter((host) => !reserved.includes(host)).slice(0, maxReportedHosts);
+  for (const host of reported(refusedRules)) report(hostTakenReason, owners.refusal(namespace, host));
+  for (const host of reported(refusedCertificates))
+    report("TLSHostTaken", `a certificate is neither served nor issued: ${owners.refusal(namespace, host)}`);
+  return allowed;
 }
 
 function olderFirst({ metadata: a }: Observed<Ingress>, { metadata: b }: Observed<Ingress>): number {

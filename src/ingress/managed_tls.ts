@@ -29,6 +29,9 @@ export const challengeSecret = { namespace: "kube-system", name: "wherry-acme-ch
 /** Never redirected to HTTPS, because there may be no certificate yet. */
 export const challengePath = "/.well-known/acme-challenge/";
 
+/** Whether a rule's path is the directory of ACME challenges, or is below it. */
+export const isChallengePath = (path: string): boolean => `${path}/`.startsWith(challengePath);
+
 export interface Challenge {
   readonly host: string;
   readonly token: string;

@@ -3,18 +3,14 @@ import type { GatewayRoutes } from "./gateway/gateway_routes.ts";
 import { compareRoutes } from "./hosts.ts";
 import type { HttpHost, HttpListener, HttpRoute, HttpState } from "./http_state.ts";
 import type { IngressRoutes } from "./ingress_routes.ts";
+import { ownedCertificates } from "./owners/owned_certificates.ts";
 
 /**
  * Ingresses and Gateways share the node's ports and hosts. With `hasIngresses`, ports 80 and 443 are open even if no
  * Gateway uses them.
  */
 export function mergedState(
-  {
-    plain,
-    secure,
-    certificates,
-    reservedHosts = [],
-  }: Pick<IngressRoutes, "plain" | "secure" | "certificates"> & Partial<IngressRoutes>,
+  { plain, secure, certificates, reservedHosts, owners }: IngressRoutes,
   gateways: Pick<GatewayRoutes, "listeners" | "certificates">,
   hasIngresses: boolean,
 ): HttpState {
@@ -34,7 +30,7 @@ export function mergedState(
   }
   return {
     listeners: [...listeners.values()].sort((a, b) => a.port - b.port),
-    certificates: [...certificates, ...gateways.certificates],
+    certificates: ownedCertificates([...certificates, ...gateways.certificates], owners),
   };
 }
 

@@ -5,16 +5,13 @@ import type { Secret } from "../kinds/core/secret.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { type Ingress, ingressKind } from "../kinds/networking/ingress.ts";
-import { type IngressClass, ingressClassKind } from "../kinds/networking/ingress_class.ts";
 import { type GatewayRoutes, gatewayRoutes } from "./gateway/gateway_routes.ts";
-import { ObservedGateways } from "./gateway/observed_gateways.ts";
 import type { HttpState } from "./http_state.ts";
 import { type IngressRoutes, ingressRoutes } from "./ingress_routes.ts";
 import { mergedState } from "./merged_state.ts";
 import { NamedObjects, NamedSecrets, type WatchOptions } from "./named_secrets.ts";
+import { ObservedHosts } from "./owners/observed_hosts.ts";
 import { dataFor, type SecretUse } from "./secret_uses.ts";
-import { onSpecChange } from "./spec_changes.ts";
 
 /** The label that names an EndpointSlice's Service. */
 const serviceNameLabel = "kubernetes.io/service-name";
@@ -37,9 +34,7 @@ export interface RoutesOptions extends RouteSources {
 /** Ingresses, Gateways and all that they name, as they are now. */
 export class ObservedRoutes {
   readonly #options: RoutesOptions;
-  readonly #ingresses: Informer<Ingress>;
-  readonly #classes: Informer<IngressClass>;
-  readonly #gateways: ObservedGateways;
+  readonly hosts: ObservedHosts;
   readonly #secrets: NamedSecrets;
   /** By "NAMESPACE/NAME", as of the last call of `routes`. */
   readonly #secretUses = new Map<string, Set<SecretUse>>();
@@ -51,17 +46,13 @@ export class ObservedRoutes {
   constructor(options: RoutesOptions, changed: () => void, signal: AbortSignal) {
     this.#options = options;
     const { informers, services, slices } = options;
-    this.#ingresses = informers.of(ingressKind);
-    this.#classes = informers.of(ingressClassKind);
-    this.#gateways = new ObservedGateways(informers, changed);
+    this.hosts = new ObservedHosts(informers, changed);
     this.#secrets = new NamedSecrets(options, changed, signal);
     this.#configMaps = new NamedObjects(configMapKind, options, changed, signal);
     slices?.addIndex(byService, ({ metadata }) => [
       `${metadata.namespace}/${metadata.labels?.[serviceNameLabel] ?? ""}`,
     ]);
-    onSpecChange(this.#ingresses, changed);
-    onSpecChange(this.#classes, changed);
-    const caches = [this.#ingresses, this.#classes, this.#gateways, services, ...(slices ? [slices] : [])];
+    const caches = [this.hosts, services, ...(slices ? [slices] : [])];
     // Half a view would take away certificates that serve well since before the restart.
     this.synced = Promise.all(caches.map((cache) => cache.synced)).then(() => {
       this.routes();
@@ -84,9 +75,10 @@ export class ObservedRoutes {
       },
       configMap: (namespace: string, name: string) => this.#configMaps.get(namespace, name),
     };
-    const ofIngresses = { ingresses: this.#ingresses.list(), classes: this.#classes.list() };
-    const ingresses = ingressRoutes({ ...named, ...ofIngresses }, clock.now());
-    const gateways = gatewayRoutes({ ...named, ...this.#gateways.objects() });
+    const { hosts } = this;
+    const ofIngresses = { ingresses: hosts.ingresses.list(), classes: hosts.classes.list() };
+    const ingresses = ingressRoutes({ ...named, ...ofIngresses }, clock.now(), hosts.owners());
+    const gateways = gatewayRoutes({ ...named, ...hosts.gateways.objects() }, hosts.owners());
     this.#secrets.forgetOthers();
     this.#configMaps.forgetOthers();
     return { ingresses, gateways };

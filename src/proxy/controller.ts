@@ -4,9 +4,11 @@ import type { Informers } from "../client/informers.ts";
 import { type Clock, sleep, type Timer } from "../env/clock.ts";
 import { describeError, type Log } from "../env/log.ts";
 import type { HttpSettings } from "../ingress/http_settings.ts";
+import type { HttpState } from "../ingress/http_state.ts";
 import { ObservedRoutes, type RouteSources } from "../ingress/observed_routes.ts";
-import type { Node } from "../kinds/core/node.ts";
+import { type Node, nodeKind } from "../kinds/core/node.ts";
 import type { Pod } from "../kinds/core/pod.ts";
+import { heldPortsOf, isApiService } from "../kinds/core/service/held_ports.ts";
 import { type Service, serviceKind } from "../kinds/core/service.ts";
 import { type EndpointSlice, endpointSliceKind } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -15,6 +17,7 @@ import { cidrsOverlap, parseIpv4 } from "../lib/ipv4.ts";
 import { type HostPorts, hasHostPorts, hostPorts, type RejectedHostPort } from "./host_ports.ts";
 import { type DnsOptions, ObservedDns } from "./observed_dns.ts";
 import { ObservedServices, type ServiceProblem, type ServicesView } from "./observed_services.ts";
+import { Frontends } from "./restricted_frontends.ts";
 import { type AdmittedClients, applyRoutePolicies } from "./route_policies.ts";
 import { dnsAddressesOf, offersAsReady, type RuleOptions } from "./rules.ts";
 import type { HostListeningPort, Listener, ProxyLink, ProxyState } from "./state.ts";
@@ -97,6 +100,7 @@ class Controller implements ProxyController {
   readonly #signal: AbortSignal;
   readonly #services: Informer<Service>;
   readonly #slices: Informer<EndpointSlice>;
+  readonly #nodes: Informer<Node>;
   readonly #observedServices: ObservedServices;
   readonly #names: ObservedDns | undefined;
   readonly #routes: ObservedRoutes | undefined;
@@ -145,15 +149,33 @@ class Controller implements ProxyController {
     this.#services.on({ add: noteClusterIp, update: noteClusterIp, delete: forgetClusterIp });
     const nodes = options.dns?.nodes;
     const zoneOf = (node: Observed<Node> | undefined) => node?.metadata.labels?.[zoneLabel];
+    let recordedServerPorts: ReadonlySet<string> | undefined;
     const rules: RuleOptions = {
       ...options,
       dnsAddress: options.dns?.address,
       restricts: (address) => this.#restricted.has(address),
+      get recordedServerPorts() {
+        return recordedServerPorts;
+      },
       get zone() {
         return options.nodeName === undefined ? undefined : zoneOf(nodes?.get(undefined, options.nodeName));
       },
     };
     this.#observedServices = new ObservedServices(this.#services, this.#slices, rules, changed);
+    const noteServerPorts = (service: Observed<Service>) => {
+      if (!isApiService(service)) return;
+      // The last record stays in force while that Service is re-created.
+      recordedServerPorts = heldPortsOf(service) ?? recordedServerPorts;
+      this.#observedServices.workOutAll();
+    };
+    this.#services.on({ add: noteServerPorts, update: noteServerPorts });
+    this.#nodes = nodes ?? options.informers.of(nodeKind);
+    const addressesChanged = () => this.#restricted.size > 0 && changed();
+    this.#nodes.on({
+      add: addressesChanged,
+      update: (node, old) => nodeAddresses(node).join() !== nodeAddresses(old).join() && addressesChanged(),
+      delete: addressesChanged,
+    });
     nodes?.on({
       update: (node, old) => {
         if (node.metadata.name !== options.nodeName || zoneOf(node) === zoneOf(old)) return;
@@ -182,6 +204,7 @@ class Controller implements ProxyController {
     await Promise.all([
       this.#services.synced,
       this.#slices.synced,
+      this.#nodes.synced,
       pods?.synced,
       this.#names?.synced,
       this.#routes?.synced,
@@ -278,9 +301,7 @@ class Controller implements ProxyController {
     const keptPorts = ofPods.kept;
     this.#reportServiceProblems(services.problems);
     const names = this.#names?.current(services.named, this.#ownDnsAddresses());
-    const routes = this.#routes?.current();
-    const http =
-      routes !== undefined && this.#restricted.size > 0 ? applyRoutePolicies(routes, this.#admitted) : routes;
+    const http = this.#httpState(services.listeners, ofPods.listeners);
     const otherClusterIps = [...this.#otherClusterIps.values()].sort();
     const rest = JSON.stringify([ofPods.listeners, keptPorts, http, otherClusterIps]);
     const { listeners, ownEndpoints, healthChecks } = services;
@@ -295,7 +316,7 @@ class Controller implements ProxyController {
         ...(otherClusterIps.length === 0 ? {} : { otherClusterIps }),
         clusterCidr,
         nodePortRange,
-        listeners: ofPods.listeners.length === 0 ? listeners : inOrder([...listeners, ...ofPods.listeners]),
+        listeners: ofPods.listeners.length === 0 ? listeners : withHostListeners(listeners, ofPods.listeners),
         ownEndpoints,
         keptPorts,
         healthChecks,
@@ -311,6 +332,14 @@ class Controller implements ProxyController {
     }
     this.#acknowledged = observed;
     for (const waiter of this.#waiters) this.#check(waiter);
+  }
+
+  #httpState(ofServices: readonly Listener[], ofHost: readonly Listener[]): HttpState | undefined {
+    const routes = this.#routes?.current();
+    if (routes === undefined || routes.listeners.length === 0 || this.#restricted.size === 0) return routes;
+    const addresses = this.#nodes.list().flatMap(nodeAddresses);
+    const frontends = new Frontends([...ofServices, ...ofHost], addresses, this.#restricted);
+    return applyRoutePolicies(routes, this.#admitted, frontends);
   }
 
   /** Where this node answers as DNS server too. */
@@ -379,6 +408,14 @@ function mentions(state: ProxyState | undefined, address: string): boolean {
 
 const problemKey = ({ service, message }: ServiceProblem) => `${service.metadata.uid} ${message}`;
 
-function inOrder(listeners: Listener[]): Listener[] {
-  return listeners.sort((a, b) => (a.key < b.key ? -1 : 1));
+const nodeAddresses = ({ status }: Observed<Node>) =>
+  (status.addresses ?? []).flatMap(({ address = "" }) => (parseIpv4(address) === undefined ? [] : address));
+
+/** Sorted by key. A load balancer that holds a port on all addresses keeps it against a later node port. */
+function withHostListeners(ofServices: readonly Listener[], ofHost: readonly Listener[]): Listener[] {
+  const portOf = ({ frontend, protocol }: Listener) => `${frontend.port}/${protocol}`;
+  const held = new Set(ofHost.filter(({ key }) => key.endsWith("/all")).map(portOf));
+  const isDisplaced = (one: Listener) =>
+    one.frontend.type === "nodePort" && !one.key.endsWith("/all") && held.has(portOf(one));
+  return [...ofServices, ...ofHost].filter((one) => !isDisplaced(one)).sort((a, b) => (a.key < b.key ? -1 : 1));
 }

@@ -7,7 +7,6 @@ import {
   allAddressListeners,
   healthCheckOf,
   ownEndpointsOf,
-  portsOfServer,
   type RuleOptions,
   restrictedProblems,
   serviceListeners,
@@ -140,7 +139,6 @@ export class ObservedServices {
           reason: "InvalidAnnotation",
           message,
         })),
-        ...portsOfServer(service, this.#options).map((message) => ({ service, reason: "PortConflict", message })),
         ...restrictedProblems(service, slices, this.#options).map((message) => ({
           service,
           reason: "RestrictedEndpoints",

@@ -1,6 +1,8 @@
 import { expect, test } from "bun:test";
 import type { HttpBackend, HttpRoute } from "../ingress/http_state.ts";
+import { Frontends } from "./restricted_frontends.ts";
 import { applyRoutePolicies } from "./route_policies.ts";
+import type { Listener } from "./state.ts";
 
 const admitted: Record<string, string[]> = { closed: [], office: ["192.0.2.0/24"], desk: ["192.0.2.7/32"] };
 
@@ -46,4 +48,34 @@ test("an authentication service is subject to its own pods' policies", () => {
   const filter = { type: "forwardAuth", subrequest, authority: "sso", backend: backend("office") } as const;
   const route = policed({ filters: [filter], backends: [backend("open")] });
   expect(route?.filters).toMatchObject([{ backend: { filters: [only("192.0.2.0/24")] } }]);
+});
+
+test("a backend at a node port, a load balancer or an external IP is subject to the policies of the pods behind it", () => {
+  const endpoints = [{ address: "office", port: 8080 }];
+  const listeners: Listener[] = [
+    { key: "a/a:/TCP/node", protocol: "TCP", frontend: { type: "nodePort", port: 30080 }, endpoints },
+    {
+      key: "a/a:/TCP/at/x",
+      protocol: "TCP",
+      frontend: { type: "clusterIP", address: "192.0.2.9", port: 81 },
+      endpoints,
+    },
+    { key: "a/p:.82/TCP/host", protocol: "TCP", frontend: { type: "nodePort", port: 82 }, endpoints },
+  ];
+  const frontends = new Frontends(listeners, ["192.0.2.1"], new Set(["office"]));
+  const through = (address: string, port: number) => {
+    const backends = [{ ...backend(), endpoints: [{ address, port }] }];
+    const routes = [{ key: "web", path: { type: "prefix", value: "/" } as const, backends }];
+    const state = { certificates: [], listeners: [{ port: 80, tls: false, hosts: [{ name: "", routes }] }] };
+    return applyRoutePolicies(state, (pod) => admitted[pod], frontends).listeners[0]?.hosts[0]?.routes[0]?.backends[0];
+  };
+  expect(through("192.0.2.1", 30080)).toMatchObject({ endpoints, filters: [only("192.0.2.0/24")] });
+  expect(through("192.0.2.9", 81)).toMatchObject({ endpoints, filters: [only("192.0.2.0/24")] });
+  expect(through("192.0.2.1", 9000)?.filters).toBeUndefined();
+  expect(through("198.51.100.1", 30080)?.filters).toBeUndefined();
+  expect(frontends.forProxy).toEqual({
+    addressed: ["192.0.2.9:81"],
+    nodePorts: [30080, 82],
+    nodeAddresses: ["192.0.2.1"],
+  });
 });

@@ -1,21 +1,24 @@
 /** Restricts each route to the clients that the NetworkPolicies of its pods admit. Others get 403. Pure. */
+
 import type { HttpBackend, HttpFilter, HttpRoute, HttpState } from "../ingress/http_state.ts";
+import type { Frontends } from "./restricted_frontends.ts";
 
 /** The IPv4 and IPv6 CIDRs of the clients that may reach a pod's port, or undefined if all may. */
 export type AdmittedClients = (address: string, port: number) => readonly string[] | undefined;
 
-export function applyRoutePolicies(state: HttpState, admitted: AdmittedClients): HttpState {
+export function applyRoutePolicies(state: HttpState, admitted: AdmittedClients, frontends?: Frontends): HttpState {
+  const podsOf = ({ endpoints }: HttpBackend) => endpoints.flatMap((one) => frontends?.podsBehind(one) ?? one);
   const policedFilter = (filter: HttpFilter): HttpFilter => {
     if (!("backend" in filter)) return filter;
     // An authentication subrequest is made for the client, so auth-url cannot reach a pod past its policy.
     if (filter.type !== "mirror") return { ...filter, backend: policedBackend(filter.backend) };
     // A mirrored request has no client to check.
-    const endpoints = filter.backend.endpoints.filter(({ address, port }) => admitted(address, port) === undefined);
+    const endpoints = podsOf(filter.backend).filter(({ address, port }) => admitted(address, port) === undefined);
     return { ...filter, backend: { ...filter.backend, endpoints } };
   };
   /** A request can go to any pod, so every pod must admit the client. Pods that admit no client are left out. */
   const policedBackend = (backend: HttpBackend): HttpBackend => {
-    const all = backend.endpoints.map((endpoint) => ({ endpoint, allowed: admitted(endpoint.address, endpoint.port) }));
+    const all = podsOf(backend).map((endpoint) => ({ endpoint, allowed: admitted(endpoint.address, endpoint.port) }));
     const open = all.filter(({ allowed }) => allowed?.length !== 0);
     const asked = open.length > 0 ? open : all;
     const guards = new Map<string, HttpFilter>();
@@ -33,5 +36,5 @@ export function applyRoutePolicies(state: HttpState, admitted: AdmittedClients):
     ...listener,
     hosts: listener.hosts.map((host) => ({ ...host, routes: host.routes.map(policedRoute) })),
   }));
-  return { ...state, listeners };
+  return { ...state, listeners, ...(frontends && { restrictedFrontends: frontends.forProxy }) };
 }

@@ -11,7 +11,6 @@ import {
   dnsAddressesOf,
   healthCheckOf,
   offersAsReady,
-  portsOfServer,
   proxyListeners,
   restrictedProblems,
 } from "./rules.ts";
@@ -219,17 +218,35 @@ describe("proxyListeners", () => {
     expect(found[1]).toMatchObject({ exposure: "outside", frontend: { address: "198.51.100.7", port: 80 } });
   });
 
-  test("no external address takes the calls of this server from it", () => {
+  test("no external IP gets the ports of the servers", () => {
     const options = { apiServer: { address: "192.0.2.7", port: 6443 }, serverPorts: [6443] };
     const greedy = service("web", {
       externalIPs: ["192.0.2.7", "192.0.2.8"],
       ports: [{ port: 6443 }, { name: "b", port: 80 }],
     });
     const keys = proxyListeners([greedy], [], options).map(({ key }) => key.slice("default/web:".length));
-    expect(keys).toEqual(["/TCP", "/TCP/at/192.0.2.8", "b/TCP", "b/TCP/at/192.0.2.7", "b/TCP/at/192.0.2.8"]);
-    expect(portsOfServer(greedy, options)).toEqual([
-      "port 6443 on 192.0.2.7 is not forwarded to this Service: the Wherry server listens on that port",
-    ]);
+    expect(keys).toEqual(["/TCP", "b/TCP", "b/TCP/at/192.0.2.7", "b/TCP/at/192.0.2.8"]);
+  });
+
+  test("an agent exempts the servers' ports, and forwards only the ports that a Service holds", () => {
+    const web = service("web", {
+      type: "LoadBalancer",
+      externalIPs: ["192.0.2.8"],
+      ports: [{ port: 6443 }, { name: "b", port: 80 }],
+    });
+    const forwarded = (message?: string) => {
+      const conditions =
+        message === undefined
+          ? []
+          : [{ type: "PortsHeld", status: "True", reason: "Held", message, lastTransitionTime: "" }];
+      web.status = { conditions, loadBalancer: { ingress: [{ ip: "192.0.2.9" }] } };
+      return proxyListeners([web], [], { recordedServerPorts: new Set(["6443/TCP"]) }).flatMap(({ key, frontend }) =>
+        key.includes("/at/") && frontend.type === "clusterIP" ? `${frontend.address}:${frontend.port}` : [],
+      );
+    };
+    expect(forwarded()).toEqual(["192.0.2.9:6443", "192.0.2.9:80"]);
+    expect(forwarded("80/TCP")).toEqual(["192.0.2.9:80"]);
+    expect(forwarded("192.0.2.8:6443/TCP, 192.0.2.8:80/TCP")).toEqual(["192.0.2.8:80"]);
   });
 
   test("hints are heeded where every ready endpoint has some and one is meant for here: the node's, then the zone's", () => {

@@ -1,7 +1,9 @@
 /**
  * Computes the proxy's listeners from Services and their endpoints. Pure, and independent of the order of its input.
  */
+
 import { hasAllAddresses, hasAllPorts } from "../kinds/core/service/annotations.ts";
+import { frontendName, heldPortsOf, portName } from "../kinds/core/service/held_ports.ts";
 import type { Service, ServicePort } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -20,8 +22,10 @@ const defaultAffinitySeconds = 10_800;
 export interface RuleOptions extends NodeTopology {
   /** Behind default/kubernetes as long as no EndpointSlice says otherwise. */
   readonly apiServer?: EndpointAddress | undefined;
-  /** TCP, where this server itself listens: at its own address no Service takes their calls, or nobody could reach it to mend that. */
+  /** The TCP ports on which this node listens. No Service gets them, or nobody could reach the API to undo that. */
   readonly serverPorts?: readonly number[] | undefined;
+  /** The record of the API's Service, with the servers' ports. Undefined until the leader has written all records. */
+  readonly recordedServerPorts?: ReadonlySet<string> | undefined;
   /** Where the proxy itself answers as DNS server, unless a Service has the address and selects pods that do. */
   readonly dnsAddress?: string | undefined;
   readonly nodeIp?: string | undefined;
@@ -51,8 +55,9 @@ export function serviceListeners(
   if (address === undefined) return [];
   if (address === options.dnsAddress && service.spec.selector === undefined) return [];
   const { relay } = parseProxyAnnotations(service);
+  const isGranted = grantedFrontends(service, options);
   const listeners = (service.spec.ports ?? [])
-    .flatMap((port) => portListeners(service, port, address, slices, options))
+    .flatMap((port) => portListeners(service, port, address, slices, isGranted, options))
     .map((listener) =>
       relay === undefined || listener.protocol === "UDP" ? listener : { ...unrestricted(listener, options), relay },
     );
@@ -125,6 +130,7 @@ function portListeners(
   port: DeepReadonly<ServicePort>,
   clusterIp: string,
   slices: readonly Observed<EndpointSlice>[],
+  isGranted: IsGranted,
   options: RuleOptions,
 ): Listener[] {
   const { spec } = service;
@@ -154,7 +160,7 @@ function portListeners(
       ...(spec.internalTrafficPolicy === "Local" ? onlyHere : { endpoints: cluster }),
     },
   ];
-  if (hasNodePort(service) && port.nodePort)
+  if (hasNodePort(service) && port.nodePort && !isServerPort(portName({ port: port.nodePort, protocol }), options))
     listeners.push({
       ...shared,
       key: `${key}/node`,
@@ -163,7 +169,7 @@ function portListeners(
     });
   const balanced = loadBalancerAddresses(service);
   for (const address of new Set([...(spec.externalIPs ?? []).filter(isIpv4), ...balanced])) {
-    if (isServers(address, port, options)) continue;
+    if (!isGranted(address, port)) continue;
     const { loadBalancerSourceRanges = [] } = spec;
     const sources = loadBalancerSourceRanges
       .map((range) => range.trim())
@@ -179,21 +185,23 @@ function portListeners(
   return listeners;
 }
 
-function isServers(address: string, { port, protocol = "TCP" }: DeepReadonly<ServicePort>, options: RuleOptions) {
-  const { apiServer, serverPorts = [] } = options;
-  return protocol === "TCP" && address === apiServer?.address && serverPorts.includes(port);
-}
+const isServerPort = (name: string, { serverPorts = [], recordedServerPorts }: RuleOptions) =>
+  recordedServerPorts?.has(name) === true || serverPorts.some((port) => portName({ port }) === name);
 
-/** Ports that a Service would take from this server, in words. */
-export function portsOfServer({ spec }: Observed<Service>, options: RuleOptions): string[] {
-  return (spec.externalIPs ?? []).flatMap((address) =>
-    (spec.ports ?? [])
-      .filter((port) => isServers(address, port, options))
-      .map(
-        ({ port }) =>
-          `port ${port} on ${address} is not forwarded to this Service: the Wherry server listens on that port`,
-      ),
-  );
+type IsGranted = (address: string, port: DeepReadonly<ServicePort>) => boolean;
+
+/** Which ports of its external IPs and load balancer addresses the Service holds (control/services/port_owners.ts). */
+function grantedFrontends(service: Observed<Service>, options: RuleOptions): IsGranted {
+  const { apiServer, recordedServerPorts } = options;
+  const held = heldPortsOf(service);
+  const balanced = loadBalancerAddresses(service);
+  return (address, port) => {
+    const [name, isBalanced] = [portName(port), balanced.includes(address)];
+    if (isServerPort(name, options) && (!isBalanced || address === apiServer?.address)) return false;
+    // A leader of an earlier release writes no records.
+    if (held === undefined) return isBalanced || recordedServerPorts === undefined;
+    return held.has(frontendName(address, name)) || (isBalanced && held.has(name));
+  };
 }
 
 /** Of a Service, when balancers in front of it ask for its health. */

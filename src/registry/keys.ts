@@ -37,6 +37,9 @@ export const keys: readonly Key[] = [
     ["wherry.io/addresses", "object", "Selects the node addresses in the Ingress's status", "one", "all"],
     ["wherry.io/serve-without", "object", "Serves the Ingress without the listed access controls", "server-snippet,auth-tls-secret"],
   ]),
+  ...group("annotation", "Ingress, Gateway, HTTPRoute, GRPCRoute", "editor", [
+    ["wherry.io/share-hosts-with", "shared", "Lets other namespaces use the object's hosts, if its namespace owns them", "*", "{namespace}"],
+  ]),
   ...group("annotation", "Service", "editor", [
     ["wherry.io/all-addresses", "shared", "Also serves a load balancer's ports on the node's other addresses, such as localhost", "true"],
     ["wherry.io/all-ports", "object", "Forwards every port of the cluster IP to the pods", "true"],
@@ -123,6 +126,7 @@ export const keys: readonly Key[] = [
     ["wherry.io/hold", "object", "Keeps pods from starting while the volume's data is replaced or moved"],
   ]),
   ...group("annotation", "Namespace", "admin", [
+    ["wherry.io/hosts", "shared", "Records the hosts that the namespace owns or shares, with its UID"],
     ["compose.wherry.io/project-name", "namespace", "Holds the exact name of the project that the namespace was created for"],
   ]),
   ...group("annotation", "Namespace kube-system", "admin", [

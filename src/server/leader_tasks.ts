@@ -165,7 +165,7 @@ export function startControlLoops(
         ingress: !config.disable.includes("ingress"),
         certificates,
         loadBalancer: config.disable.includes("load-balancer")
-          ? undefined
+          ? { isDisabled: true, serverPorts: serverPortsOf(config) }
           : { pool: config.loadBalancerPool, serverPorts: serverPortsOf(config) },
       },
       signal,

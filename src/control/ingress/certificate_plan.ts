@@ -1,6 +1,8 @@
 /** Which certificates Ingresses request, and when each must be issued. Pure. */
+
 import { certificateIn, matchesHost, type ServedCertificate } from "../../ingress/certificates.ts";
 import { tlsModeOf, tlsOf, tlsRetryAnnotation } from "../../ingress/managed_tls.ts";
+import type { HostOwners } from "../../ingress/owners/host_owners.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { consoleHosts, isConsoleIngress } from "../../kinds/networking/console_ingress.ts";
@@ -18,14 +20,18 @@ export interface CertificateSpec {
 }
 
 /** By "namespace/secret". */
-export function certificateSpecs(ingresses: readonly Observed<Ingress>[]): Map<string, CertificateSpec> {
+export function certificateSpecs(
+  ingresses: readonly Observed<Ingress>[],
+  owners: HostOwners,
+): Map<string, CertificateSpec> {
   const specs = new Map<string, CertificateSpec>();
   const reserved = ingresses.flatMap(consoleHosts);
   for (const ingress of ingresses) {
-    // No other namespace may get a key for the console's hostname.
-    const isAllowed = (host: string) => isConsoleIngress(ingress) || !reserved.includes(host);
     const mode = tlsModeOf(ingress);
     const { namespace = "" } = ingress.metadata;
+    // No namespace may get a key for another's hostname. Not even kube-system's other Ingresses get the console's.
+    const isAllowed = (host: string) =>
+      isConsoleIngress(ingress) || (!reserved.includes(host) && owners.allows(namespace, host));
     if (mode === undefined) continue;
     for (const { hosts = [], secretName = "" } of tlsOf(ingress)) {
       const key = `${namespace}/${secretName}`;

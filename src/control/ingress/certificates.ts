@@ -3,7 +3,8 @@ import { type ControllerOptions, runController } from "../../client/controller.t
 import { WorkQueue } from "../../client/workqueue.ts";
 import { servedIngresses } from "../../ingress/ingress_classes.ts";
 import { NamedSecrets } from "../../ingress/named_secrets.ts";
-import { onSpecChange } from "../../ingress/spec_changes.ts";
+import { oversizedIngresses } from "../../ingress/owners/namespace_limits.ts";
+import { ObservedHosts } from "../../ingress/owners/observed_hosts.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
@@ -38,9 +39,17 @@ export async function runCertificates(
   const queues: Record<TlsMode, WorkQueue> = { auto: new WorkQueue(clock), internal: new WorkQueue(clock) };
 
   let specs = new Map<string, CertificateSpec>();
+  let isSynced = false;
   const enqueueAll = () => {
+    // With only some of the objects, a host could seem to have no owner.
+    if (!isSynced) return;
     const servingOf = servedIngresses(classes.list());
-    specs = certificateSpecs(ingresses.list().filter((ingress) => servingOf(ingress) !== undefined));
+    const served = ingresses.list().filter((ingress) => servingOf(ingress) !== undefined);
+    const oversized = oversizedIngresses(served);
+    specs = certificateSpecs(
+      served.filter((ingress) => !oversized.has(ingress)),
+      hosts.owners(),
+    );
     for (const [key, { mode, namespace, secretName }] of specs) {
       // Watched so that a deleted Secret is issued again at once.
       secrets.get(namespace, secretName);
@@ -49,8 +58,11 @@ export async function runCertificates(
     secrets.forgetOthers();
   };
   const secrets = new NamedSecrets(context, enqueueAll, signal);
-  onSpecChange(ingresses, enqueueAll);
-  onSpecChange(classes, enqueueAll);
+  const hosts = new ObservedHosts(informers, enqueueAll);
+  const hostsSynced = hosts.synced.then(() => {
+    isSynced = true;
+    enqueueAll();
+  });
   nodes.on({
     add: enqueueAll,
     update: (node, old) => !same(challengeNodes([node]), challengeNodes([old])) && enqueueAll(),
@@ -90,7 +102,7 @@ export async function runCertificates(
     return 1000;
   };
 
-  const synced = [ingresses.synced, classes.synced, nodes.synced];
+  const synced = [hostsSynced, nodes.synced];
   const run = (mode: TlsMode, name: string, workers: number) => {
     const reconcile: ControllerOptions["reconcile"] = async (key) => {
       const spec = specs.get(key);

@@ -4,14 +4,17 @@ import { portProblem } from "../../ingress/node_condition.ts";
 import { ObservedRoutes } from "../../ingress/observed_routes.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
+import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
+import { Failures } from "../failures.ts";
 import { same } from "../same.ts";
 import { ensureClasses } from "./built_in_classes.ts";
 import { reconcileGatewayAddress } from "./gateway_addresses.ts";
 import { writeGatewayStatuses } from "./gateway_status_writer.ts";
+import { writeHostRecords } from "./host_records.ts";
 import type { HttpPorts } from "./http_ports.ts";
 import { IngressStatusWriter } from "./ingress_status_writer.ts";
 import { servingAddresses, shadowedPorts } from "./serving_nodes.ts";
@@ -30,7 +33,7 @@ interface IngressContext extends ControlContext {
 }
 
 /** Keeps the classes that Wherry serves, and tells in the objects of the way in what became of them. */
-export function runIngressController(context: IngressContext, signal: AbortSignal): Promise<void> {
+export async function runIngressController(context: IngressContext, signal: AbortSignal): Promise<void> {
   const { informers, clock } = context;
   const ingresses = informers.of(ingressKind);
   const classes = informers.of(ingressClassKind);
@@ -38,10 +41,17 @@ export function runIngressController(context: IngressContext, signal: AbortSigna
   const nodes = informers.of(nodeKind);
   const queue = new WorkQueue(clock);
   const look = () => queue.addAfter(everything, coalesceMs);
-  const routes = new ObservedRoutes({ ...context, services }, look, signal);
+  // A separate queue, so that a status that cannot be written does not delay the records.
+  const recordQueue = new WorkQueue(clock);
+  const changed = () => {
+    recordQueue.addAfter(everything, coalesceMs);
+    look();
+  };
+  const routes = new ObservedRoutes({ ...context, services }, changed, signal);
   const statuses = new IngressStatusWriter(context, eventRecorder(context, "ingress-controller"));
   let areClassesThere = false;
   queue.add(everything);
+  recordQueue.add(everything);
 
   services.on({
     add: look,
@@ -65,15 +75,25 @@ export function runIngressController(context: IngressContext, signal: AbortSigna
       ...nodes.list().flatMap((node) => portProblem(node) ?? []),
       ...shadowedPorts(services.list(), addresses),
     ];
-    const againAfterMs = await statuses.tell(found.ingresses, ingresses.list(), { addresses, portProblems });
-    await writeGatewayStatuses(context, found.gateways, async (gateway) =>
-      context.hasAddressPool ? reconcileGatewayAddress(context.client, gateway, nodes.list()) : addresses,
-    );
+    const failures = new Failures();
+    const nodeState = { addresses, portProblems };
+    const againAfterMs = await statuses.tell(found.ingresses, ingresses.list(), nodeState, failures);
+    const addressesOf = async (gateway: Observed<Gateway>) =>
+      context.hasAddressPool ? reconcileGatewayAddress(context.client, gateway, nodes.list()) : addresses;
+    await writeGatewayStatuses(context, found.gateways, addressesOf, failures);
+    failures.throwFirst();
     return { requeueAfterMs: againAfterMs ?? lookAgainMs };
   };
 
-  const synced = [routes.synced, nodes.synced];
-  return runController({ ...context, name: "ingress", queue, synced, reconcile }, signal);
+  const record = () => writeHostRecords(context.client, routes.hosts.owners(), routes.hosts.namespaces.list());
+
+  await Promise.all([
+    runController({ ...context, name: "ingress", queue, synced: [routes.synced, nodes.synced], reconcile }, signal),
+    runController(
+      { ...context, name: "host-owners", queue: recordQueue, synced: [routes.hosts.synced], reconcile: record },
+      signal,
+    ),
+  ]);
 }
 
 const servingOf = (node: Observed<Node>) => [servingAddresses([node]), portProblem(node)];

@@ -1,9 +1,10 @@
 import type { EventRecorder } from "../../client/events.ts";
 import type { IngressFinding, IngressRoutes } from "../../ingress/ingress_routes.ts";
 import { editable, type Observed } from "../../kinds/kind.ts";
-import { isNotFound } from "../../kinds/meta/status_error.ts";
+import { refusalEndedReason, refusalReasons } from "../../kinds/networking/host_record.ts";
 import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
 import type { ControlContext } from "../context.ts";
+import type { Failures } from "../failures.ts";
 import { same } from "../same.ts";
 import { StableFindings } from "./stable_findings.ts";
 
@@ -31,17 +32,20 @@ export class IngressStatusWriter {
   readonly #findings = new StableFindings();
   /** By uid: whose addresses came from here. */
   readonly #told = new Set<string>();
+  /** The UIDs of the Ingresses with an event that says that they are refused. */
+  #reportedRefusals = new Set<string>();
 
   constructor(context: Pick<ControlContext, "client" | "clock">, events: EventRecorder) {
     this.#context = context;
     this.#events = events;
   }
 
-  /** Resolves to when it wants to look again. Rejects when a status cannot be written. */
+  /** Resolves to when it wants to look again. */
   async tell(
-    { served, findings }: IngressRoutes,
+    { served, refused, findings }: IngressRoutes,
     all: readonly Observed<Ingress>[],
     { addresses, portProblems }: { readonly addresses: readonly string[]; readonly portProblems: readonly string[] },
+    failures: Failures,
   ): Promise<number | undefined> {
     const ofPorts = served.flatMap((ingress) =>
       portProblems.map((message): IngressFinding => ({ ingress, type: "Warning", reason: "PortTaken", message })),
@@ -49,14 +53,23 @@ export class IngressStatusWriter {
     const wrong = [...findings, ...ofPorts, ...served.flatMap(addressesProblem)];
     const { ready, againAfterMs } = this.#findings.settled(wrong, this.#context.clock.monotonicMs());
     for (const { ingress, type, reason, message } of ready) this.#events.report(ingress, type, reason, message);
+    const isRefusal = ({ reason }: IngressFinding) => refusalReasons.includes(reason);
+    for (const { ingress } of ready.filter(isRefusal)) this.#reportedRefusals.add(ingress.metadata.uid);
+    const stillRefused = new Set(findings.filter(isRefusal).map(({ ingress }) => ingress.metadata.uid));
+    for (const ingress of served)
+      if (this.#reportedRefusals.has(ingress.metadata.uid) && !stillRefused.has(ingress.metadata.uid))
+        this.#events.report(ingress, "Normal", refusalEndedReason, "all hosts of this Ingress are served now");
+    this.#reportedRefusals = this.#reportedRefusals.intersection(stillRefused);
     const uids = new Set(served.map(({ metadata }) => metadata.uid));
     for (const ingress of served) {
       this.#told.add(ingress.metadata.uid);
-      await this.#write(ingress, listedAddresses(ingress, addresses));
+      const listed = refused.has(ingress.metadata.uid) ? [] : listedAddresses(ingress, addresses);
+      await failures.attempt(() => this.#write(ingress, listed));
     }
     for (const ingress of all)
-      if (this.#told.has(ingress.metadata.uid) && !uids.has(ingress.metadata.uid)) await this.#write(ingress, []);
-    for (const uid of this.#told) if (!uids.has(uid)) this.#told.delete(uid);
+      if (this.#told.has(ingress.metadata.uid) && !uids.has(ingress.metadata.uid))
+        await failures.attempt(() => this.#write(ingress, []));
+    if (failures.isEmpty) for (const uid of this.#told) if (!uids.has(uid)) this.#told.delete(uid);
     return againAfterMs;
   }
 
@@ -64,8 +77,6 @@ export class IngressStatusWriter {
     const loadBalancer = addresses.length === 0 ? {} : { ingress: addresses.map((ip) => ({ ip })) };
     if (same(ingress.status?.loadBalancer ?? {}, loadBalancer)) return;
     const changed = { ...editable(ingress), status: { loadBalancer } };
-    await this.#context.client.updateStatus(ingressKind, changed).catch((error: unknown) => {
-      if (!isNotFound(error)) throw error;
-    });
+    await this.#context.client.updateStatus(ingressKind, changed);
   }
 }

@@ -28,7 +28,7 @@ export function shadowedPorts(services: readonly Observed<Service>[], addresses:
   return services.flatMap(({ metadata, spec, status }) => {
     if (!status.loadBalancer?.ingress?.some(({ ip }) => ip !== undefined && addresses.includes(ip))) return [];
     const ports = (spec.ports ?? []).flatMap(({ port }) => (port === 80 || port === 443 ? port : []));
-    const name = `${metadata.namespace}/${metadata.name}`;
-    return ports.map((port) => `port ${port} of the nodes is forwarded to Service ${name} of type LoadBalancer`);
+    const holder = `a LoadBalancer Service in namespace "${metadata.namespace}"`;
+    return ports.map((port) => `port ${port} of the nodes is forwarded to ${holder}`);
   });
 }

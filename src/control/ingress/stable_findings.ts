@@ -1,4 +1,5 @@
 import type { IngressFinding } from "../../ingress/ingress_routes.ts";
+import { refusalReasons, refusalRepeatMs } from "../../kinds/networking/host_record.ts";
 
 /**
  * A problem is reported only after it has lasted this long, because a Service or Secret is often created just after the
@@ -6,10 +7,10 @@ import type { IngressFinding } from "../../ingress/ingress_routes.ts";
  */
 const settleMs = 5_000;
 
-/** Each finding once, as long as it stays so. */
+/** Reports each finding once. A refusal is repeated, because events expire and `why` reads it. */
 export class StableFindings {
-  readonly #sinceMs = new Map<string, number>();
-  readonly #told = new Set<string>();
+  /** When each finding is reported next. */
+  readonly #dueMs = new Map<string, number>();
 
   /** `ready` are those to tell now; `againAfterMs` when to ask again, if something has not settled yet. */
   settled(
@@ -23,20 +24,15 @@ export class StableFindings {
       const key = JSON.stringify([finding.ingress.metadata.uid, finding.reason, finding.message]);
       if (present.has(key)) continue;
       present.add(key);
-      const sinceMs = this.#sinceMs.get(key) ?? nowMs;
-      this.#sinceMs.set(key, sinceMs);
-      if (this.#told.has(key)) continue;
-      const leftMs = sinceMs + settleMs - nowMs;
-      if (leftMs <= 0) {
-        this.#told.add(key);
+      let dueMs = this.#dueMs.get(key) ?? nowMs + settleMs;
+      if (dueMs <= nowMs) {
         ready.push(finding);
-      } else againAfterMs = Math.min(againAfterMs ?? leftMs, leftMs);
-    }
-    for (const key of this.#sinceMs.keys())
-      if (!present.has(key)) {
-        this.#sinceMs.delete(key);
-        this.#told.delete(key);
+        dueMs = refusalReasons.includes(finding.reason) ? nowMs + refusalRepeatMs : Number.POSITIVE_INFINITY;
       }
+      this.#dueMs.set(key, dueMs);
+      if (Number.isFinite(dueMs)) againAfterMs = Math.min(againAfterMs ?? dueMs - nowMs, dueMs - nowMs);
+    }
+    for (const key of this.#dueMs.keys()) if (!present.has(key)) this.#dueMs.delete(key);
     return { ready, againAfterMs };
   }
 }

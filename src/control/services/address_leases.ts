@@ -16,9 +16,10 @@ import { isAlreadyExists, isConflict, isNotFound } from "../../kinds/meta/status
 import { isStrictSubnet, parseCidr } from "../../lib/ip.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { same } from "../same.ts";
-import { addressesOf, isOurs } from "./load_balancer_plan.ts";
+import { isOurs } from "./load_balancer_plan.ts";
 import type { AddressPool } from "./load_balancer_pool.ts";
 import { watchLoadBalancers } from "./load_balancer_watch.ts";
+import { addressesOf } from "./port_owners.ts";
 
 export interface AddressLeasesView {
   /** The addresses assigned to Services, each with the nodes that may announce it; undefined means any node. */

@@ -35,12 +35,16 @@ test("a Service has its address within a second, is told why it has none, and gi
     await client.create(nodeKind, node("a", "192.0.2.11"));
     await client.create(serviceKind, service("first"));
     await clock.runUntil(() => hasAddress("first"), 1000, "the address");
-    expect(statusOf("first")).toEqual({ loadBalancer: { ingress: [{ ip: "192.0.2.100", ipMode: "VIP" }] } });
+    expect(statusOf("first")).toEqual({
+      loadBalancer: { ingress: [{ ip: "192.0.2.100", ipMode: "VIP" }] },
+      conditions: [expect.objectContaining({ type: "PortsHeld", message: "192.0.2.100:80/TCP" })],
+    });
 
     await client.create(serviceKind, service("second"));
     const reason = () =>
       statusOf("second")
-        ?.conditions?.map((one) => `${one.type} ${one.status} ${one.reason}`)
+        ?.conditions?.filter(({ status }) => status === "False")
+        .map((one) => `${one.type} ${one.status} ${one.reason}`)
         .join();
     await clock.runUntil(() => reason() === "AddressAssigned False PoolExhausted", 1000, "the condition");
     await clock.advance(60_000);
@@ -51,7 +55,7 @@ test("a Service has its address within a second, is told why it has none, and gi
     ]);
 
     await client.delete(serviceKind, { namespace: "default", name: "first" });
-    await clock.runUntil(() => hasAddress("second") && reason() === undefined, 1000, "the address that is free again");
+    await clock.runUntil(() => hasAddress("second") && reason() === "", 1000, "the address that is free again");
   }));
 
 test("what is said of a missing address goes with the type, and others' Services are not touched", () =>
@@ -110,7 +114,7 @@ test("a Service that has its address cannot change to a port of the host, but ke
       await client.patch(serviceKind, { namespace: "default", name: "git" }, merge, { spec: { ports: [{ port }] } });
       await clock.advance(1000);
       const { conditions, loadBalancer } = services.get("default", "git")?.status ?? {};
-      return conditions?.[0]?.reason ?? loadBalancer?.ingress?.[0]?.ip;
+      return conditions?.find(({ status }) => status === "False")?.reason ?? loadBalancer?.ingress?.[0]?.ip;
     };
     await client.create(nodeKind, node("a", "192.0.2.11"));
     await client.create(serviceKind, service("git", { ports: [{ port: 2222 }] }));

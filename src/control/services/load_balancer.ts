@@ -1,23 +1,33 @@
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { rfc3339 } from "../../env/clock.ts";
 import { podKind } from "../../kinds/core/pod.ts";
+import {
+  formatHeldPorts,
+  heldPortsCondition,
+  isApiService,
+  portConflictCondition,
+} from "../../kinds/core/service/held_ports.ts";
 import { type ServiceStatus, serviceKind } from "../../kinds/core/service.ts";
 import { editable } from "../../kinds/kind.ts";
-import { isConflict, isNotFound } from "../../kinds/meta/status_error.ts";
+import { isConflict } from "../../kinds/meta/status_error.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
+import { Failures } from "../failures.ts";
 import type { HttpPorts } from "../ingress/http_ports.ts";
 import type { ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";
-import { addressesOf, isOurs, planAddresses, portsOf, usesHostAddress, type Verdict } from "./load_balancer_plan.ts";
+import { usesHostAddress } from "./load_balancer_plan.ts";
 import type { AddressPool } from "./load_balancer_pool.ts";
 import { watchLoadBalancers } from "./load_balancer_watch.ts";
-import type { ObservedService } from "./service_pods.ts";
+import { addressesOf } from "./port_owners.ts";
+import { planPorts, type ServicePlan } from "./port_plan.ts";
 
 export interface LoadBalancerOptions {
   /** Without a pool, Services get the nodes' addresses. */
   readonly pool?: AddressPool | undefined;
   /** TCP, where every server listens itself. */
   readonly serverPorts: readonly number[];
+  /** Another controller assigns the addresses. The holders of ports are recorded all the same. */
+  readonly isDisabled?: boolean;
 }
 
 interface LoadBalancerContext extends ControlContext {
@@ -29,32 +39,50 @@ interface LoadBalancerContext extends ControlContext {
 /** In a Service's status for as long as its address is not as it should be. */
 const conditionType = "AddressAssigned";
 
-/** The status that the Service is to have; undefined: it has it. */
-function wantedStatus({ service, addresses, problem }: Verdict, nowMs: number): ServiceStatus | undefined {
+const ownConditions = [conditionType, heldPortsCondition, portConflictCondition];
+/** A Service can have thousands of ports. */
+const maxReportedConflicts = 3;
+
+function conflictMessage({ conflicts }: ServicePlan): string | undefined {
+  if (conflicts.length === 0) return undefined;
+  return `Not forwarded: ${conflicts.slice(0, maxReportedConflicts).join("; ")}. Choose another port or address`;
+}
+
+/** The status that the Service is to have, or undefined if it has it. */
+function wantedStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefined {
+  const { service, addresses, problem, held } = plan;
   const { status, metadata } = service;
-  const others = (status.conditions ?? []).filter(({ type }) => type !== conditionType);
-  const before = status.conditions?.find(({ type }) => type === conditionType);
-  const isTold = problem !== undefined && before?.reason === problem.reason && before.message === problem.message;
-  const told = problem && {
-    type: conditionType,
-    status: "False",
-    ...problem,
-    observedGeneration: metadata.generation,
-    lastTransitionTime: before?.lastTransitionTime ?? rfc3339(nowMs),
-  };
+  const conflict = conflictMessage(plan);
+  // An empty record tells the nodes that this load balancer's addresses do not entitle it to any port.
+  const hasRecord = held.size > 0 || addresses.length > 0 || isApiService(service);
+  const wanted = [
+    ...(problem ? [{ type: conditionType, status: "False", ...problem }] : []),
+    ...(conflict ? [{ type: portConflictCondition, status: "False", reason: "PortTaken", message: conflict }] : []),
+    ...(hasRecord
+      ? [{ type: heldPortsCondition, status: "True", reason: "Held", message: formatHeldPorts(held) }]
+      : []),
+  ];
+  const present = (status.conditions ?? []).filter(({ type }) => ownConditions.includes(type));
+  const texts = (conditions: readonly { readonly reason?: string; readonly message?: string }[]) =>
+    conditions.map(({ reason, message = "" }) => `${reason} ${message}`).sort();
   const hasThem = same(addressesOf(service), addresses);
-  if (hasThem && (isTold || (before === undefined && told === undefined))) return undefined;
+  if (hasThem && same(texts(present), texts(wanted))) return undefined;
   const copy = editable(status);
   if (!hasThem)
     copy.loadBalancer = addresses.length === 0 ? {} : { ingress: addresses.map((ip) => ({ ip, ipMode: "VIP" })) };
-  copy.conditions = editable([...others, ...(told ? [told] : [])]);
+  copy.conditions = [
+    ...(copy.conditions ?? []).filter(({ type }) => !ownConditions.includes(type)),
+    ...wanted.map((condition) => ({
+      ...condition,
+      observedGeneration: metadata.generation,
+      lastTransitionTime: present.find(({ type }) => type === condition.type)?.lastTransitionTime ?? rfc3339(nowMs),
+    })),
+  ];
   if (copy.conditions.length === 0) delete copy.conditions;
   return copy;
 }
 
-/**
- * Gives Services of type LoadBalancer their addresses: load_balancer_plan.ts says which. Services of other classes are other controllers'.
- */
+/** Gives LoadBalancer Services their addresses, and records which ports each Service holds (port_plan.ts). */
 export function runLoadBalancerController(context: LoadBalancerContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock, loadBalancer, httpPorts } = context;
   const { services, nodes, endpointNodes, synced, queue, look } = watchLoadBalancers(context);
@@ -64,56 +92,47 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
   const lookIfReached = (pod: ObservedPod) => usesHostAddress(pod) && look();
   pods.on({ add: lookIfReached, update: lookIfReached, delete: lookIfReached });
 
-  const tell = ({ service, addresses, problem }: Verdict) => {
+  const report = (plan: ServicePlan) => {
+    const { service, addresses, problem } = plan;
+    const isNew = (message: string) => !service.status.conditions?.some((one) => one.message === message);
     const given = addresses.filter((address) => !addressesOf(service).includes(address));
+    const conflict = conflictMessage(plan);
+    if (conflict !== undefined && isNew(conflict)) events.report(service, "Warning", "PortConflict", conflict);
     if (problem !== undefined)
       events.report(service, "Warning", "AllocationFailed", `Failed to allocate an address: ${problem.message}`);
     else if (given.length > 0) events.report(service, "Normal", "IPAllocated", `Assigned IP ${JSON.stringify(given)}`);
   };
 
-  const grantedPorts = new Map<string, readonly string[]>();
-  const grant = ({ service, addresses }: Verdict) => {
-    if (addresses.length > 0) grantedPorts.set(service.metadata.uid, portsOf(service));
-  };
-
   const reconcile: ControllerOptions["reconcile"] = async () => {
-    const all = services.list();
-    const uids = new Set(all.filter(isOurs).map(({ metadata }) => metadata.uid));
-    for (const uid of grantedPorts.keys()) if (!uids.has(uid)) grantedPorts.delete(uid);
-    if (!all.some((service) => isOurs(service) || hasCondition(service))) return;
-    const verdicts = planAddresses({
-      services: all,
+    const plans = planPorts({
+      services: services.list(),
       nodes: nodes.list(),
       hostPods: pods.list().filter(usesHostAddress),
       nodesWithEndpoints: endpointNodes.of,
       ...loadBalancer,
-      grantedPorts,
+      assignsAddresses: !loadBalancer.isDisabled,
       httpPorts: httpPorts?.inUse ?? [],
     });
-    // What is said of an address goes with the type.
-    const others = all.filter((service) => !isOurs(service) && hasCondition(service));
-    for (const service of others) verdicts.push({ service, addresses: addressesOf(service) });
-    for (const verdict of verdicts) {
-      const status = wantedStatus(verdict, clock.now());
-      if (status === undefined) {
-        grant(verdict);
-        continue;
-      }
-      const copy = editable(verdict.service);
-      copy.status = status;
-      try {
-        await client.updateStatus(serviceKind, copy);
-        grant(verdict);
-        tell(verdict);
-      } catch (error) {
-        // The cache is behind: its event will call again.
-        if (!isNotFound(error) && !isConflict(error)) throw error;
-      }
+    const failures = new Failures();
+    let isStale = false;
+    for (const plan of plans) {
+      const status = wantedStatus(plan, clock.now());
+      // The record of the API's Service says that all others have been written.
+      if (status === undefined || (isApiService(plan.service) && (isStale || !failures.isEmpty))) continue;
+      await failures.attempt(async () => {
+        try {
+          await client.updateStatus(serviceKind, { ...editable(plan.service), status });
+          report(plan);
+        } catch (error) {
+          if (!isConflict(error)) throw error;
+          // The cache is behind, and its event starts another pass.
+          isStale = true;
+        }
+      });
     }
+    failures.throwFirst();
   };
 
   const known = [...synced, pods.synced, ...(httpPorts ? [httpPorts.known] : [])];
   return runController({ ...context, name: "load-balancer", queue, synced: known, reconcile }, signal);
 }
-
-const hasCondition = ({ status }: ObservedService) => status.conditions?.some(({ type }) => type === conditionType);

@@ -2,6 +2,7 @@
  * Assigns addresses to LoadBalancer Services. A Service never loses its address to a later one. Pure. DESIGN.md has the
  * rules.
  */
+
 import { hostReportOf } from "../../kinds/core/host_report.ts";
 import type { Node } from "../../kinds/core/node.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -9,6 +10,7 @@ import { matchesMap } from "../../kinds/meta/label_selector.ts";
 import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";
 import type { AddressPool } from "./load_balancer_pool.ts";
+import { addressesOf, describeHolder, olderFirst, PortOwners, portsOf } from "./port_owners.ts";
 import type { ObservedService } from "./service_pods.ts";
 
 /** Who asks for us by name; a Service without a class is ours too. */
@@ -31,8 +33,6 @@ export interface LoadBalancerView {
   readonly serverPorts: readonly number[];
   /** TCP, where the nodes serve Ingresses and Gateways: no further Service takes them away. */
   readonly httpPorts?: readonly number[];
-  /** The ports that each Service had with its addresses, by UID. A Service that is missing has not changed its ports. */
-  readonly grantedPorts?: ReadonlyMap<string, readonly string[]>;
 }
 
 export interface Verdict {
@@ -48,42 +48,35 @@ export function isOurs({ spec }: ObservedService): boolean {
   return type === "LoadBalancer" && (other === undefined || other === loadBalancerClass);
 }
 
-export function addressesOf({ status }: ObservedService): string[] {
-  return (status.loadBalancer?.ingress ?? []).flatMap(({ ip }) => (ip ? [ip] : []));
-}
-
-const nameOf = ({ metadata: { namespace, name } }: ObservedService) => `${namespace}/${name}`;
-export const portsOf = ({ spec }: ObservedService) =>
-  (spec.ports ?? []).map(({ port, protocol = "TCP" }) => `${port}/${protocol}`);
-
-/** One for each Service that is ours and stays. */
-export function planAddresses(view: LoadBalancerView): Verdict[] {
+/** One for each Service that is ours and stays. Without a pool, the ports that it grants are added to `owners`. */
+export function planAddresses(
+  view: LoadBalancerView,
+  owners = new PortOwners({ ...view, usesNodes: (service) => view.pool === undefined && isOurs(service) }),
+): Verdict[] {
   const ours = view.services.filter((service) => isOurs(service) && service.metadata.deletionTimestamp === undefined);
-  const since = ({ metadata }: ObservedService) =>
-    `${metadata.creationTimestamp} ${metadata.namespace}/${metadata.name}`;
   const has = (service: ObservedService) => addressesOf(service).length > 0;
-  // Who has an address goes first, then who came first.
-  ours.sort((a, b) => Number(has(b)) - Number(has(a)) || (since(a) < since(b) ? -1 : 1));
-  return view.pool === undefined ? planNodeAddresses(ours, view) : planPool(ours, view, view.pool);
+  const holdsAll = (service: ObservedService) =>
+    addressesOf(service).some((address) => portsOf(service).every((port) => owners.holds(service, address, port)));
+  // On a shared pool address, a Service that asks for nothing new goes first, so that it cannot be displaced.
+  const ranks = new Map(ours.map((service) => [service, Number(has(service)) + Number(holdsAll(service))]));
+  ours.sort((a, b) => (ranks.get(b) ?? 0) - (ranks.get(a) ?? 0) || olderFirst(a, b));
+  return view.pool === undefined ? planNodeAddresses(ours, view, owners) : planPool(ours, view, view.pool, owners);
 }
 
-function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerView): Verdict[] {
+function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerView, owners: PortOwners): Verdict[] {
   const usable = view.nodes.filter(({ metadata }) => metadata.labels?.[excluded] === undefined);
   const ready = usable.filter(isReady);
   // A cluster that is just waking up tells nobody that his shop has no address.
   const nodes = ready.length > 0 ? ready : usable;
-  const taken = new Map<string, string>(view.serverPorts.map((port) => [`${port}/TCP`, "the Wherry server"]));
-  const nodePorts = nodePortsOf(view.services);
   return ours.map((service): Verdict => {
     const ports = portsOf(service);
     const held = addressesOf(service);
-    const granted = held.length === 0 ? [] : (view.grantedPorts?.get(service.metadata.uid) ?? ports);
-    const added = ports.filter((port) => !granted.includes(port));
+    const added = ports.filter((port) => !owners.holds(service, undefined, port));
     const ofHttp = view.httpPorts?.find((port) => added.includes(`${port}/TCP`));
     if (ofHttp !== undefined)
       return refused(service, "PortTaken", `port ${ofHttp}/TCP of the nodes is taken by Ingresses or Gateways`);
     for (const port of ports) {
-      const holder = taken.get(port) ?? nodePorts.get(port);
+      const holder = owners.holderOf(service, undefined, port);
       if (holder !== undefined) return refused(service, "PortTaken", `port ${port} of the nodes is taken by ${holder}`);
     }
     const near = service.spec.externalTrafficPolicy === "Local" ? view.nodesWithEndpoints(service) : undefined;
@@ -92,9 +85,12 @@ function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerV
     const free = candidates.filter((node) => {
       const { name } = node.metadata;
       const pods = view.hostPods.filter(({ spec }) => spec.nodeName === name);
-      const pod = pods.find((one) => inTheWay(one, service, ports));
-      if (pod !== undefined) conflicts.push(`pod ${pod.metadata.namespace}/${pod.metadata.name} on ${name}`);
       const isHeld = held.includes(nodeAddress(node) ?? "");
+      // Another namespace's pod cannot take a port that the Service holds on this node.
+      const contested = ({ metadata }: ObservedPod) =>
+        isHeld && metadata.namespace !== service.metadata.namespace ? added : ports;
+      const pod = pods.find((one) => inTheWay(one, service, contested(one)));
+      if (pod !== undefined) conflicts.push(`${describeHolder("pod", pod.metadata, service)} on ${name}`);
       if (pod !== undefined || (isHeld && added.length === 0)) return pod === undefined;
       const report = hostReportOf(node);
       const port = (isHeld ? added : ports).find((one) => report?.ports.includes(one));
@@ -105,7 +101,7 @@ function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerV
     });
     const addresses = [...new Set(free.flatMap((node) => nodeAddress(node) ?? []))].sort();
     if (addresses.length > 0) {
-      for (const port of ports) taken.set(port, `Service ${nameOf(service)}`);
+      for (const port of ports) owners.hold(service, undefined, port);
       return { service, addresses };
     }
     if (conflicts.length > 0) return refused(service, "PortTaken", `its ports are taken by ${conflicts.join(", ")}`);
@@ -133,22 +129,13 @@ function nodeAddress({ status }: Observed<Node>): string | undefined {
   return of("ExternalIP") ?? of("InternalIP");
 }
 
-/** Node ports answer on every address of the nodes. */
-function nodePortsOf(services: readonly ObservedService[]): Map<string, string> {
-  const found = new Map<string, string>();
-  for (const service of services)
-    for (const { nodePort, protocol = "TCP" } of service.spec.ports ?? [])
-      if (nodePort) found.set(`${nodePort}/${protocol}`, `the node port of Service ${nameOf(service)}`);
-  return found;
-}
-
 /** Its host port leads to the pod. One of the Service's own pods, as those of an ingress controller, answers the same either way. */
-function inTheWay(pod: ObservedPod, service: ObservedService, ports: readonly string[]): boolean {
+export function inTheWay(pod: ObservedPod, service: ObservedService, ports: readonly string[]): boolean {
   if (isPodTerminal(pod)) return false;
   return !selects(service, pod) && hostPortsOf(pod).some((port) => ports.includes(port));
 }
 
-function selects({ metadata, spec: { selector = {} } }: ObservedService, pod: ObservedPod): boolean {
+export function selects({ metadata, spec: { selector = {} } }: ObservedService, pod: ObservedPod): boolean {
   const isNear = pod.metadata.namespace === metadata.namespace && Object.keys(selector).length > 0;
   return isNear && matchesMap(selector, pod.metadata.labels);
 }
@@ -166,7 +153,12 @@ function hostPortsOf({ spec }: ObservedPod): string[] {
 }
 
 /** What `--load-balancer-pool` has to give. A wish that cannot be met takes nothing away: the Service keeps what it has. */
-function planPool(ours: readonly ObservedService[], view: LoadBalancerView, pool: AddressPool): Verdict[] {
+function planPool(
+  ours: readonly ObservedService[],
+  view: LoadBalancerView,
+  pool: AddressPool,
+  owners: PortOwners,
+): Verdict[] {
   const ofNodes = new Map(
     view.nodes.flatMap(({ metadata, status }) =>
       (status.addresses ?? []).map(({ address = "" }) => [address, metadata.name] as const),
@@ -180,7 +172,13 @@ function planPool(ours: readonly ObservedService[], view: LoadBalancerView, pool
     const node = ofNodes.get(address);
     if (node !== undefined) return `${address} is the address of node ${node}`;
     const other = given.get(address)?.find((one) => !mayShare(one, service));
-    return other && `Service ${nameOf(other)} has ${address}${sharingAdvice(other, service)}`;
+    if (other !== undefined)
+      return `${describeHolder("Service", other.metadata, service)} has ${address}${sharingAdvice(other, service)}`;
+    for (const port of portsOf(service)) {
+      const holder = owners.holderOf(service, address, port);
+      if (holder !== undefined) return `port ${port} of ${address} is taken by ${holder}`;
+    }
+    return undefined;
   };
   const give = (service: ObservedService, address: string) =>
     given.set(address, [...(given.get(address) ?? []), service]);

@@ -1,9 +1,14 @@
-/** As in ingress-nginx, client certificates apply to every route of a host, whichever Ingress it comes from. */
+/**
+ * As in ingress-nginx, client certificates apply to every route of a host, whichever Ingress it comes from. Only the
+ * host's owner can require them for the routes of other namespaces.
+ */
+
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import type { HttpFilter, HttpHost, HttpRoute } from "../http_state.ts";
-import { challengePath } from "../managed_tls.ts";
-import type { Report } from "../report.ts";
+import { isChallengePath } from "../managed_tls.ts";
+import { type HostOwners, namespaceOfRoute } from "../owners/host_owners.ts";
+import { describeIngress, type Report } from "../report.ts";
 import { clientCertificateFilter } from "./client_certificates.ts";
 import { closed, closedReason } from "./closing.ts";
 import type { AnnotationContext } from "./context.ts";
@@ -19,23 +24,31 @@ interface Requirement {
 export function certificateHosts(
   served: readonly Observed<Ingress>[],
   objects: AnnotationContext["objects"],
+  owners: HostOwners,
   reporter: (ingress: Observed<Ingress>) => Report,
 ): (hosts: readonly HttpHost[], isSecure: boolean) => readonly HttpHost[] {
-  const byHost = new Map<string, Requirement>();
+  const requirements = new Map<string, Requirement>();
   const filters = new Map(served.map((ingress) => [ingress, filterOf(ingress, objects)]));
   // The oldest Ingress decides, but any Ingress that cannot be enforced closes the host.
   for (const [cause, filter] of filters)
     if (filter !== undefined)
-      for (const host of hostsOf(cause))
-        if (filter === closed || !byHost.has(host)) byHost.set(host, { cause, filter });
-  if (byHost.size === 0) return (hosts) => hosts;
+      for (const key of hostsOf(cause).map((host) => `${cause.metadata.namespace} ${host}`))
+        if (filter === closed || !requirements.has(key)) requirements.set(key, { cause, filter });
+  if (requirements.size === 0) return (hosts) => hosts;
+  const requirementsOf: RequirementsOf = (namespace, host) =>
+    [...new Set([namespace, owners.ownerOf(host)])].flatMap((one) => requirements.get(`${one} ${host}`) ?? []);
   for (const [ingress, own] of filters)
-    for (const host of hostsOf(ingress)) {
-      const requirement = byHost.get(host);
-      if (requirement !== undefined && own !== closed) reportRequirement(host, requirement, own, reporter(ingress));
-    }
-  return (hosts, isSecure) => protect(hosts, byHost, isSecure);
+    if (own !== closed)
+      for (const host of hostsOf(ingress))
+        for (const requirement of requirementsOf(ingress.metadata.namespace, host)) {
+          const other = describeIngress(requirement.cause, ingress.metadata.namespace);
+          reportRequirement(host, other, requirement.filter, own, reporter(ingress));
+        }
+  return (hosts, isSecure) => protect(hosts, requirementsOf, isSecure);
 }
+
+/** Those of the namespace itself, and then those of the host's owner. */
+type RequirementsOf = (namespace: string | undefined, host: string) => Requirement[];
 
 function filterOf(ingress: Observed<Ingress>, objects: AnnotationContext["objects"]): HttpFilter | undefined {
   const given = new Annotations(ingress.metadata.annotations ?? {});
@@ -45,8 +58,13 @@ function filterOf(ingress: Observed<Ingress>, objects: AnnotationContext["object
   return filter?.type === "clientCertificate" ? filter : undefined;
 }
 
-function reportRequirement(host: string, { cause, filter }: Requirement, own: HttpFilter | undefined, report: Report) {
-  const other = `Ingress ${cause.metadata.namespace}/${cause.metadata.name}`;
+function reportRequirement(
+  host: string,
+  other: string,
+  filter: HttpFilter,
+  own: HttpFilter | undefined,
+  report: Report,
+) {
   const name = host || "the default host";
   if (filter === closed)
     report(
@@ -60,28 +78,31 @@ function reportRequirement(host: string, { cause, filter }: Requirement, own: Ht
     );
 }
 
-function protect(hosts: readonly HttpHost[], byHost: ReadonlyMap<string, Requirement>, isSecure: boolean): HttpHost[] {
+function protect(hosts: readonly HttpHost[], requirementsOf: RequirementsOf, isSecure: boolean): HttpHost[] {
   // The routes of a wildcard and of the default host are also copied into the tables of more exact hosts.
   const hostless = new Set(hosts.find(({ name }) => name === "")?.routes.map(({ key }) => key));
-  const inherited = new Map<string, Requirement>();
+  const inherited = new Map<string, Requirement[]>();
   for (const { name, routes } of hosts) {
-    const requirement = name === "" || name.startsWith("*.") ? byHost.get(name) : undefined;
-    if (requirement === undefined) continue;
-    for (const { key } of routes) if (name === "" || !hostless.has(key)) inherited.set(key, requirement);
+    if (name !== "" && !name.startsWith("*.")) continue;
+    for (const route of routes) {
+      const found = requirementsOf(namespaceOfRoute(route), name);
+      if (found.length > 0 && (name === "" || !hostless.has(route.key))) inherited.set(route.key, found);
+    }
   }
   return hosts.map((host) => ({
     ...host,
     routes: host.routes.map((route) => {
-      const { filter } = byHost.get(host.name) ?? inherited.get(route.key) ?? {};
-      return filter === undefined || (!isSecure && isOpenOverHttp(route)) ? route : withFilter(route, filter);
+      if (!isSecure && isOpenOverHttp(route)) return route;
+      const own = requirementsOf(namespaceOfRoute(route), host.name);
+      const all = own.length > 0 ? own : (inherited.get(route.key) ?? []);
+      return all.reduce((guarded, { filter }) => withFilter(guarded, filter), route);
     }),
   }));
 }
 
 /** ACME challenges, and redirects such as the one to HTTPS. */
 function isOpenOverHttp({ key, path, backends }: HttpRoute): boolean {
-  const isSolver = backends.every((backend) => backend.key.includes("/cm-acme-http-solver-"));
-  return key.startsWith("acme/") || backends.length === 0 || (isSolver && path.value.startsWith(challengePath));
+  return key.startsWith("acme/") || backends.length === 0 || isChallengePath(path.value);
 }
 
 /** The filter comes first, because the engine takes a host's CA from the first one that it finds. */

@@ -1,55 +1,76 @@
 /** Closes every route of a host if one of its Ingresses restricts the whole host in a way that cannot be enforced. */
+
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
 import { matchesHost } from "../certificates.ts";
 import type { HttpHost, HttpRoute } from "../http_state.ts";
-import type { Report } from "../report.ts";
+import { type HostOwners, namespaceOfRoute } from "../owners/host_owners.ts";
+import { describeIngress, type Report } from "../report.ts";
 import { classify } from "./catalog.ts";
 import { closed, closedReason } from "./closing.ts";
 import { Annotations, isWaived, waiverAnnotation } from "./reader.ts";
 
-/** Reports the affected Ingresses, and returns a function that closes their hosts in a listener's table. */
+/**
+ * Reports the affected Ingresses, and returns a function that closes their hosts in a listener's table. Only a host's
+ * owner closes the routes of other namespaces.
+ */
 export function closedHosts(
   served: readonly Observed<Ingress>[],
+  owners: HostOwners,
   reporter: (ingress: Observed<Ingress>) => Report,
 ): (hosts: readonly HttpHost[]) => readonly HttpHost[] {
-  const names = new Set<string>();
+  /** By the namespace that closes them. */
+  const closures = new Map<string, { readonly names: Set<string>; readonly affected: Set<Observed<Ingress>> }>();
+  let byHost: ReadonlyMap<string, readonly { readonly ingress: Observed<Ingress> }[]> | undefined;
   for (const cause of served) {
     const keys = hostWideGuards(cause);
     if (keys.length === 0) continue;
-    const hosts = hostsOf(cause);
-    for (const ingress of served) {
-      const shared = hostsOf(ingress).filter((host) => hosts.includes(host));
-      if (shared.length === 0) continue;
-      for (const name of shared) names.add(name);
-      if (ingress === cause) continue;
-      const { namespace, name } = cause.metadata;
-      reporter(ingress)(
-        closedReason,
-        `${shared.map((host) => host || "the default host").join(", ")} returns 503 because Ingress ${namespace}/${name} ` +
-          `restricts the whole host with ${keys.join(", ")}, which cannot be enforced. ` +
-          `Fix that Ingress, or annotate it with ${waiverAnnotation}=${keys.join(",")}`,
-      );
+    const { namespace = "" } = cause.metadata;
+    const closure = closures.get(namespace) ?? { names: new Set(), affected: new Set() };
+    closures.set(namespace, closure);
+    closure.affected.add(cause);
+    byHost ??= Map.groupBy(
+      served.flatMap((ingress) => hostsOf(ingress).map((host) => ({ host, ingress }))),
+      ({ host }) => host,
+    );
+    for (const host of hostsOf(cause)) {
+      if (closure.names.has(host)) continue;
+      closure.names.add(host);
+      for (const { ingress } of byHost.get(host) ?? []) {
+        const { namespace: reader = "" } = ingress.metadata;
+        if (ingress === cause || !owners.governs(namespace, reader, host)) continue;
+        closure.affected.add(ingress);
+        reporter(ingress)(
+          closedReason,
+          `${host || "the default host"} returns 503 because ${describeIngress(cause, reader)} ` +
+            `restricts the whole host with ${keys.join(", ")}, which cannot be enforced. ` +
+            `Fix that Ingress, or annotate it with ${waiverAnnotation}=${keys.join(",")}`,
+        );
+      }
     }
   }
-  return (hosts) => (names.size === 0 ? hosts : closeTables(hosts, names, served));
+  return (hosts) =>
+    [...closures].reduce(
+      (tables, [namespace, { names, affected }]) =>
+        closeTables(tables, names, [...affected], (to, host) => owners.governs(namespace, to, host)),
+      hosts,
+    );
 }
 
 function closeTables(
   hosts: readonly HttpHost[],
   names: ReadonlySet<string>,
-  served: readonly Observed<Ingress>[],
+  ingresses: readonly Observed<Ingress>[],
+  governs: (namespace: string, host: string) => boolean,
 ): HttpHost[] {
   // Wildcard rules, rules without a host and default backends are also copied into the tables of other hosts.
-  const affected = served
-    .filter((ingress) => hostsOf(ingress).some((host) => names.has(host)))
-    .map((ingress) => ({
-      keyPrefix: `ingress/${ingress.metadata.namespace}/${ingress.metadata.name}/`,
-      openHosts: hostsOf(ingress).filter((host) => !names.has(host)),
-    }));
-  const isClosed = (host: string, { key }: HttpRoute) =>
+  const affected = ingresses.map((ingress) => ({
+    keyPrefix: `ingress/${ingress.metadata.namespace}/${ingress.metadata.name}/`,
+    openHosts: hostsOf(ingress).filter((host) => !names.has(host)),
+  }));
+  const isClosed = (host: string, { key }: HttpRoute, namespace = namespaceOfRoute({ key })) =>
     names.has(host)
-      ? !key.startsWith("acme/")
+      ? namespace !== undefined && governs(namespace, host)
       : affected.some(
           ({ keyPrefix, openHosts }) =>
             key.startsWith(keyPrefix) &&

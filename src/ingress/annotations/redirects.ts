@@ -48,6 +48,12 @@ export function redirectFilter({ url, status }: Redirect, rule: RuleVariables, i
   return { type: "nginxRedirect", status, url: templateOf(start + url, rule), keepsQuery: false };
 }
 
+/** The host that from-to-www-redirect redirects to `host`. Undefined unless `host` is a full hostname. */
+export function wwwAlias(host: string): string | undefined {
+  if (host === "" || host.startsWith("*.")) return undefined;
+  return host.startsWith("www.") ? host.slice(4) : `www.${host}`;
+}
+
 /** To the same URL on another host. */
 export function hostRedirect(host: string): NginxRedirect {
   const url = [{ variable: "scheme" }, `://${host}`, { variable: "host_port" }, { variable: "request_uri" }] as const;

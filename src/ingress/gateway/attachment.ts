@@ -1,15 +1,68 @@
+import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import { gatewayGroup } from "../../kinds/gateway/gateway_kind.ts";
-import type { ParentRef, Route } from "../../kinds/gateway/route.ts";
+import type { GRPCRoute } from "../../kinds/gateway/grpc_route.ts";
+import type { HTTPRoute } from "../../kinds/gateway/http_route.ts";
+import type { ParentRef } from "../../kinds/gateway/route.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { matchesSelector } from "../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { type Finding, fails, type GatewayObjects, holds } from "./gateway_objects.ts";
-import type { LiveListener } from "./listeners.ts";
+import type { HostOwners } from "../owners/host_owners.ts";
+import { limitMessage, RouteCount } from "../owners/namespace_limits.ts";
+import { type Finding, fails, type GatewayObjects, gatewayController, holds, olderFirst } from "./gateway_objects.ts";
+import { type LiveListener, listenersOf } from "./listeners.ts";
 
 export interface Attachment {
   /** The listeners, with the hosts that each has in common with the route. "" means every host. */
   readonly listeners: readonly { readonly listener: LiveListener; readonly hosts: readonly string[] }[];
   readonly accepted: Finding;
+}
+
+/** The classes and Gateways that Wherry serves, the oldest first, and their listeners by "namespace/name". */
+export function servedGateways(objects: GatewayObjects, owners?: HostOwners) {
+  const classes = objects.gatewayClasses.filter(({ spec }) => spec.controllerName === gatewayController);
+  const classNames = new Set(classes.map(({ metadata }) => metadata.name));
+  const gateways = objects.gateways.filter(({ spec }) => classNames.has(spec.gatewayClassName)).sort(olderFirst);
+  const listeners = new Map(gateways.map((gateway) => [nameOf(gateway), listenersOf(gateway, objects, owners)]));
+  return { classes, gateways, listeners };
+}
+
+export const nameOf = ({ metadata }: Observed<Gateway>) => `${metadata.namespace}/${metadata.name}`;
+
+type KindOfRoute =
+  | { readonly kind: "HTTPRoute"; readonly route: Observed<HTTPRoute> }
+  | { readonly kind: "GRPCRoute"; readonly route: Observed<GRPCRoute> };
+
+export type AttachedRoute = KindOfRoute & {
+  /** Only the Gateways that Wherry serves. */
+  readonly parents: readonly (Attachment & { readonly parentRef: DeepReadonly<ParentRef> })[];
+};
+
+/** Attaches every route, the older ones first, until its namespace reaches the limit. */
+export function attachments(
+  objects: GatewayObjects,
+  listeners: ReadonlyMap<string, readonly LiveListener[]>,
+): AttachedRoute[] {
+  const all: KindOfRoute[] = [
+    ...objects.httpRoutes.toSorted(olderFirst).map((route) => ({ kind: "HTTPRoute", route }) as const),
+    ...objects.grpcRoutes.toSorted(olderFirst).map((route) => ({ kind: "GRPCRoute", route }) as const),
+  ];
+  const counts = new Map<string | undefined, RouteCount>();
+  return all.map((one) => {
+    const { metadata, spec } = one.route;
+    const parents = (spec.parentRefs ?? []).flatMap((parentRef) => {
+      const { group = gatewayGroup, kind = "Gateway", name, namespace = metadata.namespace } = parentRef;
+      const there = listeners.get(`${namespace}/${name}`);
+      if (group !== gatewayGroup || kind !== "Gateway" || there === undefined) return [];
+      return { parentRef, ...attach(one, parentRef, there, objects) };
+    });
+    const routes = (spec.rules ?? []).map(({ matches }) => matches?.length || 1).reduce((a, b) => a + b, 0) || 1;
+    const hosts = parents.flatMap((parent) => parent.listeners.flatMap((listener) => listener.hosts));
+    const count = counts.get(metadata.namespace) ?? new RouteCount();
+    counts.set(metadata.namespace, count);
+    if (count.tryAdd(hosts.map((host) => ({ host, routes })))) return { ...one, parents };
+    const accepted = fails("Accepted", "TooManyRoutes", limitMessage);
+    return { ...one, parents: parents.map(({ parentRef }) => ({ parentRef, listeners: [], accepted })) };
+  });
 }
 
 /** Whether all that fits `host` fits `pattern` too. "*.example.com" stands for one label or more. */
@@ -24,9 +77,8 @@ function common(a: string, b: string): string | undefined {
 }
 
 /** To which listeners of one Gateway a route belongs by one of its parentRefs, or why to none. */
-export function attach<Rule>(
-  route: Observed<Route<Rule>>,
-  kind: string,
+function attach(
+  { kind, route }: KindOfRoute,
   parent: DeepReadonly<ParentRef>,
   listeners: readonly LiveListener[],
   objects: GatewayObjects,

@@ -1,15 +1,18 @@
 import type { Gateway, RouteKind } from "../../kinds/gateway/gateway.ts";
 import type { GatewayClass } from "../../kinds/gateway/gateway_class.ts";
-import { gatewayGroup } from "../../kinds/gateway/gateway_kind.ts";
 import type { ParentRef, Route } from "../../kinds/gateway/route.ts";
 import type { Observed } from "../../kinds/kind.ts";
+import { hostTakenReason } from "../../kinds/networking/host_record.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import type { HttpCertificate, HttpListener } from "../http_state.ts";
-import { attach } from "./attachment.ts";
-import { type Finding, fails, type GatewayObjects, gatewayController, holds, olderFirst } from "./gateway_objects.ts";
-import { type LiveListener, listenersOf } from "./listeners.ts";
+import type { HttpListener } from "../http_state.ts";
+import { gatewayClaims } from "../owners/host_claims.ts";
+import { HostOwners } from "../owners/host_owners.ts";
+import type { OfferedCertificate } from "../owners/owned_certificates.ts";
+import { attachments, nameOf, servedGateways } from "./attachment.ts";
+import { type Finding, fails, type GatewayObjects, holds } from "./gateway_objects.ts";
+import type { LiveListener } from "./listeners.ts";
 import { gatewayHosts, type ListenerRoute } from "./port_table.ts";
-import { grpcRules, httpRules, type ReadRules } from "./rules.ts";
+import { grpcRules, httpRules } from "./rules.ts";
 
 export interface GatewayReport {
   readonly gateway: Observed<Gateway>;
@@ -31,7 +34,7 @@ export interface RouteReport {
 
 export interface GatewayRoutes {
   readonly listeners: readonly HttpListener[];
-  readonly certificates: readonly HttpCertificate[];
+  readonly certificates: readonly OfferedCertificate[];
   /** Those of Wherry. */
   readonly classes: readonly Observed<GatewayClass>[];
   readonly gateways: readonly GatewayReport[];
@@ -39,44 +42,37 @@ export interface GatewayRoutes {
   readonly routes: readonly RouteReport[];
 }
 
-/** Gateways and their routes, to ports and to what is said of each object: a function of its input, whatever its order. */
-export function gatewayRoutes(objects: GatewayObjects): GatewayRoutes {
-  const classes = objects.gatewayClasses.filter(({ spec }) => spec.controllerName === gatewayController);
-  const classNames = new Set(classes.map(({ metadata }) => metadata.name));
-  const gateways = objects.gateways.filter(({ spec }) => classNames.has(spec.gatewayClassName)).sort(olderFirst);
-  const listeners = new Map(gateways.map((gateway) => [nameOf(gateway), listenersOf(gateway, objects)]));
+/**
+ * Translates Gateways and their routes to ports and statuses. The order of the input does not matter. By default,
+ * `owners` are those of a cluster without records.
+ */
+export function gatewayRoutes(
+  objects: GatewayObjects,
+  owners = new HostOwners(gatewayClaims(objects), []),
+): GatewayRoutes {
+  const { classes, gateways, listeners } = servedGateways(objects, owners);
   const placed: ListenerRoute[] = [];
   const attached = new Map<LiveListener, Set<string>>();
-
-  const attachRoute = <Rule>(
-    kind: RouteReport["kind"],
-    route: Observed<Route<Rule>>,
-    { routes, problems }: ReadRules,
-  ) => {
-    const parents = (route.spec.parentRefs ?? []).flatMap((parentRef) => {
-      const { group = gatewayGroup, kind: parentKind = "Gateway", name, namespace } = parentRef;
-      const there = listeners.get(`${namespace ?? route.metadata.namespace}/${name}`);
-      if (group !== gatewayGroup || parentKind !== "Gateway" || there === undefined) return [];
-      const { listeners: found, accepted } = attach(route, kind, parentRef, there, objects);
-      for (const { listener, hosts } of found) {
-        attached.set(listener, (attached.get(listener) ?? new Set()).add(`${kind} ${route.metadata.uid}`));
-        for (const host of hosts) placed.push(...routes.map((one) => ({ listener, host, route: one })));
+  const routes = attachments(objects, listeners).map((one): RouteReport => {
+    const { namespace = "", uid } = one.route.metadata;
+    const read = one.kind === "HTTPRoute" ? httpRules(one.route, objects) : grpcRules(one.route, objects);
+    const ofType = (type: string) => read.problems.find((problem) => problem.type === type);
+    const parents = one.parents.map(({ parentRef, listeners: found, accepted }) => {
+      const wanted = found.flatMap(({ listener, hosts }) => hosts.map((host) => ({ listener, host })));
+      const allowed = wanted.filter(({ listener, host }) => owners.allows(namespace, host, listener.id));
+      for (const { listener, host } of allowed) {
+        attached.set(listener, (attached.get(listener) ?? new Set()).add(`${one.kind} ${uid}`));
+        for (const route of read.routes) placed.push({ listener, host, route });
       }
-      const ofType = (type: string) => problems.find((problem) => problem.type === type);
-      const findings = [accepted.status === "True" ? (ofType("Accepted") ?? accepted) : accepted];
-      return [{ parentRef, findings: [...findings, ofType("ResolvedRefs") ?? holds("ResolvedRefs")] }];
+      const taken = wanted.find((claim) => !allowed.includes(claim));
+      const verdict = allowed.length === 0 ? fails : holds;
+      const ownership = taken && verdict("Accepted", hostTakenReason, owners.refusal(namespace, taken.host));
+      const findings = [accepted.status === "True" ? (ofType("Accepted") ?? ownership ?? accepted) : accepted];
+      return { parentRef, findings: [...findings, ofType("ResolvedRefs") ?? holds("ResolvedRefs")] };
     });
-    // Sound: what kind of rules it has does not matter for its status.
-    return { kind, route: route as Observed<Route<unknown>>, parents };
-  };
-  const routes = [
-    ...[...objects.httpRoutes]
-      .sort(olderFirst)
-      .map((route) => attachRoute("HTTPRoute", route, httpRules(route, objects))),
-    ...[...objects.grpcRoutes]
-      .sort(olderFirst)
-      .map((route) => attachRoute("GRPCRoute", route, grpcRules(route, objects))),
-  ];
+    // Sound: the kind of its rules does not matter for its status.
+    return { kind: one.kind, route: one.route as Observed<Route<unknown>>, parents };
+  });
 
   const { open, refused } = portsOf([...listeners.values()].flat().filter(({ isProgrammed }) => isProgrammed));
   return {
@@ -87,6 +83,7 @@ export function gatewayRoutes(objects: GatewayObjects): GatewayRoutes {
       hosts: gatewayHosts(
         live,
         placed.filter(({ listener }) => live.includes(listener)),
+        owners,
       ),
     })),
     certificates: certificatesOf([...open.values()].flat()),
@@ -95,8 +92,6 @@ export function gatewayRoutes(objects: GatewayObjects): GatewayRoutes {
     routes,
   };
 }
-
-const nameOf = ({ metadata }: Observed<Gateway>) => `${metadata.namespace}/${metadata.name}`;
 
 /** The Gateways share the node's ports, also with Ingresses: one port speaks one protocol, the older Gateway's. */
 function portsOf(listeners: readonly LiveListener[]) {
@@ -115,12 +110,14 @@ function portsOf(listeners: readonly LiveListener[]) {
 }
 
 /** Names in full come first: the first that fits is taken. */
-function certificatesOf(listeners: readonly LiveListener[]): HttpCertificate[] {
-  const all = listeners.flatMap(({ hostname, certificates }) =>
+function certificatesOf(listeners: readonly LiveListener[]): OfferedCertificate[] {
+  const all = listeners.flatMap(({ id, gateway, hostname, certificates }) =>
     certificates.map(({ certificate, key, names }) => ({
       hosts: hostname === "" || certificates.length > 1 ? names : [hostname],
       certificate,
       key,
+      namespace: gateway.metadata.namespace ?? "",
+      listener: id,
       isOfAll: hostname === "",
     })),
   );

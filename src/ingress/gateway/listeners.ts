@@ -3,12 +3,15 @@ import { gatewayGroup } from "../../kinds/gateway/gateway_kind.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import { certificateIn, type ServedCertificate } from "../certificates.ts";
+import type { HostOwners } from "../owners/host_owners.ts";
 import { type Finding, fails, type GatewayObjects, holds } from "./gateway_objects.ts";
 import { nodePortsOf } from "./gateway_service.ts";
 import { isGranted } from "./grants.ts";
 
 /** A listener of a Gateway, with its status. */
 export interface LiveListener {
+  /** Unique in the cluster. */
+  readonly id: string;
   readonly gateway: Observed<Gateway>;
   readonly spec: DeepReadonly<GatewayListener>;
   /** In lower case; "" for every host. */
@@ -28,8 +31,9 @@ export interface LiveListener {
 
 const routeKinds: readonly string[] = ["HTTPRoute", "GRPCRoute"];
 
-/** The listeners of one Gateway, in their order. */
-export function listenersOf(gateway: Observed<Gateway>, objects: GatewayObjects): LiveListener[] {
+/** The listeners of one Gateway, in their order. With `owners`, one for another namespace's host is not accepted. */
+export function listenersOf(gateway: Observed<Gateway>, objects: GatewayObjects, owners?: HostOwners): LiveListener[] {
+  const { namespace = "", uid } = gateway.metadata;
   const portOf = nodePortsOf(gateway, objects);
   const seen = new Map<number, { readonly protocol: string; readonly hostnames: Set<string> }>();
   return gateway.spec.listeners.map((spec) => {
@@ -40,7 +44,12 @@ export function listenersOf(gateway: Observed<Gateway>, objects: GatewayObjects)
     const { certificates, problem: tlsProblem } = isSecure
       ? certificatesOf(gateway, spec, objects)
       : { certificates: [], problem: undefined };
-    const conflict = isKnown ? conflictWith(seen.get(spec.port), spec.protocol, hostname) : undefined;
+    const id = `${uid}/${spec.name}`;
+    const taken =
+      owners?.allows(namespace, hostname, id) === false
+        ? fails("Accepted", "HostnameConflict", owners.refusal(namespace, hostname))
+        : undefined;
+    const conflict = isKnown ? (conflictWith(seen.get(spec.port), spec.protocol, hostname) ?? taken) : undefined;
     if (isKnown && conflict === undefined) {
       const before = seen.get(spec.port) ?? { protocol: spec.protocol, hostnames: new Set<string>() };
       before.hostnames.add(hostname);
@@ -53,6 +62,7 @@ export function listenersOf(gateway: Observed<Gateway>, objects: GatewayObjects)
       ? (conflict ?? holds("Accepted"))
       : fails("Accepted", "UnsupportedProtocol", `protocol ${spec.protocol} is not supported: use HTTP or HTTPS`);
     return {
+      id,
       gateway,
       spec,
       hostname,

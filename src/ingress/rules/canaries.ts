@@ -1,4 +1,6 @@
 import type { CanarySettings } from "../annotations/canary.ts";
+import type { HostOwners } from "../owners/host_owners.ts";
+import { describeIngress } from "../report.ts";
 import { describeLocation, locationKey, type ParsedIngress, type Rule } from "./parsed_ingress.ts";
 
 export interface CanaryRule extends CanarySettings {
@@ -11,28 +13,38 @@ const ownAnnotation = /^(?:canary|affinity-canary-behavior$|load-balance$|upstre
 /** These are inherited unless affinity-canary-behavior is "legacy". */
 const affinityAnnotation = /^(?:affinity|session-cookie-)/;
 
-/** The rules of canary Ingresses, by the host and path of the main rule whose requests they share. */
+/**
+ * The rules of canary Ingresses, by the namespace, host and path of the main rule whose requests they share. A canary
+ * applies to its own namespace, and to the host's owner if that has invited the canary's namespace.
+ */
 export class Canaries {
   readonly #byLocation = new Map<string, CanaryRule>();
   readonly #used = new Set<CanaryRule>();
 
   /** `ingresses` has the oldest first. A closed canary gets no requests. */
-  constructor(ingresses: readonly ParsedIngress[]) {
+  constructor(ingresses: readonly ParsedIngress[], owners: HostOwners) {
     for (const parsed of ingresses) {
       const { canary } = parsed.settings;
       if (canary === undefined || parsed.isClosed) continue;
       for (const source of [...parsed.rules, ...parsed.defaults]) {
-        const older = this.#byLocation.get(locationKey(source))?.parsed;
-        if (older === undefined) this.#byLocation.set(locationKey(source), { ...canary, parsed, source });
-        else if (older !== parsed)
-          parsed.report("CanaryIgnored", `${describeLocation(source)}: the older Ingress ${older.name} is its canary`);
+        const rule = { ...canary, parsed, source };
+        const owner = owners.isInvited(parsed.namespace, source.host) ? owners.ownerOf(source.host) : undefined;
+        for (const namespace of new Set([parsed.namespace, owner ?? parsed.namespace])) {
+          const key = `${namespace} ${locationKey(source)}`;
+          const older = this.#byLocation.get(key)?.parsed;
+          if (older === undefined) this.#byLocation.set(key, rule);
+          else if (older !== parsed) {
+            const other = describeIngress(older.ingress, parsed.namespace);
+            parsed.report("CanaryIgnored", `${describeLocation(source)}: the older ${other} is its canary`);
+          }
+        }
       }
     }
   }
 
   /** The canary for a rule of `main`. Reports the canary's annotations that `main` overrides. */
   of(main: ParsedIngress, rule: Rule): CanaryRule | undefined {
-    const canary = this.#byLocation.get(locationKey(rule));
+    const canary = this.#byLocation.get(`${main.namespace} ${locationKey(rule)}`);
     if (canary === undefined) return undefined;
     this.#used.add(canary);
     const { annotations, report } = canary.parsed;
@@ -41,7 +53,10 @@ export class Canaries {
       .names()
       .filter((name) => !isOwn(name) && annotations.peek(name) !== main.annotations.peek(name));
     if (overridden.length > 0)
-      report("AnnotationIgnored", `a canary inherits these from Ingress ${main.name}: ${overridden.join(", ")}`);
+      report(
+        "AnnotationIgnored",
+        `a canary inherits these from ${describeIngress(main.ingress, canary.parsed.namespace)}: ${overridden.join(", ")}`,
+      );
     return canary;
   }
 
@@ -51,7 +66,8 @@ export class Canaries {
     for (const canary of this.#byLocation.values()) {
       const { parsed, source } = canary;
       if (this.#used.has(canary) || (source.type === "Default" && used.has(parsed))) continue;
-      const message = "no main Ingress sends this host and path to a backend, so the canary gets no requests";
+      const message =
+        "no main Ingress of this namespace sends this host and path to a backend, so the canary gets no requests";
       parsed.report("CanaryIgnored", `${describeLocation(source)}: ${message}`);
     }
   }

@@ -1,8 +1,10 @@
-import { hostRedirect, redirectFilter, slashRedirect } from "../annotations/redirects.ts";
+import { hostRedirect, redirectFilter, slashRedirect, wwwAlias } from "../annotations/redirects.ts";
 import { type HostRoute, ingressHosts } from "../hosts.ts";
 import type { HttpHost, HttpPathMatch } from "../http_state.ts";
 import { isForNginx } from "../ingress_classes.ts";
 import { challengePath } from "../managed_tls.ts";
+import { defaultBackendClaim } from "../owners/host_owners.ts";
+import { describeIngress } from "../report.ts";
 import {
   describeLocation,
   locationKey,
@@ -10,7 +12,7 @@ import {
   type Rule,
   withoutTrailingSlash,
 } from "./parsed_ingress.ts";
-import { pathMatches, regexHosts } from "./path_matches.ts";
+import { type IsRegexHost, pathMatches, regexHosts } from "./path_matches.ts";
 import { type ListenerContext, type RouteAction, redirectAction, ruleAction } from "./rule_routes.ts";
 
 const everyPath: HttpPathMatch = { type: "prefix", value: "/" };
@@ -30,13 +32,29 @@ export function listenerHosts(
   // An HTTPS-only Ingress redirects HTTP requests, unless another Ingress serves the same path over HTTP.
   const redirected = listener.isSecure ? [] : ingresses.filter((parsed) => !isServed(parsed));
   const inOrder = [...ingresses.filter(isServed), ...redirected];
-  const table = new ListenerTable(listener, regexHosts(ingresses), new Set(redirected));
-  for (const parsed of inOrder) table.addAppRoot(parsed);
-  for (const parsed of inOrder) table.addRules(parsed);
+  const { owners } = listener;
+  const table = new ListenerTable(listener, regexHosts(ingresses, owners), new Set(redirected));
+  /** The rules of a host's owner come before those of its guests, whatever their age. */
+  const ownersFirst = (rulesOf: (parsed: ParsedIngress) => readonly Rule[]) => {
+    const claims = inOrder.flatMap((parsed) => rulesOf(parsed).map((rule) => ({ parsed, rule })));
+    const rank = ({ parsed, rule: { host, type } }: Claim) => {
+      const owner = owners.ownerOf(host === "" && type === "Default" ? defaultBackendClaim : host);
+      return 2 * Number(!isServed(parsed)) + Number(owner !== parsed.namespace);
+    };
+    const ranked = Map.groupBy(claims, rank);
+    return [0, 1, 2, 3].flatMap((one) => ranked.get(one) ?? []);
+  };
+  for (const parsed of inOrder) table.addAppRoot(parsed, ingresses);
+  for (const { parsed, rule } of ownersFirst(({ rules }) => rules)) table.addRule(parsed, rule);
   table.addPathsWithoutSlash();
   for (const parsed of inOrder) table.addWwwRedirects(parsed, ingresses);
-  for (const parsed of inOrder) table.addDefaults(parsed, ingresses);
-  return ingressHosts([...challenges, ...table.rules, ...table.widenedExactRules], table.defaults);
+  for (const { parsed, rule } of ownersFirst(({ defaults }) => defaults)) table.addDefault(parsed, rule, ingresses);
+  return ingressHosts([...challenges, ...table.rules, ...table.widenedExactRules], table.defaults, owners);
+}
+
+/** "the older Ingress shop/web", or "an Ingress in namespace shop". */
+function describeWinner(winner: ParsedIngress, { namespace }: ParsedIngress): string {
+  return `${winner.namespace === namespace ? "the older" : "an"} ${describeIngress(winner.ingress, namespace)}`;
 }
 
 class ListenerTable {
@@ -45,57 +63,66 @@ class ListenerTable {
   readonly widenedExactRules: HostRoute[] = [];
   readonly defaults: HostRoute[] = [];
   readonly #listener: ListenerContext;
-  readonly #regexHosts: ReadonlySet<string>;
+  readonly #isRegexHost: IsRegexHost;
   readonly #httpsOnly: ReadonlySet<ParsedIngress>;
   readonly #claims = new Map<string, Claim>();
   /** Rules that match their path as text, and whose path ends with a slash. */
   readonly #directories: Claim[] = [];
 
-  constructor(listener: ListenerContext, regexHosts: ReadonlySet<string>, httpsOnly: ReadonlySet<ParsedIngress>) {
+  constructor(listener: ListenerContext, isRegexHost: IsRegexHost, httpsOnly: ReadonlySet<ParsedIngress>) {
     this.#listener = listener;
-    this.#regexHosts = regexHosts;
+    this.#isRegexHost = isRegexHost;
     this.#httpsOnly = httpsOnly;
   }
 
-  /** As in ingress-nginx, app-root applies to the whole host, before any rule. */
-  addAppRoot(parsed: ParsedIngress): void {
+  /** As in ingress-nginx, app-root applies to the whole host, before any rule. A guest's gives way to others. */
+  addAppRoot(parsed: ParsedIngress, all: readonly ParsedIngress[]): void {
     const { appRoot } = parsed.settings.redirects;
     if (appRoot === undefined) return;
     for (const host of parsed.hosts) {
       const rule = [...parsed.rules, ...parsed.defaults].find((one) => one.host === host);
       if (rule === undefined) continue;
+      const servesRoot = (one: Rule) => one.host === host && one.path === "/";
+      const rival = all.find(
+        (other) =>
+          !this.#listener.owners.governs(parsed.namespace, other.namespace, host) &&
+          (other.rules.some(servesRoot) || other.defaults.some(servesRoot)),
+      );
+      if (rival !== undefined) {
+        const reason = `namespace "${rival.namespace}" serves the path / of ${host || "every host"}`;
+        parsed.report("AnnotationIgnored", `app-root has no effect: ${reason}`);
+        continue;
+      }
       const older = this.#claim(`${host} app-root`, { parsed, rule })?.parsed;
       if (older === undefined) {
         const action = redirectAction(parsed, [redirectFilter(appRoot, rule.variables)], this.#listener);
         this.#add({ host, key: `ingress/${parsed.name}/app-root` }, { type: "exact", value: "/" }, action);
       } else if (older.settings.redirects.appRoot?.url !== appRoot.url)
-        parsed.report("PathTaken", `${host || "every host"}: the app-root of the older Ingress ${older.name} applies`);
+        parsed.report("PathTaken", `${host || "every host"}: the app-root of ${describeWinner(older, parsed)} applies`);
     }
   }
 
-  addRules(parsed: ParsedIngress): void {
-    for (const rule of parsed.rules) {
-      const older = this.#claim(locationKey(rule), { parsed, rule });
-      if (older !== undefined && older.parsed !== parsed && !this.#httpsOnly.has(parsed))
-        parsed.report(
-          "PathTaken",
-          `${describeLocation(rule)}: the older Ingress ${older.parsed.name} has it. Remove it from one of the two`,
-        );
-      // A text prefix also matches paths that a Prefix does not.
-      const isWider = older?.rule.type === "Prefix" && rule.type === "ImplementationSpecific" && rule.path !== "/";
-      if (older !== undefined && !isWider) continue;
-      const action = ruleAction(parsed, rule, this.#listener);
-      const paths = pathMatches(parsed, rule, this.#regexHosts.has(rule.host));
-      for (const path of paths)
-        this.#add(
-          rule,
-          path,
-          action,
-          rule.type === "Exact" && path.type === "regex" ? this.widenedExactRules : this.rules,
-        );
-      if (paths.every(({ type, value }) => type !== "regex" && /.\/$/.test(value)))
-        this.#directories.push({ parsed, rule });
-    }
+  addRule(parsed: ParsedIngress, rule: Rule): void {
+    const older = this.#claim(locationKey(rule), { parsed, rule });
+    if (older !== undefined && older.parsed !== parsed && !this.#httpsOnly.has(parsed))
+      parsed.report(
+        "PathTaken",
+        `${describeLocation(rule)}: ${describeWinner(older.parsed, parsed)} has it. Remove it from one of the two`,
+      );
+    // A text prefix also matches paths that a Prefix does not.
+    const isWider = older?.rule.type === "Prefix" && rule.type === "ImplementationSpecific" && rule.path !== "/";
+    if (older !== undefined && !isWider) return;
+    const action = ruleAction(parsed, rule, this.#listener);
+    const paths = pathMatches(parsed, rule, this.#isRegexHost(parsed.namespace, rule.host));
+    for (const path of paths)
+      this.#add(
+        rule,
+        path,
+        action,
+        rule.type === "Exact" && path.type === "regex" ? this.widenedExactRules : this.rules,
+      );
+    if (paths.every(({ type, value }) => type !== "regex" && /.\/$/.test(value)))
+      this.#directories.push({ parsed, rule });
   }
 
   /** If only "/docs/" has a rule, nginx redirects "/docs" to it. Other Ingresses serve it like a Prefix would. */
@@ -121,12 +148,14 @@ class ListenerTable {
     const ignore = (reason: string) =>
       parsed.report("AnnotationIgnored", `from-to-www-redirect has no effect: ${reason}`);
     for (const to of parsed.hosts) {
-      const from = to.startsWith("www.") ? to.slice(4) : `www.${to}`;
+      const from = wwwAlias(to);
       // cert-manager's temporary Ingress for a challenge does not take the host.
       const takesHost = ({ host, path }: Rule) => host === from && !path.startsWith(challengePath);
       const owner = all.find(({ rules, defaults }) => rules.some(takesHost) || defaults.some(takesHost));
-      if (to === "" || to.startsWith("*.")) ignore(`it needs a full hostname, not "${to}"`);
-      else if (owner !== undefined) ignore(`Ingress ${owner.name} serves ${from}`);
+      const { owners } = this.#listener;
+      if (from === undefined) ignore(`it needs a full hostname, not "${to}"`);
+      else if (!owners.allows(parsed.namespace, from)) ignore(owners.refusal(parsed.namespace, from));
+      else if (owner !== undefined) ignore(`${describeIngress(owner.ingress, parsed.namespace)} serves ${from}`);
       else {
         const action = redirectAction(parsed, [hostRedirect(to)], this.#listener);
         this.#add({ host: from, key: `ingress/${parsed.name}/www` }, everyPath, action);
@@ -134,19 +163,17 @@ class ListenerTable {
     }
   }
 
-  addDefaults(parsed: ParsedIngress, all: readonly ParsedIngress[]): void {
-    for (const rule of parsed.defaults) {
-      const bypassed = parsed.hosts.includes(rule.host) ? undefined : bypassedIngress(parsed, rule, all);
-      if (bypassed !== undefined) {
-        const reason = `through other hosts, clients could bypass the access control of Ingress ${bypassed.name}`;
-        parsed.report("DefaultBackendLimited", `the default backend serves only ${parsed.hosts.join(", ")}: ${reason}`);
-        continue;
-      }
-      const older = this.#claim(locationKey(rule), { parsed, rule })?.parsed;
-      if (older === undefined) this.#add(rule, everyPath, ruleAction(parsed, rule, this.#listener), this.defaults);
-      else if (parsed.hosts.length === 0 && !this.#httpsOnly.has(parsed))
-        parsed.report("DefaultBackendTaken", `the default backend of the older Ingress ${older.name} applies`);
+  addDefault(parsed: ParsedIngress, rule: Rule, all: readonly ParsedIngress[]): void {
+    const bypassed = parsed.hosts.includes(rule.host) ? undefined : bypassedIngress(parsed, rule, all);
+    if (bypassed !== undefined) {
+      const reason = `through other hosts, clients could bypass the access control of Ingress ${bypassed.name}`;
+      parsed.report("DefaultBackendLimited", `the default backend serves only ${parsed.hosts.join(", ")}: ${reason}`);
+      return;
     }
+    const older = this.#claim(locationKey(rule), { parsed, rule })?.parsed;
+    if (older === undefined) this.#add(rule, everyPath, ruleAction(parsed, rule, this.#listener), this.defaults);
+    else if (parsed.hosts.length === 0 && !this.#httpsOnly.has(parsed))
+      parsed.report("DefaultBackendTaken", `the default backend of ${describeWinner(older, parsed)} applies`);
   }
 
   /** Returns the earlier claim if there is one. */

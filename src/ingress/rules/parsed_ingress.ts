@@ -11,6 +11,7 @@ import { type IngressSettings, ingressSettings } from "../nginx_annotations.ts";
 
 /** An Ingress with its annotations read and its rules flattened. */
 export interface ParsedIngress extends AnnotationContext {
+  readonly namespace: string;
   /** "namespace/name" */
   readonly name: string;
   readonly annotations: Annotations;
@@ -69,7 +70,12 @@ export function parseIngress(context: AnnotationContext): ParsedIngress {
   const defaults = [...new Set([...hosts, ""])].flatMap((host) =>
     defaultBackend === undefined ? [] : [ruleOf(rules.length, { host, path: "/", type: "Default" }, defaultBackend)],
   );
-  return { ...context, name, annotations, settings, guards, isClosed, schemes, hosts, rules, defaults };
+  // An Ingress that only redirects needs no paths. The redirect never uses the backend.
+  if (defaultBackend === undefined && settings.redirects.everything !== undefined)
+    for (const host of hosts)
+      if (!rules.some((rule) => rule.host === host))
+        defaults.push(ruleOf(rules.length, { host, path: "/", type: "Default" }, {}));
+  return { ...context, namespace, name, annotations, settings, guards, isClosed, schemes, hosts, rules, defaults };
 }
 
 export const withoutTrailingSlash = (path: string) => path.replace(/(?<=.)\/+$/, "");

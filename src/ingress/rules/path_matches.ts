@@ -1,15 +1,23 @@
 import { needsRegex } from "../annotations/rewrites.ts";
 import type { HttpPathMatch } from "../http_state.ts";
 import { isForF5, isForNginx, isForTraefik } from "../ingress_classes.ts";
+import type { HostOwners } from "../owners/host_owners.ts";
 import { planRegex } from "../regex/regex_plan.ts";
 import { type ParsedIngress, type Rule, withoutTrailingSlash } from "./parsed_ingress.ts";
 
-/** In ingress-nginx, one path with use-regex or a rewrite turns every path of its host into a regular expression. */
-export function regexHosts(ingresses: readonly ParsedIngress[]): ReadonlySet<string> {
-  const rules = ingresses.flatMap(({ rules, settings }) =>
-    rules.filter(({ path }) => needsRegex(settings.rewrites, path)),
+export type IsRegexHost = (namespace: string, host: string) => boolean;
+
+/**
+ * In ingress-nginx, one path with use-regex or a rewrite turns every path of its host into a regular expression. Here
+ * only the host's owner does that to other namespaces.
+ */
+export function regexHosts(ingresses: readonly ParsedIngress[], owners: HostOwners): IsRegexHost {
+  const found = new Set(
+    ingresses.flatMap(({ namespace, rules, settings }) =>
+      rules.filter(({ path }) => needsRegex(settings.rewrites, path)).map(({ host }) => `${namespace} ${host}`),
+    ),
   );
-  return new Set(rules.map(({ host }) => host));
+  return (namespace, host) => found.has(`${namespace} ${host}`) || found.has(`${owners.ownerOf(host) ?? ""} ${host}`);
 }
 
 /** The paths that a rule matches. Reports a regular expression that cannot be used. */

@@ -1,4 +1,5 @@
 /** What the routes of one rule do on one listener. Filters are in the order of nginx's phases. */
+
 import { consoleBackend, consoleHosts } from "../../kinds/networking/console_ingress.ts";
 import { type BalancingSettings, balancingOf } from "../annotations/balancing.ts";
 import { closed } from "../annotations/closing.ts";
@@ -8,7 +9,8 @@ import { traefikBackend } from "../annotations/traefik_services.ts";
 import { connectionOf } from "../annotations/upstream.ts";
 import { apiServerBackend } from "../console_routes.ts";
 import type { HttpBackend, HttpFilter, HttpRoute } from "../http_state.ts";
-import { challengePath } from "../managed_tls.ts";
+import { isChallengePath } from "../managed_tls.ts";
+import type { HostOwners } from "../owners/host_owners.ts";
 import { findServicePort } from "../service_backends.ts";
 import type { Canaries } from "./canaries.ts";
 import type { ParsedIngress, Rule } from "./parsed_ingress.ts";
@@ -19,6 +21,7 @@ export type RouteAction = Omit<HttpRoute, "key" | "path">;
 export interface ListenerContext {
   readonly isSecure: boolean;
   hasCertificate(host: string): boolean;
+  readonly owners: HostOwners;
   readonly canaries: Canaries;
 }
 
@@ -60,11 +63,9 @@ export function redirectAction(parsed: ParsedIngress, filters: HttpFilter[], lis
   return { filters: withGuards(parsed.guards, isServed ? filters : [httpsRedirect], listener), backends: [] };
 }
 
-/** As in ingress-nginx, the path that cert-manager adds to an Ingress for a challenge needs no authentication. */
+/** As in ingress-nginx, a rule for ACME challenges needs no authentication. */
 function guardsOf({ guards }: ParsedIngress, rule: Rule, { isSecure }: ListenerContext): readonly HttpFilter[] {
-  const isSolver =
-    rule.path.startsWith(challengePath) && rule.variables.service_name.startsWith("cm-acme-http-solver-");
-  if (!isSolver) return guards;
+  if (!isChallengePath(rule.path)) return guards;
   const skipped = ["basicAuth", "forwardAuth", "satisfyAny", ...(isSecure ? [] : ["clientCertificate"])];
   return guards.filter(({ type }) => !skipped.includes(type));
 }
@@ -78,7 +79,7 @@ function withGuards(guards: readonly HttpFilter[], filters: HttpFilter[], { isSe
 function needsHttps({ settings, schemes }: ParsedIngress, { host, path }: Rule, listener: ListenerContext): boolean {
   if (listener.isSecure) return false;
   if (!schemes.http) return true;
-  if (`${path}/`.startsWith(challengePath)) return false;
+  if (isChallengePath(path)) return false;
   const { https } = settings.redirects;
   return https === "always" || (https === "withTls" && listener.hasCertificate(host));
 }

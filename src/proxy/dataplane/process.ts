@@ -5,6 +5,7 @@ import { Resolver } from "../../dns/resolver.ts";
 import { type Clock, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import type { Random } from "../../env/random.ts";
+import { cachedInterfaces } from "../../env/real/net/interfaces.ts";
 import type { ProxyState } from "../state.ts";
 import { type Hello, protocolVersion, type Request } from "./control/protocol.ts";
 import { serveControl } from "./control/server.ts";
@@ -89,7 +90,18 @@ export async function runProxyProcess(options: ProxyProcessOptions): Promise<voi
         : (await import("./http/transport/wire_node.ts")).nodeWires;
       const accessLogPath = join(options.directory, "access.log");
       const lookup = (name: string) => resolver.lookup(name);
-      return new IngressProxy({ wires, clock, random: options.random, log, budget, accessLogPath, lookup });
+      const localAddresses = () =>
+        Object.values(cachedInterfaces()).flatMap((all = []) => all.map(({ address }) => address));
+      return new IngressProxy({
+        wires,
+        clock,
+        random: options.random,
+        log,
+        budget,
+        accessLogPath,
+        lookup,
+        localAddresses,
+      });
     },
     startThread: isBun && entry !== undefined ? (budget) => startThread(budget, entry) : undefined,
     clock,

@@ -21,6 +21,7 @@ import { selfSigned } from "./tls/self_signed.ts";
 import type { KeyPair, Wires } from "./transport/wire.ts";
 import { BackendResolver, type Lookup } from "./upstream/backend_resolver.ts";
 import { Endpoints } from "./upstream/endpoints.ts";
+import { RestrictedTargets } from "./upstream/restricted_targets.ts";
 
 export interface IngressProxyOptions {
   readonly wires: Wires;
@@ -33,6 +34,8 @@ export interface IngressProxyOptions {
   readonly budget: ConnectionBudget;
   /** For backends outside the cluster. */
   readonly lookup: Lookup;
+  /** The IP addresses of all interfaces of this host. */
+  readonly localAddresses?: () => readonly string[];
 }
 
 /** How often a port is tried that another program had. */
@@ -44,6 +47,7 @@ export class IngressProxy implements HttpServer {
   readonly #options: IngressProxyOptions;
   readonly #listenerOptions: ListenerOptions;
   readonly #endpoints: Endpoints;
+  readonly #restricted: RestrictedTargets;
   readonly #backends: Backends;
   readonly #metrics = new Map<string, RouteMetrics>();
   readonly #listeners = new Map<string, Listener>();
@@ -89,7 +93,13 @@ export class IngressProxy implements HttpServer {
       clusterNetworks: () => edge.settings.clusterNetworks,
       warn: (message, fields) => edge.warn(message, fields),
     });
-    this.#endpoints = new Endpoints({ wires, clock, addressesOf: (name) => names.addressesOf(name) });
+    this.#restricted = new RestrictedTargets(options.localAddresses ?? (() => []));
+    this.#endpoints = new Endpoints({
+      wires,
+      clock,
+      addressesOf: (name) => names.addressesOf(name),
+      isRestricted: (address, port) => this.#restricted.has(address, port),
+    });
     this.#backends = new Backends(this.#endpoints, monotonicMs);
     this.#pairs = new KeyPairs((hosts, reason) => log.warn("cannot use a TLS certificate", { hosts, reason }));
     this.#certificates = this.#certificatesOf([]);
@@ -130,6 +140,7 @@ export class IngressProxy implements HttpServer {
     this.#certificates = this.#certificatesOf(state.certificates);
     this.#clientTrusts = new ClientTrusts(state.listeners, this.#clientTrusts);
     this.#edge.configure(state.settings);
+    this.#restricted.configure(state.restrictedFrontends);
     const hasPreamble = this.#edge.settings.proxyProtocolFrom.length > 0;
     const wanted = new Map<string, Listener>();
     const backends: HttpBackend[] = [];

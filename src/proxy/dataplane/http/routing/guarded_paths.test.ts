@@ -8,7 +8,7 @@ import { basicAuth, credentials, host, IngressBench, nginxIngress } from "./ingr
 import { percentDecoded } from "./request_path.ts";
 import { RouteTable } from "./route_table.ts";
 
-const solver = "cm-acme-http-solver-x";
+const solver = "solver";
 let bench: IngressBench;
 beforeAll(async () => {
   bench = await IngressBench.start({ web: 1, other: 1, [solver]: 1 });
@@ -152,7 +152,7 @@ test("a broad regular expression does not hide a guarded path with a dot", async
   expect([await status("/.env"), await status("/x")]).toEqual([401, 200]);
 });
 
-test("cert-manager's challenge path in a guarded Ingress needs no password", async () => {
+test("an ACME challenge path in a guarded Ingress needs no password", async () => {
   const path = "/.well-known/acme-challenge/token";
   await bench.apply(
     nginxIngress("site", basicAuth, { paths: [{ path, type: "ImplementationSpecific", to: solver }, { to: "web" }] }),

@@ -25,6 +25,8 @@ export interface EndpointOptions {
   readonly clock: Clock;
   /** For an endpoint that has a DNS name in place of an address. */
   readonly addressesOf: (name: string) => Promise<readonly string[]>;
+  /** Whether a connection would bypass a NetworkPolicy. */
+  readonly isRestricted: (address: string, port: number) => boolean;
 }
 
 /** Free connections of one endpoint, and for how long. Servers close theirs after 5 s and more. */
@@ -138,6 +140,10 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
 
   #dial(address: string, outcome: WireOutcome): { cancel(): void } {
     const { port, protocol, isNamed, tls: { serverName = isNamed ? this.address : "", verify } = {} } = this.#target;
+    if (this.#options.isRestricted(address, port)) {
+      const error = new Error(`${address}:${port} forwards to pods with a NetworkPolicy: use their Service's name`);
+      return this.#options.clock.schedule(0, () => outcome.failed(error));
+    }
     const tls = { serverName, protocols: protocol === "h2" ? ["h2"] : [], verify };
     const isSecure = protocol === "https" || protocol === "h2";
     return this.#options.wires.connect({ address, port, ...(isSecure ? { tls } : {}) }, outcome);

@@ -1,0 +1,40 @@
+import type { Client } from "../../client/client.ts";
+import { type HostOwners, markerNamespace } from "../../ingress/owners/host_owners.ts";
+import { type Namespace, namespaceKind } from "../../kinds/core/namespace.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import {
+  formatHostRecord,
+  type HostRoles,
+  hostRecordAnnotation,
+  recordedHosts,
+} from "../../kinds/networking/host_record.ts";
+import { Failures } from "../failures.ts";
+
+/**
+ * Stores the owners of hostnames in the Namespaces. It tries every namespace, and then rejects if a write has failed.
+ * Nodes may see any prefix of the writes, so a new owner is written after the others' roles, and the marker last.
+ */
+export async function writeHostRecords(
+  client: Client,
+  owners: HostOwners,
+  namespaces: readonly Observed<Namespace>[],
+): Promise<void> {
+  const records = owners.records();
+  const changes = namespaces.flatMap((namespace) => {
+    const { name, uid, annotations } = namespace.metadata;
+    const roles: HostRoles = records.get(name) ?? new Map();
+    const text = roles.size > 0 || name === markerNamespace ? formatHostRecord(uid, roles) : undefined;
+    if (text === annotations?.[hostRecordAnnotation]) return [];
+    const before = recordedHosts(namespace);
+    const isMarker = name === markerNamespace && before === undefined;
+    const gains = [...roles].some(([host, role]) => role === "owner" && before?.get(host) !== "owner");
+    return { name, text, isMarker, order: isMarker ? 2 : Number(gains) };
+  });
+  const failures = new Failures();
+  for (const { name, text, isMarker } of changes.sort((a, b) => a.order - b.order)) {
+    if (isMarker && !failures.isEmpty) break;
+    const patch = { metadata: { annotations: { [hostRecordAnnotation]: text ?? null } } };
+    await failures.attempt(() => client.patch(namespaceKind, { name }, "application/merge-patch+json", patch));
+  }
+  failures.throwFirst();
+}

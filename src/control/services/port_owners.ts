@@ -1,0 +1,133 @@
+/** Decides which Service holds each port of the nodes and of external addresses. Pure. DESIGN.md has the rules. */
+import type { Node } from "../../kinds/core/node.ts";
+import { frontendName, heldPortsOf, isApiService, portName } from "../../kinds/core/service/held_ports.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { ObservedService } from "./service_pods.ts";
+
+export interface PortView {
+  readonly services: readonly ObservedService[];
+  readonly nodes: readonly Observed<Node>[];
+  /** The TCP ports on which the servers listen. */
+  readonly serverPorts: readonly number[];
+  /** Whether the Service's load balancer uses the addresses of the nodes. */
+  usesNodes(service: ObservedService): boolean;
+}
+
+interface Holding {
+  readonly service: ObservedService;
+  /** Undefined: the addresses of all nodes. */
+  readonly address: string | undefined;
+  /** The API allocates node ports, so they need no record. */
+  readonly isNodePort?: true;
+}
+
+export const portsOf = ({ spec }: ObservedService): string[] => (spec.ports ?? []).map(portName);
+
+export function addressesOf({ status }: ObservedService): string[] {
+  return (status.loadBalancer?.ingress ?? []).flatMap(({ ip }) => (ip ? [ip] : []));
+}
+
+export function nodePortsOf({ spec: { ports = [], healthCheckNodePort } }: ObservedService): string[] {
+  return [
+    ...ports.flatMap(({ nodePort, protocol }) => (nodePort ? portName({ port: nodePort, protocol }) : [])),
+    ...(healthCheckNodePort ? [portName({ port: healthCheckNodePort })] : []),
+  ];
+}
+
+export function olderFirst({ metadata: a }: ObservedService, { metadata: b }: ObservedService): number {
+  if (a.creationTimestamp !== b.creationTimestamp) return a.creationTimestamp < b.creationTimestamp ? -1 : 1;
+  return `${a.namespace}/${a.name}` < `${b.namespace}/${b.name}` ? -1 : 1;
+}
+
+/** Names an object in a message for `reader`. Of another namespace, it reveals only the namespace. */
+export function describeHolder(
+  kind: "Service" | "pod",
+  { namespace, name }: { readonly namespace?: string | undefined; readonly name: string },
+  reader: ObservedService,
+): string {
+  return namespace === reader.metadata.namespace
+    ? `${kind} ${namespace}/${name}`
+    : `a ${kind} in namespace "${namespace}"`;
+}
+
+/** Starts with what Services hold already. The plans then add what they grant. */
+export class PortOwners {
+  readonly #byPort = new Map<string, Holding[]>();
+  readonly #held = new Map<ObservedService, Set<string>>();
+  readonly #nodeAddresses: ReadonlySet<string | undefined>;
+  readonly #serverPorts: ReadonlySet<string>;
+
+  constructor({ services, nodes, serverPorts, usesNodes }: PortView) {
+    this.#nodeAddresses = new Set(nodes.flatMap(({ status }) => status.addresses?.map(({ address }) => address) ?? []));
+    this.#serverPorts = new Set(serverPorts.map((port) => portName({ port })));
+    const inOrder = services.filter((service) => !isApiService(service)).sort(olderFirst);
+    const balancerAddresses = (service: ObservedService) => (usesNodes(service) ? [undefined] : addressesOf(service));
+    for (const service of inOrder) {
+      const record = heldPortsOf(service);
+      if (record === undefined) continue;
+      const addresses = new Set([...balancerAddresses(service), ...(service.spec.externalIPs ?? [])]);
+      const ports = new Set(portsOf(service));
+      for (const entry of record) {
+        const [, address, port = ""] = /^(?:(.*):)?(.*)$/.exec(entry) ?? [];
+        if (addresses.has(address) && ports.has(port)) this.hold(service, address, port);
+      }
+    }
+    for (const service of inOrder)
+      for (const port of nodePortsOf(service)) this.#add(port, { service, address: undefined, isNodePort: true });
+    // An earlier release gave these Services their addresses.
+    for (const service of inOrder)
+      if (heldPortsOf(service) === undefined && addressesOf(service).length > 0)
+        for (const address of balancerAddresses(service))
+          for (const port of portsOf(service)) this.hold(service, address, port);
+  }
+
+  isNodeAddress(address: string | undefined): boolean {
+    return address === undefined || this.#nodeAddresses.has(address);
+  }
+
+  isServerPort(port: string): boolean {
+    return this.#serverPorts.has(port);
+  }
+
+  /** Describes who else holds the port, for a message to `service`. Undefined if the Service may have it. */
+  holderOf(service: ObservedService, address: string | undefined, port: string): string | undefined {
+    if (this.isNodeAddress(address) && this.isServerPort(port)) return "the Wherry server";
+    const overlaps = (other: string | undefined) =>
+      other === address ||
+      (other === undefined ? this.isNodeAddress(address) : address === undefined && this.isNodeAddress(other));
+    const isRelevant = (one: Holding) =>
+      one.service === service ? !one.isNodePort && one.address === address : overlaps(one.address);
+    // The earliest holding decides: a later node port does not displace it.
+    const first = this.#byPort.get(port)?.find(isRelevant);
+    if (first === undefined || first.service === service) return undefined;
+    return `${first.isNodePort ? "the node port of " : ""}${describeHolder("Service", first.service.metadata, service)}`;
+  }
+
+  /** Does nothing if the port has another holder. */
+  hold(service: ObservedService, address: string | undefined, port: string): void {
+    if (this.holds(service, address, port) || this.holderOf(service, address, port) !== undefined) return;
+    this.#add(port, { service, address });
+    this.#held.set(service, (this.#held.get(service) ?? new Set<string>()).add(frontendName(address, port)));
+  }
+
+  holds(service: ObservedService, address: string | undefined, port: string): boolean {
+    return this.#held.get(service)?.has(frontendName(address, port)) === true;
+  }
+
+  release(service: ObservedService, address: string, port: string): void {
+    const others = this.#byPort.get(port)?.filter((one) => one.service !== service || one.address !== address);
+    this.#byPort.set(port, others ?? []);
+    this.#held.get(service)?.delete(frontendName(address, port));
+  }
+
+  /** The Service's record. */
+  heldBy(service: ObservedService): ReadonlySet<string> {
+    return this.#held.get(service) ?? new Set();
+  }
+
+  #add(port: string, holding: Holding): void {
+    const holdings = this.#byPort.get(port);
+    if (holdings === undefined) this.#byPort.set(port, [holding]);
+    else holdings.push(holding);
+  }
+}

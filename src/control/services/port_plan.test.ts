@@ -1,0 +1,139 @@
+import { describe, expect, test } from "bun:test";
+import { reportAnnotations } from "../../kinds/core/host_report.ts";
+import type { Node } from "../../kinds/core/node.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import { formatHeldPorts, heldPortsCondition } from "../../kinds/core/service/held_ports.ts";
+import type { Service } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { AddressPool } from "./load_balancer_pool.ts";
+import { type PortPlanView, planPorts } from "./port_plan.ts";
+
+const [a, b, outside] = ["192.0.2.1", "192.0.2.2", "198.51.100.1"];
+const metadataOf = (namespace: string, name: string, year = 2026) => ({
+  namespace,
+  name,
+  uid: `${namespace}/${name}`,
+  resourceVersion: "1",
+  creationTimestamp: `${year}-01-01T00:00:00Z`,
+});
+const nodes = [a, b].map(
+  (address): Observed<Node> => ({
+    apiVersion: "v1",
+    kind: "Node",
+    metadata: { ...metadataOf("", address), annotations: reportAnnotations({ ports: ["22/TCP"], networks: [] }) },
+    spec: { podCIDR: "10.42.0.0/24" },
+    status: { addresses: [{ type: "InternalIP", address }], conditions: [{ type: "Ready", status: "True" }] },
+  }),
+);
+
+type Spec = NonNullable<Service["spec"]>;
+const balancer = (...ports: number[]): Spec => ({ type: "LoadBalancer", ports: ports.map((port) => ({ port })) });
+const external = (address: string, port: number): Spec => ({ externalIPs: [address], ports: [{ port }] });
+const nodePort = (port: number): Spec => ({ type: "NodePort", ports: [{ port: 1, nodePort: port }] });
+
+/** Keeps nothing between passes but the statuses, as after a change of the leader. */
+class Cluster {
+  readonly #services = new Map<string, Observed<Service>>();
+  view: Partial<PortPlanView> = {};
+
+  constructor(isUpgrade = false) {
+    this.put("default", { clusterIP: "10.43.0.1" });
+    if (!isUpgrade) this.plan();
+  }
+
+  /** The thief's Service is the oldest. */
+  put(namespace: string, spec: Spec, annotations: Record<string, string> = {}): this {
+    const name = namespace === "default" ? "kubernetes" : "web";
+    const metadata = { ...metadataOf(namespace, name, namespace === "thief" ? 2000 : 2026), annotations };
+    const status = this.#services.get(namespace)?.status ?? {};
+    this.#services.set(namespace, { apiVersion: "v1", kind: "Service", metadata, spec, status });
+    return this;
+  }
+
+  plan() {
+    const base = { nodes, hostPods: [], serverPorts: [6443], httpPorts: [80], assignsAddresses: true };
+    const services = [...this.#services.values()];
+    const plans = planPorts({ ...base, nodesWithEndpoints: () => new Set(), services, ...this.view });
+    const results = plans.map(({ service, addresses, held, problem, conflicts }) => {
+      const { namespace = "" } = service.metadata;
+      const record = { type: heldPortsCondition, status: "True", reason: "Held", lastTransitionTime: "" };
+      const conditions = [{ ...record, message: formatHeldPorts(held) }];
+      const loadBalancer = { ingress: addresses.map((ip) => ({ ip })) };
+      this.#services.set(namespace, { ...service, status: { conditions, loadBalancer } });
+      return [namespace, { addresses, held: [...held], refusal: problem?.message ?? conflicts[0] }] as const;
+    });
+    return Object.fromEntries(results);
+  }
+}
+
+describe("the holder keeps a port against an older Service", () => {
+  const ways = { balancer: balancer(30080), "external IP": external(a, 30080), "node port": nodePort(30080) };
+  // The API itself refuses a node port that is allocated.
+  for (const [holds, held] of Object.entries(ways))
+    for (const [asks, asked] of Object.entries(ways))
+      if (holds !== "node port" || asks !== "node port")
+        test(`${holds} against ${asks}`, () => {
+          const cluster = new Cluster().put("thief", balancer(7101)).put("shop", held);
+          const { shop } = cluster.plan();
+          expect(shop?.refusal).toBeUndefined();
+          cluster.put("thief", { ...asked, ports: [{ port: 7101 }, ...(asked.ports ?? [])] });
+          for (const plan of [cluster.plan(), cluster.plan()]) {
+            expect(plan.shop).toEqual(shop);
+            expect(plan.thief?.refusal).toContain('a Service in namespace "shop"');
+            expect(plan.thief?.held.join()).not.toContain("30080");
+          }
+          expect(cluster.put("shop", {}).plan().thief?.refusal).toBeUndefined();
+        });
+});
+
+test.each([
+  [b, 6443, "the Wherry server"],
+  [outside, 6443, "the Wherry server"],
+  [b, 80, "Ingresses or Gateways"],
+  [b, 22, `a process on ${b}`],
+  ["10.43.0.1", 443, "a Service's cluster IP"],
+  ["10.42.0.7", 443, "the pod network"],
+])("an external IP cannot have %s:%d", (address, port, holder) => {
+  const { thief } = new Cluster().put("thief", external(address, port)).plan();
+  expect([thief?.held, thief?.refusal]).toEqual([
+    [],
+    `port ${port}/TCP of the external IP ${address} is taken by ${holder}`,
+  ]);
+});
+
+test("an upgrade keeps the external IPs that were forwarded, except on the servers' ports", () => {
+  const cluster = new Cluster(true).put("shop", external(a, 80)).put("thief", external(b, 6443));
+  for (const plan of [cluster.plan(), cluster.plan()])
+    expect([plan.shop?.held, plan.thief?.held]).toEqual([[`${a}:80/TCP`], []]);
+});
+
+test("Services can have one port on different addresses, and neither can then take it on all nodes", () => {
+  const cluster = new Cluster()
+    .put("shop", external(a, 81))
+    .put("thief", external(b, 81))
+    .put("blog", external(outside, 81));
+  expect(Object.values(cluster.plan()).flatMap(({ refusal }) => refusal ?? [])).toEqual([]);
+  expect(cluster.put("thief", { ...balancer(81), externalIPs: [b] }).plan().thief?.addresses).toEqual([]);
+});
+
+test("a load balancer keeps its port while it has no ready pod, and against another namespace's host port", () => {
+  const cluster = new Cluster().put("shop", balancer(81));
+  cluster.plan();
+  const spec = { nodeName: a, containers: [{ name: "c", image: "x", ports: [{ containerPort: 1, hostPort: 81 }] }] };
+  const pod: Observed<Pod> = { apiVersion: "v1", kind: "Pod", metadata: metadataOf("thief", "p"), spec, status: {} };
+  cluster.view = { hostPods: [pod] };
+  expect(cluster.plan().shop?.addresses).toEqual([a, b]);
+  cluster.put("shop", { ...balancer(81), externalTrafficPolicy: "Local" }).put("thief", balancer(81));
+  for (const plan of [cluster.plan(), cluster.plan()])
+    expect([plan.shop?.held, plan.thief?.held]).toEqual([["81/TCP"], []]);
+});
+
+test("a pool address's port stays with its holder against a sharing Service and an external IP", () => {
+  const cluster = new Cluster();
+  cluster.view = { pool: AddressPool.parse([outside]) };
+  const sharing = { "metallb.io/allow-shared-ip": "key" };
+  const { shop, thief } = cluster.put("thief", balancer(81), sharing).put("shop", balancer(82), sharing).plan();
+  expect([shop?.addresses, thief?.addresses]).toEqual([[outside], [outside]]);
+  expect(cluster.put("thief", balancer(81, 82), sharing).plan().shop).toEqual(shop);
+  for (const port of [82, 83]) expect(cluster.put("thief", external(outside, port)).plan().thief?.held).toEqual([]);
+});

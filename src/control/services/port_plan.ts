@@ -1,0 +1,114 @@
+/** Plans everything that Services hold outside the cluster: load balancers first, then external IPs. Pure. */
+import { hostReportOf } from "../../kinds/core/host_report.ts";
+import { heldPortsOf, isApiService, portName } from "../../kinds/core/service/held_ports.ts";
+import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
+import { inTheWay, isOurs, type LoadBalancerView, planAddresses, selects, type Verdict } from "./load_balancer_plan.ts";
+import { addressesOf, describeHolder, nodePortsOf, olderFirst, PortOwners, portsOf } from "./port_owners.ts";
+import type { ObservedService } from "./service_pods.ts";
+
+export interface PortPlanView extends LoadBalancerView {
+  /** False if another controller gives all load balancers their addresses. */
+  readonly assignsAddresses: boolean;
+}
+
+export interface ServicePlan extends Verdict {
+  /** The entries of its record. */
+  readonly held: ReadonlySet<string>;
+  /** Why a node port or a port of an external IP is not forwarded. */
+  readonly conflicts: readonly string[];
+}
+
+/** The product of a Service's external IPs and ports. Each pair is a kernel rule on every node. */
+const maxExternalPorts = 10_000;
+
+const isExposed = ({ spec: { type, externalIPs }, status }: ObservedService) =>
+  type === "LoadBalancer" || type === "NodePort" || Boolean(externalIPs?.length || status.conditions?.length);
+
+/** One plan for each Service that has or had a port outside the cluster. The API's own Service comes last. */
+export function planPorts(view: PortPlanView): ServicePlan[] {
+  const { pool, assignsAddresses, serverPorts } = view;
+  const usesNodes = (service: ObservedService) => assignsAddresses && pool === undefined && isOurs(service);
+  const services = view.services.filter((service) => isExposed(service) && !isApiService(service)).sort(olderFirst);
+  const owners = new PortOwners({ ...view, services, usesNodes });
+  const verdicts = new Map((assignsAddresses ? planAddresses(view, owners) : []).map((one) => [one.service, one]));
+  const verdictOf = (service: ObservedService) => verdicts.get(service) ?? { service, addresses: addressesOf(service) };
+  for (const service of services) {
+    if (usesNodes(service) || service.spec.type !== "LoadBalancer") continue;
+    const { addresses } = verdictOf(service);
+    for (const port of portsOf(service)) {
+      for (const address of addressesOf(service))
+        if (!addresses.includes(address)) owners.release(service, address, port);
+      for (const address of addresses) owners.hold(service, address, port);
+    }
+  }
+  const api = view.services.find(isApiService);
+  const external = new ExternalIps(view, owners, heldPortsOf(api) !== undefined);
+  const plans = services.map((service): ServicePlan => {
+    const ofNodePorts = nodePortsOf(service).flatMap((port) => {
+      const holder = owners.holderOf(service, undefined, port);
+      return holder === undefined ? [] : `node port ${port} is taken by ${holder}`;
+    });
+    const conflicts = [...ofNodePorts, ...external.grant(service)];
+    return { ...verdictOf(service), held: owners.heldBy(service), conflicts };
+  });
+  if (api === undefined) return plans;
+  return [...plans, { ...verdictOf(api), held: new Set(serverPorts.map((port) => portName({ port }))), conflicts: [] }];
+}
+
+class ExternalIps {
+  readonly #view: PortPlanView;
+  readonly #owners: PortOwners;
+  readonly #hasRecords: boolean;
+  readonly #clusterIps: ReadonlySet<string | undefined>;
+
+  constructor(view: PortPlanView, owners: PortOwners, hasRecords: boolean) {
+    this.#view = view;
+    this.#owners = owners;
+    this.#hasRecords = hasRecords;
+    this.#clusterIps = new Set(view.services.map(({ spec }) => spec.clusterIP));
+  }
+
+  /** Gives the Service the free ports of its external IPs, and returns why it cannot have the others. */
+  grant(service: ObservedService): string[] {
+    const addresses = [...new Set(service.spec.externalIPs)].filter((address) => parseIpv4(address) !== undefined);
+    const ports = portsOf(service);
+    if (addresses.length * ports.length > maxExternalPorts)
+      return [`the external IPs times the ports of a Service may not exceed ${maxExternalPorts}`];
+    return addresses.flatMap((address) =>
+      ports.flatMap((port) => {
+        const holder = this.#reservation(service, address, port) ?? this.#holder(service, address, port);
+        if (holder === undefined) this.#owners.hold(service, address, port);
+        else this.#owners.release(service, address, port);
+        return holder === undefined ? [] : `port ${port} of the external IP ${address} is taken by ${holder}`;
+      }),
+    );
+  }
+
+  /** What even a record does not override. */
+  #reservation(service: ObservedService, address: string, port: string): string | undefined {
+    if (addressesOf(service).includes(address) && this.#owners.holds(service, address, port)) return undefined;
+    // On every address, because witnesses, joining nodes and the floating API address are not in a Node.
+    if (this.#owners.isServerPort(port)) return "the Wherry server";
+    if (this.#clusterIps.has(address)) return "a Service's cluster IP";
+    const isPodAddress = this.#view.nodes.some(
+      ({ spec }) => spec.podCIDR && cidrsOverlap(spec.podCIDR, `${address}/32`),
+    );
+    return isPodAddress ? "the pod network" : undefined;
+  }
+
+  #holder(service: ObservedService, address: string, port: string): string | undefined {
+    const { nodes, hostPods, httpPorts = [], pool } = this.#view;
+    const holder = this.#owners.holderOf(service, address, port);
+    // Before the first records, a Service keeps what an earlier release forwarded to it.
+    if (holder !== undefined || !this.#hasRecords || this.#owners.holds(service, address, port)) return holder;
+    if (pool?.has(address)) return "the load balancer pool";
+    const node = nodes.find(({ status }) => status.addresses?.some((one) => one.address === address));
+    if (node === undefined || this.#owners.holds(service, undefined, port)) return undefined;
+    if (httpPorts.some((one) => portName({ port: one }) === port)) return "Ingresses or Gateways";
+    const pods = hostPods.filter(({ spec }) => spec.nodeName === node.metadata.name);
+    const pod = pods.find((one) => inTheWay(one, service, [port]));
+    if (pod !== undefined) return describeHolder("pod", pod.metadata, service);
+    const isOwnProcess = pods.some((one) => one.spec.hostNetwork && selects(service, one));
+    return hostReportOf(node)?.ports.includes(port) && !isOwnProcess ? `a process on ${node.metadata.name}` : undefined;
+  }
+}

@@ -1,0 +1,78 @@
+/** Lists the hostnames that Ingresses, Gateways and routes use. Pure. */
+import type { Observed } from "../../kinds/kind.ts";
+import { consoleHosts } from "../../kinds/networking/console_ingress.ts";
+import { shareHostsAnnotation } from "../../kinds/networking/host_record.ts";
+import type { Ingress } from "../../kinds/networking/ingress.ts";
+import type { IngressClass } from "../../kinds/networking/ingress_class.ts";
+import { Annotations } from "../annotations/reader.ts";
+import { wwwAlias } from "../annotations/redirects.ts";
+import { attachments, servedGateways } from "../gateway/attachment.ts";
+import type { GatewayObjects } from "../gateway/gateway_objects.ts";
+import { servedIngresses } from "../ingress_classes.ts";
+import { isChallengePath, tlsOf } from "../managed_tls.ts";
+import { defaultBackendClaim, type HostClaim } from "./host_owners.ts";
+import { oversizedIngresses } from "./namespace_limits.ts";
+
+interface Claimant {
+  readonly namespace?: string | undefined;
+  readonly name: string;
+  readonly creationTimestamp: string;
+  readonly annotations?: Readonly<Record<string, string>> | undefined;
+}
+
+function claimsBy({ namespace = "", name, creationTimestamp, annotations }: Claimant) {
+  const sharedWith = annotations?.[shareHostsAnnotation]?.split(/[\s,]+/);
+  const since = `${creationTimestamp} ${namespace}/${name}`;
+  return (host: string, kind: HostClaim["kind"]): HostClaim => ({ namespace, host, kind, since, sharedWith });
+}
+
+export function ingressClaims(objects: {
+  readonly ingresses: readonly Observed<Ingress>[];
+  readonly classes: readonly Observed<IngressClass>[];
+}): HostClaim[] {
+  const servingOf = servedIngresses(objects.classes);
+  const served = objects.ingresses.filter((ingress) => servingOf(ingress) !== undefined);
+  const oversized = oversizedIngresses(served);
+  return served.flatMap((ingress) => (oversized.has(ingress) ? [] : claimsOfIngress(ingress)));
+}
+
+function claimsOfIngress(ingress: Observed<Ingress>): HostClaim[] {
+  const claim = claimsBy(ingress.metadata);
+  const reserved = consoleHosts(ingress);
+  if (reserved.length > 0) return reserved.map((host) => claim(host, "console"));
+  const { rules = [], defaultBackend } = ingress.spec;
+  const annotations = new Annotations(ingress.metadata.annotations ?? {});
+  const isCanary = annotations.flag("canary") === true;
+  const hasAliases = annotations.flag("from-to-www-redirect") === true;
+  const claims: HostClaim[] = [];
+  for (const rule of rules) {
+    const host = (rule.host ?? "").toLowerCase();
+    const isSolver = rule.http?.paths.every(({ path = "" }) => isChallengePath(path)) === true;
+    claims.push(claim(host, isCanary || isSolver ? "secondary" : "route"));
+    const alias = hasAliases ? wwwAlias(host) : undefined;
+    if (alias !== undefined) claims.push(claim(alias, "secondary"));
+  }
+  if (defaultBackend !== undefined && !isCanary) claims.push(claim("", "route"), claim(defaultBackendClaim, "route"));
+  for (const { hosts = [], secretName } of tlsOf(ingress))
+    if (secretName)
+      for (const host of hosts.length > 0 ? hosts : [""]) claims.push(claim(host.toLowerCase(), "certificate"));
+  return claims;
+}
+
+/** A listener's hostname is claimed by its Gateway. A narrower hostname is claimed by the route that names it. */
+export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices" | "secret">): HostClaim[] {
+  const unresolved = { ...objects, service: () => undefined, slices: () => [], secret: () => undefined };
+  const { listeners } = servedGateways(unresolved);
+  const claims: HostClaim[] = [];
+  for (const { gateway, hostname, id, isAccepted } of [...listeners.values()].flat())
+    if (isAccepted) claims.push({ ...claimsBy(gateway.metadata)(hostname, "route"), isDeep: true, listener: id });
+  for (const { route, parents } of attachments(unresolved, listeners)) {
+    const claim = claimsBy(route.metadata);
+    for (const { listener, hosts } of parents.flatMap((parent) => parent.listeners))
+      for (const host of hosts) {
+        const kind = host === listener.hostname ? "secondary" : "route";
+        claims.push({ ...claim(host, kind), isDeep: true, listener: listener.id });
+      }
+  }
+  return claims;
+}

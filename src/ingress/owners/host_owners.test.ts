@@ -1,0 +1,347 @@
+import { describe, expect, test } from "bun:test";
+import type { Namespace } from "../../kinds/core/namespace.ts";
+import type { Secret } from "../../kinds/core/secret.ts";
+import type { Gateway } from "../../kinds/gateway/gateway.ts";
+import type { GatewayClass } from "../../kinds/gateway/gateway_class.ts";
+import type { HTTPRoute } from "../../kinds/gateway/http_route.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { formatHostRecord, hostRecordAnnotation, shareHostsAnnotation } from "../../kinds/networking/host_record.ts";
+import type { Ingress } from "../../kinds/networking/ingress.ts";
+import { ownGatewayClass } from "../gateway/gateway_objects.ts";
+import { gatewayRoutes } from "../gateway/gateway_routes.ts";
+import { ingressRoutes } from "../ingress_routes.ts";
+import { mergedState } from "../merged_state.ts";
+import {
+  certificateSecret,
+  clusterOf,
+  type IngressSpecs,
+  ingressOf,
+  responseFor,
+  routeFor,
+  stored,
+} from "../objects.test_support.ts";
+import { gatewayClaims, ingressClaims } from "./host_claims.ts";
+import { HostOwners } from "./host_owners.ts";
+import { maxRoutes } from "./namespace_limits.ts";
+
+const host = "shop.example.com";
+const nginx = (values: Record<string, string>) =>
+  Object.fromEntries(Object.entries(values).map(([key, value]) => [`nginx.ingress.kubernetes.io/${key}`, value]));
+const share = (value: string) => ({ [shareHostsAnnotation]: value });
+const canary = nginx({ canary: "true", "canary-weight": "100" });
+
+/** Each namespace's Service has the namespace's name. */
+class Cluster {
+  readonly ingresses = new Map<string, Observed<Ingress>>();
+  readonly gateways: Observed<Gateway>[] = [];
+  readonly httpRoutes: Observed<HTTPRoute>[] = [];
+  readonly secrets: Observed<Secret>[] = [];
+  namespaces = ["kube-system", "shop", "blog", "thief", "infra"].map((name) =>
+    stored<Namespace>({ metadata: { name } }),
+  );
+
+  /** With the first records, unless it is being upgraded. */
+  constructor(isUpgrade = false) {
+    if (!isUpgrade) this.record();
+  }
+
+  /** The thief's objects are the oldest. */
+  #metadata(namespace: string) {
+    return { namespace, ...(namespace === "thief" && { creationTimestamp: "2000-01-01T00:00:00Z" }) };
+  }
+
+  put(namespace: string, paths: readonly string[], specs: IngressSpecs = {}, name = "web"): this {
+    const rules = paths.map((text) => ({
+      host: text.replace(/\/.*/, ""),
+      path: text.replace(/^[^/]*/, ""),
+      to: namespace,
+    }));
+    const ingress = ingressOf(name, { ...specs, paths: rules });
+    const metadata = { ...ingress.metadata, ...this.#metadata(namespace) };
+    this.ingresses.set(`${namespace}/${name}`, { ...ingress, metadata });
+    return this;
+  }
+
+  remove(namespace: string): this {
+    this.ingresses.delete(`${namespace}/web`);
+    return this;
+  }
+
+  gateway(namespace: string, hostname?: string): this {
+    const listener = { name: "http", port: 80, protocol: "HTTP", allowedRoutes: { namespaces: { from: "All" } } };
+    const spec = { gatewayClassName: "wherry", listeners: [{ ...listener, ...(hostname && { hostname }) }] };
+    this.gateways.push(stored<Gateway>({ metadata: { name: "gateway", ...this.#metadata(namespace) }, spec }));
+    return this;
+  }
+
+  route(namespace: string, gatewayNamespace: string, value: string, hostname?: string): this {
+    const rules = [
+      { matches: [{ path: { type: "PathPrefix", value } }], backendRefs: [{ name: namespace, port: 80 }] },
+    ];
+    const parentRefs = [{ namespace: gatewayNamespace, name: "gateway" }];
+    const spec = { parentRefs, rules, ...(hostname && { hostnames: [hostname] }) };
+    this.httpRoutes.push(stored<HTTPRoute>({ metadata: { name: "route", ...this.#metadata(namespace) }, spec }));
+    return this;
+  }
+
+  /** Returns the PEM of a new Secret "tls". */
+  certificate(namespace: string, name: string): string {
+    const secret = certificateSecret("tls", name);
+    this.secrets.push({ ...secret, metadata: { ...secret.metadata, namespace } });
+    return atob(secret.data?.["tls.crt"] ?? "").trim();
+  }
+
+  translate() {
+    const { gateways, httpRoutes, secrets } = this;
+    const objects = {
+      ...clusterOf([...this.ingresses.values()], { secrets }),
+      gatewayClasses: [stored<GatewayClass>(structuredClone(ownGatewayClass))],
+      gateways,
+      httpRoutes,
+      grpcRoutes: [],
+      grants: [],
+      namespaceLabels: () => ({}),
+    };
+    const owners = new HostOwners([...ingressClaims(objects), ...gatewayClaims(objects)], this.namespaces);
+    const [ingresses, ofGateways] = [ingressRoutes(objects, Date.now(), owners), gatewayRoutes(objects, owners)];
+    const state = mergedState(ingresses, ofGateways, true);
+    return { owners, ingresses, ofGateways, state, plain: state.listeners[0]?.hosts ?? [] };
+  }
+
+  record(): this {
+    const records = this.translate().owners.records();
+    this.namespaces = this.namespaces.map((namespace) => {
+      const { name, uid } = namespace.metadata;
+      const annotations = { [hostRecordAnnotation]: formatHostRecord(uid, records.get(name) ?? new Map()) };
+      return { ...namespace, metadata: { ...namespace.metadata, annotations } };
+    });
+    return this;
+  }
+
+  /** As a restore or an undelete does: with its annotations, and with a new UID. */
+  recreate(name: string): this {
+    this.namespaces = this.namespaces.map((one) =>
+      one.metadata.name === name ? { ...one, metadata: { ...one.metadata, uid: "new" } } : one,
+    );
+    return this;
+  }
+
+  /** Checks that the responses are the same before and after the leader has written the records. */
+  expect(responses: Record<string, string>): this {
+    for (let round = 0; round < 2; round++) {
+      const { plain } = this.translate();
+      const found = Object.keys(responses).map((url) => [
+        url,
+        responseFor(plain, url.replace(/\/.*/, ""), url.replace(/^[^/]*/, "")),
+      ]);
+      expect(Object.fromEntries(found)).toEqual(responses);
+      this.record();
+    }
+    return this;
+  }
+}
+
+describe("an older object of another namespace does not change the owner's routes or certificate", () => {
+  const tls = (...hosts: string[]) => ({ tls: [{ secretName: "tls", hosts }] });
+  const attempts: Record<string, (cluster: Cluster) => void> = {
+    "the same path": (c) => c.put("thief", [`${host}/app`]),
+    "a longer path": (c) => c.put("thief", [`${host}/app/login`]),
+    "a free path": (c) => c.put("thief", [`${host}/free`]),
+    "an ACME solver": (c) => c.put("thief", [`${host}/.well-known/acme-challenge/x`]),
+    "a canary": (c) => c.put("thief", [`${host}/app`], { annotations: canary }),
+    "client certificates": (c) => c.put("thief", [`${host}/x`], { annotations: nginx({ "auth-tls-secret": "none" }) }),
+    "a server snippet": (c) => c.put("thief", [`${host}/x`], { annotations: nginx({ "server-snippet": "deny all;" }) }),
+    "app-root": (c) => c.put("thief", [`${host}/x`], { annotations: nginx({ "app-root": "/x" }) }),
+    "use-regex": (c) => c.put("thief", [`${host}/x.*`], { annotations: nginx({ "use-regex": "true" }) }),
+    "the owner's alias": (c) =>
+      c.put("thief", [`www.${host}/`], { annotations: nginx({ "from-to-www-redirect": "true" }) }),
+    "a wildcard": (c) => c.put("thief", ["*.example.com/"], { annotations: share("*") }),
+    "a rule without a host": (c) => c.put("thief", ["/"]),
+    "a default backend": (c) => c.put("thief", [], { otherwise: "thief" }),
+    "a certificate": (c) => c.put("thief", ["thief.test/"], tls(host)),
+    "a wildcard certificate": (c) => c.put("thief", ["thief.test/"], tls("*.example.com")),
+    "a certificate without hosts": (c) => c.put("thief", ["thief.test/"], tls()),
+    "a Gateway listener": (c) => c.gateway("thief", host).route("thief", "thief", "/app/login"),
+    "an HTTPRoute": (c) => c.gateway("infra").route("thief", "infra", "/app/login", host),
+    "an HTTPRoute without a host": (c) => c.gateway("infra").route("thief", "infra", "/"),
+  };
+  const certificates = new Cluster();
+  const own = certificates.certificate("shop", "*.example.com");
+  certificates.certificate("thief", "*.example.com");
+  test.each(Object.keys(attempts))("%s", (name) => {
+    const cluster = new Cluster();
+    cluster.secrets.push(...certificates.secrets);
+    const annotations = nginx({ "from-to-www-redirect": "true", "ssl-redirect": "false" });
+    cluster.put("shop", [`${host}/app`], { annotations, ...tls("*.example.com") }).record();
+    const served = () => {
+      const { state } = cluster.translate();
+      const tables = state.listeners.map(({ hosts }) => hosts.filter((one) => one.name.endsWith(host)));
+      const certificateOf = (wanted: string) => state.certificates.find(({ hosts }) => hosts.includes(wanted));
+      return [tables, (certificateOf(host) ?? certificateOf("*.example.com"))?.certificate];
+    };
+    const before = served();
+    expect(before[1]).toBe(own);
+    attempts[name]?.(cluster);
+    expect(served()).toEqual(before);
+    cluster.record();
+    expect(served()).toEqual(before);
+  });
+});
+
+test("a refusal names the owner's namespace and the way on, and the Ingress's other hosts are served", () => {
+  const cluster = new Cluster().put("shop", [`${host}/`], {}, "secret-name").record();
+  cluster.put("blog", [`${host}/blog`, "blog.test/"]).expect({ [`${host}/blog`]: "shop", "blog.test/": "blog" });
+  expect(cluster.translate().ingresses.findings.map(({ reason, message }) => `${reason}: ${message}`)).toEqual([
+    `HostTaken: ${host} belongs to namespace "shop". Use another host, or ask that namespace to add "blog" to the annotation ${shareHostsAnnotation} of its Ingress, Gateway or route`,
+  ]);
+});
+
+test("the owner allows and revokes guests, and its paths come first", () => {
+  const cluster = new Cluster().put("shop", [`${host}/`], { annotations: share("blog, thief") }).record();
+  cluster
+    .put("blog", [`${host}/blog`])
+    .put("thief", [`${host}/`])
+    .expect({ [`${host}/blog`]: "blog", [`${host}/`]: "shop" });
+  cluster.put("shop", [`${host}/`]).expect({ [`${host}/blog`]: "shop" });
+});
+
+test("a guest's host-wide annotations stay in its namespace, and the owner's apply to the guest", () => {
+  const responses = { [`${host}/`]: "shop", [`${host}/blog`]: "503" };
+  for (const annotations of [nginx({ "auth-tls-secret": "none" }), nginx({ "server-snippet": "deny all;" })]) {
+    const cluster = new Cluster().put("shop", [`${host}/`], { annotations: share("*") }).record();
+    cluster
+      .put("blog", [`${host}/blog`], { annotations: { ...annotations, ...nginx({ "app-root": "/blog" }) } })
+      .expect(responses);
+    cluster.put("blog", [`${host}/blog`]).put("shop", [`${host}/`], { annotations: { ...annotations, ...share("*") } });
+    cluster.expect({ ...responses, [`${host}/`]: "503" });
+    // Rules without a host have no owner, so there the annotations never leave their namespace.
+    new Cluster().put("shop", ["/"]).put("thief", ["/x"], { annotations }).expect({ "any/": "shop", "any/x": "503" });
+  }
+});
+
+test("a canary of another namespace needs the owner's annotation", () => {
+  const backends = (cluster: Cluster) => routeFor(cluster.translate().plain, host, "/")?.backends.length;
+  const cluster = new Cluster(true)
+    .put("shop", [`${host}/`])
+    .put("thief", [`${host}/`], { annotations: canary })
+    .record();
+  expect(backends(cluster)).toBe(1);
+  expect(backends(cluster.put("shop", [`${host}/`], { annotations: share("thief") }))).toBe(2);
+  expect(backends(new Cluster().put("shop", ["/"]).put("thief", ["/"], { annotations: canary }))).toBe(1);
+});
+
+test("an upgrade keeps the sharing that it finds, until the owner lists its guests", () => {
+  const cluster = new Cluster(true).put("shop", [`${host}/app`]).put("blog", [`${host}/blog`]);
+  cluster.put("infra", ["*.example.com/status"], { otherwise: "infra" });
+  const responses = {
+    [`${host}/app`]: "shop",
+    [`${host}/blog`]: "blog",
+    [`${host}/status`]: "infra",
+    [`${host}/x`]: "infra",
+  };
+  cluster.expect(responses);
+  cluster
+    .put("thief", [`${host}/x`])
+    .put("infra", [`${host}/x/y`], {}, "more")
+    .expect(responses);
+  expect(cluster.translate().ingresses.refused.size).toBe(2);
+  cluster
+    .remove("blog")
+    .record()
+    .put("blog", [`${host}/blog`, "new.example.com/"])
+    .expect({ ...responses, "new.example.com/": "blog" });
+  cluster
+    .put("shop", [`${host}/app`], { annotations: share("") })
+    .expect({ [`${host}/blog`]: "404", [`${host}/x`]: "404" });
+});
+
+test("a host moves when its owner's last Ingress is deleted", () => {
+  const cluster = new Cluster()
+    .put("shop", [`${host}/`])
+    .record()
+    .put("blog", [`${host}/`])
+    .expect({ [`${host}/`]: "shop" });
+  cluster.remove("shop").expect({ [`${host}/`]: "blog" });
+  cluster.put("shop", [`${host}/`]).expect({ [`${host}/`]: "blog" });
+});
+
+test("guests stay up while the owner re-creates its Ingress, and a stranger does not get the host meanwhile", () => {
+  const cluster = new Cluster().put("shop", [`${host}/`], { annotations: share("blog") }).record();
+  cluster
+    .put("blog", [`${host}/blog`])
+    .put("thief", [`${host}/`])
+    .record();
+  cluster.remove("shop").expect({ [`${host}/`]: "404", [`${host}/blog`]: "blog" });
+  cluster
+    .put("shop", [`${host}/`], { annotations: share("blog") })
+    .expect({ [`${host}/`]: "shop", [`${host}/blog`]: "blog" });
+  expect(cluster.translate().owners.ownerOf(host)).toBe("shop");
+  cluster
+    .remove("shop")
+    .record()
+    .recreate("shop")
+    .record()
+    .put("shop", [`${host}/`]);
+  cluster.expect({ [`${host}/`]: "404", [`${host}/blog`]: "blog" });
+});
+
+test("a namespace with a copied record has no rights by it, but gets a free host", () => {
+  const cluster = new Cluster(true)
+    .put("shop", [`${host}/`])
+    .put("blog", [`${host}/blog`, "blog.test/"])
+    .record();
+  cluster.recreate("blog").expect({ [`${host}/blog`]: "shop", "blog.test/": "blog" });
+});
+
+test("a wildcard reserves the names that it matches, unless it covers a top-level domain", () => {
+  const cluster = new Cluster().put("shop", ["*.example.com/", "*.org/"]).record();
+  cluster.put("thief", ["a.example.com/", "a.b.example.com/", "example.org/"]);
+  cluster.expect({ "a.example.com/": "shop", "a.b.example.com/": "thief", "example.org/": "thief" });
+  cluster.put("shop", ["*.example.com/"], { annotations: share("blog") }).put("blog", ["b.example.com/"]);
+  cluster.expect({ "a.example.com/": "shop", "b.example.com/": "blog" });
+});
+
+test("the holder keeps the default backend", () => {
+  const cluster = new Cluster().put("shop", [], { otherwise: "shop" }).record();
+  cluster.put("thief", ["thief.test/x"], { otherwise: "thief" }).expect({ "unknown/": "shop", "thief.test/": "thief" });
+});
+
+test.each([undefined, host, "*.example.com"])(
+  "a listener for %s serves the routes of all namespaces that it admits",
+  (hostname) => {
+    const cluster = new Cluster().gateway("infra", hostname).route("shop", "infra", "/", host).record();
+    cluster.route("blog", "infra", "/blog", host).put("thief", [`${host}/x`]);
+    cluster.expect({ [`${host}/blog`]: "blog", [`${host}/x`]: "shop" });
+  },
+);
+
+test("a refused listener and a refused route say so in their status", () => {
+  const cluster = new Cluster().put("shop", [`${host}/`]).record();
+  const { gateways, routes } = cluster
+    .gateway("thief", host)
+    .gateway("infra")
+    .route("blog", "infra", "/", host)
+    .translate().ofGateways;
+  const refusal = { type: "Accepted", status: "False", message: expect.stringContaining('namespace "shop"') };
+  expect(gateways[0]?.listeners[0]?.findings[0]).toMatchObject(refusal);
+  expect(routes[0]?.parents[0]?.findings[0]).toMatchObject(refusal);
+});
+
+test("a namespace's limit costs only its own largest Ingresses, and opens no guarded path", () => {
+  const many = (count: number, text: (at: number) => string) => Array.from({ length: count }, (_, at) => text(at));
+  const cluster = new Cluster().put("shop", [`${host}/`]).put("thief", ["thief.test/"]);
+  cluster.put("thief", [...many(101, (at) => `h${at}.test/`), ...many(100, (at) => `/p${at}`)], {}, "product");
+  cluster.expect({ [`${host}/`]: "shop", "thief.test/": "thief", "h1.test/": "404" });
+  const annotations = nginx({ "whitelist-source-range": "192.0.2.0/24" });
+  cluster.put(
+    "thief",
+    many(maxRoutes, (at) => `thief.test/admin${at}`),
+    { annotations },
+    "product",
+  );
+  cluster.expect({ [`${host}/`]: "shop", "thief.test/admin1": "404" });
+  expect(cluster.translate().ingresses.findings.map(({ reason }) => reason)).toEqual([
+    "TooManyRoutes",
+    "TooManyRoutes",
+  ]);
+});

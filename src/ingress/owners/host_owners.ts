@@ -1,0 +1,214 @@
+/** Decides which namespace owns each hostname, and which others may use it. Pure. DESIGN.md has the rules. */
+import type { Namespace } from "../../kinds/core/namespace.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { type HostRole, recordedHosts, shareHostsAnnotation } from "../../kinds/networking/host_record.ts";
+
+/** An object's use of a hostname. */
+export interface HostClaim {
+  readonly namespace: string;
+  /** In lower case. "" means every host, and has no owner. */
+  readonly host: string;
+  /** Among new claims, an earlier kind in this list wins. A certificate alone never owns a host. */
+  readonly kind: (typeof claimKinds)[number];
+  /** Sorts the claims of older objects first. */
+  readonly since: string;
+  /** A wildcard of the Gateway API, which matches more than one label. */
+  readonly isDeep?: boolean;
+  /** Identifies the Gateway listener through which the host is served. */
+  readonly listener?: string;
+  readonly sharedWith?: readonly string[] | undefined;
+}
+
+const claimKinds = ["console", "route", "secondary", "certificate"] as const;
+
+/** The default backend for unknown hosts is claimed and recorded like a host with this name. */
+export const defaultBackendClaim = "(default backend)";
+
+/** Its record is written last, and shows that the sharing of an earlier release has been recorded. */
+export const markerNamespace = "kube-system";
+
+interface Ownership {
+  readonly owner: string;
+  readonly isDeep: boolean;
+  /** The listeners through which the owner serves the host. Whoever they admit may use the host there. */
+  readonly listeners: ReadonlySet<string>;
+  /** Undefined if the owner has not listed its guests. */
+  readonly sharedWith: ReadonlySet<string> | undefined;
+  /** Rights that need no permission, by namespace. */
+  readonly inherited: Map<string, HostRole>;
+  /** The recorded owner, if it does not use the host now and `owner` acts for it. */
+  readonly absentOwner: string | undefined;
+}
+
+/** For one host, by namespace. */
+type RecordedRoles = ReadonlyMap<string, HostRole>;
+const noRoles: RecordedRoles = new Map();
+
+export class HostOwners {
+  readonly #byHost = new Map<string, Ownership>();
+  readonly #claims: ReadonlyMap<string, readonly HostClaim[]>;
+
+  /** The order of the input does not matter. */
+  constructor(claims: readonly HostClaim[], namespaces: readonly Observed<Namespace>[]) {
+    const rank = ({ kind }: HostClaim) => claimKinds.indexOf(kind);
+    const inOrder = claims.toSorted((a, b) => rank(a) - rank(b) || compareText(a.since, b.since));
+    const owning = inOrder.filter(({ host, kind }) => host !== "" && kind !== "certificate");
+    this.#claims = Map.groupBy(owning, ({ host }) => host);
+    const { byHost, hasMarker } = readRecords(namespaces);
+    for (const host of this.#claims.keys()) this.#applyRecords(host, byHost.get(host) ?? noRoles);
+    for (const { namespace, host, listener } of owning)
+      if (!this.#byHost.has(host) && (!hasMarker || this.allows(namespace, host, listener))) this.#own(host, namespace);
+    if (!hasMarker) this.#keepSharing(inOrder);
+  }
+
+  /** The hosts that have an owner. */
+  hosts(): string[] {
+    return [...this.#byHost.keys()].filter((host) => host !== defaultBackendClaim);
+  }
+
+  /** The namespace that owns `host`, or else a wildcard that covers it. */
+  ownerOf(host: string): string | undefined {
+    return this.#ownership(host)?.owner;
+  }
+
+  /** Whether objects of `namespace` may name `host`. */
+  allows(namespace: string, host: string, listener?: string): boolean {
+    const found = this.#ownership(host);
+    if (found === undefined || found.owner === namespace || this.isInvited(namespace, host)) return true;
+    return found.inherited.get(namespace) === "kept" || (listener !== undefined && found.listeners.has(listener));
+  }
+
+  /** Whether the owner's annotation admits `namespace`. */
+  isInvited(namespace: string, host: string): boolean {
+    const sharedWith = this.#ownership(host)?.sharedWith;
+    return sharedWith !== undefined && (sharedWith.has(namespace) || sharedWith.has("*"));
+  }
+
+  /** Whether the wildcards, the rules without a host and the default backend of `namespace` apply to `host`. */
+  reaches(namespace: string, host: string, listener?: string): boolean {
+    return this.allows(namespace, host, listener) || this.#ownership(host)?.inherited.get(namespace) === "fallback";
+  }
+
+  /** Whether a host-wide setting in namespace `from` applies to the routes that namespace `to` has on `host`. */
+  governs(from: string, to: string, host: string): boolean {
+    return from === to || this.ownerOf(host) === from;
+  }
+
+  /** Why `allows` is false, and what to do. */
+  refusal(namespace: string, host: string): string {
+    const wildcard = this.#byHost.has(host) ? undefined : this.#wildcardOver(host);
+    const through = wildcard === undefined ? "" : `, which has ${wildcard}`;
+    return (
+      `${host} belongs to namespace "${this.ownerOf(host)}"${through}. Use another host, or ask that namespace to ` +
+      `add "${namespace}" to the annotation ${shareHostsAnnotation} of its Ingress, Gateway or route`
+    );
+  }
+
+  /** What the leader records: each namespace's role for each host. */
+  records(): Map<string, Map<string, HostRole>> {
+    const records = new Map<string, Map<string, HostRole>>();
+    for (const [host, { owner, absentOwner, inherited }] of this.#byHost) {
+      const set = (namespace: string, role: HostRole) =>
+        records.set(namespace, (records.get(namespace) ?? new Map<string, HostRole>()).set(host, role));
+      for (const [namespace, role] of inherited) set(namespace, role);
+      for (const { namespace, listener } of this.#claims.get(host) ?? [])
+        if (inherited.get(namespace) !== "kept" && this.allows(namespace, host, listener)) set(namespace, "guest");
+      set(absentOwner ?? owner, "owner");
+    }
+    return records;
+  }
+
+  #applyRecords(host: string, recorded: RecordedRoles): void {
+    const claims = this.#claims.get(host) ?? [];
+    const withRole = (...roles: (HostRole | undefined)[]) =>
+      claims.find(({ namespace }) => roles.includes(recorded.get(namespace)));
+    const holder = claims.find(({ kind }) => kind === "console") ?? withRole("owner");
+    const namespace = (holder ?? withRole("kept", "guest"))?.namespace;
+    if (namespace === undefined) return;
+    const absentOwner = holder ? undefined : [...recorded].find(([, role]) => role === "owner")?.[0];
+    const { inherited, sharedWith } = this.#own(host, namespace, absentOwner);
+    if (sharedWith !== undefined) return;
+    for (const [other, role] of recorded) {
+      if (role === "kept" || role === "fallback") inherited.set(other, role);
+      // The owner's annotation went with its last object, and its guests must not go down for that.
+      else if (role === "guest" && holder === undefined) inherited.set(other, "kept");
+    }
+  }
+
+  #own(host: string, owner: string, absentOwner?: string): Ownership {
+    const own = (this.#claims.get(host) ?? []).filter(({ namespace }) => namespace === owner);
+    const isListed = own.some(({ sharedWith }) => sharedWith !== undefined);
+    const ownership: Ownership = {
+      owner,
+      isDeep: own.some(({ isDeep }) => isDeep),
+      listeners: new Set(own.flatMap(({ listener }) => listener ?? [])),
+      sharedWith: isListed ? new Set(own.flatMap(({ sharedWith }) => sharedWith ?? [])) : undefined,
+      inherited: new Map(),
+      absentOwner: isListed ? undefined : absentOwner,
+    };
+    this.#byHost.set(host, ownership);
+    return ownership;
+  }
+
+  /** Before the first records, every namespace keeps what an earlier release served for it. */
+  #keepSharing(claims: readonly HostClaim[]): void {
+    const grant = (host: string | undefined, namespace: string, role: HostRole) => {
+      const found = host === undefined || host === defaultBackendClaim ? undefined : this.#byHost.get(host);
+      if (found === undefined || found.sharedWith !== undefined || found.owner === namespace) return;
+      if (found.inherited.get(namespace) !== "kept") found.inherited.set(namespace, role);
+    };
+    const broad = new Map<string, HostClaim>();
+    for (const claim of claims) {
+      const { namespace, host, isDeep } = claim;
+      grant(host, namespace, "kept");
+      grant(this.#wildcardOver(host), namespace, "kept");
+      if (host === "" || host.startsWith("*.")) broad.set(`${namespace} ${host} ${isDeep}`, claim);
+    }
+    for (const { namespace, host: pattern, isDeep = false } of broad.values())
+      for (const host of this.#byHost.keys())
+        if (
+          pattern === "" ||
+          wildcardsOver(host)
+            .slice(0, isDeep ? undefined : 1)
+            .includes(pattern)
+        )
+          grant(host, namespace, "fallback");
+  }
+
+  #ownership(host: string): Ownership | undefined {
+    return this.#byHost.get(host) ?? this.#byHost.get(this.#wildcardOver(host) ?? "");
+  }
+
+  /** The closest wildcard that reserves `host`. One for a top-level domain, such as "*.com", reserves nothing. */
+  #wildcardOver(host: string): string | undefined {
+    return wildcardsOver(host).find((wildcard, at) => {
+      const found = wildcard === host || !wildcard.includes(".", 2) ? undefined : this.#byHost.get(wildcard);
+      return found !== undefined && (at === 0 || found.isDeep);
+    });
+  }
+}
+
+/** For "a.example.com": "*.example.com" and "*.com". */
+function wildcardsOver(host: string): string[] {
+  return [...host.matchAll(/\./g)].map(({ index }) => `*${host.slice(index)}`);
+}
+
+const compareText = (a: string, b: string) => (a === b ? 0 : a < b ? -1 : 1);
+
+function readRecords(namespaces: readonly Observed<Namespace>[]) {
+  const byHost = new Map<string, Map<string, HostRole>>();
+  let hasMarker = false;
+  for (const namespace of namespaces.toSorted((a, b) => compareText(a.metadata.name, b.metadata.name))) {
+    const { name } = namespace.metadata;
+    const roles = recordedHosts(namespace);
+    hasMarker ||= name === markerNamespace && roles !== undefined;
+    for (const [host, role] of roles ?? [])
+      byHost.set(host, (byHost.get(host) ?? new Map<string, HostRole>()).set(name, role));
+  }
+  return { byHost, hasMarker };
+}
+
+/** The namespace in a route's key, "KIND/NAMESPACE/NAME/RULE". Undefined for Wherry's own ACME responses. */
+export function namespaceOfRoute({ key }: { readonly key: string }): string | undefined {
+  return key.startsWith("acme/") ? undefined : key.split("/", 2)[1];
+}

@@ -1,0 +1,86 @@
+/** Limits what one namespace adds to the routing tables, which every node rebuilds at each change. Pure. */
+import type { Observed } from "../../kinds/kind.ts";
+import type { Ingress } from "../../kinds/networking/ingress.ts";
+import { classify } from "../annotations/catalog.ts";
+
+/** For a namespace's Ingresses, and again for its HTTPRoutes and GRPCRoutes. */
+export const maxRoutes = 10_000;
+/** Each route has a copy of its Ingress's settings, so it counts once more for each of these in the annotations. */
+const bytesPerRoute = 2048;
+
+export const limitMessage =
+  `a namespace can have ${maxRoutes} routes, and this one has more. A rule without a host counts once for each ` +
+  "host of the namespace. Remove rules, or move some hosts to another namespace";
+
+/** Counts routes. One without a host or with a wildcard is copied into the table of each host that it covers. */
+export class RouteCount {
+  readonly #hosts = new Set<string>();
+  #exact = 0;
+  #broad = 0;
+
+  /** Adds the routes and returns true, unless they would exceed the limit. */
+  tryAdd(rules: readonly { readonly host: string; readonly routes: number }[]): boolean {
+    const added = new Set(rules.map(({ host }) => host).filter((host) => !this.#hosts.has(host)));
+    let [exact, broad] = [this.#exact, this.#broad];
+    for (const { host, routes } of rules) {
+      if (host === "" || host.startsWith("*.")) broad += routes;
+      else exact += routes;
+    }
+    if (exact + broad * (this.#hosts.size + added.size) > maxRoutes) return false;
+    [this.#exact, this.#broad] = [exact, broad];
+    for (const host of added) this.#hosts.add(host);
+    return true;
+  }
+}
+
+/** The Ingresses that are not served because of the limit. The smaller and then the older ones are served first. */
+export function oversizedIngresses(served: readonly Observed<Ingress>[]): ReadonlySet<Observed<Ingress>> {
+  const oversized = new Set<Observed<Ingress>>();
+  for (const ingresses of Map.groupBy(served, ({ metadata }) => metadata.namespace).values()) {
+    const count = new RouteCount();
+    const sizes = ingresses.map(sizeOf).sort((a, b) => a.total - b.total || (a.since < b.since ? -1 : 1));
+    const left = sizes.filter(({ rules }) => !count.tryAdd(rules));
+    for (const { ingress } of left) oversized.add(ingress);
+    // The namespace's other routes must not serve a path whose access control was left out.
+    const guarded = new Set(left.flatMap(({ rules, hasGuards }) => (hasGuards ? rules.map(({ host }) => host) : [])));
+    if (guarded.size === 0) continue;
+    const overlaps = (host: string) => host === "" || host.startsWith("*.") || guarded.has(host);
+    for (const { ingress, rules } of sizes) if (rules.some(({ host }) => overlaps(host))) oversized.add(ingress);
+  }
+  return oversized;
+}
+
+interface Size {
+  readonly ingress: Observed<Ingress>;
+  readonly rules: readonly { readonly host: string; readonly routes: number }[];
+  readonly total: number;
+  readonly since: string;
+  readonly hasGuards: boolean;
+}
+
+const sizes = new WeakMap<Observed<Ingress>, Size>();
+
+function sizeOf(ingress: Observed<Ingress>): Size {
+  const known = sizes.get(ingress);
+  if (known !== undefined) return known;
+  const { metadata, spec } = ingress;
+  const settings = Object.entries(metadata.annotations ?? {}).filter(([key]) => classify(key) !== undefined);
+  const settingBytes = settings.reduce((sum, [, value]) => sum + value.length, 0);
+  const weight = (path = "") => 1 + Math.floor((settingBytes + path.length) / bytesPerRoute);
+  const rules = (spec.rules ?? []).map(({ host = "", http }) => ({
+    host: host.toLowerCase(),
+    routes: http?.paths.reduce((sum, { path }) => sum + weight(path), 0) ?? weight(),
+  }));
+  if (spec.defaultBackend !== undefined) rules.push({ host: "", routes: weight() });
+  // Each Secret is watched by every node.
+  if (spec.tls?.length) rules.push({ host: `(tls of ${metadata.name})`, routes: spec.tls.length * 4 });
+  const size = {
+    ingress,
+    rules,
+    total: rules.reduce((sum, { routes }) => sum + routes, 0),
+    since: `${metadata.creationTimestamp} ${metadata.name}`,
+    hasGuards: settings.some(([key]) => classify(key)?.restricts),
+  };
+  sizes.set(ingress, size);
+  return size;
+}

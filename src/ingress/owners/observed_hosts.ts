@@ -1,0 +1,54 @@
+import type { Informer } from "../../client/informer.ts";
+import type { Informers } from "../../client/informers.ts";
+import { type Namespace, namespaceKind } from "../../kinds/core/namespace.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { hostRecordAnnotation } from "../../kinds/networking/host_record.ts";
+import { type Ingress, ingressKind } from "../../kinds/networking/ingress.ts";
+import { type IngressClass, ingressClassKind } from "../../kinds/networking/ingress_class.ts";
+import { ObservedGateways } from "../gateway/observed_gateways.ts";
+import { onSpecChange } from "../spec_changes.ts";
+import { gatewayClaims, ingressClaims } from "./host_claims.ts";
+import { HostOwners } from "./host_owners.ts";
+
+/** Watches the objects that name hosts, and the records of their owners. */
+export class ObservedHosts {
+  readonly ingresses: Informer<Ingress>;
+  readonly classes: Informer<IngressClass>;
+  readonly gateways: ObservedGateways;
+  readonly namespaces: Informer<Namespace>;
+  readonly synced: Promise<unknown>;
+  #owners: HostOwners | undefined;
+
+  constructor(informers: Informers, onChange: () => void) {
+    const changed = () => {
+      this.#owners = undefined;
+      onChange();
+    };
+    this.ingresses = informers.of(ingressKind);
+    this.classes = informers.of(ingressClassKind);
+    this.namespaces = informers.of(namespaceKind);
+    this.gateways = new ObservedGateways(informers, changed);
+    onSpecChange(this.ingresses, changed);
+    onSpecChange(this.classes, changed);
+    const recordOf = ({ metadata }: Observed<Namespace>) => metadata.annotations?.[hostRecordAnnotation];
+    this.namespaces.on({
+      add: changed,
+      update: (namespace, old) => recordOf(namespace) !== recordOf(old) && changed(),
+      delete: changed,
+    });
+    this.synced = Promise.all(
+      [this.ingresses, this.classes, this.namespaces, this.gateways].map(({ synced }) => synced),
+    );
+  }
+
+  owners(): HostOwners {
+    this.#owners ??= new HostOwners(
+      [
+        ...ingressClaims({ ingresses: this.ingresses.list(), classes: this.classes.list() }),
+        ...gatewayClaims(this.gateways.objects()),
+      ],
+      this.namespaces.list(),
+    );
+    return this.#owners;
+  }
+}

@@ -1,0 +1,43 @@
+/** Chooses each host's certificate from those that Ingresses and Gateways offer. Pure. */
+import type { HttpCertificate } from "../http_state.ts";
+import type { HostOwners } from "./host_owners.ts";
+
+export interface OfferedCertificate extends HttpCertificate {
+  readonly namespace: string;
+  /** The Gateway listener that offers it. */
+  readonly listener?: string;
+}
+
+/** The owner's certificate wins, and then the first offer. Exact names come before wildcards in the result. */
+export function ownedCertificates(offers: readonly OfferedCertificate[], owners: HostOwners): HttpCertificate[] {
+  const byHost = new Map<string, OfferedCertificate[]>();
+  for (const offer of offers)
+    for (const host of offer.hosts) {
+      const list = byHost.get(host);
+      if (list === undefined) byHost.set(host, [offer]);
+      else list.push(offer);
+    }
+  const best = (host: string, candidates: readonly OfferedCertificate[] = []) =>
+    candidates.find(({ namespace }) => namespace === owners.ownerOf(host)) ??
+    candidates.find(({ namespace, listener }) => owners.reaches(namespace, host, listener));
+  const chosen = new Map<string, OfferedCertificate>();
+  for (const [host, candidates] of byHost) {
+    const offer = best(host, candidates);
+    if (offer !== undefined) chosen.set(host, offer);
+  }
+  // Namespaces can offer the same wildcard. Each host then gets its own namespace's certificate.
+  for (const host of owners.hosts()) {
+    const wildcard = host.replace(/^[^.]+/, "*");
+    const offer = chosen.has(host) ? undefined : best(host, byHost.get(wildcard));
+    if (offer !== undefined && offer !== chosen.get(wildcard)) chosen.set(host, offer);
+  }
+  const part = (isWildcard: boolean) => {
+    const entries = [...chosen].filter(([host]) => host.startsWith("*.") === isWildcard);
+    return [...Map.groupBy(entries, ([, offer]) => offer)].map(([{ certificate, key }, hosts]) => ({
+      hosts: hosts.map(([host]) => host).sort(),
+      certificate,
+      key,
+    }));
+  };
+  return [...part(false), ...part(true)];
+}

@@ -1,0 +1,36 @@
+/**
+ * The ports of the nodes and of external addresses that a Service holds. The leader records them in a condition of the
+ * Service's status, which the users of a namespace cannot write, and which a re-created Service does not inherit.
+ */
+import type { Observed } from "../../kind.ts";
+import type { Service } from "../service.ts";
+
+export const heldPortsCondition = "PortsHeld";
+/** False while the Service asks for a node port or an external IP's port that it cannot have. */
+export const portConflictCondition = "PortsAvailable";
+
+/** Its record lists Wherry's own ports. It is written last, and shows that all Services have their records. */
+export const apiService = { namespace: "default", name: "kubernetes" } as const;
+export const isApiService = ({ metadata }: Observed<Service>): boolean =>
+  metadata.namespace === apiService.namespace && metadata.name === apiService.name;
+
+/** "80/TCP" */
+export const portName = ({
+  port,
+  protocol = "TCP",
+}: {
+  readonly port: number;
+  readonly protocol?: string | undefined;
+}) => `${port}/${protocol}`;
+
+/** An entry of the record: "192.0.2.1:80/TCP", or "80/TCP" for the addresses of all nodes. */
+export const frontendName = (address: string | undefined, port: string): string =>
+  address === undefined ? port : `${address}:${port}`;
+
+/** Undefined if there is no record. */
+export function heldPortsOf(service: Observed<Service> | undefined): ReadonlySet<string> | undefined {
+  const record = service?.status?.conditions?.find(({ type }) => type === heldPortsCondition);
+  return record && new Set(record.message?.match(/[^\s,]+/g));
+}
+
+export const formatHeldPorts = (held: Iterable<string>): string => [...held].sort().join(", ");

@@ -1,0 +1,11 @@
+import { expect, test } from "bun:test";
+import { RestrictedTargets } from "./restricted_targets.ts";
+
+test("a restricted node port is recognised on every address of the host and of the nodes, however it is spelled", () => {
+  const targets = new RestrictedTargets(() => ["172.17.0.1"]);
+  expect(targets.has("192.0.2.1", 30080)).toBe(false);
+  targets.configure({ addressed: ["192.0.2.9:81"], nodePorts: [30080], nodeAddresses: ["192.0.2.1"] });
+  for (const address of ["192.0.2.1", "::ffff:192.0.2.1", "172.17.0.1"]) expect(targets.has(address, 30080)).toBe(true);
+  expect(targets.has("192.0.2.9", 81)).toBe(true);
+  expect([targets.has("192.0.2.1", 81), targets.has("198.51.100.1", 30080)]).toEqual([false, false]);
+});

@@ -1,0 +1,31 @@
+import { parseBackendHost } from "../../../../ingress/backend_hosts.ts";
+import type { RestrictedFrontends } from "../../../../ingress/http_state.ts";
+
+/**
+ * Finds connections that the kernel would forward to a pod past its NetworkPolicy. The control plane replaces such
+ * backends with the pods, but it cannot resolve DNS names, and does not know all addresses of the host.
+ */
+export class RestrictedTargets {
+  readonly #localAddresses: () => readonly string[];
+  #addressed: ReadonlySet<string> = new Set();
+  #nodePorts: ReadonlySet<number> = new Set();
+  #nodeAddresses: ReadonlySet<string> = new Set();
+
+  constructor(localAddresses: () => readonly string[]) {
+    this.#localAddresses = localAddresses;
+  }
+
+  configure(frontends: RestrictedFrontends | undefined): void {
+    this.#addressed = new Set(frontends?.addressed);
+    this.#nodePorts = new Set(frontends?.nodePorts);
+    this.#nodeAddresses = new Set(frontends?.nodeAddresses);
+  }
+
+  has(target: string, port: number): boolean {
+    if (this.#addressed.size === 0 && this.#nodePorts.size === 0) return false;
+    const parsed = parseBackendHost(target);
+    const address = parsed.type === "address" ? parsed.address : target;
+    if (this.#addressed.has(`${address}:${port}`)) return true;
+    return this.#nodePorts.has(port) && (this.#nodeAddresses.has(address) || this.#localAddresses().includes(address));
+  }
+}

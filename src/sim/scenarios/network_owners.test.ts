@@ -1,0 +1,100 @@
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { eventKind } from "../../kinds/core/event.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
+import { shareHostsAnnotation } from "../../kinds/networking/host_record.ts";
+import { ingressKind } from "../../kinds/networking/ingress.ts";
+import { tlsAnnotation } from "../../kinds/networking/tls_annotation.ts";
+import { agentOf, fleet, membersAt } from "../fleet.ts";
+import { simulationTimeoutMs } from "../limits.test_support.ts";
+import type { SimulatedNode } from "../node.ts";
+import { simulate } from "../simulation.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+const merge = "application/merge-patch+json";
+const backend = { service: { name: "web", port: { number: 80 } } };
+const rules = (host: string, path = "/") => ({
+  rules: [{ host, http: { paths: [{ path, pathType: "Prefix", backend }] } }],
+});
+const balancer = (...ports: number[]) => ({
+  type: "LoadBalancer",
+  ports: ports.map((port) => ({ name: `p${port}`, port })),
+});
+const web = (namespace: string) => ({ namespace, name: "web" });
+
+/** The namespaces that a node's proxy serves on the host, on port 7102, and on the API's port. */
+function servedBy({ proxy: { state } }: SimulatedNode) {
+  const routes = state?.http?.listeners[0]?.hosts.find(({ name }) => name === "shop.test")?.routes ?? [];
+  const at = (port: number) => [
+    ...new Set(
+      state?.listeners.flatMap(({ key, frontend }) =>
+        frontend.port === port && key.includes("/at/") ? key.split("/")[0] : [],
+      ),
+    ),
+  ];
+  return { host: routes.map(({ key }) => key.split("/")[1]), port: at(7102), api: at(6443) };
+}
+
+test("a host and a port stay with their owner on every node, also if an older object asks during a leader change", () =>
+  simulate(1, async (sim) => {
+    const { clock } = sim;
+    const servers = await fleet(sim);
+    const [first] = servers;
+    if (first === undefined) throw new Error("there are three");
+    const agent = await agentOf(sim, first, 1);
+    await clock.complete(agent.start(), 60_000, "the agent");
+    const { members } = await membersAt(first, sim);
+    const leader = servers.find(({ name }) => members.some((one) => one.name === name && one.isLeader));
+    const follower = servers.find((one) => one !== leader);
+    if (leader === undefined || follower === undefined) throw new Error("there is a leader");
+    const { client } = follower.server;
+    const run = <T>(work: Promise<T>) => clock.complete(work, 20_000);
+    for (const [name, host, port] of [
+      ["thief", "thief.test", 7101],
+      ["shop", "shop.test", 7102],
+    ] as const) {
+      await run(client.create(namespaceKind, { metadata: { name } }));
+      await run(client.create(serviceKind, { metadata: web(name), spec: balancer(port) }));
+      await run(client.create(ingressKind, { metadata: web(name), spec: rules(host) }));
+      await clock.advance(2000);
+    }
+    const ownerServes = async (nodes: readonly SimulatedNode[], forMs: number) => {
+      for (let ms = 0; ms < forMs; ms += 50) {
+        for (const node of nodes) expect(servedBy(node)).toEqual({ host: ["shop"], port: ["shop"], api: [] });
+        await clock.advance(50);
+      }
+    };
+    await ownerServes([...servers, agent], 10);
+
+    const thiefAsks = Promise.all([
+      client.patch(serviceKind, web("thief"), merge, {
+        spec: { ...balancer(7101, 7102, 6443), externalIPs: ["192.0.2.1"] },
+      }),
+      client.patch(ingressKind, web("thief"), merge, {
+        metadata: { annotations: { [tlsAnnotation]: "internal" } },
+        spec: rules("shop.test", "/login"),
+      }),
+    ]);
+    await run(thiefAsks);
+    leader.kill();
+    await ownerServes([...servers, agent], 8000);
+    await run(leader.start());
+    await clock.advance(20_000);
+    await ownerServes([...servers, agent], 10);
+    const { items: events } = await run(client.list(eventKind, { namespace: "thief" }));
+    for (const reason of ["HostTaken", "AllocationFailed", "PortConflict"])
+      expect(events.flatMap((event) => (event.reason === reason ? event.message : [])).join()).toContain(
+        'namespace "shop"',
+      );
+    expect((await run(client.list(secretKind, { namespace: "thief" }))).items).toEqual([]);
+
+    await run(
+      client.patch(ingressKind, web("shop"), merge, { metadata: { annotations: { [shareHostsAnnotation]: "thief" } } }),
+    );
+    await clock.runUntil(() => servedBy(agent).host.join() === "thief,shop", 5000, "the guest's path");
+    await run(client.delete(namespaceKind, { name: "shop" }));
+    await clock.runUntil(() => `${servedBy(agent).host} ${servedBy(agent).port}` === "thief thief", 60_000, "the move");
+    expect(servedBy(agent).api).toEqual([]);
+  }));
