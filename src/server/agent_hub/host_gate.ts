@@ -90,6 +90,8 @@ export class HostGate {
   }
 
   #requireSettled({ name, clone }: AgentRecord, recorded: AgentHost, host: AgentHost): void {
+    // A tunnel is also lost with its server, which changes nothing in the store.
+    this.#observe();
     const nowMs = this.#options.clock.monotonicMs();
     const { sinceMs = this.#startedMs, lostMs = nowMs } = this.#seen.get(name) ?? {};
     if (nowMs - sinceMs < settleMs) throw notYet(`waiting for the last host of the agent "${name}" to connect`);
