@@ -330,3 +330,26 @@ test("objects beyond the size limit are named, and kept objects expire", () =>
     await clock.advance(21 * 60_000);
     expect((await now(client.list(secretKind, { labelSelector: "wherry.io/deletion" }))).items).toEqual([]);
   }));
+
+test("an undelete does not bind a claim to the retained volume of an earlier namespace that it only names", () =>
+  simulate(1, async (sim) => {
+    const { client, clock, now, install, deleteNamespace, deletions, undelete } = await boot(sim);
+    await install("orders");
+    const { spec } = await now(client.get(persistentVolumeClaimKind, firstClaim));
+    const volume = { name: spec.volumeName ?? "" };
+    const retain = { spec: { persistentVolumeReclaimPolicy: "Retain" } };
+    const before = await now(client.patch(persistentVolumeKind, volume, "application/merge-patch+json", retain));
+    await deleteNamespace();
+    await now(client.create(namespaceKind, { metadata: { name: namespace } }));
+    const metadata = { namespace, name: firstClaim.name };
+    const { accessModes = [], storageClassName = "" } = spec;
+    const resources = { requests: { storage: "1Gi" } };
+    const pointer = { accessModes: [...accessModes], storageClassName, resources, volumeName: volume.name };
+    await now(client.create(persistentVolumeClaimKind, { metadata, spec: pointer }));
+    await clock.advance(3000);
+    await deleteNamespace();
+    const [latest] = (await deletions()).toSorted((a, b) => b.deletedAtMs - a.deletedAtMs);
+    await undelete({ ...shop, id: latest?.id, partial: true });
+    await clock.advance(20_000);
+    expect((await now(client.get(persistentVolumeKind, volume))).spec.claimRef).toEqual(before.spec.claimRef);
+  }));
