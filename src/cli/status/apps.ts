@@ -23,7 +23,7 @@ import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { printable } from "../output/table.ts";
-import { findClosedPorts, readCertificateChecks } from "../why/route_checks.ts";
+import { findClosedPorts, readIngressChecks } from "../why/route_checks.ts";
 
 export interface AppsReport {
   readonly apps: readonly ClusterApp[];
@@ -55,7 +55,7 @@ export async function readApps(
     ]);
     const objects = { deployments, statefulSets, daemonSets, replicaSets, jobs, cronJobs, ingresses, pods, services };
     const [certificates, closedPorts] = await Promise.all([
-      readCertificateChecks(api, ingresses, undefined),
+      readIngressChecks(api, ingresses, undefined),
       findClosedPorts(cli, objects, probes),
     ]);
     const nowMs = cli.env.clock.now();

@@ -30,7 +30,7 @@ import { readClosedRoutes } from "../doctor/closed_routes.ts";
 import { selectorOf } from "../objects/pod_owner.ts";
 import { visibleSources } from "../sources/source_api.ts";
 import { readMetrics } from "../top/metrics.ts";
-import { findClosedPorts, readCertificateChecks } from "./route_checks.ts";
+import { findClosedPorts, readIngressChecks } from "./route_checks.ts";
 import type { DiagnosisTarget } from "./target.ts";
 import { ownersOf, workloadView } from "./workload.ts";
 
@@ -84,7 +84,7 @@ export async function observe(cli: Cli, { kind, object }: DiagnosisTarget): Prom
     findClosedPorts(cli, { pods, services: concerned, ingresses }),
     readMetrics(cli, { plural: "pods", namespace }).catch(() => []),
     concerned.length === 0 ? [] : readClosedRoutes(cli, namespace),
-    readCertificateChecks(api, ingresses, namespace),
+    readIngressChecks(api, ingresses, namespace),
     isNode ? [] : visibleSources(cli),
   ]);
   return {

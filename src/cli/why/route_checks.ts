@@ -19,16 +19,18 @@ import { isRecord } from "../../lib/record.ts";
 import type { Cli } from "../cli.ts";
 import { isPortClosed } from "./port_probe.ts";
 
-/** Reads only the metadata of Secrets. Omits what the user may not read. */
-export async function readCertificateChecks(
+/** Reads the events of Ingresses, and only the metadata of Secrets. Omits what the user may not read. */
+export async function readIngressChecks(
   api: ApiConnection,
   ingresses: readonly Observed<Ingress>[],
   namespace: string | undefined,
 ): Promise<Pick<RouteChecks, "events" | "tlsSecrets">> {
-  if (!ingresses.some(requestsCertificate)) return {};
+  if (ingresses.length === 0) return {};
+  const readEvents = readList(api, eventKind, namespace, { fieldSelector: ingressEventSelector }).catch(() => []);
+  if (!ingresses.some(requestsCertificate)) return { events: await readEvents };
   const path = resourcePath(secretKind, namespace);
   const [events, secrets] = await Promise.all([
-    readList(api, eventKind, namespace, { fieldSelector: ingressEventSelector }).catch(() => []),
+    readEvents,
     api
       .json({ method: "GET", path, accept: metadataList, query: query({ fieldSelector: tlsSecretSelector }) })
       .catch(() => undefined),

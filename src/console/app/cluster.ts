@@ -56,9 +56,12 @@ export function useCluster(namespace: string | undefined, nowMs: number): Cluste
   const services = useLive<Observed<Service>>(pathOf("v1", "services", namespace));
   const ingresses = useLive<Observed<Ingress>>(pathOf("networking.k8s.io/v1", "ingresses", namespace));
   const needsCertificates = ingresses.items.some(requestsCertificate);
-  const selected = (plural: string, selector: string) =>
-    needsCertificates ? `${pathOf("v1", plural, namespace)}?fieldSelector=${encodeURIComponent(selector)}` : undefined;
-  const events = usePolled<List<Observed<Event>>>(selected("events", ingressEventSelector), certificatePollMs);
+  const selected = (plural: string, selector: string, isNeeded = needsCertificates) =>
+    isNeeded ? `${pathOf("v1", plural, namespace)}?fieldSelector=${encodeURIComponent(selector)}` : undefined;
+  const events = usePolled<List<Observed<Event>>>(
+    selected("events", ingressEventSelector, ingresses.items.length > 0),
+    certificatePollMs,
+  );
   const secrets = usePolled<List<Named>>(selected("secrets", tlsSecretSelector), certificatePollMs, metadataList);
   // Without the events, a certificate that has just failed could not be told from one that is being ordered.
   const hasRoutes = [pods, services, ingresses].every(({ loaded, failure }) => loaded || failure !== undefined);

@@ -30,6 +30,18 @@ describe.each([
     expect((await bench.get("other.example", "/")).status).toBe(404);
   });
 
+  test("stops using a backend, also its open connections, while a NetworkPolicy restricts the pods behind it", async () => {
+    const nodePort = bench.backend(() => new Response("pod"));
+    const hosts = { "": [{ to: [nodePort] }] };
+    await bench.apply(hosts);
+    expect(await bench.text("any", "/")).toBe("pod");
+    const restrictedFrontends = { addressed: [], nodePorts: [nodePort.port], nodeAddresses: [nodePort.address] };
+    await bench.apply(hosts, [], { restrictedFrontends });
+    expect((await bench.get("any", "/")).status).toBe(502);
+    await bench.apply(hosts);
+    expect(await bench.text("any", "/")).toBe("pod");
+  });
+
   test("serves over TLS with a certificate of its own where none fits", async () => {
     await bench.apply({ "": [{ to: [bench.backend(() => new Response("safe"))] }] });
     const answer = await fetch(`https://127.0.0.1:${bench.securePort}/`, { tls: { rejectUnauthorized: false } });

@@ -83,6 +83,7 @@ export class HttpBench {
   async apply(
     hosts: Readonly<Record<string, readonly TestRoute[]>>,
     certificates: readonly HttpCertificate[] = [],
+    more: Pick<HttpState, "restrictedFrontends"> = {},
   ): Promise<void> {
     const state: HttpState = {
       listeners: [false, true].map((tls) => ({
@@ -93,6 +94,7 @@ export class HttpBench {
       })),
       certificates,
       settings: this.settings,
+      ...more,
     };
     await this.ingressProxy.apply(state).opened;
     [this.port = 0, this.securePort = 0] = this.ingressProxy.boundPorts;

@@ -65,6 +65,8 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   #token: string | undefined;
   /** Among the addresses of a name. It moves on unless a connection succeeds. */
   #nextAddress = 0;
+  /** The addresses that it has connected to. */
+  readonly #dialed = new Set<string>();
 
   constructor(target: EndpointTarget, options: EndpointOptions, freed: () => void) {
     this.address = target.address;
@@ -89,6 +91,11 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
     if (!mayRepeat && this.#options.clock.monotonicMs() - last.freeSinceMs > surelyOpenMs) return undefined;
     this.#free.pop();
     return last;
+  }
+
+  /** Whether it may have a connection that was opened before a NetworkPolicy restricted its target. */
+  get bypassesPolicy(): boolean {
+    return [...this.#dialed].some((address) => this.#options.isRestricted(address, this.port));
   }
 
   get #isHttp2(): boolean {
@@ -144,6 +151,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
       const error = new Error(`${address}:${port} forwards to pods with a NetworkPolicy: use their Service's name`);
       return this.#options.clock.schedule(0, () => outcome.failed(error));
     }
+    this.#dialed.add(address);
     const tls = { serverName, protocols: protocol === "h2" ? ["h2"] : [], verify };
     const isSecure = protocol === "https" || protocol === "h2";
     return this.#options.wires.connect({ address, port, ...(isSecure ? { tls } : {}) }, outcome);
@@ -243,15 +251,15 @@ export class Endpoints {
 
   #want(target: EndpointTarget): Endpoint {
     const key = `${target.protocol} ${target.address}:${target.port} ${JSON.stringify(target.tls)}`;
-    const endpoint =
-      this.#next.get(key) ?? this.#known.get(key) ?? new Endpoint(target, this.#options, this.#sweepLater);
+    const known = this.#next.get(key) ?? this.#known.get(key);
+    const endpoint = known?.bypassesPolicy === false ? known : new Endpoint(target, this.#options, this.#sweepLater);
     this.#next.set(key, endpoint);
     return endpoint;
   }
 
   /** The state is in force: those that were not wanted since the last one have left. */
   settle(): void {
-    for (const [key, endpoint] of this.#known) if (!this.#next.has(key)) endpoint.leave();
+    for (const [key, endpoint] of this.#known) if (this.#next.get(key) !== endpoint) endpoint.leave();
     this.#known = this.#next;
     this.#next = new Map();
   }
