@@ -79,6 +79,16 @@ export class NodeAuthorizer implements Authorizer {
         return verb === "create" || name === node
           ? allowed
           : refuse("can only access CSINode with the same name as the requesting node");
+      case "storage.k8s.io/volumeattachments":
+        // The kubelet polls for an attachment that does not exist yet, and expects 404.
+        return (this.#index.nodeOfAttachment(name) ?? node) === node ? allowed : unrelated(node);
+      case "resource.k8s.io/resourceclaims":
+        // Wherry's kubelet does not prepare ResourceClaims.
+        return unrelated(node);
+      case "resource.k8s.io/resourceslices":
+        return selectsNode(attributes.fieldSelector ?? "", node)
+          ? allowed
+          : refuse("can only deletecollection resourceslices with spec.nodeName field selector");
       default:
         return allowed;
     }

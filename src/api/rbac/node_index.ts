@@ -59,12 +59,18 @@ export class NodeIndex implements Follower {
   readonly #volumes = new Map<string, KnownVolume>();
   /** For whom drivers want tokens of the pods that use them, by driver. */
   readonly #audiences = new Map<string, ReadonlySet<string>>();
+  /** The node of each VolumeAttachment. */
+  readonly #attachments = new Map<string, string>();
 
   set(object: StoredObject): void {
     const { kind, metadata, spec } = object as StoredObject & Readonly<Fields>;
     const { name, namespace = "", uid, generation } = metadata;
     if (kind === "PersistentVolume") {
       this.#volumes.set(name, volumeOf(spec));
+      return;
+    }
+    if (kind === "VolumeAttachment") {
+      this.#attachments.set(name, text(spec, "nodeName"));
       return;
     }
     if (kind === "CSIDriver") {
@@ -103,6 +109,7 @@ export class NodeIndex implements Follower {
   remove({ kind, metadata }: StoredObject): void {
     if (kind === "PersistentVolume") this.#volumes.delete(metadata.name);
     else if (kind === "CSIDriver") this.#audiences.delete(metadata.name);
+    else if (kind === "VolumeAttachment") this.#attachments.delete(metadata.name);
     else this.#forget(`${metadata.namespace ?? ""}/${metadata.name}`);
   }
 
@@ -117,6 +124,10 @@ export class NodeIndex implements Follower {
 
   nodeOf(namespace: string, pod: string): string | undefined {
     return this.#pods.get(`${namespace}/${pod}`)?.node;
+  }
+
+  nodeOfAttachment(name: string): string | undefined {
+    return this.#attachments.get(name);
   }
 
   /** Whether a token for `audience` is among the pod's volumes, or a driver of one of them wants it. */
@@ -176,6 +187,7 @@ export function watchNodes(options: FollowOptions): WatchedNodes {
     { group: "", plural: "pods" },
     { group: "", plural: "persistentvolumes" },
     { group: "storage.k8s.io", plural: "csidrivers" },
+    { group: "storage.k8s.io", plural: "volumeattachments" },
   ];
   const followed = new ObjectFollower(options, resources, index);
   return { index, loaded: followed.loaded, stop: () => followed.stop() };
