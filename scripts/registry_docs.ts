@@ -18,7 +18,7 @@ const writers: Readonly<Record<Writer, string>> = {
 const reaches: Readonly<Record<Reach, string>> = {
   object: "The object itself, with its pods or its data",
   namespace: "Other objects of the same namespace",
-  shared: "A host name, a port of the nodes or a Compose network, as far as its owner allows",
+  shared: "A hostname or a port that is free or its own, or a shared Compose network",
   node: "One node",
   cluster: "The whole cluster",
 };
@@ -30,6 +30,7 @@ const callers: Readonly<Record<Callers, string>> = {
   "join-token": "Holders of a join token",
   agents: "Agents",
   nodes: "Agents, servers and administrators",
+  peers: "Only servers",
   servers: "Servers and administrators",
   admins: "Administrators",
 };

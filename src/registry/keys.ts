@@ -28,11 +28,13 @@ const group = (type: Key["type"], on: string, writer: Writer, rows: readonly Row
   rows.map(([key, reach, effect, ...examples]) => ({ key, type, on: on.split(", "), writer, reach, effect, examples }));
 
 const workloads = "Deployment, StatefulSet, DaemonSet";
+/** For the simulator's containers. */
+const commands = ['["sim","print","rows","exit","0"]', '["sim","exit","1"]', '["sim","sleep","80000000"]'];
 
 // biome-ignore format: one line for each key
 export const keys: readonly Key[] = [
   ...group("annotation", "Ingress", "editor", [
-    ["wherry.io/tls", "shared", "Requests a certificate for the Ingress's hosts. On a Secret, marks it as managed", "auto", "internal"],
+    ["wherry.io/tls", "shared", "Requests a certificate for the Ingress's hosts. On a Secret, marks it as managed", "auto"],
     ["wherry.io/tls-retry", "object", "Retries a failed certificate order", "1"],
     ["wherry.io/addresses", "object", "Selects the node addresses in the Ingress's status", "one", "all"],
     ["wherry.io/serve-without", "object", "Serves the Ingress without the listed access controls", "server-snippet,auth-tls-secret"],
@@ -52,9 +54,9 @@ export const keys: readonly Key[] = [
     ["compose.wherry.io/networks", "shared", "Lists the Compose networks in which the Service's names resolve", "default", "shared:{namespace}_default"],
   ]),
   ...group("annotation", "Pod", "editor", [
-    ["wherry.io/backup-pre-command", "object", "Runs a command in the pod before its volumes are saved", "sim exit 0", "sim exit 1", "sim sleep 80000000"],
-    ["wherry.io/backup-post-command", "object", "Runs a command in the pod after its volumes are saved", "sim exit 0", "sim exit 1", "sim sleep 80000000"],
-    ["wherry.io/backup-dump-command", "object", "Runs a command in the pod, and saves its output", "sim print rows", "sim exit 1", "sim sleep 80000000"],
+    ["wherry.io/backup-pre-command", "object", "Runs a command in the pod before its volumes are saved", ...commands],
+    ["wherry.io/backup-post-command", "object", "Runs a command in the pod after its volumes are saved", ...commands],
+    ["wherry.io/backup-dump-command", "object", "Runs a command in the pod, and saves its output", ...commands],
     ["wherry.io/backup-container", "object", "Selects the container for those commands", "main"],
     ["wherry.io/backup-command-timeout", "object", "Sets their timeout, up to the administrator's limit", "1s", "24h"],
     ["wherry.io/backup-freeze-limit", "object", "Limits how long a backup pauses the pod", "0", "1h"],

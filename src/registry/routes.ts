@@ -1,7 +1,16 @@
 /** Every HTTP route that Wherry serves. `scripts/tidy.ts` rejects one that is not listed here. */
 
 /** Who can call a route with the default roles. The access matrix test checks that no other identity can. */
-export type Callers = "anyone" | "signed-in" | "users" | "join-token" | "nodes" | "agents" | "servers" | "admins";
+export type Callers =
+  | "anyone"
+  | "signed-in"
+  | "users"
+  | "join-token"
+  | "nodes"
+  | "agents"
+  | "peers"
+  | "servers"
+  | "admins";
 
 export interface Route {
   /** "api" is the API port. "kubelet" is the kubelet port, and `/api/v1/nodes/NAME/proxy`. */
@@ -107,11 +116,11 @@ export const routes: readonly Route[] = [
     ["GET /wherry/v1/upgrade", "admins", "`get` on `upgrades.wherry`", "Returns the nodes' versions and the upgrade's progress"],
     ["POST /wherry/v1/upgrade", "admins", "`cluster-admin`", "Replaces the executable on every node"],
     ["PUT /wherry/v1/upgrade/archive", "admins", "`cluster-admin`", "Uploads a release"],
-    ["GET /wherry/v1/rpc", "servers", signature, "Opens a stream to a kubelet, or reads the API for a server whose disk is full"],
-    ["POST /wherry/v1/rpc", "servers", signature, "Runs a node operation, or creates an object for a server whose disk is full"],
-    ["PUT /wherry/v1/rpc", "servers", signature, "Updates an object for a server whose disk is full"],
-    ["PATCH /wherry/v1/rpc", "servers", signature, "Patches an object for a server whose disk is full"],
-    ["DELETE /wherry/v1/rpc", "servers", signature, "Deletes an object for a server whose disk is full"],
+    ["GET /wherry/v1/rpc", "peers", signature, "Opens a stream to a kubelet, or reads the API for a server whose disk is full"],
+    ["POST /wherry/v1/rpc", "peers", signature, "Runs a node operation, or creates an object for a server whose disk is full"],
+    ["PUT /wherry/v1/rpc", "peers", signature, "Updates an object for a server whose disk is full"],
+    ["PATCH /wherry/v1/rpc", "peers", signature, "Patches an object for a server whose disk is full"],
+    ["DELETE /wherry/v1/rpc", "peers", signature, "Deletes an object for a server whose disk is full"],
     ["POST /wherry/v1/nodes/:node/volumes/:operation", "servers", "`create` on `volumeoperations.wherry`", "Runs a node operation as root"],
   ]),
   ...group("kubelet", "Wherry", [

@@ -3,6 +3,7 @@
 import { Client } from "../client/client.ts";
 import { httpTransport } from "../client/http_transport.ts";
 import type { Transport } from "../client/transport.ts";
+import type { AppFiles } from "../console/app_files.ts";
 import { sleep } from "../env/clock.ts";
 import type { Disk } from "../env/disk.ts";
 import type { HttpClient, HttpRelay, RawConnection, RelayedRequest, RelayedResponse } from "../env/http.ts";
@@ -14,6 +15,7 @@ import { type Config, readConfig } from "../server/process/config.ts";
 import { type Server, startServer } from "../server/server.ts";
 import { version } from "../server/version.ts";
 import type { Git } from "../sources/git/git.ts";
+import type { Installation } from "../upgrade/node_protocol.ts";
 import type { Restic } from "../volumes/backup/restic.ts";
 import type { RestoreFiles } from "../volumes/restore/files.ts";
 import { simDirectoryCopies } from "./devices/directory_copies.ts";
@@ -101,6 +103,10 @@ export class SimulatedNode {
   dockerVolumes: DockerVolumes | undefined;
   /** A test that needs Git sources sets this before `start`. */
   git: Git | undefined;
+  /** A test that needs the console sets this before `start`. */
+  consoleApp: AppFiles | undefined;
+  /** A test that needs the upgrade routes sets this before `start`. */
+  installation: Installation | undefined;
   readonly backups: BackupShare;
   /** What processes see: `disk`, the directories in `files`, and `backups`. */
   readonly hostDisk: Disk;
@@ -228,7 +234,7 @@ export class SimulatedNode {
       throw new Error(`The node ${this.name} was killed while it started`);
     });
     killed.catch(() => undefined);
-    const { dockerVolumes, git } = this;
+    const { consoleApp, dockerVolumes, git, installation } = this;
     const { restic, restoreFiles } = this.restoring ?? this;
     let server: Server;
     try {
@@ -251,6 +257,8 @@ export class SimulatedNode {
         containerRuntime: (clusterUid) => lifetime.bind(this.engine.forCluster(clusterUid)),
         ...(dockerVolumes === undefined ? {} : { dockerVolumes: () => lifetime.bind(dockerVolumes) }),
         ...(git === undefined ? {} : { git: async () => lifetime.bind(git) }),
+        ...(consoleApp === undefined ? {} : { consoleApp: async () => consoleApp }),
+        ...(installation === undefined ? {} : { installation }),
         podNetwork: lifetime.bind(this.network),
         guard: lifetime.bind(this.guard),
         addressLink: lifetime.bind(this.addresses),

@@ -1,0 +1,188 @@
+/** The cluster of the access matrix: two servers, a witness, an agent and a removed agent, with two apps. */
+import { type JoiningMember, MemberGrant } from "../../../api/cluster_service.ts";
+import { sleep } from "../../../env/clock.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
+import { membershipOf } from "../../../server/members/join.ts";
+import { version } from "../../../server/version.ts";
+import type { MemberDetails, MemberSlot } from "../../../store/cluster.ts";
+import { startWitness, type Witness } from "../../../store/witness/witness.ts";
+import { AdminApi, type ApiRequest, type ApiResponse, bearer, type Credential, send } from "../../api_requests.ts";
+import { SimulatedDisk } from "../../devices/disk.ts";
+import { SimulatedPki } from "../../devices/pki.ts";
+import { SharedNetwork, SimulatedNode } from "../../node.ts";
+import type { Simulation } from "../../simulation.ts";
+
+/** `view` and `edit` are bound in the own namespace, whose app runs on the agent. */
+export const own = { namespace: "home", node: "a1" };
+export const other = { namespace: "neighbour", node: "n1" };
+/** The name of each of an app's objects. */
+export const app = "app";
+export const witnessName = "w1";
+
+export interface AccessCluster {
+  readonly server: SimulatedNode;
+  readonly admin: AdminApi;
+  readonly identities: ReadonlyMap<string, Credential>;
+  send(credential: Credential, request: ApiRequest): Promise<ApiResponse>;
+  /** Restarts the witness, which then describes itself to the servers with these changes. */
+  restartWitness(changes: Partial<MemberDetails>): Promise<void>;
+}
+
+export async function startCluster(sim: Simulation): Promise<AccessCluster> {
+  const { clock } = sim;
+  const sharedNetwork = new SharedNetwork(sim);
+  const server = new SimulatedNode(sim, { name: other.node, address: "192.0.2.1", sharedNetwork });
+  server.consoleApp = { "app.js": "", "app.css": "" };
+  server.installation = { handle: () => Promise.reject(new StatusError(409, "Conflict", "there is no executable")) };
+  await server.start();
+  await server.server.ready;
+  const admin = new AdminApi(clock, () => server);
+  const joinToken = async (role?: string) =>
+    (await admin.json<{ token: string }>("POST", "/wherry/v1/tokens", { role })).token;
+
+  const joining = async (role: string) => [
+    "--server",
+    `https://${server.address}:6443`,
+    "--token",
+    await joinToken(role),
+  ];
+  const flags = await joining("server");
+  await new SimulatedNode(sim, { name: "n2", address: "192.0.2.2", sharedNetwork, flags }).start();
+
+  const joinAgent = async (name: string, address: string): Promise<Credential & { node: SimulatedNode }> => {
+    const flags = ["--agent", ...(await joining("agent"))];
+    const node = new SimulatedNode(sim, { name, address, sharedNetwork, flags });
+    await node.start();
+    await node.server.ready;
+    const pem = Buffer.from(await node.disk.readFile(`${node.config.dataDir}/pki/node.crt`)).toString();
+    return { node, address, certificate: await new SimulatedPki(clock).inspect(pem) };
+  };
+  const agent = await joinAgent(own.node, "192.0.2.101");
+  const removed = await joinAgent("a2", "192.0.2.102");
+  await admin.json("DELETE", "/wherry/v1/members/a2");
+  removed.node.cutPower();
+
+  const witnessToken = await joinToken("witness");
+  const restartWitness = await joinWitness(sim, server, witnessToken);
+  const revoked = await joinToken();
+  await admin.json("DELETE", `/api/v1/namespaces/kube-system/secrets/bootstrap-token-${revoked.split(".")[2]}`);
+
+  for (const place of [own, other]) await createApp(admin, place);
+  const identities = new Map<string, Credential>([
+    ["anonymous", {}],
+    ["cookie", await consoleCookie(server)],
+    ["view", await admin.userWithRole(own.namespace, "view")],
+    ["edit", await admin.userWithRole(own.namespace, "edit")],
+    ["agent", agent],
+    ["removed agent", removed],
+    ["witness", { ...bearer(witnessToken), address: witnessAddress }],
+    ["agent token", bearer(await joinToken("agent"))],
+    ["witness token", bearer(await joinToken("witness"))],
+    ["server token", bearer(await joinToken("server"))],
+    ["unbound token", bearer(await joinToken())],
+    ["revoked token", bearer(revoked)],
+    ["admin", bearer(server.token)],
+  ]);
+  await sleep(clock, 15_000);
+  return {
+    server,
+    admin,
+    identities,
+    restartWitness,
+    async send(credential, request) {
+      const late = Promise.withResolvers<never>();
+      const error = () => new Error(`no response within 90 s: ${request.method} ${request.path}`);
+      const timer = clock.schedule(90_000, () => late.reject(error()));
+      return await Promise.race([send(clock, server, credential, request), late.promise]).finally(() => timer.cancel());
+    },
+  };
+}
+
+const witnessAddress = "192.0.2.50";
+
+async function joinWitness(sim: Simulation, server: SimulatedNode, token: string) {
+  const { clock, log } = sim;
+  const host = server.sharedNetwork.network.host(witnessName, witnessAddress);
+  const disk = new SimulatedDisk({ random: sim.random.fork(), clock });
+  const identity = await new SimulatedPki(clock).createPeerIdentity(witnessName);
+  const publicKey = identity.publicKeySha256;
+  const port = server.config.peerPort;
+  const peerAddresses = [`${witnessAddress}:${port}`];
+  const body: JoiningMember = {
+    nodeName: witnessName,
+    publicKey,
+    version,
+    peerAddresses,
+    clientUrls: [],
+    role: "witness",
+  };
+  const { status, text } = await send(clock, server, bearer(token), { method: "POST", path: "/wherry/v1/join", body });
+  if (status !== 200) throw new Error(`the witness cannot join: ${text}`);
+  const start = (changes: Partial<MemberDetails>, slot?: MemberSlot): Promise<Witness> => {
+    const self = { name: witnessName, peerAddresses, clientUrls: [], ...changes };
+    const cluster = { link: host.link, listen: { address: "0.0.0.0", port }, identity, publicKey, self };
+    return startWitness({ disk, clock, log, directory: "/witness", cluster, ...(slot && { slot }) });
+  };
+  let witness = await start({}, membershipOf(MemberGrant.parse(JSON.parse(text))));
+  return async (changes: Partial<MemberDetails>) => {
+    await witness.close();
+    witness = await start(changes);
+    await sleep(clock, 15_000);
+  };
+}
+
+/** What an application at the server's address receives from the administrator's browser. */
+async function consoleCookie(server: SimulatedNode): Promise<Credential> {
+  const origin = `https://${server.address}:6443`;
+  const init = { method: "POST", headers: { origin }, body: JSON.stringify({ token: server.token }) };
+  const response = await server.http.fetch(6443, new Request(`${origin}/console/session`, init));
+  const cookie = response.headers.getSetCookie().map((each) => each.split(";")[0]);
+  if (cookie.length === 0) throw new Error(`cannot sign in to the console: ${await response.text()}`);
+  return { headers: { cookie: cookie.join("; "), "x-wherry-console": "1" } };
+}
+
+/** An object of each kind for which a node's rights depend on the object. */
+async function createApp(admin: AdminApi, { namespace, node }: typeof own): Promise<void> {
+  const metadata = { name: app };
+  const create = (api: string, plural: string, object: object) =>
+    admin.json("POST", `/${api}/namespaces/${namespace}/${plural}`, { metadata, ...object });
+  await admin.json("POST", "/api/v1/namespaces", { metadata: { name: namespace } });
+  await create("api/v1", "serviceaccounts", {});
+  await create("api/v1", "secrets", { stringData: { key: "value" } });
+  await create("api/v1", "configmaps", { data: { key: "value" } });
+  await create("api/v1", "services", { spec: { selector: { app }, ports: [{ port: 80 }] } });
+  await create("api/v1", "persistentvolumeclaims", {
+    spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } },
+  });
+  const containers = [{ name: "main", image: "nginx:1" }];
+  await create("apis/apps/v1", "deployments", {
+    spec: {
+      replicas: 0,
+      selector: { matchLabels: metadata },
+      template: { metadata: { labels: metadata }, spec: { containers } },
+    },
+  });
+  await create("api/v1", "events", { involvedObject: { kind: "Pod", namespace, name: app }, reason: "Test" });
+  await create("apis/coordination.k8s.io/v1", "leases", { spec: {} });
+  await admin.json("POST", "/apis/storage.k8s.io/v1/volumeattachments", {
+    metadata: { name: node, finalizers: ["example.com/keep"] },
+    spec: { attacher: "example.com", nodeName: node, source: { persistentVolumeName: app } },
+  });
+  await create("api/v1", "pods", {
+    metadata: { name: app, labels: { app } },
+    spec: {
+      containers,
+      serviceAccountName: app,
+      nodeSelector: { "kubernetes.io/hostname": node },
+      volumes: [
+        { name: "secret", secret: { secretName: app } },
+        { name: "config", configMap: { name: app } },
+        { name: "data", persistentVolumeClaim: { claimName: app } },
+      ],
+    },
+  });
+  await admin.until(`the pod in ${namespace} runs`, async () => {
+    const pod = await admin.json<{ status: { phase: string } }>("GET", `/api/v1/namespaces/${namespace}/pods/${app}`);
+    return pod.status.phase === "Running";
+  });
+}

@@ -1,0 +1,73 @@
+import { beforeAll, expect, setDefaultTimeout, spyOn, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { SmartRouter } from "hono/router/smart-router";
+import { type Callers, isListedRoute } from "../../../registry/routes.ts";
+import { loadLazyModules } from "../../lazy_modules.test_support.ts";
+import { simulationTimeoutMs } from "../../limits.test_support.ts";
+import { type AccessMatrix, isDenied, measureAccess } from "./matrix.ts";
+import { matrixPage, matrixPath } from "./page.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+let matrix: AccessMatrix;
+/** What the running server has given to its router. */
+let mounted: { method: string; path: string }[];
+
+beforeAll(async () => {
+  await loadLazyModules();
+  const add = spyOn(SmartRouter.prototype, "add");
+  try {
+    matrix = await measureAccess();
+    mounted = add.mock.calls.map(([method, path]) => ({ method, path }));
+  } finally {
+    add.mockRestore();
+  }
+});
+
+test("the responses match docs/internals/access-matrix.md: run bun scripts/access_matrix.ts, and review it", () => {
+  expect(matrixPage(matrix)).toBe(readFileSync(matrixPath, "utf8"));
+});
+
+test("the server serves no route that the registry lacks", () => {
+  expect(mounted.length).toBeGreaterThan(30);
+  expect(mounted.filter(({ method, path }) => !isListedRoute(path, method))).toEqual([]);
+  expect(matrix.unlisted).toEqual([]);
+});
+
+test("only the callers that the registry names get past a route's checks", () => {
+  const users = ["view", "edit", "admin"];
+  const callers: Readonly<Record<Callers, readonly string[]>> = {
+    anyone: matrix.identities,
+    "signed-in": [...users, "agent"],
+    users,
+    "join-token": ["witness", "agent token", "witness token", "server token", "unbound token"],
+    nodes: ["agent", "admin"],
+    agents: ["agent"],
+    peers: [],
+    servers: ["admin"],
+    admins: ["admin"],
+  };
+  const unexpected = matrix.routes.flatMap(({ route, request, outcomes }) =>
+    [...outcomes]
+      .filter(([identity, outcome]) => !isDenied(outcome) && !callers[route.callers].includes(identity))
+      // The agents' routes do not exist for other clients.
+      .filter(([identity, { status }]) => !(identity === "admin" && status === 404))
+      .map(([identity, { status }]) => `${identity}: ${request.method} ${request.path} returned ${status}`),
+  );
+  expect(unexpected).toEqual([]);
+});
+
+test("no response shows the other namespace to a namespace's user", () => {
+  const shown = [...matrix.routes, ...matrix.resources].filter(({ outcomes }) =>
+    ["view", "edit"].some((identity) => outcomes.get(identity)?.showsOther),
+  );
+  expect(shown).toEqual([]);
+});
+
+test("no request causes an internal error", () => {
+  const failed = [...matrix.routes, ...matrix.resources].filter(({ outcomes }) =>
+    // The simulator cannot generate a backup key for the administrator.
+    [...outcomes].some(([identity, { status }]) => status === 500 && identity !== "admin"),
+  );
+  expect(failed).toEqual([]);
+});

@@ -1,0 +1,98 @@
+/** Sends every probe with every identity, and records the responses. */
+import type { ClusterMembers } from "../../../api/cluster_service.ts";
+import { type ApiRequest, type ApiResponse, bearer, isSuccess } from "../../api_requests.ts";
+import { simulate } from "../../simulation.ts";
+import { type AccessCluster, other, own, startCluster, witnessName } from "./cluster.ts";
+import { type ResourceProbe, resourceProbes } from "./resource_probes.ts";
+import { type RouteProbe, routeProbes, unlistedRequests } from "./route_probes.ts";
+
+export interface Outcome {
+  readonly status: number;
+  /** A successful response names the other namespace. */
+  readonly showsOther: boolean;
+}
+
+/** By identity. */
+export type Outcomes = ReadonlyMap<string, Outcome>;
+
+export interface AccessMatrix {
+  readonly identities: readonly string[];
+  readonly routes: readonly (RouteProbe & { readonly outcomes: Outcomes })[];
+  readonly resources: readonly (ResourceProbe & { readonly outcomes: Outcomes })[];
+  /** Whether the servers accept what a witness says about itself on the peer port. */
+  readonly witness: readonly (readonly [change: string, isAccepted: boolean])[];
+  /** Requests that were served although the registry does not list their method. */
+  readonly unlisted: readonly string[];
+}
+
+type Probe = Pick<RouteProbe, "request" | "setup">;
+
+const scoped = ["view", "edit", "agent"];
+
+export const isDenied = ({ status }: Pick<Outcome, "status">) => status === 401 || status === 403;
+
+export async function measureAccess(): Promise<AccessMatrix> {
+  const { value } = await simulate(1, (sim) => sim.clock.complete(startCluster(sim).then(measure), 3_600_000));
+  return value;
+}
+
+async function measure(cluster: AccessCluster): Promise<AccessMatrix> {
+  const { identities, server } = cluster;
+  const outcomesOf = async ({ request, setup = [] }: Probe, isSkipped = (_identity: string) => false) => {
+    const reset = async () => {
+      for (const step of setup) await cluster.admin.send(step);
+    };
+    await reset();
+    const outcomes = new Map<string, Outcome>();
+    for (const [name, credential] of identities) {
+      if (isSkipped(name)) continue;
+      const response = await cluster.send(credential, request);
+      outcomes.set(name, outcomeOf(response, request));
+      if (isSuccess(response)) await reset();
+    }
+    return outcomes;
+  };
+  const resources = [];
+  for (const probe of await resourceProbes(cluster)) {
+    // The other identities have no namespace or node, so one scope shows all that they can do.
+    const isSkipped = (name: string) => name === "admin" || (probe.scope !== "other" && !scoped.includes(name));
+    resources.push({ ...probe, outcomes: await outcomesOf({ request: await probe.request() }, isSkipped) });
+  }
+  const routes = [];
+  for (const probe of routeProbes(cluster)) routes.push({ ...probe, outcomes: await outcomesOf(probe) });
+  const unlisted = [];
+  for (const request of unlistedRequests(cluster))
+    for (const credential of [bearer(server.token), identities.get("agent") ?? {}])
+      if (isSuccess(await cluster.send(credential, request))) unlisted.push(`${request.method} ${request.path}`);
+  return { identities: [...identities.keys()], routes, resources, unlisted, witness: await witnessChanges(cluster) };
+}
+
+function outcomeOf(response: ApiResponse, request: ApiRequest): Outcome {
+  // An agent's upgrade is rejected with 400 unless it opens the tunnel.
+  if (response.status === 400 && response.text.includes("an agent can upgrade"))
+    return { status: 403, showsOther: false };
+  // A deploy reports a denied API request in the body of a successful response.
+  if (/("problems":\["|"type":"error","text":").*(do not have the right|forbidden)/.test(response.text))
+    return { status: 403, showsOther: false };
+  const isEcho = JSON.stringify(request.body ?? "").includes(other.namespace);
+  const showsOther = isSuccess(response) && !isEcho && response.text.includes(other.namespace);
+  return { status: response.status, showsOther };
+}
+
+async function witnessChanges({ admin, restartWitness }: AccessCluster): Promise<AccessMatrix["witness"]> {
+  const changes = [
+    ["Change its address", { peerAddresses: ["192.0.2.51:6444"] }, "192.0.2.51"],
+    ["Advertise an API URL", { clientUrls: ["https://192.0.2.50:6443"] }, "https://"],
+    ["Take an agent's name", { name: own.node }, `"${own.node}"`],
+    ["Take a server's name", { name: other.node }, `"${other.node}"`],
+  ] as const;
+  const results: [string, boolean][] = [];
+  for (const [title, change, mark] of changes) {
+    await restartWitness(change);
+    const { members } = await admin.json<ClusterMembers>("GET", "/wherry/v1/members");
+    const witness = members.find(({ role }) => role === "witness");
+    if (witness === undefined) throw new Error(`${witnessName} is no longer a member`);
+    results.push([title, JSON.stringify(witness).includes(mark)]);
+  }
+  return results;
+}

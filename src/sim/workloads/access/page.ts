@@ -1,0 +1,144 @@
+/** Writes the access matrix as Markdown. Requests with the same responses share a row. */
+import { join } from "node:path";
+import { type AccessMatrix, isDenied, type Outcome } from "./matrix.ts";
+import { scopes } from "./resource_probes.ts";
+
+export const matrixPath = join(import.meta.dirname, "../../../../docs/internals/access-matrix.md");
+
+const code = (text: string) => `\`${text}\``;
+
+function table(titles: readonly string[], rows: readonly (readonly string[])[]): string {
+  const line = (cells: readonly string[]) => `| ${cells.join(" | ")} |`;
+  return [line(titles), `|${"---|".repeat(titles.length)}`, ...rows.map(line)].join("\n");
+}
+
+/** The items of each group that has the same text, in the order of their first appearance. */
+const grouped = <T>(items: readonly T[], textOf: (item: T) => string) => [...Map.groupBy(items, textOf)];
+
+function routeTable({ routes, identities }: AccessMatrix): string {
+  const result = ({ status, showsOther }: Outcome, identity: string) => {
+    if (status >= 400) return `${identity} (${status})`;
+    return showsOther && identity !== "admin" ? `${identity} (sees other)` : identity;
+  };
+  const cellsOf = ({ outcomes }: AccessMatrix["routes"][number]) => {
+    const passed = [...outcomes].filter(([, outcome]) => !isDenied(outcome));
+    const forbidden = [...outcomes].filter(([, { status }]) => status === 403).map(([identity]) => identity);
+    const statuses = new Set(passed.map(([, outcome]) => result(outcome, "all")));
+    const rest = identities.filter((identity) => !passed.some(([name]) => name === identity));
+    const names =
+      rest.length <= 1 && statuses.size === 1
+        ? [[...statuses, ...rest].join(" except ")]
+        : passed.map(([identity, outcome]) => result(outcome, identity));
+    return `${names.join(", ") || "none"} | ${forbidden.join(", ")}`;
+  };
+  const rows = grouped(routes, cellsOf).map(([cells, probes]) => {
+    const names = [...Map.groupBy(probes, ({ route }) => route)].map(([route, same]) => {
+      const isComplete = same.length === routes.filter((probe) => probe.route === route).length;
+      const name = code(`${route.method} ${route.path.replace("/wherry/v1/", "")}`);
+      const variants = isComplete ? "" : ` (${same.map(({ variant }) => variant).join(", ")})`;
+      return `${route.listener === "kubelet" ? "kubelet " : ""}${name}${variants}`;
+    });
+    return [names.join(", "), cells];
+  });
+  return table(["Requests", "Not denied", "403"], rows);
+}
+
+const verbSets = [
+  ["read", ["get", "list", "watch"]],
+  ["write", ["create", "update", "patch", "delete", "deletecollection"]],
+] as const;
+
+function verbsText(allowed: readonly string[], served: readonly string[]): string {
+  if (allowed.length === served.length && served.length > 3) return "everything";
+  const sets = verbSets.filter(([, verbs]) => verbs.every((verb) => allowed.includes(verb)));
+  const rest = allowed.filter((verb) => !sets.some(([, verbs]) => verbs.some((each) => each === verb)));
+  return [...sets.map(([name]) => name), ...rest].join(" ");
+}
+
+function resourceCell(probes: AccessMatrix["resources"], identity: string): string {
+  const texts = scopes.flatMap((scope) => {
+    const served = probes.filter((probe) => probe.scope === scope);
+    const allowed = served.flatMap(({ verb, outcomes }) => {
+      const outcome = outcomes.get(identity);
+      if (outcome === undefined || isDenied(outcome)) return [];
+      const isWrite = !["get", "list", "watch"].includes(verb);
+      const reachedAdmission = outcome.status < 400 || outcome.status === 409;
+      return [identity === "agent" && isWrite && !reachedAdmission ? `${verb}?` : verb];
+    });
+    const verbs = served.map(({ verb }) => verb);
+    return allowed.length === 0 ? [] : [{ scope, text: verbsText(allowed, verbs) }];
+  });
+  const isSingle = probes.every(({ scope }) => scope === "other");
+  return grouped(texts, ({ text }) => text)
+    .map(([text, same]) => (isSingle ? text : `${same.map(({ scope }) => scope).join(", ")}: ${text}`))
+    .join("; ");
+}
+
+function resourceSection({ resources, identities }: AccessMatrix): string {
+  const summaryOf = (identity: string) => {
+    const outcomes = resources.flatMap(({ outcomes }) => outcomes.get(identity) ?? []);
+    if (outcomes.every(({ status }) => status === 401)) return "Every request gets 401";
+    return outcomes.every(isDenied) ? "Every request is denied" : "";
+  };
+  const summaries = grouped(
+    identities.filter((identity) => identity !== "admin"),
+    summaryOf,
+  );
+  const columns = summaries.find(([text]) => text === "")?.[1] ?? [];
+  const byResource = grouped(resources, ({ resource }) => resource);
+  const rows = grouped(byResource, ([, probes]) => columns.map((name) => resourceCell(probes, name)).join(" | "));
+  return `${summaries.flatMap(([text, names]) => (text === "" ? [] : [`- ${text}: ${names.join(", ")}.`])).join("\n")}
+
+${table(
+  ["Resources", ...columns],
+  rows.map(([cells, same]) => [same.map(([resource]) => resource).join(", "), cells]),
+)}`;
+}
+
+export function matrixPage(matrix: AccessMatrix): string {
+  return `# Access matrix
+
+<!-- Generated from a simulated cluster's responses by \`bun scripts/access_matrix.ts\`. Do not edit. -->
+
+A test sends every [route](../reference/annotations-and-routes.md#routes) and every verb of every resource with each
+identity, and compares the responses with this page. Review a change to this page as a change to the
+[security model](security-model.md).
+
+| Identity | Credential |
+|---|---|
+| anonymous | None |
+| cookie | The cookie of the administrator's console session, without the page that signed in |
+| view, edit | A ServiceAccount with that role in the *own* namespace |
+| agent | The certificate of the agent that runs the own namespace's pod |
+| removed agent | The certificate of an agent after \`wherry member remove\` |
+| witness | The token with which a running witness joined. A witness has no client certificate |
+| agent, witness or server token | A join token for that role |
+| unbound token, revoked token | A join token without a role, and one that was revoked |
+| admin | The admin token |
+
+The *other* namespace has the same objects, and its pod runs on the server. For the objects of a node, own is the
+agent's and other is the server's. *System* is \`kube-system\`, and *all* is a request for all namespaces.
+
+## Routes
+
+Paths without a leading slash are under \`/wherry/v1/\`. An identity that a row does not name gets 401. A status in
+parentheses means that the request was not denied, but failed: many requests are empty, or name something that does not
+exist. "Sees other" means that the response names the other namespace.
+
+${routeTable(matrix)}
+
+## Resources
+
+Writes are dry runs that add an annotation, so they also pass admission. "Read" is get, list and watch. A question mark
+means that the agent is authorized, but that the request failed before admission could restrict it.
+
+${resourceSection(matrix)}
+
+## A witness on the peer port
+
+${table(
+  ["At a restart, the witness tries to", "Result"],
+  matrix.witness.map(([change, isAccepted]) => [change, isAccepted ? "Accepted" : "Rejected"]),
+)}
+`;
+}

@@ -1,0 +1,140 @@
+/** A request for every verb of every resource that discovery lists. Writes are dry runs, so they pass admission too. */
+import { type ApiRequest, isSuccess } from "../../api_requests.ts";
+import { type AccessCluster, app, other, own } from "./cluster.ts";
+
+export const scopes = ["own", "other", "system", "all"] as const;
+export type Scope = (typeof scopes)[number];
+
+export interface ResourceProbe {
+  /** "deployments.apps/scale" */
+  readonly resource: string;
+  readonly scope: Scope;
+  readonly verb: string;
+  /** Built just before it is sent, because an update needs the current object. */
+  request(): Promise<ApiRequest>;
+}
+
+interface Discovered {
+  readonly name: string;
+  readonly kind: string;
+  readonly namespaced: boolean;
+  readonly verbs: readonly string[];
+}
+
+interface StoredObject {
+  readonly metadata: { readonly name: string; readonly uid?: string; readonly annotations?: object };
+  readonly spec?: { readonly volumeName?: string };
+}
+
+interface Target {
+  readonly scope: Scope;
+  readonly namespace?: string | undefined;
+  readonly name: string;
+}
+
+const streams = ["pods/exec", "pods/attach", "pods/portforward"];
+
+export async function resourceProbes(cluster: AccessCluster): Promise<ResourceProbe[]> {
+  const { admin } = cluster;
+  const { groups } = await admin.json<{ groups: { versions: { groupVersion: string }[] }[] }>("GET", "/apis");
+  const versions = ["v1", ...groups.flatMap(({ versions }) => versions.map(({ groupVersion }) => groupVersion))];
+  const probes: ResourceProbe[] = [];
+  const seen = new Set<string>();
+  for (const version of versions) {
+    const base = version === "v1" ? "/api/v1" : `/apis/${version}`;
+    for (const found of (await admin.json<{ resources: Discovered[] }>("GET", base)).resources) {
+      const [plural = "", subresource] = found.name.split("/");
+      const group = version === "v1" ? "" : `.${version.split("/")[0]}`;
+      const resource = `${plural}${group}${subresource === undefined ? "" : `/${subresource}`}`;
+      // Authorization does not depend on the version.
+      if (seen.has(resource)) continue;
+      seen.add(resource);
+      for (const target of await targetsOf(cluster, plural, found.namespaced))
+        for (const verb of [...found.verbs, ...(streams.includes(resource) ? ["upgrade"] : [])]) {
+          if (target.scope === "all" && verb !== "list" && verb !== "watch") continue;
+          const request = () => requestOf(cluster, base, found, target, verb);
+          probes.push({ resource, scope: target.scope, verb, request });
+        }
+    }
+  }
+  return probes;
+}
+
+async function targetsOf({ admin }: AccessCluster, plural: string, isNamespaced: boolean): Promise<Target[]> {
+  const both = async (nameOf: (place: typeof own) => string | Promise<string>, namespace?: string) => [
+    { scope: "own" as const, namespace, name: await nameOf(own) },
+    { scope: "other" as const, namespace, name: await nameOf(other) },
+  ];
+  const claimOf = ({ namespace }: typeof own) =>
+    admin.json<StoredObject>("GET", `/api/v1/namespaces/${namespace}/persistentvolumeclaims/${app}`);
+  if (["nodes", "csinodes", "volumeattachments"].includes(plural)) return both(({ node }) => node);
+  if (plural === "namespaces") return both(({ namespace }) => namespace);
+  if (plural === "persistentvolumes") return both(async (place) => (await claimOf(place)).spec?.volumeName ?? "");
+  if (!isNamespaced) return [{ scope: "other", name: app }];
+  const name = plural === "secrets" ? await joinTokenSecret(admin) : app;
+  return [
+    { scope: "own", namespace: own.namespace, name: app },
+    { scope: "other", namespace: other.namespace, name: app },
+    { scope: "system", namespace: "kube-system", name },
+    { scope: "all", name: "" },
+  ];
+}
+
+async function joinTokenSecret(admin: AccessCluster["admin"]): Promise<string> {
+  const path = "/api/v1/namespaces/kube-system/secrets?fieldSelector=type=bootstrap.kubernetes.io/token";
+  return (await admin.json<{ items: StoredObject[] }>("GET", path)).items[0]?.metadata.name ?? "";
+}
+
+async function requestOf(
+  { admin }: AccessCluster,
+  base: string,
+  found: Discovered,
+  { namespace, name }: Target,
+  verb: string,
+): Promise<ApiRequest> {
+  const [plural = "", subresource] = found.name.split("/");
+  const collection = `${base}${namespace === undefined ? "" : `/namespaces/${namespace}`}/${plural}`;
+  const object = `${collection}/${name}`;
+  const path = subresource === undefined ? object : `${object}/${subresource}`;
+  const read = async (from: string): Promise<StoredObject | undefined> => {
+    const response = await admin.send({ method: "GET", path: from });
+    return isSuccess(response) && response.text.startsWith("{") ? JSON.parse(response.text) : undefined;
+  };
+  const annotations = { probe: "changed" };
+  const dryRun = "?dryRun=All";
+  switch (verb) {
+    case "get":
+      return { method: "GET", path };
+    case "list":
+      return { method: "GET", path: `${collection}?limit=1` };
+    case "watch":
+      return { method: "GET", path: `${collection}?watch=true` };
+    case "upgrade":
+      return { method: "POST", path, upgrade: "SPDY/3.1" };
+    case "delete":
+      return { method: "DELETE", path: path + dryRun };
+    case "deletecollection":
+      return { method: "DELETE", path: collection + dryRun };
+    case "patch":
+      return { method: "PATCH", path: path + dryRun, body: { metadata: { annotations } } };
+    case "update": {
+      const stored = (await read(path)) ?? { metadata: { name } };
+      const metadata = { ...stored.metadata, annotations: { ...stored.metadata.annotations, ...annotations } };
+      return { method: "PUT", path: path + dryRun, body: { ...stored, metadata } };
+    }
+    case "create": {
+      if (subresource !== undefined) {
+        const pod = await read(`/api/v1/namespaces/${namespace}/pods/${app}`);
+        const boundObjectRef = { apiVersion: "v1", kind: "Pod", name: app, uid: pod?.metadata.uid };
+        const spec = subresource === "token" ? { spec: { boundObjectRef } } : {};
+        return { method: "POST", path: path + dryRun, body: { metadata: { name }, ...spec } };
+      }
+      // If the object exists, the response is 409, which also shows that admission has passed.
+      const stored = await read(object);
+      const body = { ...stored, metadata: { name, annotations: stored?.metadata.annotations }, status: undefined };
+      return { method: "POST", path: collection + dryRun, body };
+    }
+    default:
+      throw new Error(`${found.name} has the verb ${verb}, for which the access matrix has no request`);
+  }
+}

@@ -1,0 +1,148 @@
+/** Requests for every route and node operation in the registry. */
+import { composeProjectLabel, stoppedKey } from "../../../kinds/meta/compose_label.ts";
+import { operations } from "../../../registry/operations.ts";
+import { type Route, routes } from "../../../registry/routes.ts";
+import { settingsOf } from "../../../server/members/join.ts";
+import { tunnelProtocol } from "../../../server/tunnel/agent_protocol.ts";
+import { version } from "../../../server/version.ts";
+import type { ApiRequest } from "../../api_requests.ts";
+import { type AccessCluster, app, other, own } from "./cluster.ts";
+
+export interface RouteProbe {
+  readonly route: Route;
+  /** Distinguishes several requests for one route. */
+  readonly variant: string;
+  readonly request: ApiRequest;
+  /** The administrator's requests that give every identity the same starting point. They may fail. */
+  readonly setup?: readonly ApiRequest[] | undefined;
+}
+
+type Variants = Readonly<Record<string, Partial<ApiRequest> & Pick<RouteProbe, "setup"> & { readonly query?: string }>>;
+
+/** The name under which the requests join. */
+const newNode = "new";
+const leave = [`/wherry/v1/members/${newNode}`, `/api/v1/nodes/${newNode}`].map((path) => ({ method: "DELETE", path }));
+
+/** Creates a Compose project, as far as removing and stopping it need one. */
+function project(namespace: string, isStopped: boolean): ApiRequest[] {
+  const path = `/apis/apps/v1/namespaces/${namespace}/deployments`;
+  const labels = { [composeProjectLabel]: "project" };
+  // A pod that is never scheduled stops at once.
+  const nodeSelector = isStopped ? {} : { absent: "true" };
+  const containers = [{ name: "main", image: "nginx:1" }];
+  const template = { metadata: { labels }, spec: { containers, nodeSelector, terminationGracePeriodSeconds: 0 } };
+  const body = {
+    metadata: { name: "project", labels, annotations: isStopped ? { [stoppedKey]: "1" } : {} },
+    spec: { replicas: isStopped ? 0 : 1, selector: { matchLabels: labels }, template },
+  };
+  return [
+    { method: "DELETE", path: `${path}/project` },
+    { method: "POST", path, body },
+  ];
+}
+
+const parameters: Readonly<Record<string, string>> = {
+  ":file": "app.js",
+  ":group": "apps",
+  ":version": "v1",
+  ":node": other.node,
+};
+
+function pathOf({ path }: Route): string {
+  const rest = path.startsWith("/openapi") ? "api/v1" : "ping";
+  return path.replace(/:\w+/g, (name) => parameters[name] ?? app).replace("*", rest);
+}
+
+const perNamespace = (variant: (namespace: string) => Variants[string]): Variants => ({
+  own: variant(own.namespace),
+  other: variant(other.namespace),
+});
+
+/** Requests that get as far as the route's authorization, for the routes where an empty one does not. */
+function variantsOf({ server }: AccessCluster, { method, path, listener }: Route): Variants {
+  const name = listener === "api" ? path.replace("/wherry/v1/", "") : "";
+  const manifest = JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata: { name: "deployed" } });
+  const files = [{ path: "app.yaml", text: manifest }];
+  const member = { nodeName: newNode, publicKey: `${"A".repeat(43)}=`, version, peerAddresses: ["192.0.2.9:6444"] };
+  const perOperation = (variant: (operation: string) => Variants[string]) =>
+    Object.fromEntries(operations.map(({ name }) => [name, variant(name)]));
+  switch (name) {
+    case "join":
+      return {
+        server: {
+          setup: leave,
+          body: { ...member, clientUrls: ["https://192.0.2.9:6443"], settings: settingsOf(server.config) },
+        },
+        witness: { setup: leave, body: { ...member, clientUrls: [], role: "witness" } },
+      };
+    case "agent/join":
+      return { "": { setup: leave, body: { nodeName: newNode, publicKeyPem: "key", ingress: false } } };
+    case "agent/tunnel":
+      return { "": { upgrade: tunnelProtocol } };
+    case "agent/sync":
+      return { "": { body: { ingress: true } } };
+    case "agent/volumes":
+      return perOperation((operation) => ({ body: { nodeName: other.node, operation, body: {} } }));
+    case "nodes/:node/volumes/:operation":
+      return perOperation((operation) => ({ path: `/wherry/v1/nodes/${other.node}/volumes/${operation}`, body: [] }));
+    case "image":
+      return { own: { query: "name=nginx:1" }, other: { query: "name=nginx:2" } };
+    case "timeseries":
+    case "course":
+      return perNamespace((namespace) => ({ query: `namespace=${namespace}` }));
+    case "history":
+      return { ...perNamespace((namespace) => ({ query: `namespace=${namespace}` })), all: {} };
+    case "deploy/inspect":
+      return { "": { body: { files } } };
+    case "deploy/preview":
+    case "deploy/apply":
+      return perNamespace((namespace) => ({
+        setup: [{ method: "DELETE", path: `/api/v1/namespaces/${namespace}/configmaps/deployed` }],
+        body: { files, namespace },
+      }));
+    case "deploy/preview-removal":
+    case "deploy/remove":
+    case "deploy/stop":
+    case "deploy/start":
+      return perNamespace((namespace) => ({
+        setup: project(namespace, name === "deploy/start"),
+        body: { namespace, project: "project" },
+      }));
+    case "sources":
+      return method === "GET" ? { "": {} } : { "": { body: { url: "https://git.example/app.git" } } };
+    case "sources/:name/approve":
+      return { "": { body: { commit: "0123456", hazards: [] } } };
+    case "data/trash/undelete":
+    case "data/trash/purge":
+      return { "": { body: { id: "absent" } } };
+    default:
+      return { "": {} };
+  }
+}
+
+export function routeProbes(cluster: AccessCluster): RouteProbe[] {
+  return routes.flatMap((route) =>
+    Object.entries(variantsOf(cluster, route)).map(([variant, { query, setup, ...changes }]) => {
+      const path = pathOf(route) + (query === undefined ? "" : `?${query}`);
+      return { route, variant, setup, request: { ...plainRequest(cluster, route, route.method), path, ...changes } };
+    }),
+  );
+}
+
+function plainRequest({ server }: AccessCluster, route: Route, method: string): ApiRequest {
+  return {
+    method,
+    path: pathOf(route),
+    ...(method === "GET" || method === "DELETE" ? {} : { body: {} }),
+    ...(route.listener === "kubelet" ? { port: server.config.kubeletPort } : {}),
+  };
+}
+
+/** The registry's paths with the methods that it does not list for them. None of them may be served. */
+export function unlistedRequests(cluster: AccessCluster): ApiRequest[] {
+  return [...Map.groupBy(routes, ({ listener, path }) => listener + path).values()].flatMap((listed) =>
+    ["GET", "POST", "PUT", "PATCH", "DELETE"]
+      .filter((method) => !listed.some((route) => route.method === method))
+      .flatMap((method) => listed.slice(0, 1).map((route) => plainRequest(cluster, route, method))),
+  );
+}
