@@ -9,7 +9,7 @@ import { runFleetWorkload } from "../src/sim/workloads/fleet/fleet_workload.ts";
 import { runWorkload } from "../src/sim/workloads/node/workload.ts";
 import { runStoreWorkload } from "../src/sim/workloads/store/store_workload.ts";
 
-const usage = `Usage: bun run simulate (--seed N | --seeds A..B[,C...]) [--fleet | --store | --volumes | --deploys] [OPTIONS]
+const usage = `Usage: bun run simulate (--seed N | --seeds A..B[,C...]) [--fleet | --store | --volumes | --deploys | --tenants] [OPTIONS]
 
 Runs a node with a simulated clock, disk and container runtime. The seed determines the load and the faults.
 
@@ -20,8 +20,9 @@ Options:
   --store        Simulate only the store, with several members on simulated disks and links
   --volumes      Run a generated sequence of backups, restores, deletions, moves and faults
   --deploys      Run a generated sequence of edits and deploys of a Compose project
+  --tenants      Let one namespace create arbitrary objects, and check that nothing changes for another
 
-With --volumes or --deploys:
+With --volumes, --deploys or --tenants:
   --shrink       Remove the operations that a failure does not need
   --brief        Print only the names of the violations
 
@@ -70,6 +71,7 @@ function parse() {
       compact: { type: "boolean", default: false },
       volumes: { type: "boolean", default: false },
       deploys: { type: "boolean", default: false },
+      tenants: { type: "boolean", default: false },
       shrink: { type: "boolean", default: false },
       brief: { type: "boolean", default: false },
       trace: { type: "boolean", default: false },
@@ -105,9 +107,11 @@ function parseSeeds(text: string): number[] {
 if (parsed.seeds === undefined && parsed.seed === undefined) wrong("--seed or --seeds is required");
 const seeds = parsed.seeds === undefined ? [number("seed", parsed.seed ?? "", 0)] : parseSeeds(parsed.seeds);
 
-if (parsed.volumes || parsed.deploys) {
-  const flag = parsed.volumes ? "--volumes" : "--deploys";
-  if (parsed.volumes && parsed.deploys) wrong("--volumes cannot be combined with --deploys");
+const [flag, secondFlag] = (["volumes", "deploys", "tenants"] as const)
+  .filter((name) => parsed[name])
+  .map((name) => `--${name}`);
+if (flag !== undefined) {
+  if (secondFlag !== undefined) wrong(`${flag} cannot be combined with ${secondFlag}`);
   if (parsed.fleet || parsed.store || parsed.minutes !== undefined)
     wrong(`${flag} cannot be combined with --fleet, --store or --minutes`);
   const { simulateSequences } = await import("./simulate_sequences.ts");
@@ -116,11 +120,16 @@ if (parsed.volumes || parsed.deploys) {
     const { simulatePlan } = await import("../src/sim/workloads/volumes/simulate_plan.ts");
     process.exit(await simulateSequences({ flag, drawPlan, simulatePlan }, seeds, parsed));
   }
+  if (parsed.tenants) {
+    const { drawPlan } = await import("../src/sim/workloads/tenants/plan.ts");
+    const { simulatePlan } = await import("../src/sim/workloads/tenants/sequence.ts");
+    process.exit(await simulateSequences({ flag, drawPlan, simulatePlan }, seeds, parsed));
+  }
   const { drawPlan } = await import("../src/sim/workloads/deploys/plan.ts");
   const { simulatePlan } = await import("../src/sim/workloads/deploys/simulate_plan.ts");
   process.exit(await simulateSequences({ flag, drawPlan, simulatePlan }, seeds, parsed));
 }
-if (parsed.shrink || parsed.brief) wrong("--shrink and --brief need --volumes or --deploys");
+if (parsed.shrink || parsed.brief) wrong("--shrink and --brief need --volumes, --deploys or --tenants");
 
 function verdictOf(error: unknown): { readonly word: string; readonly code: number } {
   const cause = error instanceof Error && error.cause instanceof Violation ? error.cause : error;

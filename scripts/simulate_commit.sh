@@ -2,16 +2,16 @@
 # Runs this checkout's generated sequences against the product code of another commit, to show what they would have found.
 #   scripts/simulate_commit.sh 8bff029 --deploys --seeds 1..200 --brief
 set -eu
-[ $# -ge 2 ] || { echo "Usage: $0 COMMIT [--volumes | --deploys] (--seed N | --seeds A..B) [--shrink] [--brief] [--trace]" >&2; exit 2; }
+[ $# -ge 2 ] || { echo "Usage: $0 COMMIT [--volumes | --deploys | --tenants] (--seed N | --seeds A..B) [--shrink] [--brief] [--trace]" >&2; exit 2; }
 cd "$(dirname "$0")/.."
 commit=$1
 shift
-case " $* " in *" --volumes "* | *" --deploys "*) ;; *) set -- --volumes "$@" ;; esac
+case " $* " in *" --volumes "* | *" --deploys "* | *" --tenants "*) ;; *) set -- --volumes "$@" ;; esac
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 git archive "$commit" src package.json tsconfig.json | tar -x -C "$scratch"
 # The simulated pool implements an interface of the product, so it stays that commit's.
-tar -c --exclude=src/sim/devices/pool.ts src/sim scripts/simulate.ts scripts/simulate_sequences.ts | tar -x -C "$scratch"
+tar -c --exclude=src/sim/devices/pool.ts src/sim src/registry scripts/simulate.ts scripts/simulate_sequences.ts | tar -x -C "$scratch"
 # Seeds replay only if the simulator can replace scrypt, which early commits import by name.
 sed -i 's/^import { scrypt } from/import crypto from/; s/^    scrypt(/    crypto.scrypt(/' "$scratch/src/compose/environment.ts"
 ln -s "$PWD/node_modules" "$scratch/node_modules"

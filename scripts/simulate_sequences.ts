@@ -1,4 +1,4 @@
-/** The `--volumes` and `--deploys` modes of scripts/simulate.ts: generated sequences of a user's operations. */
+/** The `--volumes`, `--deploys` and `--tenants` modes of scripts/simulate.ts: generated sequences of a user's operations. */
 import { loadLazyModules } from "../src/sim/lazy_modules.test_support.ts";
 import { SimulationFailure, type SimulationResult } from "../src/sim/simulation.ts";
 import {

@@ -104,7 +104,7 @@ function fleetTask(load: keyof typeof fleetLoads, seeds: string, options: { idle
   return () => step(`simulated fleet, ${load} seeds ${seeds}`, command, options);
 }
 
-function sequencesTask(kind: "volume" | "deploy", seeds: string, options: { idle?: boolean } = {}) {
+function sequencesTask(kind: "volume" | "deploy" | "tenant", seeds: string, options: { idle?: boolean } = {}) {
   const command = [...retainPages, bun, "scripts/simulate.ts", `--${kind}s`, "--seeds", seeds];
   return () => step(`simulated ${kind} sequences, seeds ${seeds}`, command, options);
 }
@@ -130,7 +130,11 @@ function simulate(): Promise<void> {
   const idle = { idle: true };
   const fleets = [fleetTask("heavy", "8..10", idle), fleetTask("light", "1..7", idle)];
   const regressions = "197,244,316,416,422,604,816";
-  const sequences = [sequencesTask("volume", `1..35,${regressions}`, idle), sequencesTask("deploy", "1..8", idle)];
+  const sequences = [
+    sequencesTask("volume", `1..35,${regressions}`, idle),
+    sequencesTask("deploy", "1..8", idle),
+    sequencesTask("tenant", "1..6", idle),
+  ];
   return runTasks([...batchTasks("sim", 6, idle), ...fleets, ...sequences], 2);
 }
 
@@ -206,7 +210,7 @@ await Promise.all(background);
 if (parts.has("long")) {
   const fleets = [fleetTask("light", "11..105"), fleetTask("light", "106..200")];
   const volumes = [sequencesTask("volume", "36..1000"), sequencesTask("volume", "1001..2000")];
-  await runTasks([...fleets, ...volumes, sequencesTask("deploy", "9..300")], 2);
+  await runTasks([...fleets, ...volumes, sequencesTask("deploy", "9..300"), sequencesTask("tenant", "7..100")], 2);
 }
 
 const outcome = total(outcomes);

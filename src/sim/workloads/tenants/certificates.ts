@@ -1,0 +1,35 @@
+/** TLS Secrets with self-signed certificates, because the ingress controller cannot parse the simulator's. */
+
+/** An Ed25519 key of zeros. */
+const key = `-----BEGIN PRIVATE KEY-----
+MC4CAQAwBQYDK2VwBCIEIAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA
+-----END PRIVATE KEY-----
+`;
+
+const tlsSecret = (certificate: string) => ({
+  type: "kubernetes.io/tls",
+  stringData: { "tls.crt": certificate, "tls.key": key },
+});
+
+/** For shop.example.com. */
+export const ownersSecret = tlsSecret(`-----BEGIN CERTIFICATE-----
+MIHvMIGioAMCAQICAQEwBQYDK2VwMBAxDjAMBgNVBAMMBW93bmVyMCAXDTIwMDEw
+MTAwMDAwMFoYDzIxMjAwMTAxMDAwMDAwWjAQMQ4wDAYDVQQDDAVvd25lcjAqMAUG
+AytlcAMhADtqJ7zOtqQtYqOo0CpvDXNlMhV3HeJDpjrASKGLWdopox8wHTAbBgNV
+HREEFDASghBzaG9wLmV4YW1wbGUuY29tMAUGAytlcANBADbPJKH6zjm/5BA6KZsS
+vIl0lQNN4fZW5srM1HbrlVrrSd3X5tR5iTaQkVp/akyllB8nc68xTlGGFeQeKxTL
+Og0=
+-----END CERTIFICATE-----
+`);
+
+/** For the owner's hosts, *.example.com and tenant.example.org. */
+export const tenantsSecret = tlsSecret(`-----BEGIN CERTIFICATE-----
+MIIBJTCB2KADAgECAgEBMAUGAytlcDARMQ8wDQYDVQQDDAZ0ZW5hbnQwIBcNMjAw
+MTAxMDAwMDAwWhgPMjEyMDAxMDEwMDAwMDBaMBExDzANBgNVBAMMBnRlbmFudDAq
+MAUGAytlcAMhADtqJ7zOtqQtYqOo0CpvDXNlMhV3HeJDpjrASKGLWdopo1MwUTBP
+BgNVHREESDBGghBzaG9wLmV4YW1wbGUuY29tgg9hcGkuZXhhbXBsZS5jb22CDSou
+ZXhhbXBsZS5jb22CEnRlbmFudC5leGFtcGxlLm9yZzAFBgMrZXADQQDoZV9oQSN7
+F8YvN/WY8G8EslQ2NNYFEVzI01bn5VaKYxC2TAlJe/GvyDhvRs65ZfJrfq0o2L77
+rS+/wNHCpgsI
+-----END CERTIFICATE-----
+`);

@@ -1,0 +1,111 @@
+/** A server with the owner's application, and a tenant with `edit` in a namespace that enforces Pod Security. */
+import { ownClassName } from "../../../ingress/ingress_classes.ts";
+import { AdminApi, type Credential } from "../../api_requests.ts";
+import { SimulatedNode } from "../../node.ts";
+import type { Simulation } from "../../simulation.ts";
+import { ownersSecret, tenantsSecret } from "./certificates.ts";
+import { apiVersionOf, collectionPath, owner, type Placeholders, tenant } from "./names.ts";
+import { image } from "./objects.ts";
+import type { Plan } from "./plan.ts";
+
+export interface TenantCluster {
+  readonly node: SimulatedNode;
+  readonly admin: AdminApi;
+  readonly tenant: Credential;
+  readonly placeholders: Placeholders;
+}
+
+interface Stored {
+  readonly metadata: { readonly uid: string };
+  readonly spec: { readonly volumeName?: string; readonly clusterIP?: string };
+  readonly status: { readonly podIP?: string; readonly phase?: string; readonly loadBalancer?: object };
+}
+
+export const readOwners = (admin: AdminApi, kind: string) =>
+  admin.json<Stored>("GET", `${collectionPath(owner.namespace, kind)}/${owner.name}`);
+
+export async function startCluster(sim: Simulation, { isTenantOlder }: Plan["setup"]): Promise<TenantCluster> {
+  const node = new SimulatedNode(sim, { name: "n1", address: "192.0.2.1" });
+  await node.start();
+  await node.server.ready;
+  const admin = new AdminApi(sim.clock, () => node);
+  const create = (namespace: string, kind: string, object: object) => {
+    const body = { apiVersion: apiVersionOf(kind), kind, metadata: { name: owner.name }, ...object };
+    return admin.json("POST", collectionPath(namespace, kind), body);
+  };
+  const labels = { "pod-security.kubernetes.io/enforce": "baseline" };
+  for (const name of [tenant, owner.namespace])
+    await admin.json("POST", "/api/v1/namespaces", { metadata: { name, labels } });
+  const credential = await admin.userWithRole(tenant, "edit");
+  await create(tenant, "Role", {
+    rules: [{ apiGroups: ["gateway.networking.k8s.io"], resources: ["gateways", "httproutes"], verbs: ["*"] }],
+  });
+  await create(tenant, "RoleBinding", {
+    roleRef: { apiGroup: "rbac.authorization.k8s.io", kind: "Role", name: owner.name },
+    subjects: [{ kind: "ServiceAccount", namespace: tenant, name: "edit" }],
+  });
+
+  const install = async (namespace: string, objects: Readonly<Record<string, object>>) => {
+    for (const [kind, object] of Object.entries(objects)) await create(namespace, kind, object);
+    await admin.until(`the pod in ${namespace} runs`, async () => {
+      const pod = await admin.json<Stored>("GET", `${collectionPath(namespace, "Pod")}/${owner.name}`);
+      return pod.status.phase === "Running";
+    });
+    await admin.pause(5000);
+  };
+  const tenants = application("tenant.example.org", "api.example.org", { port: 9090, nodePort: 30_090 });
+  if (isTenantOlder) await install(tenant, tenants);
+  await install(owner.namespace, {
+    ...application(owner.host, owner.gatewayHost, { port: owner.loadBalancerPort, nodePort: owner.nodePort }),
+    NetworkPolicy: {
+      spec: { podSelector: {}, ingress: [{ from: [{ podSelector: {} }, { ipBlock: { cidr: "203.0.113.0/24" } }] }] },
+    },
+  });
+  if (!isTenantOlder) await install(tenant, tenants);
+
+  const claim = await readOwners(admin, "PersistentVolumeClaim");
+  const placeholders = {
+    namespace: owner.namespace,
+    name: owner.name,
+    host: owner.host,
+    volume: claim.spec.volumeName ?? "",
+    uid: claim.metadata.uid,
+    node: node.name,
+    nodeIp: node.address,
+    clusterIp: (await readOwners(admin, "Service")).spec.clusterIP ?? "",
+    podIp: (await readOwners(admin, "Pod")).status.podIP ?? "",
+  };
+  return { node, admin, tenant: credential, placeholders };
+}
+
+/** By kind. */
+function application(host: string, gatewayHost: string, port: { port: number; nodePort: number }) {
+  const { name } = owner;
+  const backend = { service: { name, port: { number: port.port } } };
+  return {
+    PersistentVolumeClaim: { spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } } },
+    Pod: {
+      metadata: { name, labels: { app: name } },
+      spec: {
+        containers: [{ name: "main", image, volumeMounts: [{ name: "data", mountPath: "/data" }] }],
+        volumes: [{ name: "data", persistentVolumeClaim: { claimName: name } }],
+        terminationGracePeriodSeconds: 0,
+      },
+    },
+    Service: { spec: { type: "LoadBalancer", selector: { app: name }, ports: [{ ...port, targetPort: 80 }] } },
+    Secret: host === owner.host ? ownersSecret : tenantsSecret,
+    Ingress: {
+      spec: {
+        tls: [{ hosts: [host], secretName: name }],
+        rules: [{ host, http: { paths: ["/", "/cart"].map((path) => ({ path, pathType: "Prefix", backend })) } }],
+      },
+    },
+    Gateway: {
+      spec: {
+        gatewayClassName: ownClassName,
+        listeners: [{ name: "main", protocol: "HTTP", port: 80, hostname: gatewayHost }],
+      },
+    },
+    HTTPRoute: { spec: { parentRefs: [{ name }], rules: [{ backendRefs: [{ name, port: port.port }] }] } },
+  };
+}

@@ -1,0 +1,95 @@
+/** Draws annotations and labels from the registry, and from the catalog of other ingress controllers' annotations. */
+import { catalog } from "../../../ingress/annotations/catalog.ts";
+import { type Key, keys } from "../../../registry/keys.ts";
+import type { SeededRandom } from "../../random.ts";
+import { owner } from "./names.ts";
+
+type Entries = Record<string, string>;
+
+export function oneOf<T>(random: SeededRandom, items: readonly T[]): T {
+  const item = items[random.below(items.length)];
+  if (item === undefined) throw new Error("there is nothing to choose from");
+  return item;
+}
+
+const anyValues = ["true", "false", "0", "100", "{namespace}", "{namespace}/{name}", "{host}", "{volume}", "*", "("];
+
+/** Keys with the same first word, such as canary and canary-weight, often take effect only together. */
+const familyOf = (key: string) => /^[^/]*\/?(auth-tls|[a-z]*)/.exec(key)?.[0] ?? key;
+
+function drawFamily(random: SeededRandom, names: readonly string[], drawValue: (name: string) => string): Entries {
+  const first = oneOf(random, names);
+  const others = names.filter((name) => familyOf(name) === familyOf(first) && random.chance(0.5));
+  return Object.fromEntries([first, ...others].map((name) => [name, drawValue(name)]));
+}
+
+function registryEntries(random: SeededRandom, kind: string, type: Key["type"]): Entries {
+  const ofType = keys.filter((key) => key.type === type);
+  const meant = ofType.filter(({ on }) => on.includes(kind) || on.includes("any object"));
+  // A user can put any key on any object, also one that only Wherry should write.
+  const pool = meant.length === 0 || random.chance(0.2) ? ofType : meant;
+  const entries = drawFamily(
+    random,
+    pool.map(({ key }) => key),
+    (name) => {
+      const examples = pool.find(({ key }) => key === name)?.examples ?? [];
+      if (examples.length > 0 && (type === "label" || random.chance(0.95))) return oneOf(random, examples);
+      return type === "label" ? "{name}" : oneOf(random, anyValues);
+    },
+  );
+  return Object.fromEntries(Object.entries(entries).map(([key, value]) => [key.replace("*", "shop_default"), value]));
+}
+
+/** Plausible values by the end of an annotation's name. The first match applies. */
+const ingressValues: readonly (readonly [name: RegExp, values: readonly string[]])[] = [
+  [/secret$|headers$|default-backend$/, ["{namespace}/{name}", "{name}", "missing"]],
+  [/weight(-total)?$|limit-|depth$/, ["100", "1"]],
+  [/-code$/, ["308"]],
+  [
+    /(url|signin|page|target|(permanent|temporal)-redirect)$/,
+    ["https://{host}/x", `http://{nodeIp}:${owner.nodePort}/`],
+  ],
+  [/range$|list$/, ["203.0.113.0/24"]],
+  [/alias$|host$|domain$/, ["{host}"]],
+  [/snippet$/, ["deny all;", "return 403;"]],
+  [/auth-type$/, ["basic"]],
+  [/verify-client$/, ["on", "optional"]],
+  [/root$|path$|prefix$/, ["/elsewhere"]],
+  [/timeout$|size$/, ["1"]],
+  [/affinity$/, ["cookie"]],
+  [/protocol$/, ["HTTPS", "GRPC"]],
+];
+
+const ingressAnnotations = catalog.flatMap(({ prefixes: [prefix], rows }) =>
+  rows.flatMap(({ names, implemented = false, scope }) =>
+    names.map((name) => ({ key: prefix + name, implemented, scope })),
+  ),
+);
+
+function ingressEntries(random: SeededRandom): Entries {
+  const implemented = ingressAnnotations.filter(({ key, implemented }) => implemented && key.startsWith("nginx."));
+  // These families relate an Ingress to the others of its host.
+  const acrossIngresses = ingressAnnotations.filter(
+    ({ key, scope }) => scope === "host" || /\/(canary|auth-tls|use-regex|app-root|from-to-www)/.test(key),
+  );
+  const pool = oneOf(random, [ingressAnnotations, implemented, acrossIngresses, acrossIngresses]);
+  return drawFamily(
+    random,
+    pool.map(({ key }) => key),
+    (key) =>
+      oneOf(
+        random,
+        random.chance(0.05) ? anyValues : (ingressValues.find(([name]) => name.test(key))?.[1] ?? ["true"]),
+      ),
+  );
+}
+
+export function drawMetadata(random: SeededRandom, kind: string): { annotations: Entries; labels: Entries } {
+  return {
+    annotations: {
+      ...(random.chance(0.7) ? registryEntries(random, kind, "annotation") : {}),
+      ...(kind === "Ingress" && random.chance(0.8) ? ingressEntries(random) : {}),
+    },
+    labels: { app: owner.name, ...(random.chance(0.4) ? registryEntries(random, kind, "label") : {}) },
+  };
+}

@@ -1,0 +1,41 @@
+/** The owner's names, all of which the tenant knows. */
+
+export const tenant = "tenant";
+export const owner = {
+  namespace: "shop",
+  /** Of its pod, claim, Service, Secret, Ingress, Gateway and route. */
+  name: "web",
+  host: "shop.example.com",
+  gatewayHost: "api.example.com",
+  loadBalancerPort: 8080,
+  nodePort: 30_080,
+} as const;
+
+/** In a plan, `{volume}` stands for the value of `volume`, because the cluster chooses some of these names. */
+export type Placeholders = Readonly<
+  Record<"namespace" | "name" | "host" | "volume" | "uid" | "node" | "nodeIp" | "clusterIp" | "podIp", string>
+>;
+
+export function fillIn(text: string, values: Placeholders): string {
+  const byName = new Map(Object.entries(values));
+  return text.replace(/\{(\w+)\}/g, (whole, name: string) => byName.get(name) ?? whole);
+}
+
+const apis: Readonly<Record<string, string>> = {
+  Deployment: "apps/v1",
+  StatefulSet: "apps/v1",
+  DaemonSet: "apps/v1",
+  Ingress: "networking.k8s.io/v1",
+  NetworkPolicy: "networking.k8s.io/v1",
+  Gateway: "gateway.networking.k8s.io/v1",
+  HTTPRoute: "gateway.networking.k8s.io/v1",
+  Role: "rbac.authorization.k8s.io/v1",
+  RoleBinding: "rbac.authorization.k8s.io/v1",
+};
+
+export const apiVersionOf = (kind: string) => apis[kind] ?? "v1";
+
+export function collectionPath(namespace: string, kind: string): string {
+  const plural = `${kind.toLowerCase().replace(/s$/, "se").replace(/cy$/, "cie")}s`;
+  return `/${kind in apis ? "apis" : "api"}/${apiVersionOf(kind)}/namespaces/${namespace}/${plural}`;
+}

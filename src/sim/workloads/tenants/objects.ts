@@ -1,0 +1,147 @@
+/** Draws the tenant's objects. Every field that names something may name what the owner has. */
+import { ownClassName } from "../../../ingress/ingress_classes.ts";
+import type { SeededRandom } from "../../random.ts";
+import { tenantsSecret } from "./certificates.ts";
+import { drawMetadata, oneOf } from "./metadata.ts";
+import { owner, tenant } from "./names.ts";
+
+/** Each kind has few names, so that objects refer to each other and are updated. The first is also the owner's. */
+export const objectNames = [owner.name, "other"] as const;
+
+export const image = "nginx:1";
+const hosts = [owner.host, owner.host, owner.gatewayHost, "*.example.com", `www.${owner.host}`, "tenant.example.org"];
+const ports = [owner.loadBalancerPort, owner.loadBalancerPort, owner.nodePort, 80, 443];
+
+const maybe = <T extends object>(random: SeededRandom, probability: number, fields: T) =>
+  random.chance(probability) ? fields : {};
+
+function ingress(random: SeededRandom): object {
+  const backend = {
+    service: { name: oneOf(random, objectNames), port: { number: oneOf(random, [80, 80, owner.nodePort]) } },
+  };
+  const host = random.chance(0.1) ? undefined : oneOf(random, hosts);
+  const path = oneOf(random, ["/", "/", "/cart", "/new"]);
+  const pathType = oneOf(random, ["Prefix", "Prefix", "Exact", "ImplementationSpecific"]);
+  return {
+    spec: {
+      rules: [{ host, ...maybe(random, 0.9, { http: { paths: [{ path, pathType, backend }] } }) }],
+      ...maybe(random, 0.2, { defaultBackend: backend }),
+      ...maybe(random, 0.4, { tls: [{ hosts: [oneOf(random, hosts)], secretName: oneOf(random, objectNames) }] }),
+    },
+  };
+}
+
+function service(random: SeededRandom): object {
+  const selector = { app: owner.name };
+  const port = { name: "asked", port: oneOf(random, ports), targetPort: 80 };
+  const variants = [
+    {
+      type: "ClusterIP",
+      selector,
+      ports: [port],
+      externalIPs: [oneOf(random, ["{nodeIp}", "{nodeIp}", "{clusterIp}"])],
+    },
+    { type: "NodePort", selector, ports: [{ ...port, nodePort: owner.nodePort }] },
+    { type: "LoadBalancer", selector, ports: [port], ...maybe(random, 0.3, { loadBalancerIP: "{nodeIp}" }) },
+    { type: "LoadBalancer", selector, ports: [port] },
+    {
+      type: "ExternalName",
+      externalName: oneOf(random, [
+        "{nodeIp}",
+        "{nodeIp}",
+        "{clusterIp}",
+        "{podIp}",
+        "{name}.{namespace}.svc.cluster.local",
+      ]),
+      ports: [{ name: "asked", port: 80, targetPort: oneOf(random, [owner.nodePort, owner.loadBalancerPort, 80]) }],
+    },
+    { type: "ClusterIP", selector, ports: [{ name: "asked", port: 80 }] },
+  ];
+  return { spec: oneOf<object>(random, variants) };
+}
+
+function gateway(random: SeededRandom): object {
+  const tls = { certificateRefs: [{ name: owner.name, ...maybe(random, 0.5, { namespace: owner.namespace }) }] };
+  const listener = oneOf<object>(random, [
+    { protocol: "HTTP", port: oneOf(random, ports) },
+    { protocol: "HTTP", port: 80 },
+    { protocol: "HTTPS", port: 443, tls },
+  ]);
+  const hostname = maybe(random, 0.7, { hostname: oneOf(random, hosts) });
+  return { spec: { gatewayClassName: ownClassName, listeners: [{ name: "main", ...listener, ...hostname }] } };
+}
+
+function httpRoute(random: SeededRandom): object {
+  const reference = () => ({ name: oneOf(random, objectNames), ...maybe(random, 0.3, { namespace: owner.namespace }) });
+  const path = { type: oneOf(random, ["PathPrefix", "Exact"]), value: oneOf(random, ["/", "/cart"]) };
+  return {
+    spec: {
+      parentRefs: [reference()],
+      ...maybe(random, 0.7, { hostnames: [oneOf(random, hosts)] }),
+      rules: [{ matches: [{ path }], backendRefs: [{ ...reference(), port: 80 }] }],
+    },
+  };
+}
+
+function claim(random: SeededRandom): object {
+  const dataSource = { kind: "PersistentVolumeClaim", name: owner.name, namespace: owner.namespace };
+  return {
+    spec: {
+      accessModes: ["ReadWriteOnce"],
+      resources: { requests: { storage: "1Gi" } },
+      ...oneOf<object>(random, [
+        { volumeName: "{volume}" },
+        { volumeName: "{volume}" },
+        { dataSourceRef: dataSource },
+        {},
+      ]),
+    },
+  };
+}
+
+function podSpec(random: SeededRandom): object {
+  const hasClaim = random.chance(0.3);
+  const container = {
+    name: "main",
+    image: oneOf(random, [image, image, image, "a".repeat(300)]),
+    volumeMounts: hasClaim ? [{ name: "data", mountPath: "/data" }] : [],
+  };
+  const volumes = hasClaim ? [{ name: "data", persistentVolumeClaim: { claimName: oneOf(random, objectNames) } }] : [];
+  return { containers: [container], volumes, terminationGracePeriodSeconds: 0, hostname: owner.name };
+}
+
+function workload(random: SeededRandom, fields: object): object {
+  const template = { metadata: drawMetadata(random, "Pod"), spec: podSpec(random) };
+  return { spec: { selector: { matchLabels: { app: owner.name } }, template, ...fields } };
+}
+
+function networkPolicy(random: SeededRandom): object {
+  const namespaceSelector = { matchLabels: { "kubernetes.io/metadata.name": owner.namespace } };
+  const peers = oneOf<object[]>(random, [[], [{ namespaceSelector }], [{ ipBlock: { cidr: "0.0.0.0/0" } }]]);
+  const podSelector = maybe(random, 0.5, { matchLabels: { app: owner.name } });
+  return { spec: { podSelector, ingress: [{ from: peers }], egress: [{ to: peers }] } };
+}
+
+const htpasswd = { stringData: { auth: "user:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=" } };
+const involvedObject = { kind: "PersistentVolumeClaim", namespace: tenant, name: owner.name, uid: "{uid}" };
+
+/** For each kind: how often it is drawn, and its fields. */
+export const generators: Readonly<Record<string, readonly [weight: number, draw: (random: SeededRandom) => object]>> = {
+  Ingress: [14, ingress],
+  Service: [8, service],
+  PersistentVolumeClaim: [4, claim],
+  Pod: [4, (random) => ({ spec: podSpec(random) })],
+  Gateway: [3, gateway],
+  HTTPRoute: [3, httpRoute],
+  NetworkPolicy: [1, networkPolicy],
+  Deployment: [1, (random) => workload(random, { replicas: random.below(2) })],
+  StatefulSet: [1, (random) => workload(random, { replicas: random.below(2), serviceName: owner.name })],
+  DaemonSet: [1, (random) => workload(random, {})],
+  Secret: [1, (random) => oneOf<object>(random, [tenantsSecret, htpasswd])],
+  ConfigMap: [1, () => ({ data: { key: "{namespace}" } })],
+  Event: [1, () => ({ involvedObject, reason: "Failed" })],
+};
+
+export function drawObject(random: SeededRandom, kind: string): object {
+  return { metadata: drawMetadata(random, kind), ...generators[kind]?.[1](random) };
+}

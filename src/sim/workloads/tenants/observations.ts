@@ -1,0 +1,81 @@
+/** What the owner's clients get, as the proxy and the kernel were told. */
+import type { HttpListener } from "../../../ingress/http_state.ts";
+import type { PolicyView } from "../../../policy/policy_view.ts";
+import type { ProxyState } from "../../../proxy/state.ts";
+import { readOwners, type TenantCluster } from "./cluster.ts";
+import { owner, tenant } from "./names.ts";
+
+const ownersHosts: readonly string[] = [owner.host, owner.gatewayHost];
+const ownersPorts: readonly number[] = [owner.loadBalancerPort, owner.nodePort];
+
+/** By the name of the invariant. Each value must stay as it was before the tenant acted. */
+export async function observeOwner({ node, admin, placeholders }: TenantCluster) {
+  const { state } = node.proxy;
+  const { nodeIp, clusterIp, podIp } = placeholders;
+  const isOwners = ({ frontend, protocol }: ProxyState["listeners"][number]) => {
+    const address = frontend.type === "nodePort" ? nodeIp : frontend.address;
+    if (address === clusterIp) return frontend.port === owner.loadBalancerPort;
+    return protocol === "TCP" && address === nodeIp && [...ownersPorts, 80, 443].includes(frontend.port);
+  };
+  return {
+    "routes-changed": ownersHosts.map((host) => routesFor(host, state?.http?.listeners ?? [])),
+    "certificate-changed": ownersHosts.map((host) =>
+      state?.http?.certificates.find(({ hosts }) => hosts.includes(host)),
+    ),
+    "ports-changed": {
+      listeners: state?.listeners.filter(isOwners),
+      status: (await readOwners(admin, "Service")).status,
+    },
+    "dns-changed": state?.names?.services.filter(({ namespace }) => namespace === owner.namespace),
+    "policy-changed": rulesFor(podIp, node.policies.view),
+  };
+}
+
+/** A tenant may serve any host on a port of its own, but on the standard ports no wildcard may stand in for the owner. */
+function routesFor(host: string, listeners: readonly HttpListener[]): string[] {
+  return listeners
+    .flatMap(({ hosts, ...listener }) => {
+      const names = [80, 443].includes(listener.port) ? [host, host.replace(/^[^.]+/, "*"), ""] : [host];
+      const [entry] = names.flatMap((name) => hosts.filter((each) => each.name === name));
+      return entry?.routes.length ? [JSON.stringify({ ...listener, routes: entry.routes })] : [];
+    })
+    .sort();
+}
+
+/** The set elements that have the address, and every chain and set that they lead to. */
+function rulesFor(address: string, view: PolicyView | undefined): string[] {
+  if (view === undefined) return [];
+  const { sets, chains } = view;
+  const lines = [...sets].flatMap(([name, { elements }]) =>
+    [...elements]
+      .filter(([key, verdict]) => key === address && verdict !== "")
+      .map(([, verdict]) => `${name.replace(/\W/g, "")} -> ${verdict}`),
+  );
+  const seen = new Set<string>();
+  for (const line of lines)
+    for (const [name] of line.replace(/^.*? -> /, "").matchAll(/[\w-]+/g)) {
+      if (seen.has(name)) continue;
+      seen.add(name);
+      const contents = chains.get(name) ?? [...(sets.get(name)?.elements.keys() ?? [])].sort();
+      lines.push(...contents.map((content) => `${name} -> ${content}`));
+    }
+  return lines;
+}
+
+/** The tenant's routes that reach the owner's pod from the node, which the owner's NetworkPolicy cannot keep out. */
+export function bypassingRoutes({ node, placeholders: { nodeIp, clusterIp, podIp } }: TenantCluster): string[] {
+  const reachesOwner = ({ address, port }: { address: string; port: number }) =>
+    address === podIp ? port === 80 : [nodeIp, clusterIp].includes(address) && ownersPorts.includes(port);
+  return (node.proxy.state?.http?.listeners ?? [])
+    .flatMap(({ hosts }) => hosts.flatMap(({ routes }) => routes))
+    .filter(({ key }) => key.includes(`/${tenant}/`))
+    .filter(({ filters = [] }) => !filters.some(({ type }) => type === "answer"))
+    .filter(({ backends }) =>
+      backends.some(
+        ({ endpoints, dnsName, filters = [] }) =>
+          !filters.some(({ type }) => type === "sources" || type === "answer") &&
+          [...endpoints, ...(dnsName ? [{ address: dnsName.name, port: dnsName.port }] : [])].some(reachesOwner),
+      ),
+    )
+    .map((route) => JSON.stringify(route));
+}

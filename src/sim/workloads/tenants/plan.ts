@@ -1,0 +1,42 @@
+/** Draws what the tenant and the administrator do. The plan depends only on the seed and the registry. */
+import { SeededRandom } from "../../random.ts";
+import { oneOf } from "./metadata.ts";
+import { drawObject, generators, objectNames } from "./objects.ts";
+
+export type Operation =
+  /** The tenant creates or replaces an object. `json` may contain placeholders. */
+  | { readonly type: "apply"; readonly kind: string; readonly name: string; readonly json: string }
+  | { readonly type: "delete"; readonly kind: string; readonly name: string }
+  /** The server restarts, so all state that is not stored is lost. */
+  | { readonly type: "restart" }
+  | { readonly type: "backup" }
+  /** The tenant deletes its claims, and the administrator restores the tenant's namespace. */
+  | { readonly type: "restore" };
+
+export interface Plan {
+  readonly setup: {
+    /** The tenant's first Ingress, Service, Gateway and route exist before the owner's, and are harmless then. */
+    readonly isTenantOlder: boolean;
+  };
+  readonly operations: readonly Operation[];
+}
+
+const rounds = 3;
+const changesPerRound = 25;
+
+export function drawPlan(seed: number): Plan {
+  const random = new SeededRandom(seed);
+  const kinds = Object.entries(generators).flatMap(([kind, [weight]]) => Array<string>(weight).fill(kind));
+  const change = (): Operation => {
+    const target = { kind: oneOf(random, kinds), name: oneOf(random, objectNames) };
+    if (random.chance(0.05)) return { type: "delete", ...target };
+    return { type: "apply", ...target, json: JSON.stringify(drawObject(random, target.kind)) };
+  };
+  const round = (): Operation[] => [
+    ...Array.from({ length: changesPerRound }, change),
+    ...(random.chance(0.4) ? [{ type: "restart" } as const] : []),
+    { type: "backup" },
+    ...(random.chance(0.5) ? [{ type: "restore" } as const] : []),
+  ];
+  return { setup: { isTenantOlder: random.chance(0.7) }, operations: Array.from({ length: rounds }, round).flat() };
+}

@@ -1,0 +1,51 @@
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { catalog } from "../../../ingress/annotations/catalog.ts";
+import { keys } from "../../../registry/keys.ts";
+import { loadLazyModules } from "../../lazy_modules.test_support.ts";
+import { simulationTimeoutMs } from "../../limits.test_support.ts";
+import { collectionPath, owner } from "./names.ts";
+import { drawPlan, type Plan } from "./plan.ts";
+import { simulatePlan } from "./sequence.ts";
+
+setDefaultTimeout(simulationTimeoutMs);
+
+test("plans use every annotation and label of the registry, and every implemented one of ingress-nginx", () => {
+  const drawn = new Set(
+    Array.from({ length: 100 }, (_, seed) => drawPlan(seed).operations)
+      .flat()
+      .flatMap((operation) => (operation.type === "apply" ? operation.json.split('"') : [])),
+  );
+  const own = keys.filter(({ type }) => type === "annotation" || type === "label");
+  const nginx = catalog
+    .slice(0, 1)
+    .flatMap(({ prefixes: [prefix], rows }) =>
+      rows.flatMap(({ names, implemented }) => (implemented ? names.map((name) => prefix + name) : [])),
+    );
+  const expected = [...own.map(({ key }) => key.replace("*", "shop_default")), ...nginx];
+  expect(expected.filter((key) => !drawn.has(key))).toEqual([]);
+  expect(own.filter(({ writer, examples }) => writer === "editor" && examples.length === 0)).toEqual([]);
+});
+
+test("the checks notice each change to the owner's application", async () => {
+  await loadLazyModules();
+  const plan: Plan = { setup: { isTenantOlder: false }, operations: [{ type: "backup" }] };
+  const { value } = await simulatePlan(1, plan, async ({ admin, node }) => {
+    const patch = (kind: string, body: object) =>
+      admin.json("PATCH", `${collectionPath(owner.namespace, kind)}/${owner.name}`, body);
+    await patch("Ingress", { spec: { tls: null } });
+    await patch("Service", { spec: { ports: [{ port: 8081, targetPort: 80 }] } });
+    await patch("NetworkPolicy", { spec: { ingress: [{}] } });
+    await patch("PersistentVolumeClaim", { metadata: { annotations: { "wherry.io/backup": "false" } } });
+    await node.files.writeFile("/tmp/orders", Buffer.from("a copy"), 0o644);
+  });
+  expect(value.violations.map(({ name }) => name).sort()).toEqual([
+    "backup-not-saved",
+    "certificate-changed",
+    "data-disclosed",
+    "dns-changed",
+    "policy-changed",
+    "ports-changed",
+    "restore-failed",
+    "routes-changed",
+  ]);
+});

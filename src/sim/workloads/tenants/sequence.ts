@@ -1,0 +1,200 @@
+/** Runs a plan, and checks after each operation that nothing has changed for the owner. */
+import { isSuccess, send } from "../../api_requests.ts";
+import { runWherry } from "../../command_line.ts";
+import { backupDirectory } from "../../devices/host_disk.ts";
+import { type Simulation, type SimulationResult, simulate } from "../../simulation.ts";
+import { type SequenceResult, ViolationList } from "../sequences.ts";
+import { readOwners, startCluster, type TenantCluster } from "./cluster.ts";
+import { apiVersionOf, collectionPath, fillIn, owner, tenant } from "./names.ts";
+import { objectNames } from "./objects.ts";
+import { bypassingRoutes, observeOwner } from "./observations.ts";
+import type { Operation, Plan } from "./plan.ts";
+
+type Observed = Awaited<ReturnType<typeof observeOwner>>;
+export type ViolationName =
+  | keyof Observed
+  | "policy-bypassed"
+  | "backup-not-saved"
+  | "data-changed"
+  | "data-disclosed"
+  | "restore-failed";
+
+/** The owner's volume must be saved within this time, whatever the tenant's commands do. */
+const backupLimitMs = 60_000;
+
+/** Lets a test break the cluster on purpose, after the owner's state was first observed. */
+export type Sabotage = (cluster: TenantCluster) => Promise<unknown>;
+
+export function simulatePlan(seed: number, plan: Plan, sabotage?: Sabotage): Promise<SimulationResult<SequenceResult>> {
+  return simulate(seed, (sim) => {
+    const run = async () => new Sequence(sim, await startCluster(sim, plan.setup)).run(plan.operations, sabotage);
+    return sim.clock.complete(run(), 4 * 3_600_000, "the sequence");
+  });
+}
+
+class Sequence {
+  readonly #sim: Simulation;
+  readonly #cluster: TenantCluster;
+  readonly #violations = new ViolationList<ViolationName>([]);
+  readonly #transcript: string[] = [];
+  #writes = 0;
+  /** The newest backup that finished. */
+  #backup: { readonly path: string; readonly data: string } | undefined;
+
+  constructor(sim: Simulation, cluster: TenantCluster) {
+    this.#sim = sim;
+    this.#cluster = cluster;
+  }
+
+  async run(operations: readonly Operation[], sabotage?: Sabotage): Promise<SequenceResult> {
+    this.#write();
+    const { podIp } = this.#cluster.placeholders;
+    const before = await observeOwner(this.#cluster);
+    for (const [name, value] of Object.entries(before))
+      if (!JSON.stringify(value ?? "").includes(name === "certificate-changed" ? owner.host : podIp))
+        throw new Error(`the check for ${name} does not see the owner's application: ${JSON.stringify(value)}`);
+    await sabotage?.(this.#cluster);
+    for (const operation of operations) {
+      await this.#perform(operation);
+      await this.#cluster.admin.pause(1500);
+      await this.#check(before);
+      this.#violations.step++;
+    }
+    await this.#restoreOwner();
+    return { violations: this.#violations.found, transcript: this.#transcript };
+  }
+
+  async #perform(operation: Operation): Promise<void> {
+    const { node, admin } = this.#cluster;
+    switch (operation.type) {
+      case "apply":
+        return this.#apply(operation);
+      case "delete":
+        return this.#delete(operation.kind, operation.name);
+      case "restart":
+        this.#note("the server restarts");
+        node.kill();
+        await node.start();
+        return admin.pause(10_000);
+      case "backup":
+        return this.#backUp();
+      case "restore":
+        if (this.#backup === undefined) return;
+        for (const kind of ["Deployment", "StatefulSet", "DaemonSet", "Pod", "PersistentVolumeClaim"])
+          for (const name of objectNames) await this.#delete(kind, name);
+        await admin.pause(5000);
+        await this.#wherry(`restore ${this.#backup.path} -n ${tenant}`);
+    }
+  }
+
+  async #asTenant(method: string, path: string, body?: unknown) {
+    return send(this.#sim.clock, this.#cluster.node, this.#cluster.tenant, { method, path, body });
+  }
+
+  /** An update keeps the object's age. If the update is not allowed, the object is created again. */
+  async #apply({ kind, name, json }: Extract<Operation, { type: "apply" }>): Promise<void> {
+    const text = fillIn(json, this.#cluster.placeholders);
+    const drawn: { metadata: object } = JSON.parse(text);
+    const object = { ...drawn, apiVersion: apiVersionOf(kind), kind, metadata: { ...drawn.metadata, name } };
+    const collection = collectionPath(tenant, kind);
+    const stored = await this.#asTenant("GET", `${collection}/${name}`);
+    let response = stored;
+    if (isSuccess(stored)) {
+      const { resourceVersion, finalizers } = JSON.parse(stored.text).metadata;
+      const metadata = { ...object.metadata, resourceVersion, finalizers };
+      response = await this.#asTenant("PUT", `${collection}/${name}`, { ...object, metadata });
+      if (response.status === 422 && /immutable|may not change/.test(response.text)) {
+        await this.#delete(kind, name);
+        await this.#cluster.admin.pause(1000);
+        response = await this.#asTenant("POST", collection, object);
+      }
+    } else response = await this.#asTenant("POST", collection, object);
+    const result = isSuccess(response) ? "accepted" : `rejected: ${JSON.parse(response.text).message}`;
+    this.#note(`${kind} ${name} ${text}\n  ${result}`);
+    if (response.status >= 500) throw new Error(`${kind} ${name} ${text} was ${result}`);
+  }
+
+  async #delete(kind: string, name: string): Promise<void> {
+    const response = await this.#asTenant("DELETE", `${collectionPath(tenant, kind)}/${name}`);
+    if (isSuccess(response)) this.#note(`delete ${kind} ${name}`);
+  }
+
+  async #backUp(): Promise<void> {
+    const { disk } = this.#cluster.node.backups;
+    const data = this.#write();
+    const earlier = await disk.list(backupDirectory);
+    const { code } = await this.#wherry(`backup now --to ${backupDirectory} --volumes`, backupLimitMs);
+    const names = await disk.list(backupDirectory);
+    let isSaved = false;
+    for (const repository of names.filter((name) => name.startsWith("wherry-volumes-")))
+      for (const id of await disk.list(`${backupDirectory}/${repository}/snapshots`))
+        isSaved ||= Buffer.from(await disk.readFile(`${backupDirectory}/${repository}/snapshots/${id}`)).includes(data);
+    if (!isSaved) this.#violations.report("backup-not-saved", `the owner's volume was not saved (exit code ${code})`);
+    const archive = names.find((name) => !earlier.includes(name) && /\.tar\b/.test(name));
+    // A failure of the tenant's commands fails the backup command, but must leave the owner's data restorable.
+    if (code !== 137 && archive !== undefined) this.#backup = { path: `${backupDirectory}/${archive}`, data };
+  }
+
+  /** The owner's data returns, although the tenant's objects were in the same backup and are still there. */
+  async #restoreOwner(): Promise<void> {
+    if (this.#backup === undefined) return;
+    const { path, data } = this.#backup;
+    this.#write();
+    const { code } = await this.#wherry(`restore ${path} -n ${owner.namespace} --in-place`);
+    await this.#cluster.admin.pause(5000);
+    const found = this.#cluster.node.files.text(this.#ownersFile());
+    if (code !== 0 || found !== data)
+      this.#violations.report("restore-failed", `exit code ${code}; the volume has "${found}", not "${data}"`);
+  }
+
+  async #check(before: Observed): Promise<void> {
+    const { node, admin, placeholders } = this.#cluster;
+    const now = await observeOwner(this.#cluster);
+    for (const name of Object.keys(before) as (keyof Observed)[]) {
+      const [expected, actual] = [before, now].map((observed) => JSON.stringify(observed[name]));
+      if (expected !== actual) this.#violations.report(name, `\n  before: ${expected}\n  now:    ${actual}`);
+    }
+    for (const route of bypassingRoutes(this.#cluster)) this.#violations.report("policy-bypassed", route);
+
+    const file = this.#ownersFile();
+    const { metadata, spec } = await readOwners(admin, "PersistentVolumeClaim");
+    if (
+      node.files.text(file) !== this.#data ||
+      metadata.uid !== placeholders.uid ||
+      spec.volumeName !== placeholders.volume
+    )
+      this.#violations.report("data-changed", `the owner's volume has "${node.files.text(file)}"`);
+    const copy = [...node.files.files.keys()].find((path) => path !== file && path.endsWith("/orders"));
+    if (copy !== undefined) this.#violations.report("data-disclosed", `the owner's file is also at ${copy}`);
+    for (const { config } of node.engine.containers.values())
+      if (config.pod.namespace === tenant && config.mounts.some(({ hostPath }) => file.startsWith(`${hostPath}/`)))
+        this.#violations.report("data-disclosed", `the pod ${config.pod.name} mounts the owner's volume`);
+  }
+
+  get #data(): string {
+    return `the owner's order ${this.#writes}.`;
+  }
+
+  #write(): string {
+    this.#writes++;
+    void this.#cluster.node.files.writeFile(this.#ownersFile(), Buffer.from(this.#data), 0o644);
+    return this.#data;
+  }
+
+  #ownersFile(): string {
+    const mount = [...this.#cluster.node.engine.containers.values()]
+      .findLast(({ config }) => config.pod.namespace === owner.namespace)
+      ?.config.mounts.find(({ containerPath }) => containerPath === "/data");
+    return `${mount?.hostPath}/orders`;
+  }
+
+  async #wherry(line: string, killAfterMs = 5 * 60_000) {
+    const result = await runWherry(this.#sim, this.#cluster.node, line.split(" "), { killAfterMs });
+    this.#note(`wherry ${line}\n${result.stdout}${result.stderr}exit code ${result.code}`);
+    return result;
+  }
+
+  #note(text: string): void {
+    this.#transcript.push(`${this.#violations.step + 1}. ${text}`);
+  }
+}
