@@ -11,7 +11,9 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   env: [],
   kinds: [],
   cel: ["kinds"],
+  registry: [],
   inventory: ["kinds"],
+  rpc: ["kinds", "env"],
   store: ["raft", "env"],
   api: ["upgrade", "store", "cel", "kinds", "env"],
   backup: ["api", "inventory", "store", "kinds", "env"],
@@ -29,7 +31,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   deploy: ["client", "compose", "kinds", "env"],
   sources: ["client", "deploy", "diagnosis", "kinds", "env"],
   upgrade: ["client", "kinds", "env"],
-  volumes: ["backup", "client", "control", "inventory", "node", "kinds", "env"],
+  volumes: ["backup", "client", "control", "inventory", "node", "rpc", "kinds", "env"],
   cli: [
     "client",
     "kinds",
@@ -42,6 +44,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
     "alerts",
     "ingress",
     "inventory",
+    "rpc",
     "volumes",
     "upgrade",
   ],
@@ -109,7 +112,9 @@ export function checkImports(files: readonly SourceFile[]): Violation[] {
   }
   for (const cycle of cycles(graph))
     violations.push({ file: cycle[0] ?? "", line: 1, rule: `import cycle: ${cycle.join(" -> ")}` });
+  // The scripts read the registry.
   for (const file of paths)
-    if (!used.has(file) && !isTest(file)) violations.push({ file, line: 1, rule: "no file imports this file" });
+    if (!used.has(file) && !isTest(file) && moduleOf(file) !== "registry")
+      violations.push({ file, line: 1, rule: "no file imports this file" });
   return violations;
 }

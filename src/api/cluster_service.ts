@@ -34,6 +34,8 @@ export interface AgentStatus {
   readonly ingress: boolean;
   /** RFC 3339. */
   readonly joinedAt: string;
+  /** The last host that was rejected because it has this agent's key too. `refusedAt` is RFC 3339. */
+  readonly clone?: { readonly address: string; readonly refusedAt: string };
 }
 
 /** Each of 32 bytes, base64. The first seals, all open. */
@@ -70,6 +72,8 @@ export const JoiningMember = z
     version: z.string().max(64),
   })
   .refine(({ role, clientUrls }) => role === "witness" || clientUrls.length > 0, "a server must specify clientUrls")
+  .refine(({ role, clientUrls }) => role !== "witness" || clientUrls.length === 0, "a witness has no clientUrls")
+  .refine(({ clientUrls: [api] }) => api?.startsWith("https://") !== false, "the first of clientUrls must use https")
   .refine(({ role, settings }) => role === "witness" || settings !== undefined, "a server must specify settings");
 export type JoiningMember = z.infer<typeof JoiningMember>;
 
@@ -119,6 +123,8 @@ export const ClusterMembers = z.object({
       missingSinceStart: z.boolean().optional(),
       /** Its disk is full: the directory there that wants room. */
       fullDisk: z.string().optional(),
+      /** The last host that the server that was asked has rejected because it has this member's key too. */
+      clone: z.object({ address: z.string(), refusedAt: z.string() }).optional(),
     }),
   ),
   /** How many of those that vote may be lost now, from here, before nothing can be written any more. */
@@ -126,3 +132,6 @@ export const ClusterMembers = z.object({
   hasQuorum: z.boolean(),
 });
 export type ClusterMembers = z.infer<typeof ClusterMembers>;
+
+/** A header of the response to /cacerts. It shows other servers that this one serves their calls (rpc/DESIGN.md). */
+export const rpcVersionHeader = "wherry-rpc-version";

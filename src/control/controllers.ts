@@ -64,6 +64,8 @@ export interface ControllersOptions {
   readonly deletions?: DeletionHooks | undefined;
   /** The pod network, such as "10.42.0.0/16". Each node gets a /24 of it. */
   readonly clusterCidr: string;
+  /** Resolves with the node's /24. Absent: Nodes without a pod CIDR get none. */
+  readonly allocatePodCidr?: ((nodeName: string) => Promise<string>) | undefined;
   /** "10.43.0.10": the Service kube-dns has this address. Absent: there is none. */
   readonly clusterDns?: string | undefined;
   /** Default: "cluster.local". */
@@ -94,7 +96,7 @@ export interface ControllersOptions {
   readonly ingress?: boolean;
   /** By which the certificates are made that Ingresses ask for; absent: none are. */
   readonly certificates?: CertificateOptions;
-  /** Absent: addresses of Services of type LoadBalancer are somebody else's affair. */
+  /** If absent, Services get no load balancer addresses, and their ports are not recorded. */
   readonly loadBalancer?: LoadBalancerOptions | undefined;
   /** What the server serves, custom resources among it. Default: the built-in kinds. */
   readonly kinds?: KindRegistry;
@@ -124,12 +126,12 @@ function startAllOthers(
   clusterDns: string | undefined,
   signal: AbortSignal,
 ): Promise<void>[] {
-  const { loadBalancer } = context;
+  const { loadBalancer, allocatePodCidr } = context;
   const { certificates } = context;
   const hasAddressPool = loadBalancer?.pool !== undefined;
   const httpPorts = context.ingress ? new HttpPorts() : undefined;
   return [
-    runNodeIpamController(context, signal),
+    ...(allocatePodCidr ? [runNodeIpamController({ ...context, allocatePodCidr }, signal)] : []),
     runNodeLifecycleController(context, signal),
     runTaintEvictionController(context, signal),
     runDisruptionController(context, signal),
@@ -170,7 +172,9 @@ function startAllOthers(
     ...(context.ingress ? [runIngressController({ ...context, httpPorts, hasAddressPool }, signal)] : []),
     ...(context.ingress && certificates ? [runCertificates({ ...context, certificates }, signal)] : []),
     ...(loadBalancer ? [runLoadBalancerController({ ...context, loadBalancer, httpPorts }, signal)] : []),
-    ...(loadBalancer ? [runAddressLeases({ ...context, pool: loadBalancer.pool }, signal)] : []),
+    ...(loadBalancer && !loadBalancer.isDisabled
+      ? [runAddressLeases({ ...context, pool: loadBalancer.pool }, signal)]
+      : []),
     ...(clusterDns ? [runClusterDnsController({ ...context, clusterDns }, signal)] : []),
   ];
 }

@@ -20,6 +20,11 @@ export interface Member {
 /** What a member says of itself. */
 export type MemberDetails = Pick<Member, "name" | "peerAddresses" | "clientUrls">;
 
+/** The URL of a server's API. A witness has none, even if an earlier release has stored one for it. */
+export function apiUrlOf({ role, clientUrls: [url] }: Member): string | undefined {
+  return role !== "witness" && url?.startsWith("https://") ? url : undefined;
+}
+
 /** Of the URL of a member's port for etcd's clients, which speak TLS there. */
 export const etcdScheme = "etcd:";
 
@@ -29,6 +34,10 @@ export interface MemberConnection {
   /** Of the other end. */
   readonly address: string | undefined;
   readonly roundTripMs: number | undefined;
+  /** Set if it rejects this member because another process with this member's key is connected to it. */
+  readonly hasOurKey?: true;
+  /** Where a second process with its key was last rejected, and how long ago. */
+  readonly clone?: { readonly address: string; readonly agoMs: number };
   /** Of one that is not connected: for how long. `wasThere`: false when this member has not met it since it started. */
   readonly missing?: { readonly forMs: number; readonly wasThere: boolean } | undefined;
 }

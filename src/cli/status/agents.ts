@@ -1,4 +1,5 @@
 /** The agents of a cluster, as a server sees them, and the agent on this host. */
+
 import { z } from "zod";
 import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { abortAfter } from "../../env/clock.ts";
@@ -7,7 +8,13 @@ import { agentStateFile } from "../../kinds/core/agent_state.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import type { Cli } from "../cli.ts";
 
-const Agent = z.object({ name: z.string(), servers: z.array(z.string()), ingress: z.boolean(), joinedAt: z.string() });
+const Agent = z.object({
+  name: z.string(),
+  servers: z.array(z.string()),
+  ingress: z.boolean(),
+  joinedAt: z.string(),
+  clone: z.object({ address: z.string(), refusedAt: z.string() }).optional(),
+});
 export type Agent = z.infer<typeof Agent>;
 
 /** Empty if the server's release has no agents, or if the user may not list them. */

@@ -1,4 +1,5 @@
 /** The composition root of an agent: a node without a store. The simulator calls it with simulated effects. */
+import { createHash } from "node:crypto";
 import { Client } from "../../client/client.ts";
 import { ClientMetrics } from "../../client/metered_transport.ts";
 import type { Transport } from "../../client/transport.ts";
@@ -6,12 +7,10 @@ import { nextAlignedTick, sleep } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
-import { isForbidden } from "../../kinds/meta/status_error.ts";
+import { isForbidden, type StatusError } from "../../kinds/meta/status_error.ts";
 import type { NodeOperationRequest } from "../../kinds/storage/node_operations.ts";
-import type { TunnelStream } from "../../protocols/tunnel/tunnel_stream.ts";
-import { nodeCaller } from "../../volumes/operations/caller.ts";
-import { NodeOperations } from "../../volumes/operations/handlers.ts";
-import { imagePeers } from "../api/image_peers.ts";
+import { nodeCaller } from "../../rpc/caller.ts";
+import { NodeOperations } from "../../rpc/handlers.ts";
 import { Lifecycle } from "../lifecycle.ts";
 import type { NodeAccess } from "../node/node_access.ts";
 import { type RunningNode, startNode } from "../node/start_node.ts";
@@ -19,14 +18,15 @@ import type { Config } from "../process/config.ts";
 import { ConfigError } from "../process/settings.ts";
 import type { Server } from "../running_server.ts";
 import type { ServerEnv } from "../server_env.ts";
-import { AgentCertificate, AgentSettings, agentPaths } from "../tunnel/agent_protocol.ts";
-import { fetchThrough, HttpStreamHeader, serveHttpStream } from "../tunnel/http_stream.ts";
-import { KubeletStreamHeader, serveKubeletStream } from "../tunnel/kubelet_stream.ts";
-import { operationBody, serveOperation } from "../tunnel/volume_stream.ts";
+import { AgentCertificate, AgentSettings, agentPaths, clonedReason } from "../tunnel/agent_protocol.ts";
+import { fetchThrough } from "../tunnel/http_stream.ts";
+import { operationBody } from "../tunnel/operation_stream.ts";
 import { offlineCacheDirectory } from "./agent_files.ts";
 import { AgentIdentity, wantsIngress } from "./identity.ts";
+import { imagePeers } from "./image_peers.ts";
 import { OfflineCache } from "./offline_cache.ts";
 import { poolTransport, tunnelClient } from "./pool_transport.ts";
+import { serveServer } from "./serve_server.ts";
 import { ServerPool } from "./server_pool.ts";
 
 /** How soon an agent learns of a new server. */
@@ -61,15 +61,18 @@ async function startParts(given: Config, env: ServerEnv, lifecycle: Lifecycle): 
     );
 
   const started = Promise.withResolvers<RunningNode>();
-  const removed = Promise.withResolvers<ConfigError>();
+  const { bootId } = await env.readHostInfo();
+  const rejected = Promise.withResolvers<ConfigError>();
   const handlers = new NodeOperations(config.nodeName, clock, ending);
   const pool = new ServerPool(
     {
       ...env,
       log,
       tls: () => identity.tls,
-      serve: async (header, stream) => serveServer(header, stream, await started.promise, handlers),
-      removed: () => removed.resolve(agentRemoved(config)),
+      serve: async (header, stream) => serveServer(header, stream, (await started.promise).kubelet, handlers),
+      hostId: hostIdOf(config, bootId),
+      rejected: (error) =>
+        rejected.resolve(error.reason === clonedReason ? agentCloned(config, error) : agentRemoved(config)),
     },
     ending,
   );
@@ -80,10 +83,10 @@ async function startParts(given: Config, env: ServerEnv, lifecycle: Lifecycle): 
     disk: env.disk,
     log,
     directory: offlineCacheDirectory(config.dataDir),
-    epoch: `${(await env.readHostInfo()).bootId} ${identity.settings.clusterUid}`,
+    epoch: `${bootId} ${identity.settings.clusterUid}`,
   });
-  const failure = removed.promise.then((error) => cache.clear().then(() => error));
-  // A removed agent must not start anything from its cache. One that is cut off goes on after a few seconds.
+  const failure = rejected.promise.then((error) => cache.clear().then(() => error));
+  // A rejected agent must not start anything from its cache. One that is cut off goes on after a few seconds.
   const first = await Promise.race([failure, pool.preferred().catch(() => undefined)]);
   if (first instanceof ConfigError) throw first;
   void failure.then(env.failed);
@@ -152,15 +155,6 @@ function agentAccess(pool: ServerPool, cache: OfflineCache, settings: AgentSetti
   };
 }
 
-/** Serves a stream that a server has opened. The server has authorized its own client. */
-function serveServer(header: unknown, stream: TunnelStream, { kubelet }: RunningNode, handlers: NodeOperations) {
-  const http = HttpStreamHeader.safeParse(header).data;
-  if (http === undefined) return serveKubeletStream(KubeletStreamHeader.parse(header), stream, kubelet);
-  return serveHttpStream(http, stream, "http://agent", (request) =>
-    http.type === "volumes" ? serveOperation(handlers, request) : kubelet.serve(http.method, http.path, request.signal),
-  );
-}
-
 /** Calls another node through a server. During a move, only the server that runs it permits that, so each is tried. */
 async function operateElsewhere(
   pool: ServerPool,
@@ -216,6 +210,19 @@ async function followCluster(
       await sleep(clock, retryMs, signal);
     }
   }
+}
+
+/** Equal for two processes only if the lock on the data directory keeps them from running at once. */
+function hostIdOf({ dataDir, nodeIp }: Config, bootId: string): string {
+  return createHash("sha256").update(`${bootId} ${nodeIp} ${dataDir}`).digest("hex").slice(0, 32);
+}
+
+function agentCloned({ dataDir }: Config, { message }: StatusError): ConfigError {
+  return new ConfigError(
+    `This host is a clone: ${message}, which has a copy of ${dataDir}. Any pods on this host are still running, but ` +
+      `are no longer managed. To add this host as a separate agent, run wherry uninstall --data-dir ${dataDir}, and ` +
+      "join again with another --node-name. To move the agent here, stop it on the other host first",
+  );
 }
 
 function agentRemoved({ dataDir, nodeName }: Config): ConfigError {

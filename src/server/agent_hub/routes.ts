@@ -3,6 +3,7 @@
 import { errorResponse, jsonResponse } from "../../api/http/respond.ts";
 import { pullStream } from "../../api/http/streams/pull_stream.ts";
 import { readJson } from "../../api/http/wherry/cluster_routes.ts";
+import { operationResponse } from "../../api/http/wherry/volume_route.ts";
 import { storeUnavailable } from "../../api/registry/storage/object_storage.ts";
 import type { VolumeService } from "../../api/volume_service.ts";
 import type { Client } from "../../client/client.ts";
@@ -17,20 +18,24 @@ import {
   AgentSyncRequest,
   AgentVolumeCall,
   agentPaths,
+  hostHeader,
   tunnelProtocol,
 } from "../tunnel/agent_protocol.ts";
 import { HttpStreamHeader, serveHttpStream } from "../tunnel/http_stream.ts";
-import { operationResponse } from "../tunnel/volume_stream.ts";
 import { type Enrollment, isAgent } from "./enrollment.ts";
+import type { HostGate } from "./host_gate.ts";
 import { servePolicyPods } from "./policy_pods.ts";
 import type { AgentRecord, AgentRegistry } from "./registry.ts";
+import type { RouteSecrets } from "./route_secrets.ts";
 import type { AgentTunnels } from "./tunnels.ts";
 import type { AgentVolumeCalls } from "./volume_calls.ts";
 
 export interface AgentRoutesOptions {
   readonly enrollment: Enrollment;
   readonly registry: AgentRegistry;
+  readonly routeSecrets: RouteSecrets;
   readonly tunnels: AgentTunnels;
+  readonly hosts: HostGate;
   readonly volumeCalls: AgentVolumeCalls;
   readonly volumes: VolumeService;
   /** With an administrator's rights. */
@@ -40,7 +45,7 @@ export interface AgentRoutesOptions {
 
 /** `api`, extended for agents. The requests of all other clients pass through unchanged. */
 export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): HttpHandler {
-  const { enrollment, registry, tunnels, volumeCalls, volumes, client, clock } = options;
+  const { enrollment, registry, tunnels, hosts, volumeCalls, volumes, client, clock } = options;
 
   const join = async (request: Request) => {
     const token = /^Bearer +(\S+) *$/i.exec(request.headers.get("authorization") ?? "")?.[1] ?? "";
@@ -62,12 +67,12 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
       case `POST ${agentPaths.volumes}`: {
         const { body, ...target } = await readJson(request, AgentVolumeCall);
         await volumeCalls.authorize(agent.name, { ...target, body });
-        return operationResponse(await volumes({ ...target, body, access: "servers", signal: request.signal }));
+        return operationResponse(request.signal, (signal) => volumes({ ...target, body, access: "servers", signal }));
       }
       case `GET ${agentPaths.pods}`:
         return servePolicyPods(client, url.searchParams);
       default:
-        return api.fetch(request, peer);
+        return (await options.routeSecrets.serve(agent.name, request.method, url)) ?? api.fetch(request, peer);
     }
   };
 
@@ -76,6 +81,18 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
     const check = () => {
       const now = registry.get(name);
       if (now?.id !== id || (ingress && !now.ingress)) revoke();
+    };
+    check();
+    return registry.onChange(check);
+  };
+
+  /** Calls `revoke` once the agent's record changes to another host. Returns a function that cancels that. */
+  const onReplaced = ({ name, host: before }: AgentRecord, hostId: string, revoke: () => void) => {
+    let last = before?.id;
+    const check = () => {
+      const now = registry.get(name)?.host?.id;
+      if (now !== last && now !== hostId) revoke();
+      last = now;
     };
     check();
     return registry.onChange(check);
@@ -94,6 +111,8 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
     const { origin, pathname } = new URL(request.url);
     if (pathname !== agentPaths.tunnel || request.headers.get("upgrade") !== tunnelProtocol)
       throw badRequest(`an agent can upgrade a connection only to ${tunnelProtocol}, at ${agentPaths.tunnel}`);
+    const host = { id: request.headers.get(hostHeader)?.slice(0, 64) ?? "", address: peer.address };
+    await hosts.admit(agent, host);
     return {
       switchTo: new Headers({ connection: "Upgrade", upgrade: tunnelProtocol }),
       async serveRaw(connection) {
@@ -105,7 +124,8 @@ export function withAgentRoutes(api: HttpHandler, options: AgentRoutesOptions): 
             serveHttpStream(HttpStreamHeader.parse(header), stream, origin, (one) => serve(one, peer).catch(rejection)),
         });
         const forget = onRevoked(agent, () => tunnel.close("its rights were revoked"));
-        await tunnels.hold(agent.name, peer.address, tunnel).finally(forget);
+        const forgetHost = onReplaced(agent, host.id, () => tunnel.close("another host has taken its place"));
+        await tunnels.hold(agent.name, host, tunnel).finally(forget).finally(forgetHost);
       },
     };
   };

@@ -1,4 +1,5 @@
 /** `wherry witness`: runs a member that votes but stores no cluster data (store/witness/witness.ts). */
+
 import { readFileSync } from "node:fs";
 import { parse as parseYaml } from "yaml";
 import { type JoiningMember, MemberGrant } from "../../api/cluster_service.ts";
@@ -15,8 +16,9 @@ import { installationOfProcess } from "../../upgrade/real/this_process.ts";
 import { rejectAgentDirectory } from "../agent/agent_files.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import { JoinError, membershipOf, requestJoin } from "../members/join.ts";
-import { untilRemoved, witnessRemoved } from "../members/removal.ts";
-import { serveWitnessCall } from "../upgrade/witness_calls.ts";
+import { memberCloned, untilRemoved, witnessRemoved } from "../members/removal.ts";
+import { checkLaterStart, rememberCluster } from "../members/token_flag.ts";
+import { serveWitnessCall } from "../rpc/witness_link.ts";
 import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, waitForAddress } from "./host.ts";
 import { ConfigError, serverHelp } from "./settings.ts";
 import { whyNoUpgrade } from "./upgrade_flags.ts";
@@ -40,6 +42,7 @@ export async function witness(argv: readonly string[], version: string): Promise
     };
     config = await waitForAddress(() => readWitnessConfig(sources), realClock, say);
     await rejectAgentDirectory(realDisk, config.dataDir, "witness");
+    if (await containsWitness(realDisk, `${config.dataDir}/witness`)) await checkLaterStart(config, realDisk);
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     say(`error: ${error.message}`);
@@ -77,8 +80,10 @@ export async function witness(argv: readonly string[], version: string): Promise
   process.on("SIGHUP", () => {});
   for (const output of [process.stdout, process.stderr]) output.on("error", () => {});
 
+  let running: Witness | undefined;
   const leave = () => {
-    say(`error: ${witnessRemoved(config.dataDir).message}`);
+    const why = (running && memberCloned(running, config.dataDir)) ?? witnessRemoved(config.dataDir);
+    say(`error: ${why.message}`);
     ended.resolve(2);
   };
   const start = async (): Promise<Witness> => {
@@ -100,6 +105,7 @@ export async function witness(argv: readonly string[], version: string): Promise
     const place = (await containsWitness(disk, directory))
       ? undefined
       : await join(config, applicant, env, ending.signal);
+    if (place !== undefined) await rememberCluster(config, disk);
     return startWitness({
       disk,
       clock,
@@ -117,7 +123,6 @@ export async function witness(argv: readonly string[], version: string): Promise
       onFailure: (error) => (error instanceof WitnessRemoved ? leave() : ended.resolve(1)),
     });
   };
-  let running: Witness | undefined;
   try {
     const starting = start();
     starting.catch(() => undefined);

@@ -13,7 +13,7 @@ import { secretKind } from "../../kinds/core/secret.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { nodeOperationPath } from "../../kinds/storage/node_operations.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
-import { nodeCaller } from "../../volumes/operations/caller.ts";
+import { nodeCaller } from "../../rpc/caller.ts";
 import { listDeletions, purgeDeletion } from "../../volumes/trash/deletions.ts";
 import { NodeTrash } from "../../volumes/trash/node_trash.ts";
 import { type UndeleteRequest, undelete } from "../../volumes/trash/undelete.ts";
@@ -329,4 +329,27 @@ test("objects beyond the size limit are named, and kept objects expire", () =>
     expect(await undelete(shop)).toContain("not kept: configmaps/big-8 (");
     await clock.advance(21 * 60_000);
     expect((await now(client.list(secretKind, { labelSelector: "wherry.io/deletion" }))).items).toEqual([]);
+  }));
+
+test("an undelete does not bind a claim to the retained volume of an earlier namespace that it only names", () =>
+  simulate(1, async (sim) => {
+    const { client, clock, now, install, deleteNamespace, deletions, undelete } = await boot(sim);
+    await install("orders");
+    const { spec } = await now(client.get(persistentVolumeClaimKind, firstClaim));
+    const volume = { name: spec.volumeName ?? "" };
+    const retain = { spec: { persistentVolumeReclaimPolicy: "Retain" } };
+    const before = await now(client.patch(persistentVolumeKind, volume, "application/merge-patch+json", retain));
+    await deleteNamespace();
+    await now(client.create(namespaceKind, { metadata: { name: namespace } }));
+    const metadata = { namespace, name: firstClaim.name };
+    const { accessModes = [], storageClassName = "" } = spec;
+    const resources = { requests: { storage: "1Gi" } };
+    const pointer = { accessModes: [...accessModes], storageClassName, resources, volumeName: volume.name };
+    await now(client.create(persistentVolumeClaimKind, { metadata, spec: pointer }));
+    await clock.advance(3000);
+    await deleteNamespace();
+    const [latest] = (await deletions()).toSorted((a, b) => b.deletedAtMs - a.deletedAtMs);
+    await undelete({ ...shop, id: latest?.id, partial: true });
+    await clock.advance(20_000);
+    expect((await now(client.get(persistentVolumeKind, volume))).spec.claimRef).toEqual(before.spec.claimRef);
   }));

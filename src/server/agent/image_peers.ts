@@ -1,0 +1,41 @@
+/** Fetches an agent's images from the servers, through their APIs. */
+import { z } from "zod";
+import { imagePath } from "../../api/image_service.ts";
+import { abortAfter } from "../../env/clock.ts";
+import type { Env } from "../../env/env.ts";
+import { bodyChunks } from "../../env/http.ts";
+import { type ImagePeers, offerTimeoutMs, type PeerOffer } from "../../node/images/peers.ts";
+
+export interface ImagePeersOptions extends Pick<Env, "clock"> {
+  /** The APIs of the connected servers. */
+  readonly others: () => readonly string[];
+  /** Sends a GET request with this node's credentials. */
+  request(url: string, signal: AbortSignal): Promise<Response>;
+}
+
+const Offer = z.object({ id: z.string(), isPublic: z.boolean() });
+
+export function imagePeers({ clock, others, request }: ImagePeersOptions): ImagePeers {
+  const get = async (server: string, query: Record<string, string>, signal: AbortSignal) => {
+    const url = `${server}${imagePath}?${new URLSearchParams(query)}`;
+    const answer = await request(url, signal);
+    if (answer.ok) return answer;
+    await answer.body?.cancel();
+    throw new Error(`it responded with HTTP status ${answer.status}`);
+  };
+  const ask = async (server: string, name: string): Promise<PeerOffer[]> => {
+    const limit = abortAfter(clock, offerTimeoutMs);
+    try {
+      const offer = Offer.parse(await (await get(server, { name }, limit.signal)).json());
+      const archive = async (signal: AbortSignal) =>
+        bodyChunks((await get(server, { name, id: offer.id }, signal)).body);
+      return [{ ...offer, node: new URL(server).hostname, archive }];
+    } catch {
+      // It has none, is away, or is of a version that gives none.
+      return [];
+    } finally {
+      limit.cancel();
+    }
+  };
+  return { offers: async (image) => (await Promise.all(others().map((server) => ask(server, image)))).flat() };
+}

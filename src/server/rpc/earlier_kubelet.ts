@@ -1,0 +1,150 @@
+import type {
+  AttachRequest,
+  ByteStream,
+  ContainerStream,
+  ExecRequest,
+  KubeletLink,
+  PodRef,
+} from "../../api/kubelet_link.ts";
+import {
+  bodyChunks,
+  type ClientTls,
+  type HttpClient,
+  type WebSocketClient,
+  type WebSocketClientConnection,
+  WebSocketRejected,
+} from "../../env/http.ts";
+import { describeError } from "../../env/log.ts";
+import { readStatus } from "../../kinds/meta/read_status.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import { isRecord } from "../../lib/record.ts";
+
+export interface EarlierKubeletOptions {
+  readonly nodeName: string;
+  readonly httpClient: HttpClient;
+  readonly webSocketClient: WebSocketClient;
+  /** The other server's API: "https://192.0.2.8:6443". */
+  readonly server: string;
+  /** With this server's client certificate. */
+  readonly tls: () => Promise<ClientTls>;
+  /** A connection to a port of the pod, over the pods' network. */
+  readonly connect: (pod: PodRef, port: number) => Promise<ByteStream>;
+}
+
+const protocol = "v5.channel.k8s.io";
+const channel = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 255 } as const;
+
+/** The kubelet of another node, through the API of a server of an earlier release. Its StatusErrors are passed on. */
+export function earlierKubelet(options: EarlierKubeletOptions): KubeletLink {
+  const { server, tls } = options;
+  const urlOf = (pod: PodRef, subresource: string, query: readonly (readonly [string, string])[]) => {
+    const path = `/api/v1/namespaces/${encodeURIComponent(pod.namespace)}/pods/${encodeURIComponent(pod.name)}/${subresource}`;
+    return `${server}${path}?${new URLSearchParams(query.map(([name, value]) => [name, value]))}`;
+  };
+  /** The node's server may be gone, and its Node not yet known to be. */
+  const reached = async <T>(answer: Promise<T>): Promise<T> => {
+    try {
+      return await answer;
+    } catch (error) {
+      if (error instanceof WebSocketRejected) throw statusOf(error.status, error.body);
+      const node = JSON.stringify(options.nodeName);
+      throw new StatusError(
+        503,
+        "ServiceUnavailable",
+        `cannot reach the server of node ${node}: ${describeError(error)}`,
+        {},
+      );
+    }
+  };
+  const open = async (request: AttachRequest, subresource: string, command: readonly string[]) => {
+    const flags = (["stdin", "stdout", "stderr", "tty"] as const).flatMap((name) =>
+      request[name] ? [[name, "true"] as const] : [],
+    );
+    const query = [...command.map((word) => ["command", word] as const), ["container", request.container] as const];
+    const url = urlOf(request.pod, subresource, [...query, ...flags]).replace(/^https/, "wss");
+    return containerStream(
+      await reached(options.webSocketClient.connect(url, { protocols: [protocol], tls: await tls() })),
+    );
+  };
+  return {
+    async logs(request, signal) {
+      const query = Object.entries({
+        container: request.container,
+        follow: request.follow,
+        previous: request.previous,
+        timestamps: request.timestamps,
+        tailLines: request.tailLines,
+        limitBytes: request.limitBytes,
+        sinceSeconds: request.sinceSeconds,
+        sinceTime: request.sinceTime,
+        stream: request.stream,
+      }).flatMap(([name, value]) => (value === undefined || value === false ? [] : [[name, String(value)] as const]));
+      const url = urlOf(request.pod, "log", query);
+      const response = await reached(options.httpClient.fetch(url, { tls: await tls(), signal }));
+      if (!response.ok) throw statusOf(response.status, await response.text());
+      return bodyChunks(response.body);
+    },
+    exec: (request: ExecRequest) => open(request, "exec", request.command),
+    attach: (request) => open(request, "attach", []),
+    portForward: (pod, port) => options.connect(pod, port),
+    serve: async (method, pathAndQuery, signal) => {
+      const url = `${server}/api/v1/nodes/${encodeURIComponent(options.nodeName)}/proxy${pathAndQuery}`;
+      return reached(options.httpClient.fetch(url, { method, tls: await tls(), signal }));
+    },
+  };
+}
+
+function statusOf(code: number, text: string): StatusError {
+  const status = readStatus(code, text);
+  return status.reason === "" ? new StatusError(status.code, "InternalError", status.message, status.details) : status;
+}
+
+/** The streams of a process, out of the channels of a WebSocket (v5). */
+function containerStream(connection: WebSocketClientConnection): ContainerStream {
+  const exit = Promise.withResolvers<number | undefined>();
+  exit.promise.catch(() => undefined);
+  const send = (number: number, bytes: Uint8Array) => {
+    const frame = new Uint8Array(bytes.length + 1);
+    frame[0] = number;
+    frame.set(bytes, 1);
+    return connection.send(frame);
+  };
+  async function* output(): AsyncGenerator<{ readonly stream: "stdout" | "stderr"; readonly bytes: Uint8Array }> {
+    try {
+      for await (const message of connection.messages) {
+        const bytes = message.subarray(1);
+        if (message[0] === channel.stdout) yield { stream: "stdout", bytes };
+        else if (message[0] === channel.stderr) yield { stream: "stderr", bytes };
+        else if (message[0] === channel.error) {
+          exit.resolve(exitCodeOf(new TextDecoder().decode(bytes)));
+          return;
+        }
+      }
+      throw new StatusError(500, "InternalError", "lost the connection to the server that runs the pod", {});
+    } catch (error) {
+      exit.reject(error);
+      throw error;
+    } finally {
+      connection.close(1000);
+    }
+  }
+  return {
+    output: output(),
+    writeStdin: (bytes) => send(channel.stdin, bytes),
+    endStdin: () => void send(channel.close, Uint8Array.of(channel.stdin)),
+    resize: (columns, rows) =>
+      send(channel.resize, new TextEncoder().encode(`${JSON.stringify({ Width: columns, Height: rows })}\n`)),
+    exitCode: exit.promise,
+    close: () => connection.close(1000),
+  };
+}
+
+/** Throws StatusError when the command could not be run at all. */
+function exitCodeOf(text: string): number {
+  const status: unknown = JSON.parse(text);
+  if (!isRecord(status) || status.status === "Success") return 0;
+  const causes = isRecord(status.details) && Array.isArray(status.details.causes) ? status.details.causes : [];
+  const cause: unknown = causes.find((each: unknown) => isRecord(each) && each.reason === "ExitCode");
+  if (status.reason === "NonZeroExitCode" && isRecord(cause)) return Number(cause.message) || 1;
+  throw statusOf(typeof status.code === "number" ? status.code : 500, text);
+}
