@@ -76,6 +76,9 @@ export const keys: readonly Key[] = [
     ["compose.wherry.io/stopped", "object", "Holds the replicas of a stopped workload", "1"],
     ["compose.wherry.io/last-images", "object", "Holds the images that a stopped workload ran", "{}"],
   ]),
+  ...group("annotation", `${workloads}, Service, Ingress, ConfigMap, Secret, PersistentVolumeClaim`, "editor", [
+    ["wherry.io/applied-by", "object", "Lists the sets of manifests that applied the object, whatever its kind", "{name}", "{namespace}/{name}"],
+  ]),
   ...group("annotation", "Secret", "editor", [
     ["wherry.io/acme-directory", "object", "Records the CA that issued a certificate", "https://{host}/directory"],
   ]),
