@@ -51,9 +51,6 @@ export interface Health {
   readonly rollout?: RolloutStatus | undefined;
 }
 
-export const hasProblem = (state: HealthState): state is "degraded" | "down" | "failed" =>
-  state === "degraded" || state === "down" || state === "failed";
-
 export function appHealth(input: HealthInput): Health {
   const { kind, nowMs, replicas, rollout } = input;
   const isBatch = kind === "Job" || kind === "CronJob" || (kind === "Pod" && input.pods.some(runsOnce));

@@ -1,10 +1,11 @@
 import type { Pod } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { appHealth, type Health, hasProblem } from "./app_health.ts";
+import { appHealth, type Health } from "./app_health.ts";
 import { command } from "./command_text.ts";
 import { containerCauses } from "./container_causes.ts";
 import { containerLines, podLine } from "./containers.ts";
 import type { Cause, Diagnosis } from "./diagnosis.ts";
+import { hasProblem } from "./diagnosis.ts";
 import { pastLogLines } from "./event_history.ts";
 import { nodeCauses } from "./node_causes.ts";
 import type { Observation } from "./observation.ts";

@@ -81,3 +81,6 @@ export interface Step {
   /** How often it happened until then. */
   readonly count: number;
 }
+
+export const hasProblem = (state: HealthState): state is "degraded" | "down" | "failed" =>
+  state === "degraded" || state === "down" || state === "failed";

@@ -1,7 +1,8 @@
 /** The health of apps as findings, for `doctor`, `status` and the console. */
-import { hasProblem } from "./app_health.ts";
+
 import type { ClusterApp, ClusterObjects } from "./apps.ts";
 import { command } from "./command_text.ts";
+import { hasProblem } from "./diagnosis.ts";
 import type { Finding } from "./finding.ts";
 import { isWithinGrace } from "./pod_view.ts";
 import { ingressesTo } from "./routing.ts";

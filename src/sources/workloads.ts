@@ -2,8 +2,9 @@
 import { type RestClient, resourcePath } from "../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readList } from "../client/rest/object.ts";
 import { keyOf } from "../deploy/manifest.ts";
-import { type Health, hasProblem } from "../diagnosis/app_health.ts";
+import type { Health } from "../diagnosis/app_health.ts";
 import { type ClusterObjects, clusterApps } from "../diagnosis/apps.ts";
+import { hasProblem } from "../diagnosis/diagnosis.ts";
 import type { RolloutStatus } from "../diagnosis/observation.ts";
 import { crashed, isReady, isWithinGrace, statusesOf } from "../diagnosis/pod_view.ts";
 import { daemonSetKind } from "../kinds/apps/daemon_set.ts";

@@ -1,6 +1,7 @@
 /** Whether applied manifests run. The server applies them without waiting for their Jobs and rollouts. Pure. */
 import type { ObjectRef } from "../../../../deploy/manifest.ts";
-import { type Health, hasProblem } from "../../../../diagnosis/app_health.ts";
+import type { Health } from "../../../../diagnosis/app_health.ts";
+import { hasProblem } from "../../../../diagnosis/diagnosis.ts";
 
 export interface ObservedApp extends Pick<ObjectRef, "kind" | "namespace" | "name"> {
   readonly status: Pick<Health, "state" | "reason" | "rollout">;
