@@ -1,7 +1,7 @@
 import { usePolled } from "./hooks.ts";
 import type { App } from "./model/apps.ts";
+import { type Usage, type UsageOfPod, usageOf } from "./model/metrics/usage.ts";
 import { pathOf } from "./model/paths.ts";
-import { type Usage, type UsageOfPod, usageOf } from "./model/usage.ts";
 
 /** Returns a function that gives an app's current CPU and memory usage, or undefined if none has been measured. */
 export function useAppUsage(namespace: string | undefined): (app: App) => Usage | undefined {

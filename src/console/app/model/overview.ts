@@ -8,7 +8,7 @@ import type { ClosedRoute } from "../../../diagnosis/observation.ts";
 import { sourceFindings } from "../../../diagnosis/source_findings.ts";
 import type { Forecast } from "../../../kinds/metrics/forecast.ts";
 import type { Source } from "../../../sources/source.ts";
-import { forecastFindings } from "./forecast.ts";
+import { forecastFindings } from "./metrics/forecast.ts";
 
 export interface OverviewInput {
   readonly snapshot: ClusterSnapshot;

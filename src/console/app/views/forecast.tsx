@@ -3,7 +3,7 @@ import { daysUntilFull } from "../../../diagnosis/forecast_findings.ts";
 import type { Forecast } from "../../../kinds/metrics/forecast.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { Card, Stat, TableHead, useFirst } from "../components.tsx";
-import { daysUntil } from "../model/forecast.ts";
+import { daysUntil } from "../model/metrics/forecast.ts";
 import { strings } from "../strings.ts";
 
 interface ForecastProps {

@@ -4,7 +4,7 @@ import { formatBytes } from "../../../lib/byte_size.ts";
 import { Health } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
 import type { App } from "../model/apps.ts";
-import { boxHeight, boxWidth, callsOf, keyOf, trafficGraphOf } from "../model/traffic_graph.ts";
+import { boxHeight, boxWidth, callsOf, keyOf, trafficGraphOf } from "../model/metrics/traffic_graph.ts";
 import { strings } from "../strings.ts";
 
 const { traffic: texts } = strings;

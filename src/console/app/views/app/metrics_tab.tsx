@@ -3,9 +3,9 @@ import { formatTimeSeriesQuery, legacyTimeSeriesPath, type TimeSeries } from "..
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import { Age, Card, Failure } from "../../components.tsx";
 import { usePolled } from "../../hooks.ts";
-import { loadOf, spanOf } from "../../model/load.ts";
-import { plotMarkersOf } from "../../model/plot_markers.ts";
-import { cpuPercentText } from "../../model/usage.ts";
+import { loadOf, spanOf } from "../../model/metrics/load.ts";
+import { plotMarkersOf } from "../../model/metrics/plot_markers.ts";
+import { cpuPercentText } from "../../model/metrics/usage.ts";
 import { strings } from "../../strings.ts";
 import { Empty } from "../../ui/index.ts";
 import { Plot } from "./plot.tsx";

@@ -1,7 +1,7 @@
 import { podSummary } from "../../../../kinds/core/pod/columns.ts";
 import { formatBytes } from "../../../../lib/byte_size.ts";
 import { Age, Card, Stat } from "../../components.tsx";
-import { cpuPercentText } from "../../model/usage.ts";
+import { cpuPercentText } from "../../model/metrics/usage.ts";
 import { useAppUsage } from "../../pod_usage.ts";
 import { strings } from "../../strings.ts";
 import { AddressLink, linkToApp } from "../apps.tsx";

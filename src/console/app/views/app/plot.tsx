@@ -1,6 +1,6 @@
 import { useEffect, useRef } from "preact/hooks";
 import uPlot from "uplot";
-import type { PlotMarker } from "../../model/plot_markers.ts";
+import type { PlotMarker } from "../../model/metrics/plot_markers.ts";
 
 interface PlotProps {
   readonly name: string;

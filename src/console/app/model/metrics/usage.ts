@@ -1,5 +1,5 @@
 /** Resource usage of pods and nodes, from metrics.k8s.io. */
-import { integerValue, milliValue, parseQuantity } from "../../../kinds/machinery/quantity.ts";
+import { integerValue, milliValue, parseQuantity } from "../../../../kinds/machinery/quantity.ts";
 
 export interface UsageOfPod {
   readonly metadata: { readonly name: string; readonly namespace: string };

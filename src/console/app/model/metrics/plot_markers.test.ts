@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import type { Event } from "../../../kinds/core/event_versions.ts";
-import type { Observed } from "../../../kinds/kind.ts";
+import type { Event } from "../../../../kinds/core/event_versions.ts";
+import type { Observed } from "../../../../kinds/kind.ts";
 import { plotMarkersOf } from "./plot_markers.ts";
 
 const at = (hour: number) => `2026-01-01T0${hour}:00:00Z`;

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { App } from "./apps.ts";
+import type { App } from "../apps.ts";
 import { loadOf, spanOf } from "./load.ts";
 
 const service = { metadata: { name: "web" } };

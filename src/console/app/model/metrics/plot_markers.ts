@@ -1,10 +1,10 @@
 /** Marks an app's rollouts and events on its plots. Pure. */
-import { lastSeenMs } from "../../../diagnosis/pod_view.ts";
-import type { Event } from "../../../kinds/core/event_versions.ts";
-import type { Observed } from "../../../kinds/kind.ts";
-import { strings } from "../strings.ts";
-import { shortImage } from "./apps.ts";
-import type { Revision } from "./revisions.ts";
+import { lastSeenMs } from "../../../../diagnosis/pod_view.ts";
+import type { Event } from "../../../../kinds/core/event_versions.ts";
+import type { Observed } from "../../../../kinds/kind.ts";
+import { strings } from "../../strings.ts";
+import { shortImage } from "../apps.ts";
+import type { Revision } from "../revisions.ts";
 
 export interface PlotMarker {
   readonly atMs: number;
