@@ -9,8 +9,22 @@ export interface SignedRequest {
   readonly url: URL;
 }
 
-/** A credential is accepted this long before and after its time, which allows for clocks that differ. */
+/** A credential is accepted this long before and after its time, by the receiver's clock. */
 export const validMs = 300_000;
+
+/** In the response to a credential with the wrong time: the receiver's time, in milliseconds since 1970. */
+export const timeHeader = "wherry-rpc-time";
+
+/** The signature is valid, so the caller is a server, and may sign again with `nowMs`. */
+export class ExpiredCredential extends StatusError {
+  readonly nowMs: number;
+
+  constructor(nowMs: number, signedMs: number) {
+    const seconds = Math.round(Math.abs(nowMs - signedMs) / 1000);
+    super(401, "Unauthorized", `the credential's time is ${seconds} s from this server's: check both servers' clocks`);
+    this.nowMs = Math.floor(nowMs);
+  }
+}
 
 const format = /^Wherry-RPC (\d{1,15})\.([\w-]{43})\.([\w-]{43})$/;
 const digestOf = (body: Uint8Array) => createHash("sha256").update(body).digest("base64url");
@@ -19,6 +33,8 @@ const rejected = (message: string) => new StatusError(401, "Unauthorized", messa
 export class CallCredentials {
   readonly #key: Uint8Array;
   readonly #clock: Pick<Clock, "now">;
+  /** By server: how far its clock is ahead of this one. */
+  readonly #offsetsMs = new Map<string, number>();
 
   /** The key is derived from the CA's, which only servers have. It needs neither a quorum nor a writable disk. */
   constructor(caKeyPem: string, clock: Pick<Clock, "now">) {
@@ -26,9 +42,16 @@ export class CallCredentials {
     this.#clock = clock;
   }
 
+  /** Call it with the headers of a 401 response. Later credentials for that server carry that server's time. */
+  learnTime(server: string, headers: Headers): void {
+    const time = headers.get(timeHeader) ?? "";
+    if (/^\d{1,15}$/.test(time)) this.#offsetsMs.set(server, Number(time) - this.#clock.now());
+  }
+
   /** Returns the value of the Authorization header. */
   sign(server: string, request: SignedRequest, body: Uint8Array): string {
-    const [time, digest] = [String(Math.floor(this.#clock.now())), digestOf(body)];
+    const nowMs = this.#clock.now() + (this.#offsetsMs.get(server) ?? 0);
+    const [time, digest] = [String(Math.max(0, Math.floor(nowMs))), digestOf(body)];
     return `Wherry-RPC ${time}.${digest}.${this.#signature(server, request, time, digest)}`;
   }
 
@@ -45,7 +68,7 @@ export class CallCredentials {
     if (!timingSafeEqual(Buffer.from(signature), Buffer.from(this.#signature(server, request, time, digest))))
       throw rejected("the credential was issued for another server or another request");
     if (Math.abs(this.#clock.now() - Number(time)) > validMs)
-      throw rejected(`the credential has expired: check that the servers' clocks agree within ${validMs / 1000} s`);
+      throw new ExpiredCredential(this.#clock.now(), Number(time));
     const body = await readBody();
     if (digestOf(body) !== digest) throw rejected("the credential was issued for another request body");
     return body;

@@ -2,9 +2,11 @@
  * Every kind of node in memory, connected by the real router, transports and routes. Calls start at the server "n1".
  * "n2" is another server and "old" one of an earlier release. "a1", "a2" and "a3" are their agents; "w" is a witness.
  */
+
 import { rpcVersionHeader } from "../../api/cluster_service.ts";
 import { testServer } from "../../api/http/http.test_support.ts";
 import type { ByteStream, ContainerStream, KubeletLink } from "../../api/kubelet_link.ts";
+import type { Clock } from "../../env/clock.ts";
 import type { HttpClient, HttpHandler, HttpRelay, RawConnection } from "../../env/http.ts";
 import { badRequest } from "../../kinds/meta/status_error.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
@@ -36,6 +38,8 @@ export class TestNodes {
   install: Installation["handle"] = unused;
   /** The number of upgraded connections that the serving side has not closed. */
   openConnections = 0;
+  /** By server: how wrong its clock is. */
+  readonly skewsMs = new Map<string, number>();
   readonly #servers = new Map<string, Rpc>();
   readonly #handlers = new Map<string, NodeOperations>();
   readonly #listeners = new Map<string, SimulatedHttp>();
@@ -94,7 +98,12 @@ export class TestNodes {
   }
 
   #startServer(nodeName: string): void {
-    const { clock, httpClient, httpRelay } = this;
+    const { httpClient, httpRelay } = this;
+    const clock: Clock = {
+      now: () => this.clock.now() + (this.skewsMs.get(nodeName) ?? 0),
+      monotonicMs: () => this.clock.monotonicMs(),
+      schedule: (delayMs, work) => this.clock.schedule(delayMs, work),
+    };
     const agent = agentOf[nodeName] ?? "";
     const tunnel = this.#startAgent(agent);
     const ending = new AbortController();

@@ -113,11 +113,19 @@ export class ServerLinks {
         if (signal?.aborted) throw error;
         const code = error instanceof StatusError ? error.code : undefined;
         if (code === undefined || code === 401 || code === 503) this.#current.delete(server.url);
-        if (code === undefined) throw unreachable(node, describeError(error));
+        if (code === undefined) throw unreachable(node, this.#explain(error));
         if (code !== 401) throw error;
         // A call that got 401 has not run. That code must not reach a user, whose own credentials are valid.
         if (isRepeat) throw unreachable(node, `${server.url} rejected this server: ${describeError(error)}`);
       }
+  }
+
+  /** TLS checks a certificate's dates against this host's clock, which may have been reset by a power failure. */
+  #explain(error: unknown): string {
+    const message = describeError(error);
+    if (!/not.yet.valid|cert\w*.has.expired/i.test(message)) return message;
+    const now = new Date(this.#options.clock.now()).toISOString();
+    return `${message}. The calling server's clock says ${now}: correct the clock on whichever server is wrong`;
   }
 
   /** Rejects if the response is 401. */
@@ -129,8 +137,9 @@ export class ServerLinks {
     const bytes = typeof body === "string" ? Buffer.from(body) : noBody;
     headers.set("authorization", credentials.sign(server.name, { method, url }, bytes));
     const response = await httpClient.fetch(url.href, { ...init, headers, tls: { caPem } });
-    if (response.status === 401) throw readStatus(401, await readBodyText(response.body, maxStatusBytes));
-    return response;
+    if (response.status !== 401) return response;
+    credentials.learnTime(server.name, response.headers);
+    throw readStatus(401, await readBodyText(response.body, maxStatusBytes));
   }
 
   /** Opens a tunnel for one stream. */
@@ -141,7 +150,8 @@ export class ServerLinks {
     const headers = new Headers({ authorization, connection: "Upgrade", upgrade: tunnelProtocol });
     const connection = await this.#connecting(undefined, async (signal) => {
       const request = { url: url.href, method: "GET", headers, body: null, tls: { caPem }, signal };
-      const { status, body, switched } = await httpRelay.send(request);
+      const { status, headers: received, body, switched } = await httpRelay.send(request);
+      if (status === 401) credentials.learnTime(server.name, received);
       if (switched === undefined) throw readStatus(status, await readBodyText(body, maxStatusBytes));
       return switched;
     });

@@ -80,6 +80,23 @@ test("a credential is valid only for its request, at its server, for a short tim
   expect(await status(url)).toBe(401);
 });
 
+test("calls and streams work while either server's clock is wrong, and after it is corrected", async () => {
+  const { nodes, run, call } = start();
+  const logs = () => run(nodes.server().kubelets("n2")?.logs(log, never) ?? expect.unreachable());
+  for (const server of ["n1", "n2"])
+    for (const use of [async () => expect(await call("n2")).toBe("n2"), logs])
+      for (const skewMs of [-30 * 86_400_000, validMs * 2, 0]) {
+        nodes.skewsMs.set(server, skewMs);
+        await use();
+      }
+});
+
+test("a certificate that is not yet valid is reported with the caller's time", async () => {
+  const { nodes, call } = start();
+  nodes.httpClient.fetch = () => Promise.reject(new Error("certificate is not yet valid"));
+  expect(await call("n2")).toContain("The calling server's clock says");
+});
+
 test("a credential for logs does not open a process", async () => {
   const { nodes, run, lastSent } = start();
   await run(nodes.server().kubelets("n2")?.logs(log, never) ?? expect.unreachable());

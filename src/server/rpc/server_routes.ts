@@ -8,7 +8,7 @@ import type { Clock } from "../../env/clock.ts";
 import type { HttpHandler, Peer, ProtocolSwitch } from "../../env/http.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
 import { Tunnel } from "../../protocols/tunnel/tunnel.ts";
-import type { CallCredentials } from "../../rpc/credentials.ts";
+import { type CallCredentials, ExpiredCredential, timeHeader } from "../../rpc/credentials.ts";
 import { componentIdentity } from "../api/in_process_transport.ts";
 import { tunnelProtocol } from "../tunnel/agent_protocol.ts";
 import { KubeletStreamHeader, serveKubeletStream } from "../tunnel/kubelet_stream.ts";
@@ -116,6 +116,8 @@ export function withServerRoutes(
 const isCall = ({ url }: Request) => url.includes(rpcPath) && new URL(url).pathname === rpcPath;
 
 function rejection(error: unknown): Response {
-  if (error instanceof StatusError) return errorResponse(error);
-  throw error;
+  if (!(error instanceof StatusError)) throw error;
+  const response = errorResponse(error);
+  if (error instanceof ExpiredCredential) response.headers.set(timeHeader, String(error.nowMs));
+  return response;
 }
