@@ -67,7 +67,7 @@ export async function startCluster(sim: Simulation): Promise<AccessCluster> {
   const revoked = await joinToken();
   await admin.json("DELETE", `/api/v1/namespaces/kube-system/secrets/bootstrap-token-${revoked.split(".")[2]}`);
 
-  for (const place of [own, other]) await createApp(admin, place);
+  for (const place of [own, other, { ...other, namespace: "kube-system" }]) await createApp(admin, place);
   const identities = new Map<string, Credential>([
     ["anonymous", {}],
     ["cookie", await consoleCookie(server)],
@@ -146,7 +146,8 @@ async function createApp(admin: AdminApi, { namespace, node }: typeof own): Prom
   const metadata = { name: app };
   const create = (api: string, plural: string, object: object) =>
     admin.json("POST", `/${api}/namespaces/${namespace}/${plural}`, { metadata, ...object });
-  await admin.json("POST", "/api/v1/namespaces", { metadata: { name: namespace } });
+  const isSystem = namespace === "kube-system";
+  if (!isSystem) await admin.json("POST", "/api/v1/namespaces", { metadata: { name: namespace } });
   await create("api/v1", "serviceaccounts", {});
   await create("api/v1", "secrets", { stringData: { key: "value" } });
   await create("api/v1", "configmaps", { data: { key: "value" } });
@@ -164,10 +165,15 @@ async function createApp(admin: AdminApi, { namespace, node }: typeof own): Prom
   });
   await create("api/v1", "events", { involvedObject: { kind: "Pod", namespace, name: app }, reason: "Test" });
   await create("apis/coordination.k8s.io/v1", "leases", { spec: {} });
-  await admin.json("POST", "/apis/storage.k8s.io/v1/volumeattachments", {
-    metadata: { name: node, finalizers: ["example.com/keep"] },
-    spec: { attacher: "example.com", nodeName: node, source: { persistentVolumeName: app } },
+  await create("apis/storage.k8s.io/v1", "csistoragecapacities", {
+    storageClassName: app,
+    nodeTopology: { matchLabels: { "kubernetes.io/hostname": node } },
   });
+  if (!isSystem)
+    await admin.json("POST", "/apis/storage.k8s.io/v1/volumeattachments", {
+      metadata: { name: node, finalizers: ["example.com/keep"] },
+      spec: { attacher: "example.com", nodeName: node, source: { persistentVolumeName: app } },
+    });
   await create("api/v1", "pods", {
     metadata: { name: app, labels: { app } },
     spec: {

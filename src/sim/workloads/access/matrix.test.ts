@@ -28,6 +28,10 @@ test("the responses match docs/internals/access-matrix.md: run bun scripts/acces
   expect(matrixPage(matrix)).toBe(readFileSync(matrixPath, "utf8"));
 });
 
+test("every write that an agent is authorized for reaches admission: if not, give the probe a valid object", () => {
+  expect(matrixPage(matrix).match(/^.*(create|update|patch|delete|deletecollection|upgrade)\?.*$/gm)).toBeNull();
+});
+
 test("the server serves no route that the registry lacks", () => {
   expect(mounted.length).toBeGreaterThan(30);
   expect(mounted.filter(({ method, path }) => !isListedRoute(path, method))).toEqual([]);

@@ -129,8 +129,7 @@ ${routeTable(matrix)}
 
 ## Resources
 
-Writes are dry runs that add an annotation, so they also pass admission. "Read" is get, list and watch. A question mark
-means that the agent is authorized, but that the request failed before admission could restrict it.
+Writes are dry runs that add an annotation, so they also pass admission. "Read" is get, list and watch.
 
 ${resourceSection(matrix)}
 

@@ -85,6 +85,47 @@ async function joinTokenSecret(admin: AccessCluster["admin"]): Promise<string> {
   return (await admin.json<{ items: StoredObject[] }>("GET", path)).items[0]?.metadata.name ?? "";
 }
 
+/** Makes a new object valid, so that admission decides. */
+function requiredFields(kind: string, base: string, namespace: string | undefined): object {
+  const resourceAttributes = { namespace, verb: "get", resource: "pods" };
+  const review = (spec: object) => ({ metadata: { namespace }, spec });
+  switch (kind) {
+    case "TokenReview":
+      return review({ token: "none" });
+    case "SubjectAccessReview":
+    case "LocalSubjectAccessReview":
+      return review({ user: app, resourceAttributes });
+    case "SelfSubjectAccessReview":
+      return review({ resourceAttributes });
+    case "SelfSubjectRulesReview":
+      return review({ namespace: own.namespace });
+    case "CertificateSigningRequest":
+      return {
+        spec: {
+          request: btoa("-----BEGIN CERTIFICATE REQUEST-----"),
+          signerName: "kubernetes.io/kube-apiserver-client-kubelet",
+          usages: ["client auth"],
+        },
+      };
+    case "Event":
+      return base === "/api/v1"
+        ? {}
+        : {
+            eventTime: "2026-01-01T00:00:00.000000Z",
+            type: "Normal",
+            action: "Test",
+            reportingController: "example.com/test",
+            reportingInstance: app,
+            deprecatedCount: undefined,
+            deprecatedSource: undefined,
+            deprecatedFirstTimestamp: undefined,
+            deprecatedLastTimestamp: undefined,
+          };
+    default:
+      return {};
+  }
+}
+
 async function requestOf(
   { admin }: AccessCluster,
   base: string,
@@ -131,7 +172,12 @@ async function requestOf(
       }
       // If the object exists, the response is 409, which also shows that admission has passed.
       const stored = await read(object);
-      const body = { ...stored, metadata: { name, annotations: stored?.metadata.annotations }, status: undefined };
+      const body = {
+        ...stored,
+        metadata: { name, annotations: stored?.metadata.annotations },
+        status: undefined,
+        ...requiredFields(found.kind, base, namespace),
+      };
       return { method: "POST", path: collection + dryRun, body };
     }
     default:
