@@ -108,3 +108,6 @@ export function joinTokenProblem(
   if (joinRolesOf(stored).length === 0) return "the token is not a join token";
   return undefined;
 }
+
+/** In the data directory, if the node did not use `--token` at its last start. It contains the reason. */
+export const tokenWarningFile = "pki/token-warning";

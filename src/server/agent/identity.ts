@@ -5,7 +5,7 @@ import { abortAfter } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import type { ClientTls } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
-import { caHash } from "../../kinds/core/bootstrap_token.ts";
+import { caHash, parseJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { saveClusterUid } from "../datastore/cluster_uid.ts";
 import { fetchCa, requestJoin } from "../members/join.ts";
 import { checkLaterStart } from "../members/token_flag.ts";
@@ -45,9 +45,10 @@ export class AgentIdentity {
       return new AgentIdentity(config, env, key, await join(config, env, key, signal));
     }
     const { key, grant } = await load(config, env);
-    await checkLaterStart(config, env.disk);
+    const warning = await checkLaterStart(config, env.disk);
     await rejectForeignServer(config, env, grant);
-    const canJoin = config.server !== undefined && config.token !== undefined;
+    if (warning !== undefined) env.log.warn(warning);
+    const canJoin = warning === undefined && config.server !== undefined && config.token !== undefined;
     if ((await env.pki.inspect(grant.certificatePem)).notAfter <= env.clock.now()) {
       if (canJoin) return new AgentIdentity(config, env, key, await join(config, env, key, signal));
       throw new ConfigError(
@@ -134,9 +135,16 @@ async function load({ dataDir, nodeName }: Config, env: IdentityEnv) {
   );
 }
 
-/** Rejects with ConfigError if `--server` is new to this agent, and responds with another cluster's CA. */
-async function rejectForeignServer({ server, dataDir }: Config, env: IdentityEnv, { caPem, settings }: AgentGrant) {
-  if (server === undefined || server === settings.entryPoint || settings.servers.includes(server)) return;
+/** Rejects with ConfigError if `--server` or the token's CA is new, and the server responds with another cluster's CA. */
+async function rejectForeignServer(
+  { server, token, dataDir }: Config,
+  env: IdentityEnv,
+  { caPem, settings }: AgentGrant,
+) {
+  if (server === undefined) return;
+  const named = parseJoinToken(token ?? "")?.caSha256;
+  const isKnown = server === settings.entryPoint || settings.servers.includes(server);
+  if (isKnown && (named === undefined || named === caHash(caPem))) return;
   const limit = abortAfter(env.clock, probeTimeoutMs);
   const presented = await fetchCa(server, env, limit.signal).catch(() => undefined);
   limit.cancel();

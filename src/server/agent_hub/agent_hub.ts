@@ -93,7 +93,14 @@ export async function openAgentHub(
           index,
           isRouteReference: (...object) => references?.has("configmaps", ...object) === true,
         }),
-        admission: new AgentRestriction({ registry, index, client }),
+        admission: new AgentRestriction({
+          registry,
+          index,
+          client,
+          serverName: nodeName,
+          clusterCidrs: [config.clusterCidr, config.serviceCidr],
+          tunnelAddresses: (agent) => tunnels.held(agent).map(({ host }) => host.address),
+        }),
       };
     },
     connect(api, clusterUid, volumes) {

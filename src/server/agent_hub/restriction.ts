@@ -14,6 +14,7 @@ import { declaredTaintsAnnotation, declaredTaintsOf, remainingDeclarations } fro
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
 import { type PersistentVolume, persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { type PersistentVolumeClaim, persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
 import type { Kind, KubeObject, Observed } from "../../kinds/kind.ts";
 import { isNotFound } from "../../kinds/meta/status_error.ts";
 import type { CSIStorageCapacity } from "../../kinds/storage/csi_storage_capacity.ts";
@@ -27,9 +28,12 @@ import {
 } from "../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
+import { type AddressUsers, addressProblem } from "../records/addresses.ts";
 import type { AgentRegistry } from "./registry.ts";
 
-export interface AgentRestrictionOptions {
+export interface AgentRestrictionOptions extends Pick<AddressUsers, "serverName" | "clusterCidrs"> {
+  /** The source addresses of the agent's tunnels to this server. */
+  readonly tunnelAddresses: (agent: string) => readonly string[];
   readonly registry: Pick<AgentRegistry, "get">;
   readonly index: NodeIndex;
   /** With an administrator's rights. */
@@ -116,12 +120,37 @@ export class AgentRestriction implements AdmissionPlugin {
     const podCidr = this.#options.registry.get(agent)?.podCidr;
     if (node?.spec?.podCIDR !== old?.spec?.podCIDR && node?.spec?.podCIDR !== podCidr)
       return `can only use the pod CIDR ${podCidr}`;
-    if (old !== undefined) return undefined;
+    const problem = await this.#addressesProblem(agent, node, old);
+    if (problem !== undefined || old !== undefined) return problem;
     // A server of an earlier release may have taken the CIDR while this agent had no Node.
     const { items } = await this.#options.client().list(nodeKind);
     const other = items.find(({ metadata, spec }) => metadata.name !== agent && spec.podCIDR === podCidr)?.metadata
       .name;
     return other && `has the pod CIDR ${podCidr}, which node "${other}" uses: remove this agent, and join it again`;
+  }
+
+  /** Only new addresses are checked, so a heartbeat costs nothing, and no other object can make one fail. */
+  async #addressesProblem(agent: string, node: Observed<Node> | undefined, old: Observed<Node> | undefined) {
+    const before = old?.status?.addresses ?? [];
+    const added = (node?.status?.addresses ?? []).filter((one) => !before.some((known) => equalJson(known, one)));
+    if (added.length === 0) return undefined;
+    const { client, registry, tunnelAddresses, serverName, clusterCidrs } = this.#options;
+    const [nodes, services] = await Promise.all([client().list(nodeKind), client().list(serviceKind)]);
+    const connected = tunnelAddresses(agent);
+    const users: AddressUsers = {
+      serverName,
+      clusterCidrs,
+      observed: connected.length > 0 ? connected : [registry.get(agent)?.host?.address ?? ""],
+      otherNodes: nodes.items
+        .filter(({ metadata }) => metadata.name !== agent)
+        .map(({ metadata, status }) => ({ name: metadata.name, addresses: status.addresses ?? [] })),
+      serviceAddresses: services.items.flatMap(({ spec }) => spec.externalIPs ?? []),
+    };
+    for (const one of added) {
+      const problem = addressProblem(one, users);
+      if (problem !== undefined) return `cannot use the address ${one.address}, because ${problem}: check --node-ip`;
+    }
+    return undefined;
   }
 
   async #newVolumeProblem(agent: string, volume: Volume): Promise<Problem> {

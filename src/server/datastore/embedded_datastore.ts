@@ -41,8 +41,9 @@ export async function openEmbeddedDatastore(
   const directory = `${config.dataDir}/store`;
   const { server } = config;
   const hasJoined = await containsStore(disk, directory);
-  if (hasJoined) await checkLaterStart(config, disk);
-  else if (server === undefined) rejectFoundingWithJoinToken(config);
+  const warning = hasJoined ? await checkLaterStart(config, disk) : undefined;
+  if (warning !== undefined) log.warn(warning);
+  if (!hasJoined && server === undefined) rejectFoundingWithJoinToken(config);
   const grant =
     server === undefined || hasJoined
       ? undefined

@@ -1,6 +1,6 @@
 /** The meaning of `--token`. It follows from the token's form, so it is the same at every start. */
 import type { Disk } from "../../env/disk.ts";
-import { caHash, isJoinToken, parseJoinToken } from "../../kinds/core/bootstrap_token.ts";
+import { caHash, isJoinToken, parseJoinToken, tokenWarningFile } from "../../kinds/core/bootstrap_token.ts";
 import { ConfigError } from "../process/settings.ts";
 
 interface TokenFlags {
@@ -12,9 +12,9 @@ interface TokenFlags {
 /** Has the hash of the cluster's CA on a witness, which gets no certificates. */
 const caHashPath = (dataDir: string) => `${dataDir}/pki/ca.sha256`;
 
-/** The admin token that `--token` sets. A join token is never one. */
-export function adminTokenOf({ token }: Pick<TokenFlags, "token">): string | undefined {
-  return token === undefined || isJoinToken(token) ? undefined : token;
+/** The admin token that `--token` sets. A join token is never one, and neither is a value that is meant for `--server`. */
+export function adminTokenOf({ server, token }: Pick<TokenFlags, "server" | "token">): string | undefined {
+  return token === undefined || server !== undefined || isJoinToken(token) ? undefined : token;
 }
 
 /** Rejects with ConfigError if a server would found a cluster although it was given a join token. */
@@ -26,22 +26,31 @@ export function rejectFoundingWithJoinToken({ token }: Pick<TokenFlags, "token">
   );
 }
 
-/** For a node that has joined. Rejects with ConfigError unless `--server` and `--token` fit the cluster that it is in. */
-export async function checkLaterStart({ server, token, dataDir }: TokenFlags, disk: Disk): Promise<void> {
-  if (token === undefined) return;
+/**
+ * For a node that has joined. A token that does not fit its cluster must not stop it, because an earlier release
+ * ignored such a token. Resolves to a warning if the token must not be used, and leaves that for `wherry doctor`.
+ */
+export async function checkLaterStart(flags: TokenFlags, disk: Disk): Promise<string | undefined> {
+  const warning = await tokenWarning(flags, disk);
+  const path = `${flags.dataDir}/${tokenWarningFile}`;
+  try {
+    if (warning !== undefined) await disk.writeFileAtomic(path, new TextEncoder().encode(`${warning}\n`));
+    else if (await disk.exists(path)) await disk.remove(path);
+  } catch {
+    // A node with a full disk must start too. The caller logs the warning.
+  }
+  return warning;
+}
+
+async function tokenWarning({ server, token, dataDir }: TokenFlags, disk: Disk): Promise<string | undefined> {
+  if (token === undefined) return undefined;
+  const advice = "This node stays in its cluster, and needs no token: remove --token";
   if (server !== undefined && !isJoinToken(token))
-    throw new ConfigError(
-      "--token is not a join token, but --server is set. This node has already joined its cluster, and needs no " +
-        "token: remove --token. To set a server's admin token with --token, remove --server",
-    );
+    return `--token is not used, because it is not a join token and --server is set. ${advice}`;
   const named = parseJoinToken(token)?.caSha256;
   const own = await ownCaHash(dataDir, disk);
-  if (named === undefined || own === undefined || named === own) return;
-  throw new ConfigError(
-    `--token is for a different cluster than the one that ${dataDir} belongs to. To stay in this cluster, remove ` +
-      `--server and --token. To move this host, remove it from this cluster (wherry member remove), and run ` +
-      `wherry uninstall --data-dir ${dataDir} first`,
-  );
+  if (named === undefined || own === undefined || named === own) return undefined;
+  return `--token is not used, because it is for a different cluster than the one that ${dataDir} belongs to. ${advice}`;
 }
 
 /** Lets `checkLaterStart` recognise the cluster that a witness has joined with this token. */

@@ -42,7 +42,9 @@ export async function witness(argv: readonly string[], version: string): Promise
     };
     config = await waitForAddress(() => readWitnessConfig(sources), realClock, say);
     await rejectAgentDirectory(realDisk, config.dataDir, "witness");
-    if (await containsWitness(realDisk, `${config.dataDir}/witness`)) await checkLaterStart(config, realDisk);
+    const isMember = await containsWitness(realDisk, `${config.dataDir}/witness`);
+    const warning = isMember ? await checkLaterStart(config, realDisk) : undefined;
+    if (warning !== undefined) say(`warning: ${warning}`);
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     say(`error: ${error.message}`);

@@ -9,6 +9,7 @@ import { ConfigError } from "../../server/process/settings.ts";
 import type { MemberSlot } from "../../store/cluster.ts";
 import { markRejoinRequired } from "../../store/membership/members_file.ts";
 import { startWitness } from "../../store/witness/witness.ts";
+import { bearer, type Credential, send } from "../api_requests.ts";
 import { SimulatedDisk } from "../devices/disk.ts";
 import { SimulatedPki } from "../devices/pki.ts";
 import { agentOf, firstServer, fleet, membersAt } from "../fleet.ts";
@@ -298,7 +299,7 @@ describe("--token", () => {
       expect(await outcome(host("--token", joinToken).start())).toContain("--server is missing");
     }));
 
-  test("any other value is the admin token at every start", () =>
+  test("any other value is the admin token at every start without --server", () =>
     simulate(10, async (sim) => {
       const token = "0123456789abcdef";
       const node = new SimulatedNode(sim, { flags: ["--token", token] });
@@ -308,12 +309,28 @@ describe("--token", () => {
         node.kill();
       }
       Object.assign(node.config, { server: "https://192.0.2.1:6443" });
-      expect(await sim.clock.complete(node.start().catch(describeError), 60_000)).toContain("is not a join token");
+      await sim.clock.complete(node.start(), 60_000);
+      expect(node.token).not.toBe(token);
     }));
 
-  test("a node that is given another cluster's token or server does not start", () =>
+  test("a member starts with a token that does not fit, gives it no rights, and leaves a warning", () =>
+    simulate(31, async (sim) => {
+      const { agent, host, joinFlags, joinToken, up, http, now } = await cluster(sim, 1);
+      const [worker, second] = [await agent(1), await up(host(...joinFlags))];
+      const foreign = joinToken.replace(/^w1\.\w+/, `w1.${"0".repeat(64)}`);
+      for (const node of [worker, second])
+        for (const token of ["0123456789abcdef", foreign, undefined]) {
+          node.kill();
+          Object.assign(node.config, { server: joinFlags[1], token });
+          await up(node);
+          expect(await now(node.disk.exists(`${dataDir}/pki/token-warning`))).toBe(token !== undefined);
+          expect((await http("/api/v1/secrets", {}, token ?? "none", second)).status).toBe(401);
+        }
+    }));
+
+  test("an agent that is given another cluster's server does not start", () =>
     simulate(11, async (sim) => {
-      const { n1, agent, host, joinToken, up, outcome } = await cluster(sim, 1);
+      const { agent, host, joinToken, up, outcome } = await cluster(sim, 1);
       const [worker, other] = [await agent(1), await up(host())];
       const server = `https://${other.address}:6443`;
       const foreign = joinToken.replace(/^w1\.\w+/, `w1.${"0".repeat(64)}`);
@@ -321,7 +338,6 @@ describe("--token", () => {
         [worker, foreign],
         [worker, joinToken],
         [worker, undefined],
-        [n1, foreign],
       ] as const) {
         node.kill();
         Object.assign(node.config, { server, token });
@@ -329,6 +345,44 @@ describe("--token", () => {
       }
     }));
 });
+
+test("an agent cannot publish the address of another node, a pod or a Service, unless it connects from there", () =>
+  simulate(32, async (sim) => {
+    const { n1, agent, admin, now, outcome } = await cluster(sim, 1);
+    const [worker, other] = [await agent(1), await agent(2)];
+    const publish = (address: string, type = "InternalIP", client = worker.server.client, name = "a1") =>
+      outcome(
+        client.patch(
+          nodeKind,
+          { name },
+          mergePatch,
+          { status: { addresses: [{ type, address }] } },
+          { subresource: "status" },
+        ),
+      );
+    for (const type of ["InternalIP", "ExternalIP", "Hostname"])
+      for (const address of [n1.address, other.address, `::ffff:${n1.address}`, "10.42.0.7", "10.43.0.10", "127.0.0.1"])
+        expect(await publish(address, type)).toContain("cannot use the address");
+    expect(await publish("192.0.2.200")).toBe("ok");
+    // As after a new DHCP lease: a node that is off still lists the address from which the agent connects.
+    other.kill();
+    expect(await publish(worker.address, "InternalIP", admin, "a2")).toBe("ok");
+    expect(await publish(worker.address)).toBe("ok");
+    expect((await now(admin.get(nodeKind, { name: "a1" }))).status.addresses?.[0]?.address).toBe(worker.address);
+  }));
+
+test("the kubelet port rejects an agent's certificate", () =>
+  simulate(33, async (sim) => {
+    const { n1, agent, now } = await cluster(sim, 1);
+    const worker = await agent(1);
+    const pem = Buffer.from(await now(worker.disk.readFile(`${dataDir}/pki/node.crt`))).toString();
+    const certificate = await now(new SimulatedPki(sim.clock).inspect(pem));
+    const status = async (credential: Credential, path: string, port = n1.config.kubeletPort) =>
+      (await now(send(sim.clock, n1, credential, { method: "GET", path, port }))).status;
+    expect(await status({ certificate }, "/api/v1/nodes/a1", 6443)).toBe(200);
+    for (const path of ["/pods", "/metrics", "/healthz"])
+      expect([await status(bearer(n1.token), path), await status({ certificate }, path)]).toEqual([200, 401]);
+  }));
 
 test("an agent cannot remove an administrator's taint, whatever it declared before", () =>
   simulate(12, async (sim) => {

@@ -13,6 +13,7 @@ import { applyFixes } from "../../doctor/auto_fix.ts";
 import { readClosedRoutes } from "../../doctor/closed_routes.ts";
 import { nodeCertificates, readClusterInfo } from "../../doctor/cluster_info.ts";
 import { findingText } from "../../doctor/findings_text.ts";
+import { tokenFindings } from "../../doctor/token_findings.ts";
 import { writeBundle } from "../../doctor/write_bundle.ts";
 import { ExitError, formatError, UsageError } from "../../errors.ts";
 import { textWidth, wrapText } from "../../output/word_wrap.ts";
@@ -58,6 +59,7 @@ export function define(cli: Cli) {
         ...(agent === undefined
           ? allFindings(machine, snapshot, await nodeCertificates(cli, dataDir))
           : [...localAgentFindings(agent), ...(machine === undefined ? [] : hostFindings(machine))]),
+        ...(await tokenFindings(cli.env.disk, dataDir)),
         ...(apps?.findings ?? []),
         ...(report instanceof StatusError ? [appsUnchecked(report)] : []),
         // The host's checks report how full its disks are now.

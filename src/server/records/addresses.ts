@@ -1,0 +1,65 @@
+/** Which addresses an agent may publish in its Node. Pure. See DESIGN.md. */
+import { formatIp, parseCidr, parseIp, strictIpProblems } from "../../lib/ip.ts";
+
+export interface NodeAddress {
+  readonly type?: string | undefined;
+  readonly address?: string | undefined;
+}
+
+export interface AddressUsers {
+  /** The source addresses of the agent's tunnels, as the servers saw them. */
+  readonly observed: readonly string[];
+  /** The server that decides. */
+  readonly serverName: string;
+  /** The cluster's pod and Service CIDRs. */
+  readonly clusterCidrs: readonly string[];
+  readonly otherNodes: readonly { readonly name: string; readonly addresses: readonly NodeAddress[] }[];
+  readonly serviceAddresses: readonly string[];
+}
+
+const loopback = ["127.0.0.0/8", "::1/128"];
+/** Unspecified, link-local, multicast and broadcast addresses. */
+const reserved = [
+  "0.0.0.0/8",
+  "169.254.0.0/16",
+  "224.0.0.0/4",
+  "255.255.255.255/32",
+  "::/128",
+  "fe80::/10",
+  "ff00::/8",
+];
+
+/** Why the agent cannot have the address; undefined if it can. */
+export function addressProblem({ type, address = "" }: NodeAddress, users: AddressUsers): string | undefined {
+  if (parseIp(address) === undefined && type !== "InternalIP" && type !== "ExternalIP")
+    return users.otherNodes.some(({ name }) => name === address) ? "it is the name of another node" : undefined;
+  if (strictIpProblems(address).length > 0) return "it is not a valid IP address";
+  const cidr = users.clusterCidrs.find((one) => isIn(address, [one]));
+  if (cidr !== undefined) return `the cluster uses ${cidr} for pods or Services`;
+  const isSame = (other = "") => canonical(other) === canonical(address);
+  // DHCP may have given the agent an address that another Node still lists.
+  if (users.observed.some(isSame)) return undefined;
+  const isOnServer = users.observed.some((one) => isIn(canonical(one), loopback));
+  if (isIn(address, isOnServer ? reserved : [...reserved, ...loopback])) return "other hosts cannot reach it";
+  const owner = users.otherNodes.find(
+    ({ name, addresses }) => !(isOnServer && name === users.serverName) && addresses.some((one) => isSame(one.address)),
+  );
+  if (owner !== undefined) return `node "${owner.name}" has it, and this agent does not connect from it`;
+  const isOfService = !isOnServer && users.serviceAddresses.some(isSame);
+  return isOfService ? "a Service has it, and this agent does not connect from it" : undefined;
+}
+
+function canonical(address: string): string {
+  const ip = parseIp(address.replace(/^::ffff:(?=\d+\.)/i, ""));
+  return ip === undefined ? address : formatIp(ip);
+}
+
+function isIn(address: string, cidrs: readonly string[]): boolean {
+  const ip = parseIp(address);
+  return cidrs.some((cidr) => {
+    const network = parseCidr(cidr);
+    if (ip === undefined || network?.family !== ip.family) return false;
+    const hostBits = BigInt((ip.family === "IPv4" ? 32 : 128) - Number(cidr.split("/")[1]));
+    return ip.value >> hostBits === network.value >> hostBits;
+  });
+}
