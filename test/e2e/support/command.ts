@@ -13,6 +13,12 @@ export interface CommandOptions {
   readonly cwd?: string;
 }
 
+/** A command with its own `--timeout` gets that long, and time to report it. */
+function defaultTimeoutMs(args: readonly string[]): number {
+  const seconds = /(?:^| )--timeout[= ](\d+)s(?: |$)/.exec(args.join(" "))?.[1] ?? 0;
+  return Math.max(60_000, (Number(seconds) + 10) * 1000);
+}
+
 /** Runs a command to its end and keeps what it wrote. Rejects only when it cannot be started or takes too long. */
 export function capture(
   command: string,
@@ -27,7 +33,7 @@ export function capture(
     });
     const stdout: Buffer[] = [];
     const stderr: Buffer[] = [];
-    const timeoutMs = options.timeoutMs ?? 60_000;
+    const timeoutMs = options.timeoutMs ?? defaultTimeoutMs(args);
     const shown = [command, ...args].join(" ");
     const timer = setTimeout(() => {
       child.kill("SIGKILL");
