@@ -2,7 +2,7 @@
  * A namespace's rights to hostnames, which the leader records in an annotation of the Namespace. The users of a
  * namespace cannot write that object, and every node can read it.
  */
-import { z } from "zod";
+import * as z from "zod/mini";
 import type { Namespace } from "../core/namespace.ts";
 import type { Observed } from "../kind.ts";
 
@@ -26,7 +26,7 @@ export const hostRoles = ["owner", "kept", "guest", "fallback"] as const;
 export type HostRole = (typeof hostRoles)[number];
 export type HostRoles = ReadonlyMap<string, HostRole>;
 
-const hosts = z.array(z.string()).optional();
+const hosts = z.optional(z.array(z.string()));
 const HostRecord = z.object({ uid: z.string(), owner: hosts, kept: hosts, guest: hosts, fallback: hosts });
 
 /** Half of what the API allows for all annotations of an object. */
