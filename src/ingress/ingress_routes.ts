@@ -2,7 +2,7 @@ import type { ConfigMap } from "../kinds/core/config_map.ts";
 import type { Secret } from "../kinds/core/secret.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { consoleHosts } from "../kinds/networking/console_ingress.ts";
-import { hostTakenReason, tooManyRoutesReason } from "../kinds/networking/host_record.ts";
+import { hostTakenReason, shareHostsAnnotation, tooManyRoutesReason } from "../kinds/networking/host_record.ts";
 import type { Ingress } from "../kinds/networking/ingress.ts";
 import type { IngressClass } from "../kinds/networking/ingress_class.ts";
 import { certificateHosts } from "./annotations/certificate_hosts.ts";
@@ -12,7 +12,7 @@ import type { HostRoute } from "./hosts.ts";
 import type { HttpFilter, HttpHost } from "./http_state.ts";
 import { HostCertificates } from "./ingress_certificates.ts";
 import { classNameOf, servedIngresses } from "./ingress_classes.ts";
-import { challengePath, challengeSecret, challengesIn, tlsModeOf } from "./managed_tls.ts";
+import { challengePath, challengeSecret, challengesIn, isChallengePath, tlsModeOf, tlsOf } from "./managed_tls.ts";
 import { allowedIngress } from "./owners/allowed_ingress.ts";
 import { ingressClaims } from "./owners/host_claims.ts";
 import { HostOwners } from "./owners/host_owners.ts";
@@ -134,13 +134,26 @@ export function ingressRoutes(
 
 /** An Ingress can name thousands of hosts, and each report is an event. */
 const maxReportedHosts = 5;
+const solverAdvice =
+  ". Until then, this HTTP-01 challenge cannot succeed. You can also create the Certificate in that namespace, or use a DNS-01 solver";
 
 function withOwnHosts(ingress: Observed<Ingress>, owners: HostOwners, reserved: readonly string[], report: Report) {
   const { namespace = "" } = ingress.metadata;
   const { allowed, refusedRules, refusedCertificates } = allowedIngress(ingress, owners);
   const reported = (hosts: readonly string[]) =>
     hosts.filter((host) => !reserved.includes(host)).slice(0, maxReportedHosts);
-  for (const host of reported(refusedRules)) report(hostTakenReason, owners.refusal(namespace, host));
+  const isSolver = ingress.spec.rules?.every(({ http }) => http?.paths.every(({ path = "" }) => isChallengePath(path)));
+  for (const host of reported(refusedRules))
+    report(hostTakenReason, owners.refusal(namespace, host) + (isSolver ? solverAdvice : ""));
+  const issued = tlsModeOf(ingress) === "internal" ? tlsOf(ingress).flatMap(({ hosts = [] }) => hosts) : [];
+  for (const wildcard of reported(issued.filter((host) => host.startsWith("*.")))) {
+    const foreign = owners.foreignHostUnder(namespace, wildcard.toLowerCase());
+    if (foreign !== undefined)
+      report(
+        "TLSHostTaken",
+        `${wildcard} would cover a host of namespace "${owners.ownerOf(foreign)}", so new certificates list this namespace's hosts instead. For a wildcard, ask that namespace to add "${namespace}" to its annotation ${shareHostsAnnotation}`,
+      );
+  }
   for (const host of reported(refusedCertificates))
     report("TLSHostTaken", `a certificate is neither served nor issued: ${owners.refusal(namespace, host)}`);
   return allowed;

@@ -356,6 +356,7 @@ class Controller implements ProxyController {
     const { refused, ...found } = hostPorts(asking, {
       serviceCidr,
       serverPorts,
+      httpRecord: this.#routes && this.#observedServices.recordedServerPorts,
       listeningPorts: ofMachine,
       everywhere,
     });

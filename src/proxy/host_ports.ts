@@ -1,5 +1,6 @@
 /** Host ports: ports of the node that are forwarded to its pods. Pure. */
 import type { Pod } from "../kinds/core/pod.ts";
+import { isHeldForHttp } from "../kinds/core/service/held_ports.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { isStrictSubnet, parseCidr } from "../lib/ip.ts";
 import type { HostListeningPort, Listener } from "./state.ts";
@@ -15,6 +16,8 @@ export interface HostPortOptions {
   readonly serviceCidr: string;
   /** TCP, where this server itself listens. */
   readonly serverPorts?: readonly number[] | undefined;
+  /** The record of the API's Service. Undefined on a node that serves no Ingresses or Gateways. */
+  readonly httpRecord?: ReadonlySet<string> | undefined;
   readonly listeningPorts?: readonly HostListeningPort[] | undefined;
   /** Listeners of Services on all addresses of the node. The host's processes keep theirs. */
   readonly everywhere?: readonly Listener[] | undefined;
@@ -43,7 +46,7 @@ export interface HostPorts {
  */
 export function hostPorts(
   pods: Iterable<Observed<Pod>>,
-  { serviceCidr, serverPorts = [], listeningPorts = [], everywhere = [] }: HostPortOptions,
+  { serviceCidr, serverPorts = [], httpRecord, listeningPorts = [], everywhere = [] }: HostPortOptions,
 ): HostPorts {
   const services = parseCidr(serviceCidr);
   const isOfService = (address: string): boolean => {
@@ -64,6 +67,8 @@ export function hostPorts(
         const programs = listeningPorts.filter((one) => one.protocol === protocol && one.port === hostPort);
         const refuse = (why: string) => refused.push({ pod, port: `${hostPort}/${protocol}`, why });
         if (protocol === "TCP" && serverPorts.includes(hostPort)) refuse("the Wherry server listens on that port");
+        else if (!hostIP.startsWith("127.") && isHeldForHttp(httpRecord, `${hostPort}/${protocol}`, namespace))
+          refuse("Ingresses or Gateways hold that port. Use an Ingress or another port, or start the node with --disable ingress");
         else if (isOfService(hostIP)) refuse("the address belongs to a Service");
         else if (programs.some((one) => meets(one, hostIP))) refuse("a process on the host listens on that port");
         else {

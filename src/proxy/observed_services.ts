@@ -75,6 +75,10 @@ export class ObservedServices {
     slices.on({ add: (slice) => sliceChanged(slice), update: sliceChanged, delete: (slice) => sliceChanged(slice) });
   }
 
+  get recordedServerPorts(): ReadonlySet<string> | undefined {
+    return this.#options.recordedServerPorts;
+  }
+
   slicesOf(key: string): readonly Observed<EndpointSlice>[] {
     return this.#slices.byIndex(byService, key);
   }

@@ -228,6 +228,14 @@ describe("proxyListeners", () => {
     expect(keys).toEqual(["/TCP", "b/TCP", "b/TCP/at/192.0.2.7", "b/TCP/at/192.0.2.8"]);
   });
 
+  test("a node port on a port of Ingresses or Gateways is forwarded only if its namespace was there first", () => {
+    const web = service("web", { type: "NodePort", ports: [{ port: 80, nodePort: 30080 }] });
+    const isForwarded = (...record: string[]) =>
+      proxyListeners([web], [], { recordedServerPorts: new Set(record) }).some(({ key }) => key.endsWith("/node"));
+    expect(isForwarded("http:30080/TCP", "http:30080/TCP@other")).toBe(false);
+    expect(isForwarded("http:30080/TCP", "http:30080/TCP@default")).toBe(true);
+  });
+
   test("an agent exempts the servers' ports, and forwards only the ports that a Service holds", () => {
     const web = service("web", {
       type: "LoadBalancer",
@@ -383,6 +391,10 @@ test("a pod's host ports lead to it while it lives, on every address of the node
     pod("thief", { ports: [{ ...web, hostIP: "10.43.0.9" }] }),
     pod("usurper", { ports: [{ ...web, hostPort: 6443 }] }),
   ];
+  const forwarded = (...record: string[]) =>
+    hostPorts([pod("web", { ports: [web] })], { serviceCidr: "10.43.0.0/16", httpRecord: new Set(record) }).listeners;
+  expect(forwarded("http:80/TCP")).toHaveLength(0);
+  expect(forwarded("http:80/TCP", "http:80/TCP@default")).toHaveLength(1);
   const { listeners, refused } = hostPorts(pods, { serviceCidr: "10.43.0.0/16", serverPorts: [6443] });
   expect({ listeners, refused: refused.map(({ pod, port, why }) => `${pod.metadata.name} ${port}: ${why}`) }).toEqual({
     listeners: [

@@ -3,7 +3,7 @@
  */
 
 import { hasAllAddresses, hasAllPorts } from "../kinds/core/service/annotations.ts";
-import { frontendName, heldPortsOf, portName } from "../kinds/core/service/held_ports.ts";
+import { frontendName, heldPortsOf, isHeldForHttp, portName } from "../kinds/core/service/held_ports.ts";
 import type { Service, ServicePort } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
@@ -160,7 +160,7 @@ function portListeners(
       ...(spec.internalTrafficPolicy === "Local" ? onlyHere : { endpoints: cluster }),
     },
   ];
-  if (hasNodePort(service) && port.nodePort && !isServerPort(portName({ port: port.nodePort, protocol }), options))
+  if (hasNodePort(service) && port.nodePort && isFreeNodePort(service, portName({ port: port.nodePort, protocol }), options))
     listeners.push({
       ...shared,
       key: `${key}/node`,
@@ -188,6 +188,9 @@ function portListeners(
 const isServerPort = (name: string, { serverPorts = [], recordedServerPorts }: RuleOptions) =>
   recordedServerPorts?.has(name) === true || serverPorts.some((port) => portName({ port }) === name);
 
+const isFreeNodePort = ({ metadata }: Observed<Service>, name: string, options: RuleOptions) =>
+  !isServerPort(name, options) && !isHeldForHttp(options.recordedServerPorts, name, metadata.namespace);
+
 type IsGranted = (address: string, port: DeepReadonly<ServicePort>) => boolean;
 
 /** Which ports of its external IPs and load balancer addresses the Service holds (control/services/port_owners.ts). */
@@ -208,12 +211,13 @@ function grantedFrontends(service: Observed<Service>, options: RuleOptions): IsG
 export function healthCheckOf(
   service: Observed<Service>,
   slices: readonly Observed<EndpointSlice>[],
-  topology: NodeTopology,
+  options: RuleOptions,
 ): HealthCheck | undefined {
   const { type, externalTrafficPolicy, healthCheckNodePort: port, ports = [] } = service.spec;
   if (type !== "LoadBalancer" || externalTrafficPolicy !== "Local" || !port) return undefined;
+  if (!isFreeNodePort(service, portName({ port }), options)) return undefined;
   const ready = ports
-    .flatMap((one) => candidatesFor(slices, one, topology))
+    .flatMap((one) => candidatesFor(slices, one, options))
     .filter(({ isLocal, state }) => isLocal && state === "ready");
   const { namespace = "default", name } = service.metadata;
   return { port, namespace, name, localEndpoints: new Set(ready.map(({ address }) => address)).size };

@@ -34,7 +34,7 @@ const commands = ['["sim","print","rows","exit","0"]', '["sim","exit","1"]', '["
 // biome-ignore format: one line for each key
 export const keys: readonly Key[] = [
   ...group("annotation", "Ingress", "editor", [
-    ["wherry.io/tls", "shared", "Requests a certificate for the Ingress's hosts. On a Secret, marks it as managed", "auto"],
+    ["wherry.io/tls", "shared", "Requests a certificate for the Ingress's hosts. On a Secret, marks it as managed", "auto", "internal"],
     ["wherry.io/tls-retry", "object", "Retries a failed certificate order", "1"],
     ["wherry.io/addresses", "object", "Selects the node addresses in the Ingress's status", "one", "all"],
     ["wherry.io/serve-without", "object", "Serves the Ingress without the listed access controls", "server-snippet,auth-tls-secret"],

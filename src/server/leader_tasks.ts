@@ -105,7 +105,7 @@ export function startAlerts(
 export function startControlLoops(
   api: ApiServer,
   { checkExtension, readExtension }: RequestFilters,
-  { store, servers }: Datastore,
+  { store, cluster, servers }: Datastore,
   { tunnels, podCidrs }: Pick<AgentHub, "tunnels" | "podCidrs">,
   meters: ControllerMetrics,
   config: Config,
@@ -164,9 +164,11 @@ export function startControlLoops(
         localStorage: !config.disable.includes("local-storage"),
         ingress: !config.disable.includes("ingress"),
         certificates,
-        loadBalancer: config.disable.includes("load-balancer")
-          ? { isDisabled: true, serverPorts: serverPortsOf(config) }
-          : { pool: config.loadBalancerPool, serverPorts: serverPortsOf(config) },
+        loadBalancer: {
+          ...(config.disable.includes("load-balancer") ? { isDisabled: true } : { pool: config.loadBalancerPool }),
+          serverPorts: serverPortsOf(config),
+          peerAddresses: () => cluster?.members().flatMap(({ peerAddresses }) => peerAddresses) ?? [],
+        },
       },
       signal,
     );

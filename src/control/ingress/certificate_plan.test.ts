@@ -1,5 +1,8 @@
 import { expect, test } from "bun:test";
-import { hostsToOrder, renewalTimeMs } from "./certificate_plan.ts";
+import { ingressOf } from "../../ingress/objects.test_support.ts";
+import { type HostClaim, HostOwners } from "../../ingress/owners/host_owners.ts";
+import { tlsAnnotation } from "../../kinds/networking/tls_annotation.ts";
+import { certificateSpecs, hostsToOrder, renewalTimeMs } from "./certificate_plan.ts";
 
 const dayMs = 86_400_000;
 
@@ -18,4 +21,20 @@ test("a failing host that still works keeps its certificate for a while", () => 
   expect(order(["a", "b"], "b", true, 10)).toEqual([]);
   expect(order(["a", "b", "c"], "c", false, 10)).toEqual([]);
   expect(order(["a", "b", "c", "d"], "c", false, 10)).toEqual(["a", "b", "d"]);
+});
+
+test("the internal CA issues no wildcard that covers another namespace's host", () => {
+  const tls = [{ secretName: "tls", hosts: ["*.example.com"] }];
+  const ingress = ingressOf("web", { annotations: { [tlsAnnotation]: "internal" }, tls, paths: [] });
+  const { namespace = "" } = ingress.metadata;
+  const issued = (host: string, sharedWith?: string[]) => {
+    const claims: HostClaim[] = [
+      { namespace, host: "own.example.com", kind: "route", since: "" },
+      { namespace: "other", host, kind: "route", since: "", sharedWith },
+    ];
+    return [...certificateSpecs([ingress], new HostOwners(claims, [])).values()].flatMap(({ hosts }) => hosts);
+  };
+  expect(issued("shop.example.com")).toEqual(["own.example.com"]);
+  expect(issued("shop.example.com", [namespace])).toEqual(["*.example.com"]);
+  expect(issued("a.shop.example.com")).toEqual(["*.example.com"]);
 });

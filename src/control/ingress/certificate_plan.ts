@@ -32,11 +32,16 @@ export function certificateSpecs(
     // No namespace may get a key for another's hostname. Not even kube-system's other Ingresses get the console's.
     const isAllowed = (host: string) =>
       isConsoleIngress(ingress) || (!reserved.includes(host) && owners.allows(namespace, host));
+    // The internal CA validates nothing, so its wildcard would be a key for other namespaces' hosts.
+    const narrowed = (host: string, issuer: TlsMode) =>
+      issuer === "internal" && owners.foreignHostUnder(namespace, host) !== undefined
+        ? owners.hostsUnder(host).filter((one) => owners.ownerOf(one) === namespace)
+        : host;
     if (mode === undefined) continue;
     for (const { hosts = [], secretName = "" } of tlsOf(ingress)) {
       const key = `${namespace}/${secretName}`;
       const before = specs.get(key);
-      const all = new Set([...(before?.hosts ?? []), ...hosts.map((host) => host.toLowerCase()).filter(isAllowed)]);
+      const all = new Set([...(before?.hosts ?? []), ...hosts.flatMap((host) => narrowed(host.toLowerCase(), before?.mode ?? mode)).filter(isAllowed)]);
       specs.set(key, {
         namespace,
         secretName,

@@ -6,9 +6,24 @@ import {
   formatHostRecord,
   type HostRoles,
   hostRecordAnnotation,
+  hostReleaseMinutes,
   recordedHosts,
 } from "../../kinds/networking/host_record.ts";
 import { Failures } from "../failures.ts";
+
+/** Times the hosts that their owners no longer use. A new leader starts again, which can only delay a release. */
+export class HostReleases {
+  #dueMs = new Map<string, number>();
+
+  /** The hosts to release now, and the time until the next one is due. */
+  update(unused: ReadonlySet<string>, nowMs: number): { released: Set<string>; nextInMs: number | undefined } {
+    const dueOf = (host: string) => this.#dueMs.get(host) ?? nowMs + hostReleaseMinutes * 60_000;
+    this.#dueMs = new Map([...unused].map((host) => [host, dueOf(host)]));
+    const released = new Set([...unused].filter((host) => dueOf(host) <= nowMs));
+    const next = [...this.#dueMs.values()].filter((dueMs) => dueMs > nowMs).sort((a, b) => a - b)[0];
+    return { released, nextInMs: next === undefined ? undefined : next - nowMs };
+  }
+}
 
 /**
  * Stores the owners of hostnames in the Namespaces. It tries every namespace, and then rejects if a write has failed.
@@ -18,8 +33,9 @@ export async function writeHostRecords(
   client: Client,
   owners: HostOwners,
   namespaces: readonly Observed<Namespace>[],
+  released: ReadonlySet<string>,
 ): Promise<void> {
-  const records = owners.records();
+  const records = owners.records(released);
   const changes = namespaces.flatMap((namespace) => {
     const { name, uid, annotations } = namespace.metadata;
     const roles: HostRoles = records.get(name) ?? new Map();

@@ -3,6 +3,7 @@ import { eventKind } from "../../kinds/core/event.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
+import { hostRecordAnnotation } from "../../kinds/networking/host_record.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { simulate } from "../../sim/simulation.ts";
@@ -123,4 +124,22 @@ test("events follow changes of the Service behind an Ingress", () =>
     expect(events.list()).toEqual([]);
     await client.patch(serviceKind, metadata, merge, { spec: { externalName: "localhost" } });
     await clock.runUntil(() => events.list().some(({ message }) => message?.includes("loopback")), 10_000, "the event");
+  }));
+
+test("the leader releases a host two minutes after its last Ingress is deleted", () =>
+  simulate(1, async (sim) => {
+    const cluster = testCluster(sim);
+    const { client, clock } = cluster;
+    for (const name of ["kube-system", "shop"]) await client.create(namespaceKind, { metadata: { name } });
+    cluster.run(runIngressController);
+    const recordAfter = async (ms: number) => {
+      await clock.advance(ms);
+      return (await client.get(namespaceKind, { name: "shop" })).metadata.annotations?.[hostRecordAnnotation];
+    };
+    const metadata = { namespace: "shop", name: "web" };
+    await client.create(ingressKind, { metadata, spec: { rules: [{ host: "shop.test" }] } });
+    expect(await recordAfter(1000)).toContain("shop.test");
+    await client.delete(ingressKind, metadata);
+    expect(await recordAfter(115_000)).toContain("shop.test");
+    expect(await recordAfter(10_000)).toBeUndefined();
   }));

@@ -14,7 +14,7 @@ import { same } from "../same.ts";
 import { ensureClasses } from "./built_in_classes.ts";
 import { reconcileGatewayAddress } from "./gateway_addresses.ts";
 import { writeGatewayStatuses } from "./gateway_status_writer.ts";
-import { writeHostRecords } from "./host_records.ts";
+import { HostReleases, writeHostRecords } from "./host_records.ts";
 import type { HttpPorts } from "./http_ports.ts";
 import { IngressStatusWriter } from "./ingress_status_writer.ts";
 import { servingAddresses, shadowedPorts } from "./serving_nodes.ts";
@@ -85,7 +85,13 @@ export async function runIngressController(context: IngressContext, signal: Abor
     return { requeueAfterMs: againAfterMs ?? lookAgainMs };
   };
 
-  const record = () => writeHostRecords(context.client, routes.hosts.owners(), routes.hosts.namespaces.list());
+  const releases = new HostReleases();
+  const record: ControllerOptions["reconcile"] = async () => {
+    const owners = routes.hosts.owners();
+    const { released, nextInMs } = releases.update(owners.unusedHosts(), clock.now());
+    await writeHostRecords(context.client, owners, routes.hosts.namespaces.list(), released);
+    return nextInMs === undefined ? undefined : { requeueAfterMs: nextInMs };
+  };
 
   await Promise.all([
     runController({ ...context, name: "ingress", queue, synced: [routes.synced, nodes.synced], reconcile }, signal),

@@ -1,5 +1,6 @@
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { rfc3339 } from "../../env/clock.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
 import { podKind } from "../../kinds/core/pod.ts";
 import {
   formatHeldPorts,
@@ -26,6 +27,8 @@ export interface LoadBalancerOptions {
   readonly pool?: AddressPool | undefined;
   /** TCP, where every server listens itself. */
   readonly serverPorts: readonly number[];
+  /** "HOST:PORT" of every server and witness. */
+  readonly peerAddresses?: () => readonly string[];
   /** Another controller assigns the addresses. The holders of ports are recorded all the same. */
   readonly isDisabled?: boolean;
 }
@@ -42,6 +45,8 @@ const conditionType = "AddressAssigned";
 const ownConditions = [conditionType, heldPortsCondition, portConflictCondition];
 /** A Service can have thousands of ports. */
 const maxReportedConflicts = 3;
+/** Members join and move without an event, so external IPs are checked this often. */
+const peerCheckMs = 30_000;
 
 function conflictMessage({ conflicts }: ServicePlan): string | undefined {
   if (conflicts.length === 0) return undefined;
@@ -88,6 +93,8 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
   const { services, nodes, endpointNodes, synced, queue, look } = watchLoadBalancers(context);
   const pods = informers.of(podKind);
   const events = eventRecorder(context, "load-balancer");
+  const namespaces = informers.of(namespaceKind);
+  namespaces.on({ add: look, update: () => {}, delete: look });
   httpPorts?.onChange(look);
   const lookIfReached = (pod: ObservedPod) => usesHostAddress(pod) && look();
   pods.on({ add: lookIfReached, update: lookIfReached, delete: lookIfReached });
@@ -110,6 +117,8 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
       hostPods: pods.list().filter(usesHostAddress),
       nodesWithEndpoints: endpointNodes.of,
       ...loadBalancer,
+      peerAddresses: loadBalancer.peerAddresses?.() ?? [],
+      hasNamespace: (name) => namespaces.get(undefined, name) !== undefined,
       assignsAddresses: !loadBalancer.isDisabled,
       httpPorts: httpPorts?.inUse ?? [],
     });
@@ -131,8 +140,9 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
       });
     }
     failures.throwFirst();
+    return plans.some(({ service }) => service.spec.externalIPs?.length) ? { requeueAfterMs: peerCheckMs } : undefined;
   };
 
-  const known = [...synced, pods.synced, ...(httpPorts ? [httpPorts.known] : [])];
+  const known = [...synced, pods.synced, namespaces.synced, ...(httpPorts ? [httpPorts.known] : [])];
   return runController({ ...context, name: "load-balancer", queue, synced: known, reconcile }, signal);
 }

@@ -137,3 +137,21 @@ test("a pool address's port stays with its holder against a sharing Service and 
   expect(cluster.put("thief", balancer(81, 82), sharing).plan().shop).toEqual(shop);
   for (const port of [82, 83]) expect(cluster.put("thief", external(outside, port)).plan().thief?.held).toEqual([]);
 });
+
+test("Ingresses and Gateways keep a port against a later node port, but not against an earlier one", () => {
+  const cluster = new Cluster().put("shop", nodePort(30081));
+  cluster.view = { httpPorts: [30080, 30081] };
+  cluster.plan();
+  const { shop, thief, default: api } = cluster.put("thief", nodePort(30080)).plan();
+  expect([shop?.refusal, thief?.refusal]).toEqual([undefined, "node port 30080/TCP is taken by Ingresses or Gateways"]);
+  expect(api?.held).toEqual(["6443/TCP", "http:30080/TCP", "http:30081/TCP", "http:30081/TCP@shop"]);
+});
+
+test("an external IP cannot have a witness's own peer port", () => {
+  const cluster = new Cluster().put("thief", external(outside, 7000)).put("shop", external(a, 7000));
+  cluster.plan();
+  cluster.view = { peerAddresses: [`${outside}:7000`] };
+  const { shop, thief } = cluster.plan();
+  expect(thief).toMatchObject({ held: [], refusal: expect.stringContaining("witness") });
+  expect(shop?.held).toEqual([`${a}:7000/TCP`]);
+});

@@ -1,6 +1,6 @@
 /** Plans everything that Services hold outside the cluster: load balancers first, then external IPs. Pure. */
 import { hostReportOf } from "../../kinds/core/host_report.ts";
-import { heldPortsOf, isApiService, portName } from "../../kinds/core/service/held_ports.ts";
+import { heldPortsOf, httpPortEntry, isApiService, isHeldForHttp, portName } from "../../kinds/core/service/held_ports.ts";
 import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
 import { inTheWay, isOurs, type LoadBalancerView, planAddresses, selects, type Verdict } from "./load_balancer_plan.ts";
 import { addressesOf, describeHolder, nodePortsOf, olderFirst, PortOwners, portsOf } from "./port_owners.ts";
@@ -9,6 +9,10 @@ import type { ObservedService } from "./service_pods.ts";
 export interface PortPlanView extends LoadBalancerView {
   /** False if another controller gives all load balancers their addresses. */
   readonly assignsAddresses: boolean;
+  /** "HOST:PORT" of every server and witness. */
+  readonly peerAddresses?: readonly string[];
+  /** Default: every namespace exists. */
+  hasNamespace?(name: string): boolean;
 }
 
 export interface ServicePlan extends Verdict {
@@ -43,16 +47,42 @@ export function planPorts(view: PortPlanView): ServicePlan[] {
   }
   const api = view.services.find(isApiService);
   const external = new ExternalIps(view, owners, heldPortsOf(api) !== undefined);
+  const ofHttp = httpRecord(view, services, heldPortsOf(api));
   const plans = services.map((service): ServicePlan => {
     const ofNodePorts = nodePortsOf(service).flatMap((port) => {
-      const holder = owners.holderOf(service, undefined, port);
+      const holder = isHeldForHttp(ofHttp, port, service.metadata.namespace)
+        ? "Ingresses or Gateways"
+        : owners.holderOf(service, undefined, port);
       return holder === undefined ? [] : `node port ${port} is taken by ${holder}`;
     });
     const conflicts = [...ofNodePorts, ...external.grant(service)];
     return { ...verdictOf(service), held: owners.heldBy(service), conflicts };
   });
   if (api === undefined) return plans;
-  return [...plans, { ...verdictOf(api), held: new Set(serverPorts.map((port) => portName({ port }))), conflicts: [] }];
+  const held = new Set([...serverPorts.map((port) => portName({ port })), ...ofHttp]);
+  return [...plans, { ...verdictOf(api), held, conflicts: [] }];
+}
+
+/** The ports of Ingresses and Gateways, each with the namespaces that used it when it was first recorded. */
+function httpRecord(
+  { httpPorts = [], hostPods, hasNamespace = () => true }: PortPlanView,
+  services: readonly ObservedService[],
+  before: ReadonlySet<string> = new Set(),
+): Set<string> {
+  const usersOf = (port: string): string[] => {
+    const prefix = httpPortEntry(port, "");
+    if (before.has(httpPortEntry(port)))
+      return [...before].flatMap((entry) => (entry.startsWith(prefix) ? entry.slice(prefix.length) : []));
+    const pods = hostPods.filter(({ spec }) =>
+      [...spec.containers, ...(spec.initContainers ?? [])].some(({ ports }) =>
+        ports?.some(({ hostPort = 0, protocol }) => portName({ port: hostPort, protocol }) === port),
+      ),
+    );
+    const users = [...pods, ...services.filter((service) => nodePortsOf(service).includes(port))];
+    return users.map(({ metadata }) => metadata.namespace ?? "");
+  };
+  const entriesOf = (port: string) => [undefined, ...usersOf(port).filter(hasNamespace)].map((namespace) => httpPortEntry(port, namespace));
+  return new Set(httpPorts.flatMap((port) => entriesOf(portName({ port }))));
 }
 
 class ExternalIps {
@@ -89,6 +119,12 @@ class ExternalIps {
     if (addressesOf(service).includes(address) && this.#owners.holds(service, address, port)) return undefined;
     // On every address, because witnesses, joining nodes and the floating API address are not in a Node.
     if (this.#owners.isServerPort(port)) return "the Wherry server";
+    const isPeer = this.#view.peerAddresses?.some((peer) => {
+      const [, host = "", peerPort] = /^(.*):(\d+)$/.exec(peer) ?? [];
+      // A DNS name can resolve to any address.
+      return portName({ port: Number(peerPort) }) === port && (host === address || parseIpv4(host) === undefined);
+    });
+    if (isPeer) return "a Wherry server or witness";
     if (this.#clusterIps.has(address)) return "a Service's cluster IP";
     const isPodAddress = this.#view.nodes.some(
       ({ spec }) => spec.podCIDR && cidrsOverlap(spec.podCIDR, `${address}/32`),

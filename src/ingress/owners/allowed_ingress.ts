@@ -1,11 +1,13 @@
 import type { Observed } from "../../kinds/kind.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
-import { tlsOf } from "../managed_tls.ts";
+import { isChallengePath, tlsOf } from "../managed_tls.ts";
 import type { HostOwners } from "./host_owners.ts";
+import { pathClaim, staysInSegment } from "./hostless_paths.ts";
 
 export interface AllowedIngress {
   /** Without the rules for refused hosts. Undefined if no rule is left. */
   readonly allowed: Observed<Ingress> | undefined;
+  /** Hosts, and the claims of paths without a host. */
   readonly refusedRules: readonly string[];
   /** Hosts that are named only for a certificate. */
   readonly refusedCertificates: readonly string[];
@@ -19,7 +21,19 @@ export function allowedIngress(ingress: Observed<Ingress>, owners: HostOwners): 
     new Set(hosts.map((host) => host.toLowerCase()).filter((host) => !owners.allows(namespace, host)));
   const ofRules = refused(rules.map(({ host = "" }) => host));
   const ofTls = refused(tlsOf(ingress).flatMap(({ hosts = [], secretName }) => (secretName ? hosts : [])));
-  const left = rules.filter(({ host = "" }) => !ofRules.has(host.toLowerCase()));
+  const hasRegexes = Object.keys(ingress.metadata.annotations ?? {}).some((key) => /\/(use-regex|rewrite-target)$/.test(key));
+  const isAllowedPath = ({ path = "" }: { readonly path?: string | undefined }) => {
+    const isBroad = hasRegexes && path !== "/" && !staysInSegment(path);
+    const isOwn = isChallengePath(path) || owners.allows(namespace, pathClaim(path));
+    const taken = isOwn ? (isBroad ? owners.foreignPath(namespace) : undefined) : pathClaim(path);
+    if (taken !== undefined) ofRules.add(taken);
+    return taken === undefined;
+  };
+  const left = rules.flatMap((rule) => {
+    if (rule.host || rule.http === undefined) return ofRules.has(rule.host?.toLowerCase() ?? "") ? [] : [rule];
+    const paths = rule.http.paths.filter(isAllowedPath);
+    return paths.length === 0 ? [] : [{ ...rule, http: { paths } }];
+  });
   const reduced = left.length === 0 ? undefined : { ...ingress, spec: { ...ingress.spec, rules: left } };
   return {
     allowed: ofRules.size === 0 ? ingress : reduced,

@@ -11,6 +11,7 @@ import type { GatewayObjects } from "../gateway/gateway_objects.ts";
 import { servedIngresses } from "../ingress_classes.ts";
 import { isChallengePath, tlsOf } from "../managed_tls.ts";
 import { defaultBackendClaim, type HostClaim } from "./host_owners.ts";
+import { pathClaim } from "./hostless_paths.ts";
 import { oversizedIngresses } from "./namespace_limits.ts";
 
 interface Claimant {
@@ -49,6 +50,9 @@ function claimsOfIngress(ingress: Observed<Ingress>): HostClaim[] {
     const host = (rule.host ?? "").toLowerCase();
     const isSolver = rule.http?.paths.every(({ path = "" }) => isChallengePath(path)) === true;
     claims.push(claim(host, isCanary || isSolver ? "secondary" : "route"));
+    if (host === "" && !isCanary)
+      for (const { path = "" } of rule.http?.paths ?? [])
+        if (!isChallengePath(path)) claims.push(claim(pathClaim(path), "route"));
     const alias = hasAliases ? wwwAlias(host) : undefined;
     if (alias !== undefined) claims.push(claim(alias, "secondary"));
   }

@@ -7,6 +7,7 @@ import type { HTTPRoute } from "../../kinds/gateway/http_route.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { formatHostRecord, hostRecordAnnotation, shareHostsAnnotation } from "../../kinds/networking/host_record.ts";
 import type { Ingress } from "../../kinds/networking/ingress.ts";
+import { tlsAnnotation } from "../../kinds/networking/tls_annotation.ts";
 import { ownGatewayClass } from "../gateway/gateway_objects.ts";
 import { gatewayRoutes } from "../gateway/gateway_routes.ts";
 import { ingressRoutes } from "../ingress_routes.ts";
@@ -108,8 +109,9 @@ class Cluster {
     return { owners, ingresses, ofGateways, state, plain: state.listeners[0]?.hosts ?? [] };
   }
 
-  record(): this {
-    const records = this.translate().owners.records();
+  record(isReleaseDue = false): this {
+    const { owners } = this.translate();
+    const records = owners.records(isReleaseDue ? owners.unusedHosts() : undefined);
     this.namespaces = this.namespaces.map((namespace) => {
       const { name, uid } = namespace.metadata;
       const annotations = { [hostRecordAnnotation]: formatHostRecord(uid, records.get(name) ?? new Map()) };
@@ -214,7 +216,7 @@ test("a guest's host-wide annotations stay in its namespace, and the owner's app
       .expect(responses);
     cluster.put("blog", [`${host}/blog`]).put("shop", [`${host}/`], { annotations: { ...annotations, ...share("*") } });
     cluster.expect({ ...responses, [`${host}/`]: "503" });
-    // Rules without a host have no owner, so there the annotations never leave their namespace.
+    // Rules without a host have no common owner, so there the annotations never leave their namespace.
     new Cluster().put("shop", ["/"]).put("thief", ["/x"], { annotations }).expect({ "any/": "shop", "any/x": "503" });
   }
 });
@@ -255,13 +257,16 @@ test("an upgrade keeps the sharing that it finds, until the owner lists its gues
     .expect({ [`${host}/blog`]: "404", [`${host}/x`]: "404" });
 });
 
-test("a host moves when its owner's last Ingress is deleted", () => {
+test("a host waits for its owner to create its Ingress again, and moves once it is released", () => {
   const cluster = new Cluster()
     .put("shop", [`${host}/`])
     .record()
     .put("blog", [`${host}/`])
     .expect({ [`${host}/`]: "shop" });
-  cluster.remove("shop").expect({ [`${host}/`]: "blog" });
+  cluster.remove("shop").expect({ [`${host}/`]: "404" });
+  expect(cluster.translate().ingresses.findings[0]?.message).toContain("released within 2 minutes");
+  cluster.put("shop", [`${host}/`]).record(true).expect({ [`${host}/`]: "shop" });
+  cluster.remove("shop").record(true).expect({ [`${host}/`]: "blog" });
   cluster.put("shop", [`${host}/`]).expect({ [`${host}/`]: "blog" });
 });
 
@@ -344,4 +349,32 @@ test("a namespace's limit costs only its own largest Ingresses, and opens no gua
     "TooManyRoutes",
     "TooManyRoutes",
   ]);
+});
+
+test("paths without a host belong to the first namespace, by their first segment", () => {
+  const cluster = new Cluster().put("shop", ["/app"]).record();
+  cluster.put("thief", ["/app", "/app/login", "/own"]).put("thief", ["/a.p/cart"], { annotations: nginx({ "use-regex": "true" }) }, "regex");
+  cluster.expect({ "any/app": "shop", "any/app/login": "shop", "any/app/cart": "shop", "any/own": "thief" });
+  cluster.put("blog", ["/"]).record().put("infra", ["/login"]).expect({ "any/login": "blog", "any/app": "shop" });
+  cluster.put("blog", ["/"], { annotations: share("infra") }).expect({ "any/login": "infra" });
+});
+
+test("a rule without a host does not replace another namespace's default backend", () => {
+  const cluster = new Cluster().put("shop", [], { otherwise: "shop" }).record();
+  cluster.put("thief", ["/", "/own"]).expect({ "any/": "shop", "any/own": "thief" });
+});
+
+test("an upgrade keeps the rules without a host that it finds", () => {
+  const cluster = new Cluster(true).put("infra", [], { otherwise: "infra" }).put("shop", ["/", "/app"]);
+  cluster.put("blog", ["/app/blog", "/blog"]).expect({ "any/": "shop", "any/app/blog": "blog", "any/blog": "blog" });
+});
+
+test("a refused HTTP-01 solver and a narrowed wildcard certificate say what to do", () => {
+  const messages = (cluster: Cluster) => cluster.translate().ingresses.findings.map(({ message }) => message).join("\n");
+  const cluster = new Cluster().put("shop", [`${host}/`]).record();
+  cluster.put("blog", [`${host}/.well-known/acme-challenge/x`]);
+  expect(messages(cluster)).toMatch(/add "blog" to .* create the Certificate in that namespace/);
+  const tls = [{ secretName: "tls", hosts: ["*.example.com"] }];
+  cluster.put("blog", ["blog.example.com/"], { annotations: { [tlsAnnotation]: "internal" }, tls });
+  expect(messages(cluster)).toContain('*.example.com would cover a host of namespace "shop"');
 });

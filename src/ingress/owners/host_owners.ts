@@ -1,12 +1,13 @@
 /** Decides which namespace owns each hostname, and which others may use it. Pure. DESIGN.md has the rules. */
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { type HostRole, recordedHosts, shareHostsAnnotation } from "../../kinds/networking/host_record.ts";
+import { type HostRole, hostReleaseMinutes, recordedHosts, shareHostsAnnotation } from "../../kinds/networking/host_record.ts";
+import { describePathClaim, isPathClaim, rootPathClaim } from "./hostless_paths.ts";
 
 /** An object's use of a hostname. */
 export interface HostClaim {
   readonly namespace: string;
-  /** In lower case. "" means every host, and has no owner. */
+  /** In lower case. "" means every host. Its paths have owners (hostless_paths.ts). */
   readonly host: string;
   /** Among new claims, an earlier kind in this list wins. A certificate alone never owns a host. */
   readonly kind: (typeof claimKinds)[number];
@@ -46,6 +47,7 @@ const noRoles: RecordedRoles = new Map();
 
 export class HostOwners {
   readonly #byHost = new Map<string, Ownership>();
+  readonly #unused = new Set<string>();
   readonly #claims: ReadonlyMap<string, readonly HostClaim[]>;
 
   /** The order of the input does not matter. */
@@ -55,7 +57,9 @@ export class HostOwners {
     const owning = inOrder.filter(({ host, kind }) => host !== "" && kind !== "certificate");
     this.#claims = Map.groupBy(owning, ({ host }) => host);
     const { byHost, hasMarker } = readRecords(namespaces);
-    for (const host of this.#claims.keys()) this.#applyRecords(host, byHost.get(host) ?? noRoles);
+    const terminating = new Set(namespaces.flatMap(({ metadata }) => (metadata.deletionTimestamp ? metadata.name : [])));
+    for (const host of new Set([...this.#claims.keys(), ...byHost.keys()]))
+      this.#applyRecords(host, byHost.get(host) ?? noRoles, terminating);
     for (const { namespace, host, listener } of owning)
       if (!this.#byHost.has(host) && (!hasMarker || this.allows(namespace, host, listener))) this.#own(host, namespace);
     if (!hasMarker) this.#keepSharing(inOrder);
@@ -63,7 +67,27 @@ export class HostOwners {
 
   /** The hosts that have an owner. */
   hosts(): string[] {
-    return [...this.#byHost.keys()].filter((host) => host !== defaultBackendClaim);
+    return [...this.#byHost.keys()].filter((host) => host !== defaultBackendClaim && !isPathClaim(host));
+  }
+
+  /** The hosts that only a record holds. The leader releases them after `hostReleaseMinutes`. */
+  unusedHosts(): ReadonlySet<string> {
+    return this.#unused;
+  }
+
+  /** A host that a certificate for `wildcard` would be valid for, and that `namespace` must not serve. */
+  foreignHostUnder(namespace: string, wildcard: string): string | undefined {
+    if (!wildcard.startsWith("*.")) return undefined;
+    return this.hostsUnder(wildcard).find((host) => !this.reaches(namespace, host));
+  }
+
+  hostsUnder(wildcard: string): string[] {
+    return this.hosts().filter((host) => host !== wildcard && wildcardsOver(host)[0] === wildcard);
+  }
+
+  /** The claim of a path without a host that a regular expression of `namespace` must not match. */
+  foreignPath(namespace: string): string | undefined {
+    return [...this.#byHost.keys()].find((name) => isPathClaim(name) && !this.reaches(namespace, name));
   }
 
   /** The namespace that owns `host`, or else a wildcard that covers it. */
@@ -97,17 +121,23 @@ export class HostOwners {
   /** Why `allows` is false, and what to do. */
   refusal(namespace: string, host: string): string {
     const wildcard = this.#byHost.has(host) ? undefined : this.#wildcardOver(host);
-    const through = wildcard === undefined ? "" : `, which has ${wildcard}`;
+    const describe = (name: string) => (isPathClaim(name) ? describePathClaim(name) : name);
+    const held = wildcard ?? (this.#byHost.has(host) ? host : defaultBackendClaim);
+    const through = held === host ? "" : `, which has ${held === defaultBackendClaim ? "the default backend" : describe(held)}`;
+    const owned = `${describe(host)} belongs to namespace "${this.ownerOf(host)}"${through}`;
+    if (this.#unused.has(held))
+      return `${owned}. That namespace has stopped using it, so it is released within ${hostReleaseMinutes} minutes`;
     return (
-      `${host} belongs to namespace "${this.ownerOf(host)}"${through}. Use another host, or ask that namespace to ` +
+      `${owned}. Use ${isPathClaim(host) ? "a" : "another"} host, or ask that namespace to ` +
       `add "${namespace}" to the annotation ${shareHostsAnnotation} of its Ingress, Gateway or route`
     );
   }
 
   /** What the leader records: each namespace's role for each host. */
-  records(): Map<string, Map<string, HostRole>> {
+  records(released: ReadonlySet<string> = new Set()): Map<string, Map<string, HostRole>> {
     const records = new Map<string, Map<string, HostRole>>();
     for (const [host, { owner, absentOwner, inherited }] of this.#byHost) {
+      if (released.has(host)) continue;
       const set = (namespace: string, role: HostRole) =>
         records.set(namespace, (records.get(namespace) ?? new Map<string, HostRole>()).set(host, role));
       for (const [namespace, role] of inherited) set(namespace, role);
@@ -118,14 +148,16 @@ export class HostOwners {
     return records;
   }
 
-  #applyRecords(host: string, recorded: RecordedRoles): void {
+  #applyRecords(host: string, recorded: RecordedRoles, terminating: ReadonlySet<string>): void {
     const claims = this.#claims.get(host) ?? [];
     const withRole = (...roles: (HostRole | undefined)[]) =>
       claims.find(({ namespace }) => roles.includes(recorded.get(namespace)));
     const holder = claims.find(({ kind }) => kind === "console") ?? withRole("owner");
-    const namespace = (holder ?? withRole("kept", "guest"))?.namespace;
-    if (namespace === undefined) return;
     const absentOwner = holder ? undefined : [...recorded].find(([, role]) => role === "owner")?.[0];
+    const user = (holder ?? withRole("kept", "guest"))?.namespace;
+    const namespace = user ?? absentOwner;
+    if (namespace === undefined || (user === undefined && terminating.has(namespace))) return;
+    if (user === undefined) this.#unused.add(host);
     const { inherited, sharedWith } = this.#own(host, namespace, absentOwner);
     if (sharedWith !== undefined) return;
     for (const [other, role] of recorded) {
@@ -176,7 +208,9 @@ export class HostOwners {
   }
 
   #ownership(host: string): Ownership | undefined {
-    return this.#byHost.get(host) ?? this.#byHost.get(this.#wildcardOver(host) ?? "");
+    // A rule for "/" without a host would take all requests from the default backend.
+    const broader = () => (host === rootPathClaim ? defaultBackendClaim : this.#wildcardOver(host));
+    return this.#byHost.get(host) ?? this.#byHost.get(broader() ?? "");
   }
 
   /** The closest wildcard that reserves `host`. One for a top-level domain, such as "*.com", reserves nothing. */

@@ -17,6 +17,9 @@ export const refusalReasons: readonly string[] = [hostTakenReason, tooManyRoutes
 export const refusalEndedReason = "RulesAccepted";
 export const refusalRepeatMs = 600_000;
 
+/** An owner keeps a host for this long after its last object is deleted, so that it can create the object again. */
+export const hostReleaseMinutes = 2;
+
 /**
  * - guest: uses the host with the owner's permission.
  * - kept: used the host before the owner could give permission. It lasts until the owner lists its guests.

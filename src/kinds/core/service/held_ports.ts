@@ -34,3 +34,14 @@ export function heldPortsOf(service: Observed<Service> | undefined): ReadonlySet
 }
 
 export const formatHeldPorts = (held: Iterable<string>): string => [...held].sort().join(", ");
+
+/**
+ * In the record of the API's Service: Ingresses or Gateways hold the port. With a namespace: that namespace had a node
+ * port or a host port there first, and may keep using it.
+ */
+export const httpPortEntry = (port: string, namespace?: string): string =>
+  namespace === undefined ? `http:${port}` : `http:${port}@${namespace}`;
+
+/** Whether Ingresses or Gateways hold `port` against the node ports and host ports of `namespace`. */
+export const isHeldForHttp = (record: ReadonlySet<string> | undefined, port: string, namespace = ""): boolean =>
+  record?.has(httpPortEntry(port)) === true && !record.has(httpPortEntry(port, namespace));

@@ -1,6 +1,7 @@
 /** A server with the owner's application, and a tenant with `edit` in a namespace that enforces Pod Security. */
 import { ownClassName } from "../../../ingress/ingress_classes.ts";
 import { AdminApi, type Credential } from "../../api_requests.ts";
+import { fleet } from "../../fleet.ts";
 import { SimulatedNode } from "../../node.ts";
 import type { Simulation } from "../../simulation.ts";
 import { ownersSecret, tenantsSecret } from "./certificates.ts";
@@ -9,7 +10,9 @@ import { image } from "./objects.ts";
 import type { Plan } from "./plan.ts";
 
 export interface TenantCluster {
+  /** The server that runs the applications. */
   readonly node: SimulatedNode;
+  readonly servers: readonly SimulatedNode[];
   readonly admin: AdminApi;
   readonly tenant: Credential;
   readonly placeholders: Placeholders;
@@ -24,11 +27,23 @@ interface Stored {
 export const readOwners = (admin: AdminApi, kind: string) =>
   admin.json<Stored>("GET", `${collectionPath(owner.namespace, kind)}/${owner.name}`);
 
-export async function startCluster(sim: Simulation, { isTenantOlder }: Plan["setup"]): Promise<TenantCluster> {
+/** Advances the clock itself. */
+export async function startServers(sim: Simulation, { hasThreeServers }: Plan["setup"]): Promise<SimulatedNode[]> {
+  if (hasThreeServers) return fleet(sim);
   const node = new SimulatedNode(sim, { name: "n1", address: "192.0.2.1" });
-  await node.start();
-  await node.server.ready;
+  await sim.clock.complete(node.start().then(() => node.server.ready), 60_000, "the server");
+  return [node];
+}
+
+export async function startCluster(sim: Simulation, servers: readonly SimulatedNode[], { isTenantOlder }: Plan["setup"]): Promise<TenantCluster> {
+  const [node, ...others] = servers;
+  if (node === undefined) throw new Error("there is no server");
   const admin = new AdminApi(sim.clock, () => node);
+  for (const { name } of others)
+    await admin.json("PATCH", `/api/v1/nodes/${name}`, {
+      metadata: { labels: { "node.kubernetes.io/exclude-from-external-load-balancers": "" } },
+      spec: { unschedulable: true },
+    });
   const create = (namespace: string, kind: string, object: object) => {
     const body = { apiVersion: apiVersionOf(kind), kind, metadata: { name: owner.name }, ...object };
     return admin.json("POST", collectionPath(namespace, kind), body);
@@ -75,7 +90,7 @@ export async function startCluster(sim: Simulation, { isTenantOlder }: Plan["set
     clusterIp: (await readOwners(admin, "Service")).spec.clusterIP ?? "",
     podIp: (await readOwners(admin, "Pod")).status.podIP ?? "",
   };
-  return { node, admin, tenant: credential, placeholders };
+  return { node, servers, admin, tenant: credential, placeholders };
 }
 
 /** By kind. */

@@ -9,6 +9,8 @@ export type Operation =
   | { readonly type: "delete"; readonly kind: string; readonly name: string }
   /** The server restarts, so all state that is not stored is lost. */
   | { readonly type: "restart" }
+  /** The leader of three servers stops until another has taken over. */
+  | { readonly type: "failover" }
   | { readonly type: "backup" }
   /** The tenant deletes its claims, and the administrator restores the tenant's namespace. */
   | { readonly type: "restore" };
@@ -17,6 +19,7 @@ export interface Plan {
   readonly setup: {
     /** The tenant's first Ingress, Service, Gateway and route exist before the owner's, and are harmless then. */
     readonly isTenantOlder: boolean;
+    readonly hasThreeServers?: boolean;
   };
   readonly operations: readonly Operation[];
 }
@@ -32,11 +35,13 @@ export function drawPlan(seed: number): Plan {
     if (random.chance(0.05)) return { type: "delete", ...target };
     return { type: "apply", ...target, json: JSON.stringify(drawObject(random, target.kind)) };
   };
+  const hasThreeServers = seed % 3 === 0;
   const round = (): Operation[] => [
     ...Array.from({ length: changesPerRound }, change),
+    ...(hasThreeServers ? [{ type: "failover" } as const] : []),
     ...(random.chance(0.4) ? [{ type: "restart" } as const] : []),
     { type: "backup" },
     ...(random.chance(0.5) ? [{ type: "restore" } as const] : []),
   ];
-  return { setup: { isTenantOlder: random.chance(0.7) }, operations: Array.from({ length: rounds }, round).flat() };
+  return { setup: { isTenantOlder: random.chance(0.7), hasThreeServers }, operations: Array.from({ length: rounds }, round).flat() };
 }

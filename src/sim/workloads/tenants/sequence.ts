@@ -2,9 +2,10 @@
 import { isSuccess, send } from "../../api_requests.ts";
 import { runWherry } from "../../command_line.ts";
 import { backupDirectory } from "../../devices/host_disk.ts";
+import type { SimulatedNode } from "../../node.ts";
 import { type Simulation, type SimulationResult, simulate } from "../../simulation.ts";
 import { type SequenceResult, ViolationList } from "../sequences.ts";
-import { readOwners, startCluster, type TenantCluster } from "./cluster.ts";
+import { readOwners, startCluster, startServers, type TenantCluster } from "./cluster.ts";
 import { apiVersionOf, collectionPath, fillIn, owner, tenant } from "./names.ts";
 import { objectNames } from "./objects.ts";
 import { bypassingRoutes, observeOwner } from "./observations.ts";
@@ -26,8 +27,9 @@ const backupLimitMs = 60_000;
 export type Sabotage = (cluster: TenantCluster) => Promise<unknown>;
 
 export function simulatePlan(seed: number, plan: Plan, sabotage?: Sabotage): Promise<SimulationResult<SequenceResult>> {
-  return simulate(seed, (sim) => {
-    const run = async () => new Sequence(sim, await startCluster(sim, plan.setup)).run(plan.operations, sabotage);
+  return simulate(seed, async (sim) => {
+    const servers = await startServers(sim, plan.setup);
+    const run = async () => new Sequence(sim, await startCluster(sim, servers, plan.setup)).run(plan.operations, sabotage);
     return sim.clock.complete(run(), 4 * 3_600_000, "the sequence");
   });
 }
@@ -76,6 +78,8 @@ class Sequence {
         node.kill();
         await node.start();
         return admin.pause(10_000);
+      case "failover":
+        return this.#failOver();
       case "backup":
         return this.#backUp();
       case "restore":
@@ -85,6 +89,25 @@ class Sequence {
         await admin.pause(5000);
         await this.#wherry(`restore ${this.#backup.path} -n ${tenant}`);
     }
+  }
+
+  async #failOver(): Promise<void> {
+    const { servers, admin } = this.#cluster;
+    if (servers.length === 1) return;
+    const leader = await this.#leader();
+    this.#note(`the leader ${leader.name} stops, and starts again after an election`);
+    leader.kill();
+    await admin.pause(10_000);
+    await leader.start();
+    await admin.pause(10_000);
+  }
+
+  async #leader(): Promise<SimulatedNode> {
+    const { servers, admin } = this.#cluster;
+    const { members } = await admin.json<{ members: { name: string; isLeader?: boolean }[] }>("GET", "/wherry/v1/members");
+    const leader = servers.find(({ name }) => members.some((one) => one.name === name && one.isLeader));
+    if (leader === undefined) throw new Error("there is no leader");
+    return leader;
   }
 
   async #asTenant(method: string, path: string, body?: unknown) {
