@@ -68,7 +68,9 @@ export function hostPorts(
         const refuse = (why: string) => refused.push({ pod, port: `${hostPort}/${protocol}`, why });
         if (protocol === "TCP" && serverPorts.includes(hostPort)) refuse("the Wherry server listens on that port");
         else if (!hostIP.startsWith("127.") && isHeldForHttp(httpRecord, `${hostPort}/${protocol}`, namespace))
-          refuse("Ingresses or Gateways hold that port. Use an Ingress or another port, or start the node with --disable ingress");
+          refuse(
+            "Ingresses or Gateways hold that port. Use an Ingress or another port, or start the node with --disable ingress",
+          );
         else if (isOfService(hostIP)) refuse("the address belongs to a Service");
         else if (programs.some((one) => meets(one, hostIP))) refuse("a process on the host listens on that port");
         else {

@@ -160,7 +160,11 @@ function portListeners(
       ...(spec.internalTrafficPolicy === "Local" ? onlyHere : { endpoints: cluster }),
     },
   ];
-  if (hasNodePort(service) && port.nodePort && isFreeNodePort(service, portName({ port: port.nodePort, protocol }), options))
+  if (
+    hasNodePort(service) &&
+    port.nodePort &&
+    isFreeNodePort(service, portName({ port: port.nodePort, protocol }), options)
+  )
     listeners.push({
       ...shared,
       key: `${key}/node`,

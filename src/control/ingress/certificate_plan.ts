@@ -41,7 +41,10 @@ export function certificateSpecs(
     for (const { hosts = [], secretName = "" } of tlsOf(ingress)) {
       const key = `${namespace}/${secretName}`;
       const before = specs.get(key);
-      const all = new Set([...(before?.hosts ?? []), ...hosts.flatMap((host) => narrowed(host.toLowerCase(), before?.mode ?? mode)).filter(isAllowed)]);
+      const all = new Set([
+        ...(before?.hosts ?? []),
+        ...hosts.flatMap((host) => narrowed(host.toLowerCase(), before?.mode ?? mode)).filter(isAllowed),
+      ]);
       specs.set(key, {
         namespace,
         secretName,

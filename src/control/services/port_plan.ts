@@ -1,6 +1,12 @@
 /** Plans everything that Services hold outside the cluster: load balancers first, then external IPs. Pure. */
 import { hostReportOf } from "../../kinds/core/host_report.ts";
-import { heldPortsOf, httpPortEntry, isApiService, isHeldForHttp, portName } from "../../kinds/core/service/held_ports.ts";
+import {
+  heldPortsOf,
+  httpPortEntry,
+  isApiService,
+  isHeldForHttp,
+  portName,
+} from "../../kinds/core/service/held_ports.ts";
 import { cidrsOverlap, parseIpv4 } from "../../lib/ipv4.ts";
 import { inTheWay, isOurs, type LoadBalancerView, planAddresses, selects, type Verdict } from "./load_balancer_plan.ts";
 import { addressesOf, describeHolder, nodePortsOf, olderFirst, PortOwners, portsOf } from "./port_owners.ts";
@@ -81,7 +87,8 @@ function httpRecord(
     const users = [...pods, ...services.filter((service) => nodePortsOf(service).includes(port))];
     return users.map(({ metadata }) => metadata.namespace ?? "");
   };
-  const entriesOf = (port: string) => [undefined, ...usersOf(port).filter(hasNamespace)].map((namespace) => httpPortEntry(port, namespace));
+  const entriesOf = (port: string) =>
+    [undefined, ...usersOf(port).filter(hasNamespace)].map((namespace) => httpPortEntry(port, namespace));
   return new Set(httpPorts.flatMap((port) => entriesOf(portName({ port }))));
 }
 

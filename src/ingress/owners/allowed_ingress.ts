@@ -21,7 +21,9 @@ export function allowedIngress(ingress: Observed<Ingress>, owners: HostOwners): 
     new Set(hosts.map((host) => host.toLowerCase()).filter((host) => !owners.allows(namespace, host)));
   const ofRules = refused(rules.map(({ host = "" }) => host));
   const ofTls = refused(tlsOf(ingress).flatMap(({ hosts = [], secretName }) => (secretName ? hosts : [])));
-  const hasRegexes = Object.keys(ingress.metadata.annotations ?? {}).some((key) => /\/(use-regex|rewrite-target)$/.test(key));
+  const hasRegexes = Object.keys(ingress.metadata.annotations ?? {}).some((key) =>
+    /\/(use-regex|rewrite-target)$/.test(key),
+  );
   const isAllowedPath = ({ path = "" }: { readonly path?: string | undefined }) => {
     const isBroad = hasRegexes && path !== "/" && !staysInSegment(path);
     const isOwn = isChallengePath(path) || owners.allows(namespace, pathClaim(path));

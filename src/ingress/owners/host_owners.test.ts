@@ -265,8 +265,14 @@ test("a host waits for its owner to create its Ingress again, and moves once it 
     .expect({ [`${host}/`]: "shop" });
   cluster.remove("shop").expect({ [`${host}/`]: "404" });
   expect(cluster.translate().ingresses.findings[0]?.message).toContain("released within 2 minutes");
-  cluster.put("shop", [`${host}/`]).record(true).expect({ [`${host}/`]: "shop" });
-  cluster.remove("shop").record(true).expect({ [`${host}/`]: "blog" });
+  cluster
+    .put("shop", [`${host}/`])
+    .record(true)
+    .expect({ [`${host}/`]: "shop" });
+  cluster
+    .remove("shop")
+    .record(true)
+    .expect({ [`${host}/`]: "blog" });
   cluster.put("shop", [`${host}/`]).expect({ [`${host}/`]: "blog" });
 });
 
@@ -353,7 +359,9 @@ test("a namespace's limit costs only its own largest Ingresses, and opens no gua
 
 test("paths without a host belong to the first namespace, by their first segment", () => {
   const cluster = new Cluster().put("shop", ["/app"]).record();
-  cluster.put("thief", ["/app", "/app/login", "/own"]).put("thief", ["/a.p/cart"], { annotations: nginx({ "use-regex": "true" }) }, "regex");
+  cluster
+    .put("thief", ["/app", "/app/login", "/own"])
+    .put("thief", ["/a.p/cart"], { annotations: nginx({ "use-regex": "true" }) }, "regex");
   cluster.expect({ "any/app": "shop", "any/app/login": "shop", "any/app/cart": "shop", "any/own": "thief" });
   cluster.put("blog", ["/"]).record().put("infra", ["/login"]).expect({ "any/login": "blog", "any/app": "shop" });
   cluster.put("blog", ["/"], { annotations: share("infra") }).expect({ "any/login": "infra" });
@@ -370,7 +378,11 @@ test("an upgrade keeps the rules without a host that it finds", () => {
 });
 
 test("a refused HTTP-01 solver and a narrowed wildcard certificate say what to do", () => {
-  const messages = (cluster: Cluster) => cluster.translate().ingresses.findings.map(({ message }) => message).join("\n");
+  const messages = (cluster: Cluster) =>
+    cluster
+      .translate()
+      .ingresses.findings.map(({ message }) => message)
+      .join("\n");
   const cluster = new Cluster().put("shop", [`${host}/`]).record();
   cluster.put("blog", [`${host}/.well-known/acme-challenge/x`]);
   expect(messages(cluster)).toMatch(/add "blog" to .* create the Certificate in that namespace/);

@@ -1,7 +1,12 @@
 /** Decides which namespace owns each hostname, and which others may use it. Pure. DESIGN.md has the rules. */
 import type { Namespace } from "../../kinds/core/namespace.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import { type HostRole, hostReleaseMinutes, recordedHosts, shareHostsAnnotation } from "../../kinds/networking/host_record.ts";
+import {
+  type HostRole,
+  hostReleaseMinutes,
+  recordedHosts,
+  shareHostsAnnotation,
+} from "../../kinds/networking/host_record.ts";
 import { describePathClaim, isPathClaim, rootPathClaim } from "./hostless_paths.ts";
 
 /** An object's use of a hostname. */
@@ -57,7 +62,9 @@ export class HostOwners {
     const owning = inOrder.filter(({ host, kind }) => host !== "" && kind !== "certificate");
     this.#claims = Map.groupBy(owning, ({ host }) => host);
     const { byHost, hasMarker } = readRecords(namespaces);
-    const terminating = new Set(namespaces.flatMap(({ metadata }) => (metadata.deletionTimestamp ? metadata.name : [])));
+    const terminating = new Set(
+      namespaces.flatMap(({ metadata }) => (metadata.deletionTimestamp ? metadata.name : [])),
+    );
     for (const host of new Set([...this.#claims.keys(), ...byHost.keys()]))
       this.#applyRecords(host, byHost.get(host) ?? noRoles, terminating);
     for (const { namespace, host, listener } of owning)
@@ -123,7 +130,8 @@ export class HostOwners {
     const wildcard = this.#byHost.has(host) ? undefined : this.#wildcardOver(host);
     const describe = (name: string) => (isPathClaim(name) ? describePathClaim(name) : name);
     const held = wildcard ?? (this.#byHost.has(host) ? host : defaultBackendClaim);
-    const through = held === host ? "" : `, which has ${held === defaultBackendClaim ? "the default backend" : describe(held)}`;
+    const through =
+      held === host ? "" : `, which has ${held === defaultBackendClaim ? "the default backend" : describe(held)}`;
     const owned = `${describe(host)} belongs to namespace "${this.ownerOf(host)}"${through}`;
     if (this.#unused.has(held))
       return `${owned}. That namespace has stopped using it, so it is released within ${hostReleaseMinutes} minutes`;

@@ -31,11 +31,19 @@ export const readOwners = (admin: AdminApi, kind: string) =>
 export async function startServers(sim: Simulation, { hasThreeServers }: Plan["setup"]): Promise<SimulatedNode[]> {
   if (hasThreeServers) return fleet(sim);
   const node = new SimulatedNode(sim, { name: "n1", address: "192.0.2.1" });
-  await sim.clock.complete(node.start().then(() => node.server.ready), 60_000, "the server");
+  await sim.clock.complete(
+    node.start().then(() => node.server.ready),
+    60_000,
+    "the server",
+  );
   return [node];
 }
 
-export async function startCluster(sim: Simulation, servers: readonly SimulatedNode[], { isTenantOlder }: Plan["setup"]): Promise<TenantCluster> {
+export async function startCluster(
+  sim: Simulation,
+  servers: readonly SimulatedNode[],
+  { isTenantOlder }: Plan["setup"],
+): Promise<TenantCluster> {
   const [node, ...others] = servers;
   if (node === undefined) throw new Error("there is no server");
   const admin = new AdminApi(sim.clock, () => node);

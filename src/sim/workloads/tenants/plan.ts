@@ -43,5 +43,8 @@ export function drawPlan(seed: number): Plan {
     { type: "backup" },
     ...(random.chance(0.5) ? [{ type: "restore" } as const] : []),
   ];
-  return { setup: { isTenantOlder: random.chance(0.7), hasThreeServers }, operations: Array.from({ length: rounds }, round).flat() };
+  return {
+    setup: { isTenantOlder: random.chance(0.7), hasThreeServers },
+    operations: Array.from({ length: rounds }, round).flat(),
+  };
 }

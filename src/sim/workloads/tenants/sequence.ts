@@ -29,7 +29,8 @@ export type Sabotage = (cluster: TenantCluster) => Promise<unknown>;
 export function simulatePlan(seed: number, plan: Plan, sabotage?: Sabotage): Promise<SimulationResult<SequenceResult>> {
   return simulate(seed, async (sim) => {
     const servers = await startServers(sim, plan.setup);
-    const run = async () => new Sequence(sim, await startCluster(sim, servers, plan.setup)).run(plan.operations, sabotage);
+    const run = async () =>
+      new Sequence(sim, await startCluster(sim, servers, plan.setup)).run(plan.operations, sabotage);
     return sim.clock.complete(run(), 4 * 3_600_000, "the sequence");
   });
 }
@@ -104,7 +105,10 @@ class Sequence {
 
   async #leader(): Promise<SimulatedNode> {
     const { servers, admin } = this.#cluster;
-    const { members } = await admin.json<{ members: { name: string; isLeader?: boolean }[] }>("GET", "/wherry/v1/members");
+    const { members } = await admin.json<{ members: { name: string; isLeader?: boolean }[] }>(
+      "GET",
+      "/wherry/v1/members",
+    );
     const leader = servers.find(({ name }) => members.some((one) => one.name === name && one.isLeader));
     if (leader === undefined) throw new Error("there is no leader");
     return leader;
