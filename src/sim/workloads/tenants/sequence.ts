@@ -1,5 +1,5 @@
 /** Runs a plan, and checks after each operation that nothing has changed for the owner. */
-import { isSuccess, send } from "../../api_requests.ts";
+import { AdminApi, isSuccess, send } from "../../api_requests.ts";
 import { runWherry } from "../../command_line.ts";
 import { backupDirectory } from "../../devices/host_disk.ts";
 import type { SimulatedNode } from "../../node.ts";
@@ -95,16 +95,18 @@ class Sequence {
   async #failOver(): Promise<void> {
     const { servers, admin } = this.#cluster;
     if (servers.length === 1) return;
-    const leader = await this.#leader();
+    const leader = await this.#leader(admin);
     this.#note(`the leader ${leader.name} stops, and starts again after an election`);
     leader.kill();
     await admin.pause(10_000);
+    const survivor = new AdminApi(this.#sim.clock, () => servers.find((one) => one !== leader) ?? leader);
+    if ((await this.#leader(survivor)) === leader) throw new Error("no other server has taken over");
     await leader.start();
     await admin.pause(10_000);
   }
 
-  async #leader(): Promise<SimulatedNode> {
-    const { servers, admin } = this.#cluster;
+  async #leader(admin: AdminApi): Promise<SimulatedNode> {
+    const { servers } = this.#cluster;
     const { members } = await admin.json<{ members: { name: string; isLeader?: boolean }[] }>(
       "GET",
       "/wherry/v1/members",
