@@ -10,7 +10,7 @@ import { type DeployContext, DeployError, HazardError } from "./context.ts";
 import type { CheckedPlan } from "./dry_run.ts";
 import { type ExecuteOptions, execute } from "./execute/execute.ts";
 import { withLock } from "./execute/lock.ts";
-import { isCompleted, reportOutcomes } from "./execute/outcome.ts";
+import { isCompleted, isPublished, reportEntrances, reportOutcomes } from "./execute/outcome.ts";
 import { storeValues } from "./generated_values.ts";
 import { keyOf, type Manifest, refOf } from "./manifest.ts";
 import { createObject, deleteObject } from "./objects.ts";
@@ -26,7 +26,7 @@ export interface ApplyBundleOptions extends PreviewOptions, ExecuteOptions {
 }
 
 export interface ApplyResult {
-  /** All steps have succeeded. For a Compose project, no service failed to start either. */
+  /** All steps have succeeded, and no host or port is taken. For a Compose project, no service failed to start either. */
   readonly isOk: boolean;
   /** They were also reported as events. */
   readonly errors: readonly string[];
@@ -71,7 +71,19 @@ export async function applyBundle(
             return run(locked, last, created);
           }),
         );
-  if (bundle.project !== undefined && errors.length === 0) await reportServices(context, checked);
+  if (errors.length === 0) {
+    const isProject = bundle.project !== undefined;
+    const changed = [...checked.decisions].flatMap(([step, { action }]) =>
+      step.type === "apply" && action !== "unchanged" ? keyOf(refOf(step.manifest)) : [],
+    );
+    // A plan can apply an object twice. A project's published ports are checked with its services.
+    const last = new Map(manifestsOf(checked).map((one) => [keyOf(refOf(one)), one]));
+    const entrances = [...last.values()].filter((one) => !(isProject && isPublished(one)));
+    await Promise.all([
+      isProject && reportServices(context, checked),
+      reportEntrances(context, entrances, (one) => changed.includes(keyOf(refOf(one)))),
+    ]);
+  }
   return { isOk: errors.length === 0, errors, preview, record };
 }
 

@@ -19,6 +19,13 @@ export async function checkBundle(
   options: PreviewOptions,
 ): Promise<CheckedPlan> {
   const observed = await observe(context.api, bundle, options);
-  const plan = planDeploy(observed, bundle, options);
+  const plan = planDeploy(observed, bundle, { ...options, recreatedJobs: await recreatedJobs(bundle, options) });
   return checkPlan(context, { observed, plan, bundle, namespace: bundle.namespace, project: bundle.project }, options);
+}
+
+async function recreatedJobs({ manifests }: Bundle, { only, mustRecreate }: PreviewOptions): Promise<string[]> {
+  const names: string[] = [];
+  for (const one of manifests)
+    if (one.kind.kind === "Job" && only?.(one) !== false && (await mustRecreate?.(one))) names.push(one.name);
+  return names;
 }

@@ -31,15 +31,17 @@ export async function applyRemoval(
     for (const text of checked.preview.notes) await context.report({ type: "note", text });
     const record = await execute(locked, checked, options);
     const isForgotten = request.forgets && !request.workloads && record === undefined && errors.length === 0;
-    if (name !== undefined && isForgotten && !hadData(checked)) await deleteValues(locked.api, { namespace, name });
+    if (name !== undefined && isForgotten && !mayHaveData(checked)) await deleteValues(locked.api, { namespace, name });
     return { isOk: errors.length === 0, errors, preview: checked.preview, record };
   });
 }
 
 /** A database needs its password even after the project is gone: a host's directory stays, and a claim is in the trash. */
-function hadData({ observed: { record } }: CheckedPlan): boolean {
+function mayHaveData({ observed: { record } }: CheckedPlan): boolean {
+  // An earlier removal has deleted the record, and has kept the values on purpose.
+  if (record === undefined) return true;
   const isData = ({ backing }: RecordedMount) => backing.type !== "copy" && backing.type !== "none";
-  const { objects = [], services = [] } = record ?? {};
+  const { objects, services } = record;
   return (
     objects.some(({ kind }) => kind === "PersistentVolumeClaim") || services.some(({ mounts }) => mounts.some(isData))
   );

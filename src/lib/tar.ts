@@ -93,6 +93,8 @@ function joined(parts: readonly Uint8Array[]): Uint8Array {
 }
 
 export interface ReadEntry extends TarHeader {
+  /** A file without content, which is another name of the earlier entry `target`. */
+  readonly isHardLink?: true;
   /** To be read, if at all, before the next entry is asked for. */
   readonly content: AsyncIterable<Uint8Array>;
 }
@@ -103,7 +105,10 @@ export class TruncatedArchive extends Error {
 }
 
 /** The entries of an archive as they come; other things than files, folders and symlinks are left out. Rejects with TruncatedArchive where it is cut off. */
-export async function* readTar(archive: AsyncIterable<Uint8Array>): AsyncGenerator<ReadEntry> {
+export async function* readTar(
+  archive: AsyncIterable<Uint8Array>,
+  { hardLinks = false } = {},
+): AsyncGenerator<ReadEntry> {
   const chunks = archive[Symbol.asyncIterator]();
   let rest: Uint8Array = new Uint8Array();
   /** The next bytes as they come, less what an earlier call has taken of them. */
@@ -168,11 +173,21 @@ export async function* readTar(archive: AsyncIterable<Uint8Array>): AsyncGenerat
     }
     const prefix = text(257, 5) === "ustar" && text(257, 8) !== "ustar  " ? text(345, 155) : "";
     const path = longPath || (prefix === "" ? text(0, 100) : `${prefix}/${text(0, 100)}`);
-    const type = ({ "": "file", "0": "file", "2": "symlink", "5": "directory" } as const)[flag];
+    const isHardLink = hardLinks && flag === "1";
+    const type = isHardLink ? "file" : ({ "": "file", "0": "file", "2": "symlink", "5": "directory" } as const)[flag];
     const body = { left: size };
     if (type !== undefined) {
       const target = longTarget || text(157, 100);
-      yield { path, type, size, mode: number(100, 8), modifiedAt: number(136, 12), target, content: take(body) };
+      yield {
+        path,
+        type,
+        size,
+        mode: number(100, 8),
+        modifiedAt: number(136, 12),
+        target,
+        content: take(body),
+        ...(isHardLink && { isHardLink }),
+      };
     }
     [longPath, longTarget] = ["", ""];
     // What nobody has read.

@@ -93,6 +93,7 @@ export const keys: readonly Key[] = [
     ["network.compose.wherry.io/*", "namespace", "Joins a Compose network of the pod's namespace", "true"],
     ["shared-network.compose.wherry.io/*", "shared", "Joins a Compose network that is external or has an explicit name", "true"],
     ["compose.wherry.io/one-off", "namespace", "Names the service of a `compose run` pod", "{name}"],
+    ["compose.wherry.io/copy", "namespace", "Marks a `compose run` pod that has its service's own command", "true"],
     ["compose.wherry.io/run", "namespace", "Lets a `compose run` pod's NetworkPolicy select it", "{name}"],
     ["wherry.io/image-pull", "object", "Marks a pod that only pulls images, and is deleted afterwards", "true"],
   ]),

@@ -1,10 +1,12 @@
 /** One source on the leader: checks its repository, applies new commits, and records the result. */
+
 import { applyBundle } from "../deploy/apply.ts";
 import { DeployError, HazardError } from "../deploy/context.ts";
 import { keyOf } from "../deploy/manifest.ts";
 import { deploymentIdOf } from "../deploy/plan/comparison.ts";
 import { type Preview, type PreviewOptions, preview } from "../deploy/preview.ts";
 import { recordApplied } from "../deploy/record/adopt.ts";
+import { restoreMembership } from "../deploy/record/restore_membership.ts";
 import { readRecord } from "../deploy/record/store.ts";
 import { command } from "../diagnosis/command_text.ts";
 import { rfc3339 } from "../env/clock.ts";
@@ -33,7 +35,7 @@ import { secretOfSource } from "./source_secrets.ts";
 import { objectText, shortCommit } from "./source_text.ts";
 import { authorizeSource } from "./source_user.ts";
 import { encodeValue, type StoredSource, typeOf } from "./stored_source.ts";
-import { type LiveWorkload, readWorkloads, rolloutsOf, vanishedFailures } from "./workloads.ts";
+import { type LiveWorkload, readWorkloads, rolloutsOf, takenEntrances, vanishedFailures } from "./workloads.ts";
 
 export interface SyncContext extends SourceContext {
   /** The statuses of all other sources. */
@@ -82,6 +84,7 @@ export class SourceSync {
     await this.#run(source, signal, async () => {
       await this.#takeUp(source, attempt);
       this.#failure = await this.#deploy(source, attempt);
+      await restoreMembership(attempt, this.#status.deployment, appliedObjects(this.#status));
       await this.#measure(source, attempt, await this.#checkWorkloads(attempt));
       this.#hasPollFailed = false;
     });
@@ -249,7 +252,11 @@ export class SourceSync {
       ({ object }) => !failures.some((one) => keyOf(one.object) === keyOf(object)),
     );
     const jobs = await checkExpiringJobs(api, unknown, workloads, nowMs);
-    const rollouts = [...failures, ...jobs.rollouts, ...rolloutsOf(workloads, appliedAt, nowMs)].slice(0, 100);
+    const taken = await takenEntrances(api, appliedObjects(this.#status));
+    const rollouts = [...failures, ...jobs.rollouts, ...taken, ...rolloutsOf(workloads, appliedAt, nowMs)].slice(
+      0,
+      100,
+    );
     this.#update({
       rollouts: rollouts.length === 0 ? undefined : rollouts,
       awaitedJobs: jobs.awaited.length === 0 ? undefined : jobs.awaited,

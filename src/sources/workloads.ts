@@ -1,6 +1,8 @@
 /** Reads a source's workloads, and finds those that do not run its commit. Their health is defined in diagnosis/. */
+
 import { type RestClient, resourcePath } from "../client/rest/api_connection.ts";
 import { type AnyObject, findObject, readList } from "../client/rest/object.ts";
+import { entranceOutcome } from "../deploy/execute/entrance_outcome.ts";
 import { keyOf } from "../deploy/manifest.ts";
 import type { Health } from "../diagnosis/app_health.ts";
 import { type ClusterObjects, clusterApps } from "../diagnosis/apps.ts";
@@ -92,4 +94,15 @@ function isBroken({ state, ready, wanted, failingPods }: Health, nowMs: number):
     (!isReady(pod) && pod.status.phase !== "Failed") ||
     statusesOf(pod).some((one) => crashed(one) && isWithinGrace(one.state?.running?.startedAt, nowMs, 10_000));
   return state === "failed" || ready < wanted || failingPods.some(isUnstable);
+}
+
+/** The Ingresses and Services whose host or port has another owner. */
+export async function takenEntrances(api: RestClient, objects: readonly SourceObject[]): Promise<Rollout[]> {
+  const taken: Rollout[] = [];
+  for (const object of objects) {
+    const outcome = await entranceOutcome(api, object);
+    if (typeof outcome !== "string")
+      taken.push({ object: plainObject(object), isFailing: true, message: outcome.problem });
+  }
+  return taken;
 }

@@ -64,3 +64,11 @@ test("nothing is written through a link of this copy or of an earlier one", asyn
       await rm(`${home}/out/a`, { recursive: true });
     }
 });
+
+test("a hard link is copied, and can name only an earlier entry", async () => {
+  const hardLink = (path: string, target: string) => link(path, target).map((header) => header.fill(49, 156, 157));
+  await copy("out", directory("a"), file("a/b"), hardLink("a/c", "a/b"), link("a/d", "b"), hardLink("a/e", "a/d"));
+  expect([await readFile(`${home}/out/a/c`, "utf8"), await readlink(`${home}/out/a/e`)]).toEqual(["ahoy", "b"]);
+  for (const target of ["a/../../private/key", `${home}/private/key`, "a/f", "a"])
+    await expect(copy("out", directory("a"), hardLink("a/f", target))).rejects.toThrow("not a copied file");
+});

@@ -1,6 +1,6 @@
 /** Unpacks a container's files by the rules of `docker cp`. */
 import type { LocalFiles } from "../../env/local_files.ts";
-import type { CopiedEntry } from "../commands/pods/cp.ts";
+import { type CopiedEntry, contentOf } from "../commands/pods/cp.ts";
 import { absolutePath, baseName, directoryOf } from "../path.ts";
 
 export interface Download {
@@ -21,7 +21,8 @@ export async function unpackDownload(
   download: Download,
 ): Promise<void> {
   let destination: Destination | undefined;
-  for await (const { inside, type, content, mode, target = "" } of entries) {
+  for await (const entry of entries) {
+    const { inside, type, mode, target = "" } = entry;
     destination ??= await destinationOf(files, download, type === "directory" || inside.length > 0);
     const parts = [...destination.parts, ...inside];
     if (parts.length === 0 && type !== "directory")
@@ -34,8 +35,9 @@ export async function unpackDownload(
     if (type !== "directory" && (await files.kindOf(path)) === "directory")
       throw new Error(`cannot replace the directory ${path} with a file`);
     await files.makeDirectory(type === "directory" ? path : directoryOf(path));
+    const root = [destination.directory, ...destination.parts].join("/");
     if (type === "symlink") await files.link(path, target);
-    else if (type === "file") await files.write(path, content, mode & 0o777);
+    else if (type === "file") await files.write(path, contentOf(files, entry, root), mode & 0o777);
   }
 }
 

@@ -1,5 +1,7 @@
 import { type ApiConnection, query, resourcePath } from "../../client/rest/api_connection.ts";
 import { type AnyObject, anyObject, findObject, readList, readObject } from "../../client/rest/object.ts";
+import { entranceOutcome, entranceTimeoutMs } from "../../deploy/execute/entrance_outcome.ts";
+import { awaitOutcome } from "../../deploy/execute/outcome.ts";
 import { command } from "../../diagnosis/command_text.ts";
 import { lastSeenMs } from "../../diagnosis/pod_view.ts";
 import { backendsOf } from "../../diagnosis/routing.ts";
@@ -117,10 +119,28 @@ export async function exposeHost(cli: Cli, service: AnyObject, host: string, fla
       return addTls(cli, name, host, flags);
     },
   );
-  if (flags.tls === undefined || isNews === undefined || (flags.dryRun ?? "none") !== "none") return;
+  if ((flags.dryRun ?? "none") !== "none") return;
+  await requireServed(cli, name);
+  if (flags.tls === undefined || isNews === undefined) return;
   const words = await firstCertificateEvent(cli, ingress, isNews);
   await cli.warn(words ?? `The certificate has not been issued yet: see wherry describe ingress ${name}`);
   if (flags.tls === "internal") await cli.warn(trustInternalCa);
+}
+
+/** Rejects if the Ingress's host belongs to another namespace. */
+async function requireServed(cli: Cli, name: string): Promise<void> {
+  const { api, namespace } = await cli.session();
+  const { clock } = cli.env;
+  const check = () =>
+    entranceOutcome(api, { apiVersion: ingressKind.apiVersion, kind: ingressKind.kind, namespace, name });
+  const outcome = await awaitOutcome(
+    { api, clock, report: () => undefined },
+    check,
+    clock.monotonicMs() + entranceTimeoutMs,
+  );
+  if (typeof outcome === "string") return;
+  const remove = command(["delete", "ingress", name], namespace);
+  throw new Error(`the Ingress ${name} is not served: ${outcome.problem}. To remove the Ingress, run: ${remove}`);
 }
 
 export const trustInternalCa = `To trust the certificate, install the cluster's CA in your browser or system. Print the CA with: wherry get configmap ${internalCaConfigMap.name} -n ${internalCaConfigMap.namespace} -o jsonpath='{.data.ca\\.crt}'`;

@@ -1,7 +1,7 @@
 /** Checks what the cluster does with an applied project: whether its ports are free and its pods are accepted. */
 
 import { resourcePath } from "../../client/rest/api_connection.ts";
-import { findObject, readList, readObject } from "../../client/rest/object.ts";
+import { findObject, readList } from "../../client/rest/object.ts";
 import { projectLabel } from "../../compose/context.ts";
 import { sleep } from "../../env/clock.ts";
 import { deploymentKind } from "../../kinds/apps/deployment.ts";
@@ -9,15 +9,12 @@ import { replicaSetKind } from "../../kinds/apps/replica_set.ts";
 import { eventKind } from "../../kinds/core/event.ts";
 import { hasCompleted } from "../../kinds/core/pod/compose_settings.ts";
 import { type Pod, podKind } from "../../kinds/core/pod.ts";
-import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { isRecord } from "../../lib/record.ts";
 import type { DeployContext } from "../context.ts";
-import { type Manifest, podSpecOf } from "../manifest.ts";
+import { type Manifest, podSpecOf, refOf } from "../manifest.ts";
 import { isWorkload } from "../record/workloads.ts";
-
-/** "pending": too early to tell. `mayPass` marks a problem that often resolves itself within seconds. */
-export type Outcome = "ok" | "pending" | { readonly problem: string; readonly mayPass?: boolean };
+import { entranceOutcome, entranceTimeoutMs, type Outcome } from "./entrance_outcome.ts";
 
 export type Workload = Pick<Manifest, "kind" | "namespace" | "name" | "object">;
 
@@ -122,18 +119,6 @@ async function hostPortOutcome(
   return { problem: `${conflict.message}. After you free the port, delete the pod ${conflict.involvedObject.name}` };
 }
 
-async function portsOutcome(context: DeployContext, { namespace, name }: Workload): Promise<Outcome> {
-  const { api } = context;
-  const { spec, status } = await readObject(api, serviceKind, namespace, name);
-  const problem = status.conditions?.find((one) => one.type === "AddressAssigned" && one.status === "False");
-  const ports = spec.ports?.map(({ port }) => port).join(", ");
-  const hold = problem?.message?.includes("a process on ")
-    ? ". A node holds a port for up to five minutes after its process exits. The port is then published automatically"
-    : "";
-  if (problem !== undefined) return { problem: `cannot publish ${ports}: ${problem.message}${hold}`, mayPass: true };
-  return status.loadBalancer?.ingress?.length ? "ok" : "pending";
-}
-
 /** Polls until the outcome is known. A problem that may pass is reported only after it has lasted. */
 export async function awaitOutcome(
   context: DeployContext,
@@ -153,14 +138,35 @@ export async function awaitOutcome(
   }
 }
 
+export const isPublished = ({ object }: Workload): boolean =>
+  isRecord(object.spec) && object.spec.type === "LoadBalancer";
+
+/** Reports the hosts and ports that others own. It waits for a verdict only on the objects that `isChanged` selects. */
+export async function reportEntrances<T extends Workload>(
+  context: DeployContext,
+  manifests: readonly T[],
+  isChanged: (manifest: T) => boolean,
+): Promise<void> {
+  const untilMs = context.clock.monotonicMs() + entranceTimeoutMs;
+  for (const manifest of manifests) {
+    const check = () => entranceOutcome(context.api, refOf(manifest));
+    const outcome = isChanged(manifest) ? await awaitOutcome(context, check, untilMs) : await check();
+    if (typeof outcome !== "string")
+      await context.report({ type: "error", text: `${manifest.kind.kind} ${manifest.name}: ${outcome.problem}` });
+  }
+}
+
 /** Prints what went wrong, and what is still undecided after a minute. Resolves to false if something went wrong. */
 export async function reportOutcomes(context: DeployContext, manifests: readonly Workload[]): Promise<boolean> {
   const untilMs = context.clock.monotonicMs() + timeoutMs;
-  const isPublished = ({ object }: Workload) => isRecord(object.spec) && object.spec.type === "LoadBalancer";
   const watched = manifests.filter((manifest) => isWorkload(manifest.kind) || isPublished(manifest));
   const outcomes = await Promise.all(
     watched.map((one) =>
-      awaitOutcome(context, () => (isWorkload(one.kind) ? workloadOutcome : portsOutcome)(context, one), untilMs),
+      awaitOutcome(
+        context,
+        () => (isWorkload(one.kind) ? workloadOutcome(context, one) : entranceOutcome(context.api, refOf(one))),
+        untilMs,
+      ),
     ),
   );
   for (const [at, { name, namespace }] of watched.entries()) {

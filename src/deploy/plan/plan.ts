@@ -71,6 +71,8 @@ export interface Plan {
 }
 
 export interface PlanOptions {
+  /** The names of the Jobs that run again even if they have not changed. */
+  readonly recreatedJobs?: readonly string[] | undefined;
   /** Selects the objects to apply (default: all). The others are not changed, and not waited for. */
   readonly only?: ((manifest: Manifest) => boolean) | undefined;
   /** Also removes what has left the files, except volumes: `--remove-orphans`, or a source's `prune`. */

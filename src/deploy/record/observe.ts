@@ -99,7 +99,9 @@ export async function observe(api: RestClient, bundle: Bundle, options: PlanOpti
   };
 }
 
-export async function observeRemoval(api: RestClient, { namespace, project }: RemovalRequest): Promise<Observed> {
+/** Rejects if the caller may not list what is to be removed, because it would look as if it were gone already. */
+export async function observeRemoval(api: RestClient, request: RemovalRequest): Promise<Observed> {
+  const { namespace, project, workloads, volumes } = request;
   const id: DeploymentId | undefined =
     project === undefined ? undefined : { type: "compose", name: project, namespace };
   const live = new LiveObjects(api);
@@ -107,6 +109,8 @@ export async function observeRemoval(api: RestClient, { namespace, project }: Re
     readRecords(api, id, [namespace], undefined),
     live.list(listingsOf(namespace, [composeProjectLabel, valuesLabel, savedFilesLabel])),
   ]);
+  const removed = workloads ?? [deploymentKind, daemonSetKind, jobKind];
+  requireListed(live, namespace, [...removed, ...(volumes ? [persistentVolumeClaimKind] : [])]);
   await live.get(namespaceToRead(id, stored));
   const { objects, unreadable } = live;
   const record = id && currentRecord({ id, stored, objects });
@@ -120,15 +124,19 @@ export async function observeRunState(api: RestClient, { namespace, project, act
     readRecord(api, { type: "compose", name: project, namespace }),
     live.list([...writerKinds, podKind].map((kind) => ({ kind, namespace }))),
   ]);
-  const hidden = live.unreadable.find(({ kind }) => kind !== statefulSetKind);
-  if (hidden !== undefined)
-    throw new DeployError(
-      `nothing was changed, because you do not have the right to list ${hidden.kind.plural} in the namespace ${namespace}`,
-    );
+  requireListed(live, namespace, [deploymentKind, daemonSetKind, jobKind, podKind]);
   const mayWriteToHost = (one: LiveObject) => isTopWorkload(one) && !isActive(one) && writesToHost(one);
   if (action !== "stop" && live.objects.some(mayWriteToHost))
     await live.list(writerKinds.map((kind) => ({ kind, namespace: undefined })));
   return { record, others: [], objects: live.objects, unreadable: live.unreadable };
+}
+
+function requireListed(live: LiveObjects, namespace: string, needed: readonly { readonly kind: string }[]): void {
+  const hidden = live.unreadable.find(({ kind }) => needed.some((one) => one.kind === kind.kind));
+  if (hidden !== undefined)
+    throw new DeployError(
+      `nothing was changed, because you do not have the right to list ${hidden.kind.plural} in the namespace ${namespace}`,
+    );
 }
 
 const isSameRecord = (a: DeploymentId, b: DeploymentId | undefined) =>

@@ -277,6 +277,12 @@ test("generated variables are the same in a preview, its apply and later edits, 
     expect(await names(secrets)).toEqual(["wherry-generated-shop"]);
     expect((await apply(template("nginx:1"))).at(-1)).toBe("ok");
     expect(await names(secrets)).toEqual(created);
+    for (const action of ["preview-removal", "remove"]) {
+      const request = { namespace: "shop", project: "shop" };
+      const response = await send(`/wherry/v1/deploy/${action}`, request, { "impersonate-user": "ann" });
+      expect(await sim.clock.complete(response.text(), 600_000)).toContain("do not have the right to list");
+    }
+    await stream("remove", { forgets: true, volumes: true });
     await stream("remove", { forgets: true, volumes: true });
     expect([await names(secrets), await names(deployments("shop"))]).toEqual([["wherry-generated-shop"], []]);
 

@@ -91,7 +91,15 @@ export class DeployService {
   }
 
   previewRemoval(caller: Caller, request: RemoveRequest): Promise<Preview> {
-    return this.#admit(caller, previewTimeoutMs)((context) => previewRemoval(context, request));
+    return this.#admit(
+      caller,
+      previewTimeoutMs,
+    )((context) =>
+      previewRemoval(context, request).catch((error: unknown) => {
+        // The preview lists its problems. Only a missing right prevents it.
+        throw error instanceof DeployError ? new StatusError(403, "Forbidden", error.message) : error;
+      }),
+    );
   }
 
   remove(caller: Caller, request: RemoveRequest): Run {

@@ -28,3 +28,5 @@ export function isImageVolumeOf(claim: Labelled, { name, labels }: Labelled): bo
   const isOfProject = claim.labels?.[composeProjectLabel] === labels?.[composeProjectLabel];
   return claim.labels?.[imageVolumeKey] !== undefined && isOfProject && claim.name?.startsWith(`${name}.`) === true;
 }
+/** On a `compose run` pod that was started with its service's own command. */
+export const oneOffCopyLabel = "compose.wherry.io/copy";

@@ -1,5 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { bodyChunks } from "../../../env/http.ts";
+import type { LocalFiles } from "../../../env/local_files.ts";
 import type { Terminal } from "../../../env/terminal.ts";
 import { type ReadEntry, readTar, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
 import type { Cli } from "../../cli.ts";
@@ -111,7 +112,26 @@ export async function copyIn(
 }
 
 /** `inside` has the components of its path below the copied path. None of them is "..". */
-export type CopiedEntry = ReadEntry & { readonly inside: readonly string[] };
+export type CopiedEntry = ReadEntry & {
+  readonly inside: readonly string[];
+  /** For a hard link: `inside` of the earlier file that has its content. */
+  readonly original?: readonly string[];
+};
+
+/** A hard link becomes a copy of its original, which has been written below `root`. */
+export async function* contentOf(
+  files: LocalFiles,
+  { content, original }: CopiedEntry,
+  root: string,
+): AsyncGenerator<Uint8Array> {
+  if (original === undefined) return yield* content;
+  const path = [root, ...original].join("/");
+  for await (const { type, read } of files.walk(path)) {
+    if (type === "file") return yield* read();
+    break;
+  }
+  throw new Error(`cannot copy a hard link, because ${path} is no longer a file`);
+}
 
 export async function copyOut(
   cli: Cli,
@@ -157,13 +177,26 @@ export async function runTar(
 
 export async function* entriesWithin(archive: AsyncIterable<Uint8Array>, path: string): AsyncGenerator<CopiedEntry> {
   const root = path.split("/").filter((part) => part !== "" && part !== ".");
-  for await (const entry of readTar(archive)) {
-    const parts = entry.path.split("/").filter((part) => part !== "" && part !== ".");
+  const partsOf = (text: string) => text.split("/").filter((part) => part !== "" && part !== ".");
+  const earlier = new Map<string, Pick<CopiedEntry, "type" | "target" | "inside">>();
+  for await (const entry of readTar(archive, { hardLinks: true })) {
+    const parts = partsOf(entry.path);
     const inside = parts.slice(root.length);
     // The container is not trusted with any place but the one that was named.
     if (root.some((part, at) => parts[at] !== part) || inside.includes(".."))
       throw new Error(`tar contents corrupted: "${entry.path}" is not within ${path}`);
-    yield { ...entry, inside };
+    earlier.delete(parts.join("/"));
+    let copied: CopiedEntry = { ...entry, inside };
+    if (entry.isHardLink) {
+      const first = earlier.get(partsOf(entry.target ?? "").join("/"));
+      if (first === undefined || first.type === "directory")
+        throw new Error(
+          `tar contents corrupted: "${entry.path}" links to "${entry.target}", which is not a copied file`,
+        );
+      copied = { ...copied, type: first.type, target: first.target ?? "", original: first.inside };
+    }
+    earlier.set(parts.join("/"), { type: copied.type, target: copied.target ?? "", inside });
+    yield copied;
   }
 }
 
@@ -171,7 +204,8 @@ export async function* entriesWithin(archive: AsyncIterable<Uint8Array>, path: s
 async function unpackEntries(cli: Cli, entries: AsyncIterable<CopiedEntry>, destination: string): Promise<void> {
   const { files, workingDirectory } = cli.env;
   const to = absolutePath(workingDirectory, destination);
-  for await (const { inside, ...entry } of entries) {
+  for await (const entry of entries) {
+    const { inside } = entry;
     const target = [to, ...inside].join("/");
     if (entry.type === "symlink")
       await cli.warn(`warning: skipping symlink: "${[destination, ...inside].join("/")}" -> "${entry.target}"`);
@@ -179,7 +213,7 @@ async function unpackEntries(cli: Cli, entries: AsyncIterable<CopiedEntry>, dest
     else {
       if ((await files.kindOf(target)) === "directory") throw new Error(`open ${destination}: is a directory`);
       await files.makeDirectory(directoryOf(target));
-      await files.write(target, entry.content, entry.mode & 0o777);
+      await files.write(target, contentOf(files, entry, to), entry.mode & 0o777);
     }
   }
 }

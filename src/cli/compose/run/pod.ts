@@ -1,11 +1,13 @@
 /** Derives a one-off pod, and the policy for it, from a service's workload. Pure. */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { literal } from "../../../compose/environment.ts";
 import type { PortSpec } from "../../../compose/service_spec.ts";
 import { podTemplateOf } from "../../../deploy/plan/usage.ts";
 import { composeSettingsAnnotation, composeSettingsOf } from "../../../kinds/core/pod/compose_settings.ts";
-import { oneOffLabel } from "../../../kinds/meta/compose_label.ts";
+import { oneOffCopyLabel, oneOffLabel } from "../../../kinds/meta/compose_label.ts";
 import { composeServiceLabel } from "../../../kinds/storage/image_volumes.ts";
+import { equalJson } from "../../../lib/json/fields.ts";
 import { fieldOf, isRecord } from "../../../lib/record.ts";
 import { containersIn } from "../workload_fields.ts";
 
@@ -59,6 +61,9 @@ export function oneOffPod(workload: AnyObject, service: string, how: Overrides):
   const words = isBare
     ? { command, args: undefined }
     : { command: how.entrypoint?.map(literal) ?? container.command, args: command };
+  const isCopy =
+    !isOverridden ||
+    equalJson([words.command ?? [], words.args ?? []], [container.command ?? [], container.args ?? []]);
   const extra = how.mounts.map((mount, at) => ({ ...mount, name: `run${at}` }));
   const volumeMounts = [
     ...(container.volumeMounts ?? []).filter(({ mountPath }) => !extra.some(({ path }) => path === mountPath)),
@@ -88,7 +93,12 @@ export function oneOffPod(workload: AnyObject, service: string, how: Overrides):
     kind: "Pod",
     metadata: {
       name: how.name,
-      labels: { ...labels, [oneOffLabel]: service, [runLabel]: how.name },
+      labels: {
+        ...labels,
+        [oneOffLabel]: service,
+        [runLabel]: how.name,
+        ...(isCopy ? { [oneOffCopyLabel]: "true" } : {}),
+      },
       annotations: {
         ...(isRecord(annotations) ? annotations : {}),
         ...how.labels,

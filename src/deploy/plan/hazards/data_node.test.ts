@@ -18,7 +18,17 @@ const runsOnN1 =
     cluster.put("/api/v1/namespaces/shop/pods/db-1", { metadata, spec: { nodeName: "n1", containers: [], volumes } });
   };
 
+const stoppedOnN1: Event = (cluster) => {
+  const path = "/api/v1/namespaces/shop/persistentvolumeclaims/data";
+  const claim = cluster.objects.get(path);
+  const annotations = { ...claim?.metadata?.annotations, [volumeAnnotations.selectedNode]: "n1" };
+  cluster.put(path, { ...claim, metadata: { ...claim?.metadata, annotations } });
+  cluster.remove(/\/pods\//);
+};
+
 const cases: Case[] = [
+  ["a stopped service on another node", [named, runsOnN1(), stoppedOnN1, withBind("n2")], ["data:db:node"]],
+  ["a stopped service on the data's node", [named, runsOnN1(), stoppedOnN1, withBind("n1")], []],
   ["a bind mount on another node", [named, runsOnN1(), withBind("n2")], ["data:db:node"]],
   ["a loopback port on another node", [named, runsOnN1(), withPort], ["data:db:node"]],
   ["a bind mount on the data's node", [named, runsOnN1(), withBind("n1")], []],

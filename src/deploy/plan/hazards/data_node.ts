@@ -12,14 +12,16 @@ import { podTemplateOf, uses } from "../usage.ts";
 const requiredNode = (workload: LiveObject | undefined) =>
   workload && podTemplateOf(workload.object)?.spec.nodeSelector?.[hostnameLabel];
 
-/** Undefined unless the claim is local to a node. A pod shows the node, because few users may read PersistentVolumes. */
+/** Undefined unless the claim is local to a node. Few users may read PersistentVolumes, so a pod or the claim shows it. */
 function nodeOf({ object: claim }: LiveObject, objects: readonly LiveObject[]): unknown {
   if (claim.metadata?.annotations?.[volumeAnnotations.provisioner] !== localPathProvisioner)
     return imageVolumeOf(claim)?.node;
-  return objects
-    .filter((one) => isKind(one, "Pod") && isActive(one) && uses(one.object, claim))
-    .map(({ object }) => fieldOf(object, "spec", "nodeName"))
-    .find(Boolean);
+  return (
+    objects
+      .filter((one) => isKind(one, "Pod") && isActive(one) && uses(one.object, claim))
+      .map(({ object }) => fieldOf(object, "spec", "nodeName"))
+      .find(Boolean) ?? claim.metadata?.annotations?.[volumeAnnotations.selectedNode]
+  );
 }
 
 export function nodeHazards({ observed: { objects }, bundle, selected, liveOf }: Comparison): Hazard[] {

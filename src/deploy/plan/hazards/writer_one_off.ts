@@ -1,21 +1,27 @@
 /** A container of `compose run` that has the service's own command is a copy of the service. Other commands are not. */
+
 import type { AnyObject } from "../../../client/rest/object.ts";
 import { sharesData } from "../../../kinds/core/pod/writable_data.ts";
-import { oneOffLabel } from "../../../kinds/meta/compose_label.ts";
+import { oneOffCopyLabel, oneOffLabel } from "../../../kinds/meta/compose_label.ts";
 import { equalJson } from "../../../lib/json/fields.ts";
+import { fieldOf } from "../../../lib/record.ts";
 import { isFinished } from "../../execute/stopped.ts";
-import { containersOf, isActive, isKind, isTopWorkload, projectOf } from "../../record/workloads.ts";
+import { lastApplied } from "../../patch/last_applied.ts";
+import { containersOf, isActive, isKind, isTopWorkload, listAt, projectOf } from "../../record/workloads.ts";
 import { type Comparison, hazard } from "../comparison.ts";
 import type { Hazard } from "../hazard.ts";
 import type { LiveObject } from "../plan.ts";
 import { dataOf } from "../usage.ts";
 
-/** The image identifies a service that has been renamed. */
+/** The label identifies a copy after the command has been edited, and the image a service that has been renamed. */
 function isCopyOf(pod: AnyObject, workload: AnyObject): boolean {
   const [own] = containersOf(pod);
+  const isMarked = pod.metadata?.labels?.[oneOffCopyLabel] !== undefined;
   return containersOf(workload).some(
     ({ name, image, command = [], args = [] }) =>
-      (name === own?.name || image === own?.image) && equalJson([command, args], [own?.command ?? [], own?.args ?? []]),
+      (isMarked && name === own?.name) ||
+      ((name === own?.name || image === own?.image) &&
+        equalJson([command, args], [own?.command ?? [], own?.args ?? []])),
   );
 }
 
@@ -40,11 +46,21 @@ export function oneOffHazards(objects: readonly LiveObject[], starting: readonly
   });
 }
 
-export function deployedOneOffHazards({ observed, selected, liveOf }: Comparison): Hazard[] {
+/** A deploy replaces a finished Job if it has failed or changed. */
+function runsAgain(live: AnyObject, next: AnyObject): boolean {
+  const hasFailed = listAt(live, "status", "conditions").some(
+    (one) => fieldOf(one, "type") === "Failed" && fieldOf(one, "status") === "True",
+  );
+  const spec = JSON.parse(JSON.stringify(next.spec));
+  return hasFailed || !equalJson(fieldOf(lastApplied(live), "spec"), spec);
+}
+
+export function deployedOneOffHazards({ observed, selected, liveOf, options }: Comparison): Hazard[] {
   const starting = selected.filter((manifest) => {
     const live = liveOf(manifest);
-    // A finished Job does not run again unless it has changed.
-    return isTopWorkload(manifest) && isActive(manifest) && !(live && (isActive(live) || isFinished(live.object)));
+    if (!isTopWorkload(manifest) || !isActive(manifest)) return false;
+    if (live === undefined || !isFinished(live.object)) return live === undefined || !isActive(live);
+    return options.recreatedJobs?.includes(manifest.name) === true || runsAgain(live.object, manifest.object);
   });
   return oneOffHazards(observed.objects, starting);
 }
