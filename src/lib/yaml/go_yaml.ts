@@ -5,14 +5,19 @@ import { parseYamlNumber } from "./numbers.ts";
  * Writes YAML byte for byte as kubectl does: go-yaml's key order, its choice between plain, quoted and literal strings,
  * and its folding of long lines. Verified against kubectl 1.35.
  */
-export function goYaml(value: unknown): string {
-  const writer = new Writer();
+export function goYaml(value: unknown, layout: Layout = kubectlLayout): string {
+  const writer = new Writer(layout);
   writer.node(value, 0, "document");
   return writer.text();
 }
 
-/** Columns after which a line is folded at its next space. */
-const widthLimit = 80;
+export interface Layout {
+  /** Columns after which a line is folded at its next space. */
+  readonly width: number;
+  readonly sortsKeys: boolean;
+}
+
+const kubectlLayout: Layout = { width: 80, sortsKeys: true };
 /** Longer keys are written as "? key". */
 const keyLimit = 128;
 
@@ -22,6 +27,11 @@ class Writer {
   #text = "";
   /** Of the next character, counted in code points. */
   #column = 0;
+  readonly #layout: Layout;
+
+  constructor(layout: Layout) {
+    this.#layout = layout;
+  }
 
   text(): string {
     return this.#column === 0 ? this.#text : `${this.#text}\n`;
@@ -62,14 +72,13 @@ class Writer {
         return;
       }
       const inner = place === "document" ? indent : indent + 2;
-      members
-        .sort(([a], [b]) => naturalOrder(a, b))
-        .forEach(([key, member], at) => {
-          if (at === 0 && place === "item") this.#put(" ");
-          else this.#line(inner);
-          this.#key(key, inner);
-          this.node(member, inner, "value");
-        });
+      if (this.#layout.sortsKeys) members.sort(([a], [b]) => naturalOrder(a, b));
+      members.forEach(([key, member], at) => {
+        if (at === 0 && place === "item") this.#put(" ");
+        else this.#line(inner);
+        this.#key(key, inner);
+        this.node(member, inner, "value");
+      });
     } else {
       this.#put(space);
       if (typeof value === "string") this.#string(value, indent + 2, false);
@@ -111,7 +120,8 @@ class Writer {
     chars.forEach((char, at) => {
       if (char === " ") {
         const inside = quote === "" || (at > 0 && at < chars.length - 1);
-        if (mayFold && !wasSpace && this.#column > widthLimit && inside && chars[at + 1] !== " ") this.#line(indent);
+        if (mayFold && !wasSpace && this.#column > this.#layout.width && inside && chars[at + 1] !== " ")
+          this.#line(indent);
         else this.#put(char);
         wasSpace = true;
       } else if (breaks.has(char)) {
@@ -132,7 +142,7 @@ class Writer {
     let wasSpace = false;
     chars.forEach((char, at) => {
       const inside = at > 0 && at < chars.length - 1;
-      if (char === " " && mayFold && !wasSpace && this.#column > widthLimit && inside) {
+      if (char === " " && mayFold && !wasSpace && this.#column > this.#layout.width && inside) {
         this.#line(indent);
         if (chars[at + 1] === " ") this.#put("\\");
       } else this.#put(isPrintable(char) && !breaks.has(char) && char !== '"' && char !== "\\" ? char : escaped(char));

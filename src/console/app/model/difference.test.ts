@@ -8,13 +8,13 @@ const shown = (from: unknown, to: unknown) => differenceOf(from, to, 1).map(({ s
 
 test("a difference shows what changed and a line around it", () => {
   expect(shown(template("nginx:1"), template("nginx:2"))).toEqual([
-    "     - name: web",
-    "-      image: nginx:1",
-    "+      image: nginx:2",
-    "       ports:",
+    "   - name: web",
+    "-    image: nginx:1",
+    "+    image: nginx:2",
+    "     ports:",
   ]);
   expect(shown(template("nginx:1"), template("nginx:1", { hostNetwork: true }))).toEqual([
-    "         - 80",
+    "     - 80",
     "+  hostNetwork: true",
   ]);
   expect(shown(template("nginx:1"), template("nginx:1"))).toEqual([]);

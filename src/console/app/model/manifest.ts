@@ -1,6 +1,6 @@
 /** Renders an object as YAML, and computes the patch for an edit. Pure. */
-import { stringify } from "yaml";
 import { isRecord } from "../../../lib/record.ts";
+import { goYaml } from "../../../lib/yaml/go_yaml.ts";
 
 export type Json = Readonly<Record<string, unknown>>;
 
@@ -20,9 +20,8 @@ export function withoutManagers(object: Json): Json {
   };
 }
 
-/** "yes" and "0644" are quoted, so that kubectl reads the same in a copy of it. */
-export const yamlOf = (value: unknown) =>
-  stringify(value, { lineWidth: 0, compat: "yaml-1.1", aliasDuplicateObjects: false });
+/** As kubectl prints it, but in the order of its keys and without folded lines. */
+export const yamlOf = (value: unknown): string => goYaml(value, { width: Number.POSITIVE_INFINITY, sortsKeys: false });
 
 /** The JSON merge patch (RFC 7386) from one to the other. */
 export function patchOf(from: Json, to: Json): Json {

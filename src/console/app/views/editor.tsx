@@ -169,3 +169,5 @@ function Explanation({ resource, schemas, keys }: ExplanationProps) {
     </div>
   );
 }
+
+export { parse } from "yaml";

@@ -1,18 +1,15 @@
 import { useMemo, useState } from "preact/hooks";
-import { parse } from "yaml";
 import { command } from "../../../diagnosis/command_text.ts";
 import { ApiFailure, applyChange, read } from "../api.ts";
 import { Command, Failure } from "../components.tsx";
 import { linkTo, usePolled } from "../hooks.ts";
-import { lazyView } from "../lazy.tsx";
 import { changeOf, nameOf } from "../model/actions.ts";
 import { conflictsOf, type Json, patchOf, withoutManagers, yamlOf } from "../model/manifest.ts";
 import { anyState, pathOf } from "../model/paths.ts";
 import { strings } from "../strings.ts";
 import { confirmAction, Icon, Notice, PageHeader } from "../ui/index.ts";
+import { Editor, parseDraft } from "./lazy_editor.ts";
 import { KeysForm } from "./settings/keys_form.tsx";
-
-const Editor = lazyView(async () => (await import("./editor.tsx")).Editor);
 
 interface ObjectProps {
   readonly group: string;
@@ -49,7 +46,7 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
     });
   const save = async ({ base, text }: Draft) => {
     try {
-      const mine = patchOf(base, parse(text));
+      const mine = patchOf(base, await parseDraft<Json>(text));
       const now = withoutManagers(await read<AnyObject>(path));
       const clashes = conflictsOf(mine, patchOf(base, now));
       if (clashes.length > 0) throw new ApiFailure(409, strings.editor.clash(clashes));
@@ -126,7 +123,7 @@ export function ObjectView({ group, plural, namespace, name }: ObjectProps) {
           kind={String(draft.base.kind)}
           initial={draft.text}
           changed={(text, isSound) => setDraft({ ...draft, text, isSound })}
-          tryOut={async (text) => send(patchOf(draft.base, parse(text)), true)}
+          tryOut={async (text) => send(patchOf(draft.base, await parseDraft<Json>(text)), true)}
         />
       )}
       <Command line={command(same, namespace)} />

@@ -1,4 +1,4 @@
-/** The views that need the YAML library. They are loaded together with it. */
+/** The views that show YAML. They are loaded together with its writer. */
 export { HistoryTab } from "./app/history_tab.tsx";
 export { CreateObject } from "./deploy/create_object.tsx";
 export { ObjectView } from "./object.tsx";

@@ -1,18 +1,16 @@
 import { useState } from "preact/hooks";
-import { parse } from "yaml";
 import { fieldManager, read } from "../../api.ts";
 import { Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
-import { lazyView } from "../../lazy.tsx";
 import { templateOf } from "../../model/deploy/templates.ts";
 import type { ServedKind } from "../../model/discovery.ts";
 import { pathOf } from "../../model/paths.ts";
 import { Notice, PageHeader, useAction } from "../../ui/index.ts";
 import type { ViewProps } from "../../view_props.ts";
 import { KindSelect, useKinds } from "../kind_select.tsx";
+import { Editor, parseDraft } from "../lazy_editor.ts";
 import { strings } from "./strings.ts";
 
-const Editor = lazyView(async () => (await import("../editor.tsx")).Editor);
 const { create: texts } = strings;
 
 interface NewObject {
@@ -46,7 +44,7 @@ function Draft({ kind, namespace }: { readonly kind: ServedKind; readonly namesp
   const [draft, setDraft] = useState({ text: templateOf(kind, namespace), isSound: true });
   const { run, isBusy, failure } = useAction();
   const send = async (text: string, query = "") => {
-    const object: NewObject = parse(text);
+    const object = await parseDraft<NewObject>(text);
     if (object.apiVersion !== kind.group || object.kind !== kind.kind)
       throw new Error(texts.otherKind(kind.group, kind.kind));
     const path = pathOf(
