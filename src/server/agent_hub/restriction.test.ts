@@ -6,11 +6,13 @@ import { firstReplicaRecord, replicaAnnotation, replicatedDriver } from "../../k
 import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
 import { AgentRestriction, type AgentRestrictionOptions } from "./restriction.ts";
 
-const restriction = new AgentRestriction({} as AgentRestrictionOptions);
+/** The volume "own" is the agent's, and every other is a server's. */
+const get = async (_: unknown, { name }: { name: string }) => replicated(name === "own" ? "worker" : "n1");
+const restriction = new AgentRestriction({ client: () => ({ get }) } as unknown as AgentRestrictionOptions);
 const identity = { name: "system:node:worker", groups: ["system:nodes", agentsGroup] };
 
 /** "allowed", or the error's message. */
-async function update(old: object, object: object): Promise<string> {
+async function update(old: object | undefined, object: object): Promise<string> {
   const request = { kind: persistentVolumeKind, operation: "UPDATE", name: "pv", identity, old, object };
   const result = restriction.validate(request as unknown as AdmissionRequest);
   expect(result).toBeDefined();
@@ -78,6 +80,41 @@ describe("on the replicated volume that it holds, an agent", () => {
   test.each([...requests, { standby: "n3" }, { holder: "n3" }])("cannot set %j", async (change) => {
     expect(await update(replicated("worker"), replicated("worker", change))).toContain("cannot");
   });
+});
+
+describe("through the record of its own volume, an agent", () => {
+  const group = ["foreign", "own", "pv"];
+  const promotion = (volume: string) => ({ from: "n1", at: "", kind: "switchover", followers: [{ volume }] });
+  const old = { group, promotion: promotion("foreign") };
+  const change = (before: object, after: object) => update(replicated("worker", before), replicated("worker", after));
+
+  test.each([{ group: ["other", "pv"] }, { epoch: 9 }, { state: "Promoting" }, { promotion: promotion("other") }])(
+    "cannot reach another node's volume with %j",
+    async (fields) => expect(await change(old, { ...old, ...fields })).toContain("cannot"),
+  );
+
+  test("can finish a promotion, also if its release drops the group", async () => {
+    const promoting = { ...old, state: "Promoting" };
+    expect(await change(promoting, { ...promoting, reason: "no copy" })).toBe("allowed");
+    expect(await change(promoting, { ...old, state: "Copying" })).toBe("allowed");
+    expect(await change(promoting, { state: "Copying" })).toBe("allowed");
+  });
+
+  test("hands over only the volumes of the group that it holds", async () => {
+    const handover = { holder: "n2", standby: "worker", state: "Promoting", epoch: 2 };
+    expect(await change({ group }, { ...handover, group, promotion: promotion("own") })).toBe("allowed");
+    expect(await change({ group }, { ...handover, group, promotion: promotion("foreign") })).toContain("hand over");
+    expect(await change({}, { ...handover, promotion: promotion("own") })).toContain("hand over");
+  });
+
+  test.each([{ standby: "n2" }, { group }, { promotion: promotion("foreign") }, ...requests])(
+    "cannot create a volume with %j",
+    async (fields) => {
+      const volume = replicated("worker", { standby: undefined, ...fields });
+      const spec = { ...volume.spec, claimRef: { namespace: "shop", name: "data" } };
+      expect(await update(undefined, { ...volume, spec })).toContain("without a standby");
+    },
+  );
 });
 
 test("an agent can resize its local volume, but cannot hold, move or redirect it", async () => {

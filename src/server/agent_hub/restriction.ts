@@ -89,7 +89,8 @@ export class AgentRestriction implements AdmissionPlugin {
         return this.#nodeProblem(agent, ...objectsOf<Node>(request));
       case "/persistentvolumes": {
         const [volume, old] = objectsOf<PersistentVolume>(request);
-        return old === undefined ? volume && this.#newVolumeProblem(agent, volume) : volumeProblem(agent, volume, old);
+        if (old === undefined) return volume && this.#newVolumeProblem(agent, volume);
+        return volumeProblem(agent, volume, old) ?? this.#groupProblem(agent, volume, old);
       }
       case "/persistentvolumeclaims":
         return this.#claimProblem(agent, request.subresource, ...objectsOf<PersistentVolumeClaim>(request));
@@ -160,6 +161,9 @@ export class AgentRestriction implements AdmissionPlugin {
     const isHeld = volume.metadata.annotations?.[holdAnnotation] !== undefined;
     if (!isOn(agent, volume) || isHeld || hasSecret || namespace === "" || name === "")
       return "can only create volumes on its own disk, each for a claim";
+    const { standby, requested, group, promotion } = replicaRecordOf(volume) ?? {};
+    if ((standby ?? requested ?? group ?? promotion) !== undefined)
+      return "can only create a replicated volume without a standby, a group or a promotion";
     const claim = await this.#find(persistentVolumeClaimKind, { namespace, name });
     if (claim !== undefined && claim.metadata.uid === uid && selectedNodeOf(claim) === agent) return undefined;
     const service = imageVolumeOf(volume)?.service ?? "";
@@ -168,6 +172,29 @@ export class AgentRestriction implements AdmissionPlugin {
     return claim === undefined && isImageVolume
       ? undefined
       : "can only create volumes for claims that were scheduled to it";
+  }
+
+  /** The leader applies a record in Promoting to its followers, so a record must not reach other nodes' volumes. */
+  async #groupProblem(agent: string, volume: Volume | undefined, old: Volume): Promise<Problem> {
+    const [before, after] = [replicaRecordOf(old), volume && replicaRecordOf(volume)];
+    if (before === undefined || after === undefined) return undefined;
+    // An earlier release drops the group and the followers from the records that it writes.
+    if (after.group !== undefined && !equalJson(after.group, before.group))
+      return "cannot choose the group of a replicated volume";
+    const followers = after.promotion?.followers;
+    if (after.holder === before.holder) {
+      const isSamePromotion =
+        after.epoch === before.epoch &&
+        (after.state !== "Promoting" || before.state === "Promoting") &&
+        (followers === undefined || equalJson(followers, before.promotion?.followers));
+      return isSamePromotion ? undefined : "cannot promote itself";
+    }
+    for (const { volume: name } of followers ?? []) {
+      const follower = before.group?.includes(name) ? await this.#find(persistentVolumeKind, { name }) : undefined;
+      if (follower === undefined || !isOn(agent, follower))
+        return "can only hand over the volumes of the group that it holds";
+    }
+    return undefined;
   }
 
   async #claimProblem(
