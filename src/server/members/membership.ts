@@ -16,6 +16,7 @@ import { type Store, StoreError } from "../../store/store.ts";
 import { type BackupSource, backupArchive } from "../datastore/backup_archive.ts";
 import type { KeyRing } from "../datastore/encryption.ts";
 import type { Config } from "../process/config.ts";
+import { rejectCopiedKey } from "../records/copied_keys.ts";
 import { claimName } from "../records/names.ts";
 import { ownMemberDetails, settingsMismatch, settingsOf } from "./join.ts";
 import { checkJoinToken, createJoinToken } from "./join_tokens.ts";
@@ -45,6 +46,7 @@ export function createClusterService(options: ClusterServiceOptions): ClusterSer
       // Before there is a place: nobody would take it.
       const difference = applicant.settings && settingsMismatch(applicant.settings, settingsOf(config));
       if (difference !== undefined) throw new StatusError(409, "Conflict", difference, {});
+      await rejectCopiedKey(store, { name, publicKey }, options.clock);
       const sources = { store, cluster: store, servers: memberServers(store, config.nodeIp) };
       const add = () => store.memberAdd({ name, publicKey, peerAddresses, clientUrls, role });
       const member = await asStatus(claimName(sources, { name, role: applicant.role, publicKey }, add));

@@ -1,0 +1,51 @@
+import { expect, test } from "bun:test";
+import { bootstrapTokenSecret, formatJoinToken } from "../../kinds/core/bootstrap_token.ts";
+import { VirtualClock } from "../../sim/clock.ts";
+import type { Member } from "../../store/cluster.ts";
+import { type ClusterServiceOptions, createClusterService } from "../members/membership.ts";
+
+const [id, secret] = ["abcdef", "0123456789abcdef"];
+const token = formatJoinToken({ caSha256: "0".repeat(64), id, secret });
+const stored = bootstrapTokenSecret(id, secret, "2999-01-01T00:00:00Z", "");
+const data = Object.fromEntries(Object.entries(stored.stringData ?? {}).map(([key, value]) => [key, btoa(value)]));
+
+/** Joins with the key of the member "two", which is connected for `connectedMs`. Resolves to the error's message. */
+async function join(nodeName: string, role: Member["role"], connectedMs: number, memberId = 1n): Promise<string> {
+  const clock = new VirtualClock();
+  const untilMs = clock.monotonicMs() + connectedMs;
+  const store = {
+    members: () => [{ id: 2n, name: "two", role, publicKey: "key", peerAddresses: [], clientUrls: [] }],
+    connections: () => [{ id: 2n, connected: clock.monotonicMs() < untilMs }],
+    status: () => ({ memberId }),
+    // The check of the name is the first to read the store.
+    range: () => Promise.reject(new Error("passed")),
+  };
+  const client = { get: async () => ({ ...stored, data }) };
+  const options = { store, client, clock, config: {}, authority: {} } as unknown as ClusterServiceOptions;
+  const applicant = { nodeName, publicKey: "key", peerAddresses: [], clientUrls: [], version: "0.2.0" };
+  const result = createClusterService(options)
+    .admit(token, async () => ({ ...applicant, role: "witness" }))
+    .then(() => "admitted", String);
+  await clock.advance(10_000);
+  return result;
+}
+
+test.each(["voter", "learner", "witness"] as const)("a join does not replace a connected %s", async (role) => {
+  expect(await join("two", role, Number.POSITIVE_INFINITY)).toContain("which is connected");
+  expect(await join("copy", role, Number.POSITIVE_INFINITY)).toContain('the key of the member "two"');
+});
+
+test("a join does not replace the server that receives it", async () => {
+  expect(await join("two", "voter", 0, 2n)).toContain("which is connected");
+});
+
+test("a member that is off is replaced only under its own name, unless it never finished joining", async () => {
+  expect(await join("copy", "voter", 0)).toContain("but another name");
+  expect(await join("copy", "witness", 0)).toContain("but another name");
+  expect(await join("copy", "learner", 0)).toContain("passed");
+  expect(await join("two", "voter", 0)).toContain("passed");
+});
+
+test("a member that has lost its data rejoins once its old connection has timed out", async () => {
+  expect(await join("two", "voter", 3000)).toContain("passed");
+});

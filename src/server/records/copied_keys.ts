@@ -1,0 +1,35 @@
+/** A join with a member's key replaces that member. This check keeps a clone from doing so. See DESIGN.md. */
+import { type Clock, sleep } from "../../env/clock.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import type { ClusterStore } from "../../store/cluster.ts";
+import type { Applicant } from "./names.ts";
+
+/** Longer than it takes to notice that a peer's connection is silent. */
+const disconnectMs = 5000;
+const pollMs = 250;
+
+/** Rejects with StatusError 409 if the applicant's key is that of a member that is running, or has another name. */
+export async function rejectCopiedKey(
+  cluster: Pick<ClusterStore, "members" | "connections" | "status">,
+  { name, publicKey }: Pick<Applicant, "name" | "publicKey">,
+  clock: Clock,
+): Promise<void> {
+  const member = cluster.members().find((one) => one.publicKey === publicKey);
+  if (member === undefined) return;
+  const conflict = (problem: string, otherwise: string) => {
+    const message =
+      `this host has the key of the member "${member.name}", ${problem}. If this host is a clone, run ` +
+      `wherry uninstall on it, and join again under another name. Otherwise, ${otherwise}`;
+    return new StatusError(409, "Conflict", message, {});
+  };
+  // A learner may be this host's own interrupted join.
+  if (member.name !== name && member.role !== "learner")
+    throw conflict("but another name", `join as "${member.name}", or first run: wherry member remove ${member.name}`);
+  const isRunning = () =>
+    member.id === cluster.status().memberId ||
+    cluster.connections().some(({ id, connected }) => id === member.id && connected);
+  for (let waitedMs = 0; isRunning(); waitedMs += pollMs) {
+    if (waitedMs >= disconnectMs) throw conflict("which is connected", "stop that member first");
+    await sleep(clock, pollMs);
+  }
+}
