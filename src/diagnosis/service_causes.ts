@@ -67,9 +67,12 @@ function pendingPort({ nowMs, pods, services, ingresses = [] }: Reachability, se
   ];
 }
 
-/** A node port or a port of an external IP that has another holder. */
-function takenPort({ metadata: { name, namespace }, status }: Observed<Service>): Problem[] {
-  const conflict = status?.conditions?.find(({ type }) => type === portConflictCondition);
+/** A node port, a port of an external IP or a load balancer's added port that has another holder. */
+function takenPort(service: Observed<Service>): Problem[] {
+  const { name, namespace } = service.metadata;
+  const conflict = service.status?.conditions?.find(
+    ({ type, reason }) => type === portConflictCondition || (reason === "PortTaken" && hasAddress(service)),
+  );
   if (conflict === undefined) return [];
   const cause: Cause = {
     id: "PortPending",

@@ -112,6 +112,7 @@ export const keys: readonly Key[] = [
     ["wherry.io/node-labels", "node", "Lists the labels that came from `--node-label`"],
     ["wherry.io/node-taints", "node", "Lists the taints that came from `--node-taint`"],
     ["wherry.io/taken-ports", "node", "Lists the host's listening ports, which load balancers avoid"],
+    ["wherry.io/other-addresses", "node", "Lists the host's other IPs, whose used ports `externalIPs` cannot take"],
     ["wherry.io/networks", "node", "Lists the host's networks, on which it can announce load balancer IPs"],
     ["wherry.io/pod-network", "cluster", "Selects how other nodes reach this node's pods"],
     ["wherry.io/wireguard-key", "node", "Holds the node's WireGuard public key"],

@@ -64,6 +64,8 @@ export interface ServerEnv extends ApiAddressEnv, ApiPortEnv, EmbeddedDatastoreE
   readonly listeningPorts: () => Promise<readonly HostListeningPort[]>;
   /** That the machine is on now: "192.0.2.0/24", sorted. */
   readonly localNetworks: () => readonly string[];
+  /** The host's IPv4 addresses, sorted. */
+  readonly localAddresses?: () => readonly string[];
   /** The kernel's count of connections; absent where there is none. */
   readonly readFlows?: ReadFlows;
   /** Finds or starts the proxy process. */

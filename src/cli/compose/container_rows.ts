@@ -2,6 +2,7 @@
 
 import { isFinished, isStopped } from "../../deploy/execute/stopped.ts";
 import { closedTarget } from "../../deploy/record/exposure.ts";
+import { publishedPortsOf } from "../../kinds/core/service/held_ports.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { composeServiceLabel } from "../../kinds/storage/image_volumes.ts";
@@ -51,8 +52,7 @@ export function publishersOf({ published }: Pick<View, "published">, container: 
   });
   const balanced = (container.index === 0 ? [] : published)
     .filter(({ spec }) => spec.type === "LoadBalancer" && spec.selector?.[composeServiceLabel] === container.name)
-    .filter(({ status }) => status.loadBalancer?.ingress?.length)
-    .flatMap(({ spec }) => spec.ports ?? [])
+    .flatMap(publishedPortsOf)
     .filter(({ targetPort }) => targetPort !== closedTarget)
     .map(({ port, targetPort, protocol }) => publisher("0.0.0.0", Number(targetPort), port, protocol));
   const onHost = (specOf(container)?.ports ?? []).flatMap(({ hostIP, hostPort, containerPort, protocol }) =>

@@ -1,5 +1,6 @@
 import { ingressReady } from "../../ingress/node_condition.ts";
 import type { Node } from "../../kinds/core/node.ts";
+import { publishedPortsOf } from "../../kinds/core/service/held_ports.ts";
 import type { Service } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
 
@@ -25,9 +26,10 @@ export function servingAddresses(nodes: readonly Observed<Node>[]): string[] {
 
 /** Which of the ports for Ingresses lead to a Service of type LoadBalancer that had them before. */
 export function shadowedPorts(services: readonly Observed<Service>[], addresses: readonly string[]): string[] {
-  return services.flatMap(({ metadata, spec, status }) => {
+  return services.flatMap((service) => {
+    const { metadata, status } = service;
     if (!status.loadBalancer?.ingress?.some(({ ip }) => ip !== undefined && addresses.includes(ip))) return [];
-    const ports = (spec.ports ?? []).flatMap(({ port }) => (port === 80 || port === 443 ? port : []));
+    const ports = publishedPortsOf(service).flatMap(({ port }) => (port === 80 || port === 443 ? port : []));
     const holder = `a LoadBalancer Service in namespace "${metadata.namespace}"`;
     return ports.map((port) => `port ${port} of the nodes is forwarded to ${holder}`);
   });

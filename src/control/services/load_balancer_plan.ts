@@ -68,8 +68,7 @@ function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerV
   const ready = usable.filter(isReady);
   // A cluster that is just waking up tells nobody that his shop has no address.
   const nodes = ready.length > 0 ? ready : usable;
-  return ours.map((service): Verdict => {
-    const ports = portsOf(service);
+  const decide = (service: ObservedService, ports: readonly string[]): Verdict => {
     const held = addressesOf(service);
     const added = ports.filter((port) => !owners.holds(service, undefined, port));
     const ofHttp = view.httpPorts?.find((port) => added.includes(`${port}/TCP`));
@@ -110,6 +109,13 @@ function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerV
         ? "no node is ready"
         : "no ready node runs a ready pod of this Service, and externalTrafficPolicy is Local";
     return refused(service, "NoNode", why);
+  };
+  return ours.map((service) => {
+    const verdict = decide(service, portsOf(service));
+    const kept = portsOf(service).filter((port) => owners.holds(service, undefined, port));
+    if (verdict.problem?.reason !== "PortTaken" || kept.length === 0) return verdict;
+    // A refused port must not take down the ports that the Service holds. Nodes forward only those.
+    return { ...verdict, addresses: decide(service, kept).addresses };
   });
 }
 

@@ -9,6 +9,8 @@ import { AddressPool } from "./load_balancer_pool.ts";
 import { type PortPlanView, planPorts } from "./port_plan.ts";
 
 const [a, b, outside] = ["192.0.2.1", "192.0.2.2", "198.51.100.1"];
+/** Another address of the host b. */
+const second = "203.0.113.2";
 const metadataOf = (namespace: string, name: string, year = 2026) => ({
   namespace,
   name,
@@ -20,7 +22,14 @@ const nodes = [a, b].map(
   (address): Observed<Node> => ({
     apiVersion: "v1",
     kind: "Node",
-    metadata: { ...metadataOf("", address), annotations: reportAnnotations({ ports: ["22/TCP"], networks: [] }) },
+    metadata: {
+      ...metadataOf("", address),
+      annotations: reportAnnotations({
+        ports: ["22/TCP"],
+        networks: [],
+        otherAddresses: address === b ? [second] : [],
+      }),
+    },
     spec: { podCIDR: "10.42.0.0/24" },
     status: { addresses: [{ type: "InternalIP", address }], conditions: [{ type: "Ready", status: "True" }] },
   }),
@@ -91,6 +100,8 @@ test.each([
   [outside, 6443, "the Wherry server"],
   [b, 80, "Ingresses or Gateways"],
   [b, 22, `a process on ${b}`],
+  [second, 80, "Ingresses or Gateways"],
+  [second, 22, `a process on ${b}`],
   ["10.43.0.1", 443, "a Service's cluster IP"],
   ["10.42.0.7", 443, "the pod network"],
 ])("an external IP cannot have %s:%d", (address, port, holder) => {
@@ -99,6 +110,20 @@ test.each([
     [],
     `port ${port}/TCP of the external IP ${address} is taken by ${holder}`,
   ]);
+});
+
+test("a load balancer holds its port on a host's other address only if it listens there", () => {
+  const held = (annotations: Record<string, string>) =>
+    new Cluster().put("shop", balancer(81), annotations).put("thief", external(second, 81)).plan().thief?.held;
+  expect([held({}), held({ "wherry.io/all-addresses": "true" })]).toEqual([[`${second}:81/TCP`], []]);
+});
+
+test.each([82, 80, 22, 6443])("a load balancer that adds the taken port %d stays up on its own", (port) => {
+  const cluster = new Cluster().put("shop", balancer(81)).put("thief", balancer(82));
+  cluster.plan();
+  cluster.put("shop", balancer(81, port));
+  for (const { shop } of [cluster.plan(), cluster.plan()])
+    expect(shop).toEqual({ addresses: [a, b], held: ["81/TCP"], refusal: expect.stringContaining(`${port}/TCP`) });
 });
 
 test("an upgrade keeps the external IPs that were forwarded, except on the servers' ports", () => {

@@ -1,5 +1,7 @@
 /** Plans everything that Services hold outside the cluster: load balancers first, then external IPs. Pure. */
+
 import { hostReportOf } from "../../kinds/core/host_report.ts";
+import { hasAllAddresses } from "../../kinds/core/service/annotations.ts";
 import {
   heldPortsOf,
   httpPortEntry,
@@ -96,12 +98,14 @@ class ExternalIps {
   readonly #view: PortPlanView;
   readonly #owners: PortOwners;
   readonly #hasRecords: boolean;
+  readonly #onAllAddresses: readonly ObservedService[];
   readonly #clusterIps: ReadonlySet<string | undefined>;
 
   constructor(view: PortPlanView, owners: PortOwners, hasRecords: boolean) {
     this.#view = view;
     this.#owners = owners;
     this.#hasRecords = hasRecords;
+    this.#onAllAddresses = view.services.filter(hasAllAddresses);
     this.#clusterIps = new Set(view.services.map(({ spec }) => spec.clusterIP));
   }
 
@@ -145,8 +149,13 @@ class ExternalIps {
     // Before the first records, a Service keeps what an earlier release forwarded to it.
     if (holder !== undefined || !this.#hasRecords || this.#owners.holds(service, address, port)) return holder;
     if (pool?.has(address)) return "the load balancer pool";
-    const node = nodes.find(({ status }) => status.addresses?.some((one) => one.address === address));
+    const node =
+      nodes.find(({ status }) => status.addresses?.some((one) => one.address === address)) ??
+      nodes.find((one) => hostReportOf(one)?.otherAddresses?.includes(address));
     if (node === undefined || this.#owners.holds(service, undefined, port)) return undefined;
+    // Only these load balancers also listen on a host's other addresses.
+    const balancer = this.#onAllAddresses.find((one) => this.#owners.holds(one, undefined, port));
+    if (balancer !== undefined) return describeHolder("Service", balancer.metadata, service);
     if (httpPorts.some((one) => portName({ port: one }) === port)) return "Ingresses or Gateways";
     const pods = hostPods.filter(({ spec }) => spec.nodeName === node.metadata.name);
     const pod = pods.find((one) => inTheWay(one, service, [port]));

@@ -10,21 +10,29 @@ export interface HostReport {
   readonly ports: readonly string[];
   /** Those that the machine is on: "192.0.2.0/24". */
   readonly networks: readonly string[];
+  /** The host's IPv4 addresses besides the node's IP. Undefined if it has none, or runs an earlier release. */
+  readonly otherAddresses?: readonly string[];
 }
 
 const portsAnnotation = "wherry.io/taken-ports";
 const networksAnnotation = "wherry.io/networks";
+const addressesAnnotation = "wherry.io/other-addresses";
 
 const listed = (text: string) => text.split(",").filter((part) => part !== "");
 
 /** Undefined: it has not said yet. */
 export function hostReportOf({ metadata: { annotations = {} } }: Observed<Node>): HostReport | undefined {
   const [ports, networks] = [annotations[portsAnnotation], annotations[networksAnnotation]];
+  const otherAddresses = listed(annotations[addressesAnnotation] ?? "");
   return ports === undefined || networks === undefined
     ? undefined
-    : { ports: listed(ports), networks: listed(networks) };
+    : { ports: listed(ports), networks: listed(networks), ...(otherAddresses.length > 0 && { otherAddresses }) };
 }
 
-export function reportAnnotations({ ports, networks }: HostReport): Record<string, string> {
-  return { [portsAnnotation]: ports.join(), [networksAnnotation]: networks.join() };
+export function reportAnnotations({ ports, networks, otherAddresses = [] }: HostReport): Record<string, string> {
+  return {
+    [portsAnnotation]: ports.join(),
+    [networksAnnotation]: networks.join(),
+    [addressesAnnotation]: otherAddresses.join(),
+  };
 }

@@ -24,7 +24,11 @@ test("a Node says where programs of its machine are reached, and writes only wha
     const start = () => {
       life.abort();
       life = new AbortController();
-      const machine = { listeningPorts: async () => ports, localNetworks: () => ["192.0.2.0/24"] };
+      const machine = {
+        listeningPorts: async () => ports,
+        localNetworks: () => ["192.0.2.0/24"],
+        localAddresses: () => ["192.0.2.7", "198.51.100.7"],
+      };
       const until = AbortSignal.any([signal, life.signal]);
       runHostReport({ client, clock, log, nodeName: "a", nodeIp: "192.0.2.7", ...machine }, until);
     };
@@ -34,6 +38,7 @@ test("a Node says where programs of its machine are reached, and writes only wha
     await clock.advance(2000);
     const told = async () => hostReportOf(await client.get(nodeKind, { name: "a" }))?.ports;
     expect(await told()).toEqual(["22/TCP", "53/UDP", "80/TCP"]);
+    expect(hostReportOf(await client.get(nodeKind, { name: "a" }))?.otherAddresses).toEqual(["198.51.100.7"]);
     const writes = () => api.calls.filter((call) => call.startsWith("patch")).length;
     const before = writes();
     await clock.advance(600_000);

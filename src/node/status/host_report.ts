@@ -17,6 +17,8 @@ export interface HostReportOptions {
   readonly listeningPorts: () => Promise<readonly ListeningPort[]>;
   /** "192.0.2.0/24", sorted. */
   readonly localNetworks: () => readonly string[];
+  /** IPv4, sorted. */
+  readonly localAddresses?: (() => readonly string[]) | undefined;
   readonly clock: Clock;
   readonly log: Log;
   readonly nodeName: string;
@@ -68,7 +70,12 @@ export async function runHostReport(options: HostReportOptions, signal: AbortSig
       for (const port of reachedPorts(await listeningPorts(), nodeIp))
         kept.set(port, Math.max(kept.get(port) ?? 0, nowMs + keptForMs));
       for (const [port, untilMs] of kept) if (nowMs > untilMs) kept.delete(port);
-      const report: HostReport = { ports: inOrder(kept.keys()), networks: localNetworks() };
+      const otherAddresses = options.localAddresses?.().filter((address) => address !== nodeIp) ?? [];
+      const report: HostReport = {
+        ports: inOrder(kept.keys()),
+        networks: localNetworks(),
+        ...(otherAddresses.length > 0 && { otherAddresses }),
+      };
       if (JSON.stringify(report) !== told) {
         const body = { metadata: { annotations: reportAnnotations(report) } };
         await client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);

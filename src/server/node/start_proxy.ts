@@ -81,8 +81,16 @@ export function announceAddresses(access: NodeAccess, config: Config, env: Serve
     lifecycle.ending,
   );
   lifecycle.run("load balancer addresses", announcing);
-  const { listeningPorts, localNetworks, clock, log } = env;
-  const machine = { listeningPorts, localNetworks, clock, log, nodeName: config.nodeName, nodeIp: config.nodeIp };
+  const { listeningPorts, localNetworks, localAddresses, clock, log } = env;
+  const machine = {
+    listeningPorts,
+    localNetworks,
+    localAddresses,
+    clock,
+    log,
+    nodeName: config.nodeName,
+    nodeIp: config.nodeIp,
+  };
   lifecycle.run("host information", runHostReport({ ...machine, client: access.kubeletClient }, lifecycle.ending));
 }
 

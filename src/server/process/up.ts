@@ -22,7 +22,7 @@ import { realKernelFiles } from "../../env/real/host/kernel_files.ts";
 import { createShutdownInhibitor } from "../../env/real/host/shutdown_inhibitor.ts";
 import { cachedInterfaces } from "../../env/real/net/interfaces.ts";
 import { readListeningPorts } from "../../env/real/net/listening_ports.ts";
-import { hostNetworks, LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
+import { hostAddresses, hostNetworks, LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
 import { NetnsDialer } from "../../env/real/net/netns_dialer.ts";
 import { createPluginSockets } from "../../env/real/net/plugin_sockets.ts";
 import { realDialer } from "../../env/real/net/pod_dialer.ts";
@@ -226,6 +226,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       listeningPorts: readListeningPorts,
       readFlows: readKernelFlows,
       localNetworks: hostNetworks,
+      localAddresses: hostAddresses,
       addressesOf: publicAddressesOf,
       openEtcdStore: async (options) => (await import("../../store/etcd/client/store.ts")).openEtcdStore(options),
       startEtcdServer: async (options) => (await import("../../store/etcd/server/server.ts")).startEtcdServer(options),

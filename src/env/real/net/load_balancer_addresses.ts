@@ -38,12 +38,21 @@ export function hostNetworks(interfaces = cachedInterfaces()): string[] {
   for (const [name, entries = []] of Object.entries(interfaces))
     for (const { family, address, netmask, internal } of entries) {
       const size = 2 ** 32 - ipv4ToNumber(netmask);
-      if (family !== "IPv4" || internal || size < 2 || /^(docker|wherry|veth|br-)/.test(name)) continue;
+      if (family !== "IPv4" || internal || size < 2 || isContainerDevice(name)) continue;
       const first = Math.floor(ipv4ToNumber(address) / size) * size;
       const text = formatIpv4(first);
       networks.add(`${text}/${32 - Math.log2(size)}`);
     }
   return [...networks].sort();
+}
+
+const isContainerDevice = (name: string) => /^(docker|wherry|veth|br-)/.test(name);
+
+/** The IPv4 addresses at which other hosts can reach this one, sorted. */
+export function hostAddresses(interfaces = cachedInterfaces()): string[] {
+  const entries = Object.entries(interfaces).flatMap(([name, all = []]) => (isContainerDevice(name) ? [] : all));
+  const reachable = entries.filter(({ family, address }) => family === "IPv4" && !/^(127|169\.254)\./.test(address));
+  return [...new Set(reachable.map(({ address }) => address))].sort();
 }
 
 /**

@@ -33,6 +33,16 @@ export function heldPortsOf(service: Observed<Service> | undefined): ReadonlySet
   return record && new Set(record.message?.match(/[^\s,]+/g));
 }
 
+/** The ports that a load balancer's addresses forward: none without an address, and none that were refused. */
+export function publishedPortsOf(service: Observed<Service>) {
+  const held = heldPortsOf(service);
+  const isHeld = (name: string, address: string | undefined) =>
+    held === undefined || held.has(name) || held.has(frontendName(address, name));
+  return (service.spec.ports ?? []).filter((port) =>
+    service.status.loadBalancer?.ingress?.some(({ ip }) => ip === undefined || isHeld(portName(port), ip)),
+  );
+}
+
 export const formatHeldPorts = (held: Iterable<string>): string => [...held].sort().join(", ");
 
 /**
