@@ -125,9 +125,10 @@ export function udpContract(name: string, sockets: UdpSockets): void {
     });
 
     test("a dead endpoint costs a datagram, not the client", async () => {
-      const [dead, alive] = [await echo("dead"), await echo("alive")];
-      dead.close();
-      const under = await proxy([dead.endpoint, alive.endpoint]);
+      const alive = await echo("alive");
+      // Below the ephemeral range: a flow's socket could get a freed port, and would then answer itself.
+      const dead = { ...alive.endpoint, port: 4 };
+      const under = await proxy([dead, alive.endpoint]);
       const one = await client();
       let sent = 0;
       await until(() => {
