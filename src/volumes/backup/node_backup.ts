@@ -41,8 +41,9 @@ export interface NodeBackupEffects extends GroupEffects {
 
 export class NodeBackup {
   readonly #effects: NodeBackupEffects;
-  /** Only one restic runs at a time, so that the memory limit holds for the node. */
+  /** Each lock admits one restic, which bounds their memory on the node. */
   readonly #resticLock = new Mutex();
+  readonly #slowDumpLock = new Mutex();
   /** Two backups must not capture a namespace's groups, and run its commands, at the same time. */
   readonly #namespaceLocks = new Map<string, Mutex>();
 
@@ -160,35 +161,45 @@ export class NodeBackup {
   /**
    * Each namespace works through its own jobs, and they take turns at restic. Streams come last: a dump occupies
    * restic for as long as its command runs, and a stream that came first would need an extra run of `restic unlock`.
+   * Streams do not wait for the groups of another namespace whose commands are slow.
    */
   async #saveAll(request: SaveRequest, run: NodeRun, finish: (results: JobResult[]) => void): Promise<void> {
     const effects = this.#effects;
     const { clock } = effects;
     const { groups, images, dumps, commandLimitMs, dumpLimitBytes: limitBytes } = request;
     const newBudget = () => new CommandBudget(clock, commandLimitMs);
+    const locks = { main: this.#resticLock, slowDump: this.#slowDumpLock };
     const lanes = [...new Set([...groups, ...dumps].map(({ namespace }) => namespace))].map((namespace) => {
       const budgets = { budget: newBudget(), postBudget: newBudget() };
+      const slow = Promise.withResolvers<void>();
       const runJob = async (job: (jobRun: JobRun) => Promise<JobResult[]>) => {
-        const slot = new ResticSlot(this.#resticLock, clock, run.signal);
+        const slot = new ResticSlot(locks, clock, run.signal, slow.resolve);
         finish(await job({ ...run, ...budgets, slot }).finally(() => slot.release()));
       };
-      return { namespace, runJob };
-    });
-    const savingGroups = lanes.map(async ({ namespace, runJob }) => {
       const lock = this.#namespaceLocks.get(namespace) ?? new Mutex();
       this.#namespaceLocks.set(namespace, lock);
-      for (const group of groups.filter((one) => one.namespace === namespace))
-        await lock.run(run.signal, () => runJob((jobRun) => new GroupBackup(effects, jobRun, group).save()));
+      const saveGroups = async () => {
+        for (const group of groups.filter((one) => one.namespace === namespace))
+          await runJob(async (jobRun) => {
+            // A command of another backup may hold the lock.
+            const unlock = await jobRun.slot.waitForCommand(lock.acquire(run.signal));
+            return new GroupBackup(effects, jobRun, group).save().finally(unlock);
+          });
+      };
+      const savingGroups = saveGroups();
+      return { namespace, runJob, savingGroups, doneOrSlow: Promise.race([savingGroups, slow.promise]) };
     });
+    const streamsMayStart = allFinished(lanes.map(({ doneOrSlow }) => doneOrSlow));
     const saveImages = async () => {
+      await streamsMayStart;
       for (const image of images)
         finish([await this.#resticLock.run(run.signal, () => saveImage(effects, run, image))]);
     };
-    await allFinished(savingGroups);
     const options = { limitBytes, taken: new Set(dumps.map(({ pod }) => pod)) };
     await allFinished([
       saveImages(),
-      ...lanes.map(async ({ namespace, runJob }) => {
+      ...lanes.map(async ({ namespace, runJob, savingGroups }) => {
+        await allFinished([savingGroups, streamsMayStart]);
         for (const dump of dumps.filter((one) => one.namespace === namespace))
           await runJob(async (jobRun) => [await saveDump(effects, jobRun, dump, options)]);
       }),

@@ -1,4 +1,4 @@
-/** Lets one restic run at a time on a node, so that the memory limit holds for the node. */
+/** Lets one restic run at a time on a node, and a second for a slow dump, so that their memory is bounded. */
 import type { Clock } from "../../env/clock.ts";
 
 /** A lock that is granted in the order of the requests. */
@@ -46,23 +46,32 @@ export class Mutex {
 /** Most commands finish within this time. Their pod then never waits for restic while it holds a database lock. */
 const commandGraceMs = 15_000;
 
+export interface ResticLocks {
+  readonly main: Mutex;
+  /** A dump moves here if it takes long, because its pod decides when its restic exits. */
+  readonly slowDump: Mutex;
+}
+
 /** One job's use of restic. The job gives restic up while a pod's command keeps it waiting. */
 export class ResticSlot {
-  readonly #restic: Mutex;
+  readonly #locks: ResticLocks;
+  readonly #onSlow: () => void;
   readonly #clock: Clock;
   readonly #signal: AbortSignal;
   #release: (() => void) | undefined;
   #hasBegun = false;
 
-  constructor(restic: Mutex, clock: Clock, signal: AbortSignal) {
-    this.#restic = restic;
+  /** `onSlow` is called when a command has kept the job waiting for long. */
+  constructor(locks: ResticLocks, clock: Clock, signal: AbortSignal, onSlow: () => void) {
+    this.#locks = locks;
+    this.#onSlow = onSlow;
     this.#clock = clock;
     this.#signal = signal;
   }
 
   /** Does nothing if the job has restic already. A job that has begun comes before those that have not. */
   async acquire(): Promise<void> {
-    this.#release ??= await this.#restic.acquire(this.#signal, this.#hasBegun);
+    this.#release ??= await this.#locks.main.acquire(this.#signal, this.#hasBegun);
     this.#hasBegun = true;
   }
 
@@ -73,11 +82,37 @@ export class ResticSlot {
 
   /** Releases restic if `waiting` takes long. Call `acquire` before using restic again. */
   async waitForCommand<T>(waiting: Promise<T>): Promise<T> {
-    const timer = this.#clock.schedule(commandGraceMs, () => this.release());
+    const timer = this.#clock.schedule(commandGraceMs, () => {
+      this.release();
+      this.#onSlow();
+    });
     try {
       return await waiting;
     } finally {
       timer.cancel();
+    }
+  }
+
+  /** If `streaming` takes long, lets the next job start beside it, as soon as no other slow dump runs. */
+  async waitForStream<T>(streaming: Promise<T>): Promise<T> {
+    const finished = new AbortController();
+    const timer = this.#clock.schedule(commandGraceMs, () => {
+      this.#locks.slowDump.acquire(finished.signal).then(
+        (release) => {
+          if (finished.signal.aborted) return release();
+          this.release();
+          this.#release = release;
+        },
+        () => {
+          // The dump finished first.
+        },
+      );
+    });
+    try {
+      return await streaming;
+    } finally {
+      timer.cancel();
+      finished.abort();
     }
   }
 }

@@ -58,7 +58,8 @@ export async function saveDump(effects: StreamEffects, run: JobRun, job: DumpJob
       yield head;
       yield* output;
     })();
-    return await saveStream(run, job, { kind: "dump", backup, node: effects.nodeName, item, pod: pod.name }, content);
+    const label = { kind: "dump", backup, node: effects.nodeName, item, pod: pod.name } as const;
+    return await slot.waitForStream(saveStream(run, job, label, content));
   } catch (error) {
     return { item, problem: describeError(error) };
   } finally {

@@ -531,7 +531,7 @@ for (const node of ["n1", "n2"])
         );
       }
       await site.addVolume("data");
-      await site.addPod(["data"], { "pre-command": "pre" });
+      await site.addPod(["data"], { "pre-command": "pre", "dump-command": "dump" });
       const startedMs = site.clock.now();
       let verdict: string | undefined;
       const finished = site.backUp({ commandLimitMs: 120_000 }).then((report) => {
@@ -539,6 +539,7 @@ for (const node of ["n1", "n2"])
         return report;
       });
       await site.until(async () => (await site.status("data"))?.lastGood !== undefined);
+      await site.until(() => site.kept().includes("dump"));
       expect(site.clock.now() - startedMs).toBeLessThan(100_000);
       await site.until(() => verdict !== undefined);
       expect([verdict, describeGaps(await finished).at(-1)?.text]).toEqual([
@@ -546,7 +547,7 @@ for (const node of ["n1", "n2"])
         expect.stringContaining("--command-limit"),
       ]);
       expect(site.steps.filter((step) => step === `run ${text}`)).toHaveLength(1);
-      if (node === "n1") expect(site.mostRestics).toBe(1);
+      if (node === "n1") expect(site.mostRestics).toBe(text === "large hang" ? 2 : 1);
     });
 
 scenario("a node of an earlier release saves volumes and dumps, and fails its paths", async (site) => {
