@@ -37,7 +37,8 @@ export async function stopWorkload(
   const stopping = stopPatch(target.object);
   const noted = JSON.stringify({ generation: target.object.metadata?.generation ?? 0, containers: images });
   const annotations = { ...stopping?.metadata?.annotations, [lastImagesAnnotation]: noted };
-  await patch(context, target, { ...stopping, metadata: { annotations } });
+  // If it is stopped already, the earlier stop has noted its images.
+  if (stopping !== undefined) await patch(context, target, { ...stopping, metadata: { annotations } });
   const done = new AbortController();
   const shortening = graceSeconds !== undefined && shortenGrace(context, target, graceSeconds, done.signal);
   try {

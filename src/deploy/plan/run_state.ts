@@ -58,7 +58,10 @@ export function planRunState(observed: Observed, request: RunRequest): RunPlan {
     action === "restart" || (action === "start" && !isStopped(one.object) && hasExited(one));
 
   const mustStop = action === "stop" || (action === "restart" && graceSeconds !== undefined);
-  const stopping = mustStop ? chosen.filter(({ object }) => stopPatch(object) !== undefined) : [];
+  // An interrupted stop leaves a stopped workload whose pods are still shutting down.
+  const mayRun = (one: LiveObject) =>
+    stopPatch(one.object) !== undefined || podsOf(one).some((pod) => !isFinished(pod.object));
+  const stopping = mustStop ? chosen.filter(mayRun) : [];
   const starting = action === "stop" ? [] : chosen.filter((one) => isResumed(one) || replacesPods(one));
   // A service that its file scales to zero stays without pods.
   const awaited = chosen.filter((one) => isResumed(one) || !isStopped(one.object));
