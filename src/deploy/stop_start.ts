@@ -4,6 +4,7 @@ import { type DeployContext, DeployError, HazardError } from "./context.ts";
 import { waitForDependencies } from "./execute/dependencies.ts";
 import { withLock } from "./execute/lock.ts";
 import { reportOutcomes } from "./execute/outcome.ts";
+import { runGroups } from "./execute/run_groups.ts";
 import { startWorkload, stopWorkload } from "./execute/run_steps.ts";
 import { refOf } from "./manifest.ts";
 import { hazardText } from "./plan/hazard.ts";
@@ -29,7 +30,7 @@ export async function checkRunState(api: RestClient, request: RunRequest): Promi
   throw open.length > 0 ? new HazardError(message, open) : new DeployError(message);
 }
 
-/** Resolves to the workloads that it has started. Rejects if a step fails, or if a dependency is not met. */
+/** Resolves to the workloads that it has started. If steps fail, it runs the unrelated ones and then rejects. */
 export function changeRunState(
   given: DeployContext,
   request: RunRequest,
@@ -49,12 +50,7 @@ export function changeRunState(
       await around(step, perform, context.signal);
       await context.report({ type: "object", object: refOf(step.target), action: "configured" });
     };
-    for (const group of groups) {
-      const results = group.map(run);
-      // No step may outlast the lock.
-      await Promise.allSettled(results);
-      await Promise.all(results);
-    }
+    await runGroups(context, groups, run);
     return starting;
   });
 }

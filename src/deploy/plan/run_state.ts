@@ -38,7 +38,7 @@ export type RunStep =
   | { readonly type: "start"; readonly target: LiveObject; readonly replacesPods: boolean };
 
 export interface RunPlan extends Pick<Plan, "hazards" | "problems" | "notes"> {
-  /** In order. The steps of one group run at the same time. */
+  /** In order. A step waits only for the related steps of earlier groups (execute/run_groups.ts). */
   readonly groups: readonly (readonly RunStep[])[];
   /** The workloads that their dependents wait for. */
   readonly awaited: readonly LiveObject[];
