@@ -35,6 +35,16 @@ test("labels and taints come and go with their flags, and an administrator's sta
   expect(changesOnlyDeclaredTaints(changed, node)).toBe(true);
 });
 
+test("the labels and taints that go with their flags are reported", () => {
+  const flags = { labels: { disk: "ssd" }, taints: [own] };
+  const node = applied(administered, flags, false);
+  expect(declaredMetadata(node, flags, false).removed).toEqual({ labels: [], taints: [] });
+  expect(declaredMetadata(node, none, false).removed).toEqual({
+    labels: ["disk"],
+    taints: ["dedicated=db:NoSchedule"],
+  });
+});
+
 test("a flag does not take over an administrator's taint", () => {
   expect(declaredMetadata(administered, { labels: {}, taints: [foreign] }, false).patch).toBeUndefined();
   const other = declaredMetadata(administered, { labels: {}, taints: [{ ...foreign, value: "no" }] }, false);

@@ -52,6 +52,11 @@ export function declaredMetadata(
     taints,
     /** Declared taints whose key and effect an administrator's taint has, with another value. */
     overruled: wanted.filter((text) => !present.includes(text)),
+    /** What the flags of an earlier start declared, and those of this start do not. */
+    removed: {
+      labels: Object.keys(oldLabels).filter((key) => !Object.hasOwn(labels, key)),
+      taints: oldTaints.map(taintText).filter((text) => !present.includes(text)),
+    },
     /** A merge patch, which fails if the Node has changed; undefined if the Node is as declared. */
     patch: isSame ? undefined : { metadata: { resourceVersion, ...changed }, spec: { taints } },
   };

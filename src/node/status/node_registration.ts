@@ -239,9 +239,13 @@ export class NodeRegistration {
   /** Runs before the first status is written, so a new node is never Ready without its labels and taints. */
   async #declare(node: Observed<Node>): Promise<Observed<Node>> {
     const { client, serverClient, settings, nodeName, log } = this.#options;
-    const { patch, overruled } = declaredMetadata(node, settings, serverClient !== undefined);
+    const { patch, overruled, removed } = declaredMetadata(node, settings, serverClient !== undefined);
     const writer = serverClient ?? client;
     const written = patch && (await writer.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", patch));
+    for (const taint of removed.taints)
+      log.warn("removed a taint that is no longer in --node-taint; to keep it, pass it at every start", { taint });
+    for (const label of removed.labels)
+      log.warn("removed a label that is no longer in --node-label; to keep it, pass it at every start", { label });
     for (const taint of overruled)
       log.warn("--node-taint is not applied, because the Node has this taint with another value; remove that first", {
         taint,
