@@ -9,6 +9,8 @@ export interface DeployContext {
   readonly clock: Clock;
   /** The field manager of applied objects (default: kubectl's). */
   readonly manager?: string;
+  /** Identifies the command in its lock (default: `manager`). */
+  readonly holder?: string | undefined;
   report(event: DeployEvent): void | Promise<void>;
   /** Stops the waiting. Objects that are already applied stay. */
   readonly signal?: AbortSignal | undefined;

@@ -2,8 +2,9 @@
 import type { RestClient } from "../client/rest/api_connection.ts";
 import { type DeployContext, DeployError, HazardError } from "./context.ts";
 import { waitForDependencies } from "./execute/dependencies.ts";
-import { withLock } from "./execute/lock.ts";
+import { stopHolder, withLock } from "./execute/lock.ts";
 import { reportOutcomes } from "./execute/outcome.ts";
+import { inspectThroughApi, pinnedImages } from "./execute/pinned_images.ts";
 import { runGroups } from "./execute/run_groups.ts";
 import { startWorkload, stopWorkload } from "./execute/run_steps.ts";
 import { refOf } from "./manifest.ts";
@@ -11,9 +12,11 @@ import { hazardText } from "./plan/hazard.ts";
 import type { LiveObject } from "./plan/plan.ts";
 import { planRunState, type RunPlan, type RunRequest, type RunStep } from "./plan/run_state.ts";
 import { observeRunState } from "./record/observe.ts";
-import type { ProjectRequest } from "./route/protocol.ts";
+import type { ProjectRequest, StartRequest } from "./route/protocol.ts";
 
 export interface RunOptions {
+  /** It is a part of `up`. Otherwise, only a stop interrupts the deploy that has the lock. */
+  readonly isDeploy?: boolean | undefined;
   /** Called before the first change. Resolves to the images that containers get in place of their own, by name. */
   readonly imagesFor?: ((starting: readonly LiveObject[]) => Promise<ReadonlyMap<string, string>>) | undefined;
   /** Wraps each step. A step's dependencies are met when this is called. */
@@ -34,10 +37,11 @@ export async function checkRunState(api: RestClient, request: RunRequest): Promi
 export function changeRunState(
   given: DeployContext,
   request: RunRequest,
-  { imagesFor, around = (_, perform) => perform() }: RunOptions = {},
+  { isDeploy = false, imagesFor, around = (_, perform) => perform() }: RunOptions = {},
 ): Promise<LiveObject[]> {
   const { namespace, project: name, graceSeconds } = request;
-  return withLock(given, { namespace, name }, async (context) => {
+  const isStop = request.action === "stop";
+  const work = async (context: DeployContext) => {
     const { groups, awaited, notes } = await checkRunState(context.api, request);
     for (const text of notes) await context.report({ type: "note", text });
     const starting = groups.flat().flatMap(({ type, target }) => (type === "start" ? [target] : []));
@@ -52,7 +56,9 @@ export function changeRunState(
     };
     await runGroups(context, groups, run);
     return starting;
-  });
+  };
+  const holder = isStop ? stopHolder : given.holder;
+  return withLock({ ...given, holder }, { namespace, name }, work, { takesOver: isStop || isDeploy });
 }
 
 async function awaitDependencies(context: DeployContext, workload: LiveObject, awaited: readonly LiveObject[]) {
@@ -69,6 +75,7 @@ export async function stopProject(context: DeployContext, request: ProjectReques
 }
 
 /** The console's Start. Resolves to false if a service did not start. */
-export async function startProject(context: DeployContext, request: ProjectRequest): Promise<boolean> {
-  return reportOutcomes(context, await changeRunState(context, { ...request, action: "resume" }));
+export async function startProject(context: DeployContext, request: StartRequest): Promise<boolean> {
+  const imagesFor: RunOptions["imagesFor"] = (starting) => pinnedImages(context, starting, inspectThroughApi(context));
+  return reportOutcomes(context, await changeRunState(context, { ...request, action: "resume" }, { imagesFor }));
 }

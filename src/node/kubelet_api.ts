@@ -4,12 +4,13 @@ import { type Pod, podKind } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { type ConfigzSources, configz } from "./configz.ts";
 import type { ContainerRuntime } from "./container/runtime.ts";
+import { imageNameProblem } from "./images/reference.ts";
 import type { KubeletStats } from "./metrics/kubelet_stats.ts";
 
 export interface KubeletApiSources {
   pods(): readonly Observed<Pod>[];
   readonly stats: KubeletStats;
-  readonly runtime: Pick<ContainerRuntime, "listImages" | "version">;
+  readonly runtime: Pick<ContainerRuntime, "imageStatus" | "listImages" | "version">;
   readonly config: ConfigzSources;
 }
 
@@ -28,6 +29,13 @@ export async function handleKubeletRequest(
     if (!read) return new Response("405: Method Not Allowed\n", { status: 405 });
     const { apiVersion } = podKind;
     return Response.json({ kind: "PodList", apiVersion, metadata: {}, items: pods() });
+  }
+  const name = url.searchParams.get("name");
+  if (pathname === "/wherry/v1/images" && read && name !== null) {
+    const image = imageNameProblem(name) === undefined ? await runtime.imageStatus(name) : undefined;
+    if (image === undefined) return Response.json([]);
+    const { tags, sizeBytes, id, digests = [] } = image;
+    return Response.json([{ names: tags, sizeBytes, id, digests }]);
   }
   // As in the Node's status, but all of them, and as they are now.
   if (pathname === "/wherry/v1/images" && read)

@@ -154,6 +154,8 @@ export const SourceStatus = z.object({
   changedAt: z.string().optional(),
   /** Set while a commit is being applied. */
   applying: Commit.optional(),
+  /** An apply that has begun and is to be repeated, with the stops that preceded it (stops.ts). */
+  unfinished: z.object({ commitId: z.string(), revision: z.string(), stops: z.array(z.string()) }).optional(),
   /** The last apply. If it failed, it is not repeated until the commit or the revision changes. */
   applied: z.object({ commit: Commit, revision: z.string(), at: z.string(), error: Failure.optional() }).optional(),
   error: Failure.optional(),

@@ -2,6 +2,7 @@
 
 import { applyBundle } from "../deploy/apply.ts";
 import { DeployError, HazardError } from "../deploy/context.ts";
+import { LockLostError, sourceHolder } from "../deploy/execute/lock.ts";
 import { keyOf } from "../deploy/manifest.ts";
 import { deploymentIdOf } from "../deploy/plan/comparison.ts";
 import { type Preview, type PreviewOptions, preview } from "../deploy/preview.ts";
@@ -34,6 +35,7 @@ import { SourceError } from "./source_error.ts";
 import { secretOfSource } from "./source_secrets.ts";
 import { objectText, shortCommit } from "./source_text.ts";
 import { authorizeSource } from "./source_user.ts";
+import { requireNoNewStop, StoppedError, stopsOf } from "./stops.ts";
 import { encodeValue, type StoredSource, typeOf } from "./stored_source.ts";
 import { type LiveWorkload, readWorkloads, rolloutsOf, takenEntrances, vanishedFailures } from "./workloads.ts";
 
@@ -147,7 +149,7 @@ export class SourceSync {
       commit = loaded.commit;
       if ("error" in loaded) throw loaded.error;
       if (this.#isApplied(source, commit.id)) await this.#adopt(source, attempt, loaded);
-      else await this.#apply(source, attempt, loaded);
+      else await this.#apply(source, attempt, loaded).catch((cause) => this.#abandon(source, loaded, cause));
       return this.#status.applied?.error;
     } catch (cause) {
       return failureOf(cause, source.definition, commit);
@@ -203,19 +205,26 @@ export class SourceSync {
     const { applied: before, objects, deployment, history = [] } = this.#status;
     const allow = this.#allowed(source, commit);
     const options = { ...this.#options(source), allow };
+    const { unfinished } = this.#status;
+    const isRetry = unfinished?.commitId === commit.id && unfinished.revision === revision;
+    if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
     const checked = await preview(attempt, bundle, options);
     const switches = switchHazards(deployment ?? earlierDeployment(this.#earlierProject, bundle), bundle);
     requireNoProblems(checked, switches);
     const wayOn = `Nothing was changed. To accept that, run: wherry source approve ${name} ${shortCommit(commit)}`;
     requireConfirmed([...switches, ...checked.hazards], allow, wayOn);
     const onChecked = async () => {
+      // A stop may have had the lock since the first check.
+      if (isRetry) await requireNoNewStop(attempt.api, bundle, unfinished.stops);
+      else this.#update({ unfinished: { commitId: commit.id, revision, stops: await stopsOf(attempt.api, bundle) } });
       if (switches.length > 0) await this.#context.releaseRecords(name);
       // If this apply is interrupted, the earlier commit is no longer complete either.
       const applied = before && { ...before, revision: "" };
       this.#update({ applying: commit, applied, error: undefined, deployment: deploymentIdOf(bundle) });
       await this.#store(source);
     };
-    const result = await applyBundle(attempt, bundle, { ...options, onChecked }).catch((cause) => {
+    const holder = sourceHolder(name, shortCommit(commit));
+    const result = await applyBundle({ ...attempt, holder }, bundle, { ...options, onChecked }).catch((cause) => {
       if (cause instanceof HazardError) requireConfirmed(cause.hazards, [], wayOn);
       // Admission rejected it in a new namespace. Each retry would create and delete that namespace.
       if (cause instanceof DeployError && createsNamespace(checked))
@@ -233,6 +242,7 @@ export class SourceSync {
     this.#hasRecord = true;
     this.#update({
       objects: nextInventory(objects, changes, result.record?.objects ?? []),
+      unfinished: undefined,
       rollouts: undefined,
       awaitedJobs: expiringJobs(bundle, changes, result.record?.objects ?? [], this.#status.awaitedJobs),
       removed: driftOf(name, bundle, changes, []).removed,
@@ -241,6 +251,20 @@ export class SourceSync {
       history: [{ commit, at, isOk: result.isOk }, ...history].slice(0, historyLength),
     });
     log.info("applied a commit", { source: name, commit: commit.id, user: definition.user.name });
+  }
+
+  /** An apply that a user has interrupted counts as failed, so it is not repeated. Rethrows any other cause. */
+  #abandon({ name, definition, revision }: StoredSource, loaded: LoadedCommit, cause: unknown): void {
+    if (!(cause instanceof LockLostError || cause instanceof StoppedError)) throw cause;
+    const { commit } = loaded;
+    const text = `it is not completely applied, because the project was stopped, removed or deployed in the meantime\nTo apply it, which starts its services, run: wherry source sync ${name}`;
+    const at = rfc3339(this.#context.clock.now());
+    this.#current = loaded;
+    this.#update({
+      unfinished: undefined,
+      applied: { commit, revision, at, error: failureOf(new SourceError("ApplyFailed", text), definition, commit) },
+      history: [{ commit, at, isOk: false }, ...(this.#status.history ?? [])].slice(0, historyLength),
+    });
   }
 
   async #checkWorkloads({ api }: Attempt): Promise<LiveWorkload[]> {

@@ -8,7 +8,7 @@ import { deployContext } from "../deploy_context.ts";
 import { explainingRejection } from "./hazards.ts";
 import { checkNotWrittenByDocker } from "./import/docker_project.ts";
 import { reportStep } from "./lifecycle.ts";
-import { pinnedImages } from "./pinned_images.ts";
+import { imagesToKeep } from "./pinned_images.ts";
 import { awaitWorkloads, startTimeoutMs } from "./readiness.ts";
 import type { ProjectObject, Target } from "./target.ts";
 
@@ -47,8 +47,9 @@ export async function changeServices(cli: Cli, target: Target, request: ServiceR
   const context = await deployContext(cli);
   const report: DeployContext["report"] = (event) => (event.type === "object" ? undefined : context.report(event));
   const options: RunOptions = {
+    isDeploy: request.action === "resume",
     // `up` resumes, and takes the newest images.
-    imagesFor: request.action === "resume" ? undefined : (starting) => pinnedImages(cli, target, starting),
+    imagesFor: request.action === "resume" ? undefined : (starting) => imagesToKeep(cli, target, starting),
     async around({ type, target: { name } }, perform, signal) {
       await reportStep(cli, "Service", name, type === "stop" ? "Stopping" : "Starting");
       await perform();

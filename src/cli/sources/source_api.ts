@@ -39,11 +39,18 @@ export async function requestSource(
 
 export const printJson = (cli: Cli, value: unknown) => cli.print(JSON.stringify(value, undefined, 2));
 
+interface SyncOptions {
+  readonly timeout: number;
+  readonly output?: "json";
+  /** A commit that waits for approval is not a failure of the command. */
+  readonly mayWait?: boolean;
+}
+
 /** Waits until the leader has applied the source's revision and its pods run. Exits with 1 if that failed. */
 export async function reportSync(
   cli: Cli,
   requested: Source,
-  { timeout, output }: { readonly timeout: number; readonly output?: "json" },
+  { timeout, output, mayWait }: SyncOptions,
 ): Promise<void> {
   const { clock } = cli.env;
   const { name } = requested;
@@ -78,6 +85,10 @@ export async function reportSync(
     await cli.warn(printableLines(`note: ${note}`));
   if (removed.length > 0) await cli.warn(printableLines(`note: no longer in Git, but kept: ${removedText(source)}`));
   for (const line of overrideLines(source)) await cli.warn(printableLines(`warning: ${line}`));
+  if (mayWait && error?.reason === "NeedsApproval" && error.commit !== undefined)
+    return cli.warn(
+      `note: commit ${shortCommit(error.commit)} is waiting for approval. For its hazards, run: wherry source show ${name}`,
+    );
   if (error !== undefined) {
     const commit = error.commit === undefined ? "" : `commit ${shortCommit(error.commit)}: `;
     await cli.warn(printableLines(`error: ${commit}${error.message}`));

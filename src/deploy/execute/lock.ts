@@ -14,6 +14,22 @@ export interface LockName {
   readonly name: string;
 }
 
+export interface LockOptions {
+  /** False: a live holder is waited for, but never interrupted (default: true). */
+  readonly takesOver?: boolean;
+}
+
+/** Another command has taken the lock, so the work was interrupted. */
+export class LockLostError extends Error {
+  override readonly name = "LockLostError";
+}
+
+/** Values of `DeployContext.holder`, which the command that loses or takes over the lock reports. */
+export const stopHolder = "stop";
+export const sourceHolder = (source: string, shortCommit: string) => `source/${source}@${shortCommit}`;
+
+const holderOf = (lease: AnyObject | undefined) => String(fieldOf(lease, "spec", "holderIdentity"));
+
 /** The holder writes only within `validMs` of a renewal. Each side measures time on its own clock. */
 const [renewMs, validMs, expiryMs] = [2000, 5000, 8000];
 /** A deploy that waits for a dependency must not block the deploy that repairs it, so it loses the lock after this. */
@@ -30,9 +46,10 @@ export async function withLock<T>(
   context: DeployContext,
   name: LockName | undefined,
   work: (context: DeployContext) => Promise<T>,
+  { takesOver = true }: LockOptions = {},
 ): Promise<T> {
   const lock = name && new Lock(context, name);
-  if (lock === undefined || !(await lock.acquire())) return work(context);
+  if (lock === undefined || !(await lock.acquire(takesOver))) return work(context);
   const done = new AbortController();
   const renewing = lock.renewUntil(done.signal);
   try {
@@ -65,7 +82,7 @@ class Lock {
   }
 
   /** Resolves to false if the caller may not use Leases, or if the namespace does not exist. */
-  async acquire(): Promise<boolean> {
+  async acquire(takesOver: boolean): Promise<boolean> {
     const { api, clock, signal } = this.#context;
     const startMs = clock.monotonicMs();
     let seen: { readonly version: string | undefined; readonly atMs: number } | undefined;
@@ -79,9 +96,10 @@ class Lock {
         const [version, nowMs] = [present.metadata?.resourceVersion, clock.monotonicMs()];
         if (seen === undefined || seen.version !== version) seen = { version, atMs: nowMs };
         const isExpired = nowMs - seen.atMs >= expiryMs;
-        if (isExpired || nowMs - startMs >= takeoverMs) {
+        if (isExpired || (takesOver && nowMs - startMs >= takeoverMs)) {
           await this.#take(present);
           if (!isExpired) this.#sharedUntilMs = clock.monotonicMs() + expiryMs;
+          if (takesOver) await this.#reportPendingCommit(present);
           return true;
         }
       } catch (error) {
@@ -92,7 +110,16 @@ class Lock {
       }
       await sleep(clock, pollMs, signal);
     }
-    throw new DeployError(`nothing was changed, because ${this.#name.name} is already being deployed. Try again later`);
+    throw new DeployError(
+      `nothing was changed, because ${this.#name.name} is still being deployed after ${timeoutMs / 60_000} minutes. Try again when that deploy has finished`,
+    );
+  }
+
+  async #reportPendingCommit(lease: AnyObject): Promise<void> {
+    const [, source, commit] = /^source\/([a-z0-9-]+)@([0-9a-f]+)$/.exec(holderOf(lease)) ?? [];
+    if (source === undefined) return;
+    const text = `the commit ${commit} of the source ${source} is not completely applied. To apply it, which starts its services, run: wherry source sync ${source}`;
+    await this.#report("note", text);
   }
 
   async awaitPredecessor(): Promise<void> {
@@ -148,7 +175,8 @@ class Lock {
       const isSame = present !== undefined && present.metadata?.uid === this.#lease?.metadata?.uid;
       if (isSame && transitionsOf(present) === transitionsOf(this.#lease))
         return this.#write(present, transitionsOf(present));
-      this.#lost.abort(new Error(`stopped, because a newer deploy of ${this.#name.name} has taken over`));
+      const successor = holderOf(present) === stopHolder ? "a stop" : "a newer deploy";
+      this.#lost.abort(new LockLostError(`stopped, because ${successor} of ${this.#name.name} has taken over`));
     };
     this.#renewal ??= renew().finally(() => {
       this.#renewal = undefined;
@@ -157,10 +185,10 @@ class Lock {
   }
 
   async #write(present: AnyObject | undefined, leaseTransitions: number): Promise<void> {
-    const { api, clock, manager = "wherry" } = this.#context;
+    const { api, clock, manager = "wherry", holder = manager } = this.#context;
     const startMs = clock.monotonicMs();
     const renewTime = rfc3339Micro(clock.now());
-    const spec = { holderIdentity: manager, leaseDurationSeconds: expiryMs / 1000, leaseTransitions, renewTime };
+    const spec = { holderIdentity: holder, leaseDurationSeconds: expiryMs / 1000, leaseTransitions, renewTime };
     const metadata = present?.metadata ?? { name: this.#leaseName };
     const body = { apiVersion: leaseKind.apiVersion, kind: leaseKind.kind, metadata, spec };
     const request: ApiRequest =

@@ -5,7 +5,7 @@ import { fieldOf } from "../../lib/record.ts";
 import type { FieldChange } from "../field_diff.ts";
 import { lastApplied } from "../patch/last_applied.ts";
 
-/** On a stopped workload: the images that its containers ran (cli/compose/pinned_images.ts). */
+/** On a stopped workload: the images that its containers ran (pinned_images.ts). */
 export const lastImagesAnnotation = "compose.wherry.io/last-images";
 
 /** The field that keeps the workload from having pods, if there is one. It works on manifests and on live objects. */

@@ -3,6 +3,7 @@
  * this file, so it has only types and constants.
  */
 import type { DeployEvent } from "../context.ts";
+import type { Hazard } from "../plan/hazard.ts";
 import type { RemovalRequest } from "../plan/plan.ts";
 import type { Preview } from "../preview_types.ts";
 import type { Variable } from "../read/input.ts";
@@ -59,6 +60,11 @@ export interface ProjectRequest {
   readonly project: string;
 }
 
+export interface StartRequest extends ProjectRequest {
+  /** The IDs of the confirmed hazards. */
+  readonly allow?: readonly string[] | undefined;
+}
+
 /** The response to `inspect`, which only reads the files. */
 export interface Inspection {
   readonly problem?: string | undefined;
@@ -74,7 +80,11 @@ export interface PreviewResponse extends Inspection {
 }
 
 /** The response to `apply` has one of these on each line, and ends with "done". Empty lines keep it alive. */
-export type ApplyEvent = DeployEvent | { readonly type: "done"; readonly isOk: boolean };
+export type ApplyEvent =
+  | DeployEvent
+  /** Nothing was changed, because these hazards are not confirmed. */
+  | { readonly type: "error"; readonly text: string; readonly hazards: readonly Hazard[] }
+  | { readonly type: "done"; readonly isOk: boolean };
 
 /** The query parameter with which a client names a run. POST `follow` with the same value replays its events. */
 export const runParameter = "run";

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { badRequest } from "../../kinds/meta/status_error.ts";
 import type { DeployInput } from "../read/input.ts";
-import type { DeployRequest, ProjectRequest, RemoveRequest } from "./protocol.ts";
+import type { DeployRequest, ProjectRequest, RemoveRequest, StartRequest } from "./protocol.ts";
 
 const Name = z.string().max(1024);
 const File = z
@@ -32,6 +32,7 @@ const Request = z.strictObject({
 const Namespace = z.string().regex(/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/, "expected the name of a namespace");
 const ProjectName = Name.regex(/^[a-z0-9][a-z0-9_-]*$/, "expected the name of a project");
 const Project = z.strictObject({ namespace: Namespace, project: ProjectName });
+const Start = Project.extend({ allow: Allow });
 const Reference = z.strictObject({ apiVersion: Name, kind: Name, namespace: Name.optional(), name: Name });
 const Removal = z
   .strictObject({
@@ -54,6 +55,7 @@ const maxValues = 10_000;
 export const parseRequest = (body: Uint8Array): DeployRequest => parse(Request, body);
 export const parseRemoveRequest = (body: Uint8Array): RemoveRequest => parse(Removal, body);
 export const parseProjectRequest = (body: Uint8Array): ProjectRequest => parse(Project, body);
+export const parseStartRequest = (body: Uint8Array): StartRequest => parse(Start, body);
 
 /** Throws StatusError 400. */
 function parse<T>(schema: z.ZodType<T>, body: Uint8Array): T {

@@ -8,7 +8,7 @@ import { applyBundle } from "../apply.ts";
 import { type Bundle, readInThisProcess, resolveBundle } from "../bundle.ts";
 import { userManager } from "../change_author.ts";
 import { keepingGuests } from "../compose/running_services.ts";
-import { type DeployContext, DeployError, type DeployEvent } from "../context.ts";
+import { type DeployContext, DeployError, type DeployEvent, HazardError } from "../context.ts";
 import { missingRight } from "../failure_text.ts";
 import { readWithGenerated, readWithPlaceholders } from "../generated_values.ts";
 import { refOf } from "../manifest.ts";
@@ -18,7 +18,14 @@ import { readRecord } from "../record/store.ts";
 import { applyRemoval, previewRemoval } from "../remove.ts";
 import { startProject, stopProject } from "../stop_start.ts";
 import { addToHistory, logOf } from "./history.ts";
-import type { DeployRequest, Inspection, PreviewResponse, ProjectRequest, RemoveRequest } from "./protocol.ts";
+import type {
+  DeployRequest,
+  Inspection,
+  PreviewResponse,
+  ProjectRequest,
+  RemoveRequest,
+  StartRequest,
+} from "./protocol.ts";
 import { inputOf } from "./request.ts";
 import { Run } from "./runs.ts";
 import { type SavedName, savedObjects, saveFiles } from "./saved_files.ts";
@@ -113,7 +120,7 @@ export class DeployService {
     return this.#start(caller, (context) => stopProject(context, request).then(() => true));
   }
 
-  start(caller: Caller, request: ProjectRequest): Run {
+  start(caller: Caller, request: StartRequest): Run {
     return this.#start(caller, (context) => startProject(context, request));
   }
 
@@ -123,7 +130,8 @@ export class DeployService {
     return new Run(this.#options.clock, async (send) => {
       const manager = userManager(caller.name, "console");
       const isOk = await run((context) => work({ ...context, manager, report: send })).catch((error: unknown) => {
-        send({ type: "error", text: missingRight(error) ?? describeError(error) });
+        const text = missingRight(error) ?? describeError(error);
+        send(error instanceof HazardError ? { type: "error", text, hazards: error.hazards } : { type: "error", text });
         return false;
       });
       send({ type: "done", isOk });

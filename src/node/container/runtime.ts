@@ -250,6 +250,8 @@ export interface ObservedImage {
   readonly sizeBytes: number;
   /** True when it came from a registry; a local build or import has none, and cannot be pulled again. */
   readonly hasRegistryDigest: boolean;
+  /** Its references of the form REPOSITORY@DIGEST. */
+  readonly digests?: readonly string[];
   /** The image's USER: a number, a name, or "". */
   readonly user: string;
   /** The TCP ports of the image's EXPOSE, in ascending order. */

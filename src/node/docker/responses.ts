@@ -200,6 +200,7 @@ export function observedImage(inspected: z.infer<typeof InspectedImage>, reports
     tags: inspected.RepoTags,
     sizeBytes: inspected.Size,
     hasRegistryDigest: reportsOrigins && isOfContainerd ? pulled.length > 0 : inspected.RepoDigests.length > 0,
+    ...(inspected.RepoDigests.length === 0 ? {} : { digests: inspected.RepoDigests }),
     user: inspected.Config?.User ?? "",
     ...(exposedPorts.length === 0 ? {} : { exposedPorts }),
     ...healthCheckOf(inspected.Config),

@@ -4,7 +4,12 @@ import { readBody } from "../../api/http/codec/body.ts";
 import { jsonResponse, methodNotAllowed, pathNotFound, streamResponse } from "../../api/http/respond.ts";
 import type { RestClient } from "../../client/rest/api_connection.ts";
 import { maxRequestBytes, runParameter } from "../../deploy/route/protocol.ts";
-import { parseProjectRequest, parseRemoveRequest, parseRequest } from "../../deploy/route/request.ts";
+import {
+  parseProjectRequest,
+  parseRemoveRequest,
+  parseRequest,
+  parseStartRequest,
+} from "../../deploy/route/request.ts";
 import { NamedRuns, type Run } from "../../deploy/route/runs.ts";
 import { DeployService, type DeployServiceOptions } from "../../deploy/route/service.ts";
 import { badRequest, StatusError } from "../../kinds/meta/status_error.ts";
@@ -36,7 +41,7 @@ export function deployRoute(options: DeployServiceOptions) {
       ],
       ["remove", (body) => events(() => service.remove(caller, parseRemoveRequest(body)))],
       ["stop", (body) => events(() => service.stop(caller, parseProjectRequest(body)))],
-      ["start", (body) => events(() => service.start(caller, parseProjectRequest(body)))],
+      ["start", (body) => events(() => service.start(caller, parseStartRequest(body)))],
       ["follow", follow],
     ]).get(action);
     if (handle === undefined) return pathNotFound();

@@ -128,6 +128,14 @@ export class SimDocker {
     this.#images.set(tag, { id, tags: [tag], sizeBytes: 1_000_000, hasRegistryDigest, user });
   }
 
+  /** The tag gets another image, and the earlier one stays under its ID. */
+  moveTag(tag: string): void {
+    const earlier = this.#images.get(tag);
+    if (earlier === undefined) throw new Error(`there is no image ${tag}`);
+    this.#images.set(earlier.id, { ...earlier, tags: [] });
+    this.#images.set(tag, { ...earlier, id: `sha256:${String(this.#images.size).padStart(64, "f")}` });
+  }
+
   /** From now on a pull finds it. */
   addRegistryImage(name: string): void {
     this.#registry.add(name);

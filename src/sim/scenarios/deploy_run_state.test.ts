@@ -1,7 +1,7 @@
 /** `stop`, `start` and `restart` when they are repeated, when a service fails, and beside a deploy. */
 import { expect } from "bun:test";
 import { deployPath } from "../../deploy/route/protocol.ts";
-import { checkout, composeFile, type Shop, scenario, service } from "./shop.test_support.ts";
+import { checkout, composeFile, image, type Shop, scenario, service } from "./shop.test_support.ts";
 
 const project = { namespace: "shop", project: "shop" };
 const running = async ({ cluster }: Shop) =>
@@ -54,4 +54,72 @@ scenario("a service that cannot start holds back only its dependents, which are 
     expect(output).toContain("report was not started because extra");
     expect(output).toContain("These services are still stopped: mail, report");
   }
+});
+
+const migrating = (ms: number) =>
+  composeFile(
+    service("cache"),
+    service("migrate", { restart: "no", command: `sim sleep ${ms} exit 0` }),
+    service("web", {
+      command: `sim print ${ms}`,
+      depends_on: { migrate: { condition: "service_completed_successfully" } },
+    }),
+  );
+
+for (const way of ["the command", "the route", "the command after a failover"])
+  scenario(`a source does not undo a stop by ${way} while its commit waits`, async (shop, cluster) => {
+    await shop.must(`source add ${await cluster.push("app", migrating(1))} --interval 30s`);
+    await cluster.push("app", migrating(200_000));
+    await cluster.sleep(45_000);
+    if (way.endsWith("failover")) await cluster.restartServer();
+    const output = await (way === "the route"
+      ? cluster.post(`${deployPath}/stop`, project)
+      : shop.must("compose -p shop stop"));
+    if (!way.endsWith("failover"))
+      expect(output).toMatch(/the commit \w{7} of the source app is not completely applied/);
+    await cluster.restartServer();
+    await cluster.sleep(100_000);
+    expect(await running(shop)).toEqual([]);
+    expect((await shop.source("app")).status.error?.message).toContain("wherry source sync app");
+    await shop.must("source sync app");
+    expect(await running(shop)).toEqual(["cache", "web"]);
+  });
+
+scenario("a source repeats an interrupted apply if the stop was before the commit", async (shop, cluster) => {
+  await shop.must(`source add ${await cluster.push("app", migrating(1))} --interval 30s`);
+  await shop.must("compose -p shop stop");
+  await cluster.push("app", migrating(100_000));
+  await cluster.sleep(45_000);
+  await cluster.restartServer();
+  await cluster.sleep(150_000);
+  expect([await running(shop), (await shop.source("app")).state]).toEqual([["cache", "web"], "Synced"]);
+});
+
+scenario("start and restart do not interrupt a deploy that waits for a migration", async (shop, cluster) => {
+  await cluster.checkOut(checkout, migrating(1));
+  await shop.must("compose up -d");
+  const files = Object.entries(migrating(400_000)).map(([path, text]) => ({ path, text }));
+  const deploy = cluster.post(`${deployPath}/apply`, { files });
+  await cluster.sleep(20_000);
+  const before = await shop.containerIds();
+  for (const line of ["compose restart cache", "compose start cache"]) {
+    const { code, stderr } = await shop.run(line);
+    expect([code, stderr]).toEqual([1, expect.stringContaining("nothing was changed")]);
+  }
+  expect(await cluster.post(`${deployPath}/start`, project)).toContain("nothing was changed");
+  expect(await shop.containerIds()).toEqual(before);
+  await shop.must("compose restart cache");
+  expect(await deploy).toContain('"isOk":true');
+});
+
+scenario("the console's Start keeps the image that ran, and can confirm a hazard", async (shop, cluster) => {
+  const file = composeFile(service("db", { volumes: ["data:/data"] }))["compose.yaml"];
+  await cluster.checkOut(checkout, { "compose.yaml": `${file}\nvolumes: {data: {}}` });
+  const start = (more: object = {}) => cluster.post(`${deployPath}/start`, { ...project, ...more });
+  for (const command of ["up -d", "stop", "run -d db"]) await shop.must(`compose ${command}`);
+  expect(await start()).toContain('"hazards":[{"id":"writer:db:run"');
+  const ran = cluster.node.engine.image(image)?.id ?? "";
+  cluster.node.engine.moveTag(image);
+  expect(await start({ allow: ["writer:db:run"] })).toMatch(/db keeps its image.*"isOk":true/s);
+  expect(await shop.must("get deployment db -n shop -o jsonpath={.spec.template.spec.containers[0].image}")).toBe(ran);
 });

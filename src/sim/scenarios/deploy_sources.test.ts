@@ -127,7 +127,8 @@ scenario("a source's interval can change while a commit waits, and that approves
   const before = await shop.containerIds();
   await cluster.push("app", db("other"));
   await shop.run("source sync app");
-  expect((await shop.run("source set app --interval 1h")).stdout).toContain("configured");
+  expect(await shop.must("source set app --interval 1h")).toMatch(/configured.*note: commit \w+ is waiting/s);
+  expect((await shop.run("source sync app")).code).toBe(1);
   expect((await shop.run("source set app --interval 2h -e A=b")).stderr).toContain("--allow data:");
   const { spec, status } = await shop.source("app");
   expect([spec.intervalSeconds, status.error?.reason]).toEqual([3600, "NeedsApproval"]);

@@ -3,6 +3,9 @@ import { UsageError } from "../../errors.ts";
 import { reportSync, requestSource } from "../../sources/source_api.ts";
 import { commandWithSettings, settingsOf } from "../../sources/source_flags.ts";
 
+/** These do not change what is deployed, so they take effect even if a commit waits for approval. */
+const unrelated: readonly string[] = ["intervalSeconds", "credentials", "keepCredentials", "takeOver"];
+
 export function define(cli: Cli) {
   return commandWithSettings()
     .description("Change a source's URL, settings, variables or credentials, and apply it again")
@@ -22,6 +25,7 @@ export function define(cli: Cli) {
         throw new UsageError("nothing to change: give at least one setting, such as --ref");
       const source = await requestSource(cli, "PATCH", [name], change);
       if (flags.output === undefined) await cli.print(`source/${name} configured`);
-      await reportSync(cli, source, flags);
+      const mayWait = Object.entries(change).every(([key, value]) => value === undefined || unrelated.includes(key));
+      await reportSync(cli, source, { ...flags, mayWait });
     });
 }

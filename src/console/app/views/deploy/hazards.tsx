@@ -23,7 +23,10 @@ export function HazardChoices({ hazards }: { readonly hazards: Hazards }) {
   );
 }
 
-export function confirmHazards(hazards: Hazards): Promise<boolean> {
-  const { hazardsTitle: title, deploy: verb } = strings.review;
+export function confirmHazards(
+  hazards: Hazards,
+  title: string = strings.review.hazardsTitle,
+  verb: string = strings.review.deploy,
+): Promise<boolean> {
   return confirmAction({ title, verb, text: <HazardChoices hazards={hazards} /> });
 }

@@ -1,3 +1,4 @@
+import { useState } from "preact/hooks";
 import type { Source } from "../../../../sources/source.ts";
 import { Failure } from "../../components.tsx";
 import { linkTo } from "../../hooks.ts";
@@ -6,7 +7,8 @@ import type { App, ClusterObjects } from "../../model/apps.ts";
 import { domainsOf, type Project, projectOf, workloadRef } from "../../model/projects.ts";
 import { isAppStopped, isEditable, stopPatch } from "../../model/settings/workload.ts";
 import { strings as shared } from "../../strings.ts";
-import { confirmAction, Icon, PageHeader, useAction } from "../../ui/index.ts";
+import { confirmAction, Icon, Notice, PageHeader, useAction } from "../../ui/index.ts";
+import { confirmHazards } from "../deploy/hazards.tsx";
 import { confirmAndRemove } from "../deploy/removal.tsx";
 import { errorsOf, followRun, outcomeOf } from "../deploy/run_stream.ts";
 import { updateWorkload } from "../settings/requests.ts";
@@ -37,6 +39,7 @@ async function forEachApp(apps: readonly App[], change: (app: App) => Promise<un
 export function ProjectHeader({ project, exactName, cronJobs, sources, saved, isReady }: ProjectHeaderProps) {
   const { name, namespace, origin, apps } = project;
   const { run, isBusy, failure } = useAction();
+  const [notes, setNotes] = useState<readonly string[]>([]);
   const [source] = sources;
   const stoppable = apps.filter(({ word }) => isEditable(word));
   const isIdle = (app: App) => isAppStopped(app, cronJobs);
@@ -56,7 +59,16 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
     if (exactName === undefined)
       return forEachApp(stoppable, (app) => updateWorkload(app, (latest) => stopPatch(latest, stops)));
     // The server follows the order of `depends_on`.
-    const events = await followRun(stops ? "stop" : "start", JSON.stringify({ namespace, project: exactName }));
+    const send = (allow?: readonly string[]) =>
+      followRun(stops ? "stop" : "start", JSON.stringify({ namespace, project: exactName, allow }));
+    setNotes([]);
+    let events = await send();
+    const hazards = events.flatMap((event) => ("hazards" in event ? event.hazards : []));
+    if (hazards.length > 0) {
+      if (!(await confirmHazards(hazards, strings.startAnyway, settings.run.start))) return;
+      events = await send(hazards.map(({ id }) => id));
+    }
+    setNotes(events.flatMap((event) => (event.type === "note" ? event.text : [])));
     if (!outcomeOf(events)) throw new Error(errorsOf(events).join("\n") || strings.unknown);
   };
   const remove = () =>
@@ -102,6 +114,11 @@ export function ProjectHeader({ project, exactName, cronJobs, sources, saved, is
         {button("trash", strings.delete, remove)}
       </PageHeader>
       <Failure failure={failure} />
+      {notes.map((text) => (
+        <Notice key={text} tone="info">
+          {text}
+        </Notice>
+      ))}
     </>
   );
 }

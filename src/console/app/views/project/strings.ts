@@ -8,6 +8,7 @@ export const strings = {
   syncText: (source: string) =>
     `The Git source ${source} applies its latest commit, and reverts changes in the cluster.`,
   redeployTitle: (name: string) => `Redeploy ${name}?`,
+  startAnyway: "Start anyway?",
   stopText: "Its services are unavailable until you start them. Their settings, domains and volumes stay.",
   partial: (failures: readonly string[]) => `These services were not changed:\n${failures.join("\n")}`,
   unknown: "The server restarted or cannot be reached. Check the services, and try again.",
