@@ -33,19 +33,21 @@ async function hostsOutcome(api: RestClient, { namespace = "", name }: ObjectRef
     readObject(api, namespaceKind, undefined, namespace).catch(undefinedIfHidden),
   ]);
   const roles = own && recordedHosts(own);
-  const open = listAt(ingress, "spec", "rules")
-    .map((rule) => String(fieldOf(rule, "host") ?? "").toLowerCase())
-    .filter((host) => host !== "" && (roles?.get(host) ?? "fallback") === "fallback");
-  if (open.length === 0) return "ok";
+  const hosts = listAt(ingress, "spec", "rules").map((rule) => String(fieldOf(rule, "host") ?? "").toLowerCase());
+  const open = hosts.filter((host) => host !== "" && (roles?.get(host) ?? "fallback") === "fallback");
+  // Rules without a host are owned by their paths. An Ingress that has an address serves at least one rule.
+  const subjects = hosts.includes("") ? [...open, "the path"] : open;
+  if (subjects.length === 0) return "ok";
   const fieldSelector = `involvedObject.uid=${ingress?.metadata?.uid}`;
   const [last] = (await readList(api, eventKind, namespace, { fieldSelector }))
     .filter(
       ({ reason, message }) =>
         reason === refusalEndedReason ||
-        (reason === hostTakenReason && open.some((host) => message?.startsWith(`${host} `))),
+        (reason === hostTakenReason && subjects.some((subject) => message?.startsWith(`${subject} `))),
     )
     .sort((a, b) => Date.parse(b.lastTimestamp ?? "") - Date.parse(a.lastTimestamp ?? ""));
-  return last?.reason === hostTakenReason ? { problem: last.message ?? "", mayPass: true } : "pending";
+  if (last?.reason === hostTakenReason) return { problem: last.message ?? "", mayPass: true };
+  return open.length === 0 && listAt(ingress, "status", "loadBalancer", "ingress").length > 0 ? "ok" : "pending";
 }
 
 async function addressOutcome(api: RestClient, { namespace, name }: ObjectRef): Promise<Outcome> {

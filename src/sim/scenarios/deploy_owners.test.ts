@@ -58,6 +58,12 @@ scenario("no entry point succeeds with a host or a port that another namespace h
   await shop.run(`source add ${await cluster.push("app", { "a.yaml": text })} -n git --interval 24h`);
   expect((await shop.source("app")).status.error?.message).toContain(owner);
 
+  const backend = { service: { name: "web", port: { number: 80 } } };
+  const rules = [{ http: { paths: [{ path: "/app", pathType: "Prefix", backend }] } }];
+  const hostless = JSON.stringify({ ...JSON.parse(text), spec: { rules } });
+  expect(await deploy(hostless, "bank")).toContain('"isOk":true');
+  expect(await deploy(hostless, "blog")).toMatch(/the path \/app .*belongs to namespace.*"isOk":false/s);
+
   const published = JSON.stringify({
     apiVersion: "v1",
     kind: "Service",
