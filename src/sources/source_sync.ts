@@ -86,8 +86,9 @@ export class SourceSync {
     await this.#run(source, signal, async () => {
       await this.#takeUp(source, attempt);
       this.#failure = await this.#deploy(source, attempt);
+      const workloads = await this.#checkWorkloads(attempt);
       await restoreMembership(attempt, this.#status.deployment, appliedObjects(this.#status));
-      await this.#measure(source, attempt, await this.#checkWorkloads(attempt));
+      await this.#measure(source, attempt, workloads);
       this.#hasPollFailed = false;
     });
     this.checkedAt = rfc3339(this.#context.clock.now());

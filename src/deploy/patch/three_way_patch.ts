@@ -77,6 +77,18 @@ function listPatch(
   const named = (list: readonly unknown[], name: unknown) => items(list).find((item) => item[patchMergeKey] === name);
   const type = typeOf(field);
   const itemType: Type = type.type === "list" ? type.item : type;
+  const isOwn = (item: Values) => named([...wanted, ...before], item[patchMergeKey]) !== undefined;
+  const own = items(now).filter(isOwn);
+  const hasDuplicates = (list: readonly Values[]) =>
+    new Set(list.map((item) => item[patchMergeKey])).size < list.length;
+  // Ports can share their merge key, and differ in their protocol or host port. A merge would keep only one of them.
+  if ([items(wanted), items(before), own].some(hasDuplicates)) {
+    const isCurrent = (item: Values, at: number) =>
+      threeWayPatch(items(before)[at], item, own[at] ?? {}, itemType) === undefined;
+    if (own.length !== wanted.length || !items(wanted).every(isCurrent))
+      patch[key] = [...wanted, ...items(now).filter((item) => !isOwn(item)), { $patch: "replace" }];
+    return;
+  }
   const changes: unknown[] = [];
   for (const item of items(wanted)) {
     const name = item[patchMergeKey];

@@ -164,3 +164,25 @@ scenario("the saved files of an earlier release's manifests go with their last w
     expect((await shop.must("get secrets -n shop")).includes("wherry-deploy-tools")).toBe(isKept);
   }
 });
+
+scenario("ports that share a number are added and removed one by one", async (shop, cluster) => {
+  const [a, b] = ["127.0.0.1:8080:80", "127.0.0.1:8081:80"];
+  const read = (target: string, path: string) => shop.must(`get ${target} -n shop -o jsonpath={${path}}`);
+  for (const [ports, hostPorts, protocols] of [
+    [[a, "53:53"], "8080", "TCP"],
+    [[a, b, "53:53", "53:53/udp"], "8080 8081", "TCP UDP"],
+    [[b, "53:53/udp"], "8081", "UDP"],
+    [[b, a, "53:53/udp", "53:53"], "8080 8081", "TCP UDP"],
+  ] as const) {
+    await cluster.checkOut(checkout, composeFile(service("db", { ports })));
+    await shop.must("compose up -d");
+    const found = [
+      await read("deployment/db", ".spec.template.spec.containers[0].ports[*].hostPort"),
+      await read("service/db-published", ".spec.ports[*].protocol"),
+    ];
+    expect(found.map((text) => text.trim().split(/\s+/).sort().join(" "))).toEqual([hostPorts, protocols]);
+    const before = await shop.containerIds();
+    await shop.must("compose up -d");
+    expect(await shop.containerIds()).toEqual(before);
+  }
+});
