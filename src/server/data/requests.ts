@@ -74,6 +74,7 @@ export const RestoreRequest = SavedBackup.extend({
   inPlace: z.boolean().default(false),
   allowMixed: z.boolean().default(false),
   allowSecondWriter: z.boolean().default(false),
+  allowNewUsers: z.boolean().default(false),
   fromOtherCluster: z.boolean().default(false),
 })
   .refine(({ claim, path }) => path === undefined || claim !== undefined, "a path requires a claim")
@@ -88,5 +89,6 @@ export const UndeleteRequest = PurgeRequest.extend({
   replace: z.boolean().default(false),
   partial: z.boolean().default(false),
   allowSecondWriter: z.boolean().default(false),
+  allowNewUsers: z.boolean().default(false),
   allowMixed: z.boolean().default(false),
 });

@@ -318,6 +318,51 @@ test.each([named("data"), bind("data")])("a renamed service's old version does n
   }),
 );
 
+const comebacks = ["restore /mnt/backups -n shop", "undelete namespace shop"];
+
+test.each(comebacks)("%s does not merge into a namespace that was created again for other users", (command) =>
+  simulate(1, async (sim) => {
+    const { wherry, fails, remove, backUp } = await project(sim, named("data"));
+    const grant = (user: string) => wherry(`create rolebinding ${user} -n shop --clusterrole edit --user ${user}`);
+    await grant("alice");
+    await wherry("create secret generic password -n shop --from-literal a=b");
+    await backUp();
+    await grant("colleague");
+    await wherry("restore /mnt/backups -n shop");
+    await remove("namespace/shop");
+    await wherry("create namespace shop");
+    await grant("alice");
+    await grant("bob");
+    expect(await fails(command)).toContain("did not have: User bob (rolebinding/bob). They");
+    expect(await wherry("get secrets,pvc -n shop -o name")).toBe("");
+    expect(await wherry(`${command} --allow-new-users`)).toContain("secrets/password");
+  }),
+);
+
+test.each(comebacks)("%s names the hosts and ports that another namespace has taken", (command) =>
+  simulate(1, async (sim) => {
+    const { wherry, remove, backUp } = await project(sim, named("data"));
+    const publish = async (namespace: string) => {
+      const metadata = { namespace, name: "web" };
+      const objects = [
+        { apiVersion: "v1", kind: "Service", metadata, spec: { type: "LoadBalancer", ports: [{ port: 8099 }] } },
+        { apiVersion: "networking.k8s.io/v1", kind: "Ingress", metadata, spec: { rules: [{ host: "shop.test" }] } },
+      ];
+      for (const object of objects) await wherry("create -f -", JSON.stringify(object));
+    };
+    await publish("shop");
+    await backUp();
+    await remove("namespace/shop");
+    await wherry("create namespace blog");
+    await publish("blog");
+    await wherry("wait -n blog service/web --for condition=PortsHeld");
+    await wherry("wait namespace/blog --for jsonpath={.metadata.annotations.wherry\\.io/hosts}");
+    const output = await wherry(command);
+    expect(output).toContain('the host shop.test of ingresses/web belongs to namespace "blog"');
+    expect(output).toContain('the port 8099/TCP of services/web is held by a Service in namespace "blog"');
+  }),
+);
+
 test("a namespace does not come back on a bind mount that another one has taken over, unless they shared it", () =>
   simulate(1, async (sim) => {
     const { wherry, fails, remove, settled, backUp } = await project(sim, bind("data"));

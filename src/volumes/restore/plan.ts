@@ -10,6 +10,8 @@ export interface DataOptions {
   readonly allowMixed?: boolean | undefined;
   /** Create a workload although another one has taken over its data. */
   readonly allowSecondWriter?: boolean | undefined;
+  /** Allows a namespace of the same name that was created again for other users. */
+  readonly allowNewUsers?: boolean | undefined;
   /** Start a workload even if its data is gone, and is not in the backup. */
   readonly allowEmpty?: boolean | undefined;
   /** Allow another cluster's backup to replace data. */

@@ -20,6 +20,7 @@ import { loadImage } from "./operations.ts";
 import { type DataOptions, isWritten } from "./plan.ts";
 import { type DataPlan, planData } from "./plan_data.ts";
 import { followingData } from "./pod_specs.ts";
+import { describeTakenEntrances, whyOtherUsers } from "./present_owners.ts";
 import type { DataRestore } from "./restore_data.ts";
 import { find } from "./restore_volume.ts";
 import { planRestoredClaim } from "./restored_claims.ts";
@@ -65,6 +66,9 @@ export async function planNamespaceRestore(
     volumes: objectsOfKind(volumes, persistentVolumeKind),
   };
   await checkNotTerminating(client, namespace, claimNames);
+  const otherUsers = isCopy || options.allowNewUsers ? undefined : await whyOtherUsers(client, namespace, originals);
+  if (otherUsers !== undefined)
+    throw new BackupError(`nothing was restored: ${otherUsers}. To restore beside it, use --new-name`);
   if (!isCopy && !options.allowSecondWriter) await checkOnlyWriter(context, backup, revision, namespace, originals);
   const origin = await readOrigin(client, backup);
   const request = { ...options, namespace: original, revision, newName: isCopy ? namespace : undefined };
@@ -185,6 +189,7 @@ export async function restoreNamespace(
     if (object !== undefined) await objects.create({ ...each, object });
   }
   await objects.restoreOwners(plan);
+  for (const line of await describeTakenEntrances(context.client, namespace)) await context.warn(`WARNING: ${line}`);
   return (await storage.finish()) && objects.isComplete && !failed;
 }
 

@@ -92,6 +92,7 @@ function finishCommand({ source, nodeMap }: DataRestore, plan: DataPlan, written
     "in-place": inPlace,
     "allow-mixed": allowMixed,
     "allow-second-writer": plan.request.allowSecondWriter && claim === undefined,
+    "allow-new-users": plan.request.allowNewUsers && claim === undefined,
     "from-other-cluster": fromOtherCluster,
     "recover-key": source.isKeyRecovered,
   };

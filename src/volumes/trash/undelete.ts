@@ -15,6 +15,7 @@ import { checkStoppable, type HoldRequest, stopGroupPods } from "../hold/hold.ts
 import { waitForReplacements } from "../replication/wait_for_round.ts";
 import { releasePathHold } from "../restore/paths/path_hold.ts";
 import { stagePath } from "../restore/paths/restore_path.ts";
+import { describeTakenEntrances, whyOtherUsers } from "../restore/present_owners.ts";
 import { inventoryInputOf } from "../restore/saved_inventory.ts";
 import { markBroughtAlong, reportIfBroughtAlong } from "./brought_along.ts";
 import { createObjects } from "./create_objects.ts";
@@ -46,6 +47,10 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
     throw error;
   });
   if (plan === undefined) return true;
+  if (request.kind === "namespace" && !request.allowNewUsers) {
+    const otherUsers = await whyOtherUsers(client, request.namespace, plan.sources[0].objects);
+    if (otherUsers !== undefined) throw new Error(`nothing was undeleted: ${otherUsers}`);
+  }
   const warnings = checkPlan(plan, request);
   const { sources, claims } = plan;
   if (request.kind === "namespace" && !request.allowSecondWriter) await checkOnlyWriter(context, sources[0]);
@@ -64,6 +69,8 @@ export async function undelete(context: UndeleteContext, request: UndeleteReques
     plan.action === "swap" ? { volumeName: plan.volume.metadata.name, holder: nodeOfVolume(plan.volume) } : [],
   );
   for (const warning of await waitForReplacements(context, undeleteOperation, swapped)) await context.warn(warning);
+  if (request.kind === "namespace")
+    for (const line of await describeTakenEntrances(client, request.namespace)) await context.warn(`warning: ${line}`);
 
   const problems = problemsOf(plan);
   for (const problem of problems) await context.warn(`error: ${problem}`);
@@ -105,12 +112,13 @@ async function bringBack(context: UndeleteContext, plan: UndeletePlan, request: 
     (each) => each.plan.action === "swap" && (each.plan.entry || holdOf(each.plan.volume)),
   );
   const conflicts = available.filter(isConflict);
-  const { replace, partial, allowMixed, allowSecondWriter } = request;
+  const { replace, partial, allowMixed, allowSecondWriter, allowNewUsers } = request;
   const flags = [
     replace && " --replace",
     partial && " --partial",
     allowMixed && " --allow-mixed",
     allowSecondWriter && " --allow-second-writer",
+    allowNewUsers && " --allow-new-users",
   ].filter(Boolean);
   const finish = undeleteCommand({ ...deletion, kind: request.kind, name: request.name }) + flags.join("");
   const holdFor = ({ key, claim, plan, deletion: { id } }: PlannedClaim): HoldRequest => ({

@@ -15,6 +15,8 @@ export interface UndeleteRequest extends Pick<Deletion, "kind" | "namespace" | "
   readonly allowMixed?: boolean | undefined;
   /** Creates a workload although another one has taken over its data. */
   readonly allowSecondWriter?: boolean | undefined;
+  /** Allows a namespace of the same name that was created again for other users. */
+  readonly allowNewUsers?: boolean | undefined;
 }
 
 export interface UndeleteContext extends VolumeCluster {

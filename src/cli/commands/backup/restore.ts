@@ -57,6 +57,7 @@ export function define(cli: Cli) {
     )
     .option("--allow-mixed", "Restore even if other volumes of the same workload keep newer data")
     .option("--allow-second-writer", "Re-create a workload even if another one now writes to its data")
+    .option("--allow-new-users", "Continue if the namespace was created again and has other users")
     .option("--from-other-cluster", "With --in-place, allow another cluster's backup to replace data")
     .option("--dry-run", "Show which cluster and time each item would come from, and change nothing")
     .option("--new-name <name>", "Restore the namespace, or the claim of --volume, under this name")
@@ -180,6 +181,7 @@ const scopesOfFlags: readonly (readonly [key: string, flag: string, scopes: read
   ["inPlace", "--in-place", ["namespace", "volume"], "it requires --namespace or --volume"],
   ["allowMixed", "--allow-mixed", ["namespace", "volume"], "it requires --namespace or --volume"],
   ["allowSecondWriter", "--allow-second-writer", ["namespace"], "it requires --namespace, without --volume"],
+  ["allowNewUsers", "--allow-new-users", ["namespace"], "it requires --namespace, without --volume"],
   ["fromOtherCluster", "--from-other-cluster", ["namespace", "volume"], "it requires --namespace or --volume"],
   ["dryRun", "--dry-run", ["namespace", "volume", "dump"], "it requires --namespace, --volume or --dump"],
   ["newName", "--new-name", ["namespace", "volume"], "it requires --namespace or --volume"],

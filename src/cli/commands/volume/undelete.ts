@@ -18,14 +18,18 @@ export function define(cli: Cli) {
     .option("--partial", "Continue if data or objects are missing; a claim without its data stays Pending")
     .option("--allow-mixed", "Continue if the same pods also use a volume from another instant")
     .option("--allow-second-writer", "Re-create a namespace's workload even if another one now writes to its data")
+    .option("--allow-new-users", "Continue if the namespace was created again and has other users")
     .addHelpText(
       "after",
       "\nExamples:\n  wherry undelete --list\n  wherry undelete namespace shop\n  wherry undelete pvc data-db-0 -n shop --replace",
     )
-    .action(async (type, name, { list, output, id, replace, partial, allowMixed, allowSecondWriter }) => {
-      const namespaceOnly = new UsageError('--allow-second-writer can be used only with "namespace NAME"');
+    .action(async (type, name, { list, output, id, replace, partial, allowMixed, ...forNamespace }) => {
+      const flag = forNamespace.allowNewUsers
+        ? "--allow-new-users"
+        : forNamespace.allowSecondWriter && "--allow-second-writer";
+      const namespaceOnly = new UsageError(`${flag} can be used only with "namespace NAME"`);
       if (list) {
-        if (allowSecondWriter) throw namespaceOnly;
+        if (flag) throw namespaceOnly;
         if (type !== undefined || id !== undefined || replace || partial || allowMixed)
           throw new UsageError("--list cannot be combined with a name, --id, --replace, --partial or --allow-mixed");
         return printTrash(cli, output === "json");
@@ -33,9 +37,9 @@ export function define(cli: Cli) {
       if (type === undefined) throw new UsageError('give "namespace NAME" or "pvc NAME", or use --list');
       if (output !== undefined) throw new UsageError("--output can be used only with --list");
       const subject = await parseSubject(cli, type, name);
-      if (allowSecondWriter && subject.kind !== "namespace") throw namespaceOnly;
+      if (flag && subject.kind !== "namespace") throw namespaceOnly;
       const context = { ...(await volumeCluster(cli)), print: cli.print, warn: cli.warn };
-      if (!(await undelete(context, { ...subject, id, replace, partial, allowMixed, allowSecondWriter })))
+      if (!(await undelete(context, { ...subject, id, replace, partial, allowMixed, ...forNamespace })))
         throw new ExitError(1);
     });
 }

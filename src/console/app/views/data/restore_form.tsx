@@ -24,6 +24,7 @@ interface RestoreFormProps {
 const overrides = {
   allowMixed: "add --allow-mixed",
   allowSecondWriter: "add --allow-second-writer",
+  allowNewUsers: "add --allow-new-users",
   fromOtherCluster: "add --from-other-cluster",
 };
 
@@ -51,7 +52,12 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
   const [mode, setMode] = useState(claim === undefined ? "missing" : "beside");
   const [newName, setNewName] = useState(`${claim ?? namespace}-restored`);
   const [previewed, setPreviewed] = useState<RestorePreview & { readonly choice: string }>();
-  const [allowed, setAllowed] = useState({ allowMixed: false, allowSecondWriter: false, fromOtherCluster: false });
+  const [allowed, setAllowed] = useState({
+    allowMixed: false,
+    allowSecondWriter: false,
+    allowNewUsers: false,
+    fromOtherCluster: false,
+  });
   const { run, isBusy, failure } = useAction();
   const request = {
     ...access,
@@ -100,7 +106,7 @@ export function RestoreForm({ access, scope, cancel }: RestoreFormProps) {
             <input required value={newName} onInput={({ currentTarget }) => setNewName(currentTarget.value)} />
           </Field>
         )}
-        {(["allowMixed", "allowSecondWriter", "fromOtherCluster"] as const).map(
+        {(["allowMixed", "allowSecondWriter", "allowNewUsers", "fromOtherCluster"] as const).map(
           (name) =>
             // A refusal names the flag that overrides it.
             (allowed[name] || failure?.message.includes(overrides[name])) && (

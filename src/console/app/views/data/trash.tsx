@@ -25,7 +25,7 @@ export function Trash({ namespace, nowMs }: ViewProps) {
   const isDisabled = isBusy || jobs.some(({ state }) => state === "running");
   const undelete = async ({ id, name, kind }: TrashItem) => {
     const options = { replace: false, partial: false, allowMixed: false };
-    const forNamespace = kind === "namespace" ? (["allowSecondWriter"] as const) : [];
+    const forNamespace = kind === "namespace" ? (["allowSecondWriter", "allowNewUsers"] as const) : [];
     const question = (
       <>
         <p>{text.undeleteText}</p>
