@@ -2,7 +2,7 @@
 import type { RestClient } from "../client/rest/api_connection.ts";
 import { readList } from "../client/rest/object.ts";
 import type { Bundle } from "../deploy/bundle.ts";
-import { isFinished } from "../deploy/execute/stopped.ts";
+import { isFinished, isStopped } from "../deploy/execute/stopped.ts";
 import { keyOf, refOf } from "../deploy/manifest.ts";
 import type { Change } from "../deploy/preview.ts";
 import type { RecordedObject } from "../deploy/record/record.ts";
@@ -45,10 +45,15 @@ export async function checkExpiringJobs(
   const [awaited, rollouts]: [AwaitedJob[], Rollout[]] = [[], []];
   for (const job of jobs) {
     const { object, uid, missingSinceMs = nowMs } = job;
-    const live = workloads.find((one) => keyOf(one.ref) === keyOf(object))?.object;
+    const workload = workloads.find((one) => keyOf(one.ref) === keyOf(object));
+    const live = workload?.object;
     if (live !== undefined) {
       // A failure is reported from the Job for as long as that exists.
       if (!isFinished(live) || fieldOf(live, "status", "completionTime") === undefined) awaited.push(job);
+      // Its pods are read after it, and may have exited or been deleted by then.
+      const hasNoPod = workload?.health?.pods.every(({ status }) => /^(Succeeded|Failed)$/.test(status.phase ?? ""));
+      if (hasNoPod && !isFinished(live) && !isStopped(live))
+        rollouts.push({ object, isFailing: false, message: "its result is not known yet" });
       continue;
     }
     const fieldSelector = `involvedObject.uid=${uid}`;

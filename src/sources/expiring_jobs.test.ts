@@ -1,0 +1,18 @@
+import { expect, test } from "bun:test";
+import { Cluster } from "../deploy/plan/cluster.test_support.ts";
+import { checkExpiringJobs } from "./expiring_jobs.ts";
+import type { LiveWorkload } from "./workloads.ts";
+
+test.each([
+  [[], 1],
+  [["Failed"], 1],
+  [["Succeeded"], 1],
+  [["Failed", "Running"], 0],
+])("an unfinished Job with the pods %j has %d open rollouts", async (phases, count) => {
+  const ref = { apiVersion: "batch/v1", kind: "Job", namespace: "shop", name: "j" };
+  // Sound: only the pods' phases are read.
+  const health = { pods: phases.map((phase) => ({ status: { phase } })) } as unknown as LiveWorkload["health"];
+  const jobs = [{ object: ref, uid: "1" }];
+  const { rollouts } = await checkExpiringJobs(new Cluster().api, jobs, [{ ref, object: {}, health }], 0);
+  expect(rollouts).toHaveLength(count);
+});
