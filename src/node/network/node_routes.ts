@@ -31,7 +31,7 @@ const resyncMs = 600_000;
 const modeAnnotation = "wherry.io/pod-network";
 const keyAnnotation = "wherry.io/wireguard-key";
 /** "true" on an agent that uses WireGuard. */
-const roamingAnnotation = "wherry.io/wireguard-roaming";
+export const roamingAnnotation = "wherry.io/wireguard-roaming";
 
 /** The routes to the pods of all nodes except `own`, whose configured mode is `ownMode`. Sorted by pod CIDR. */
 export function routesOf(nodes: readonly Observed<Node>[], own: string, ownMode: PodNetworkMode): NodeRoute[] {

@@ -28,6 +28,7 @@ import {
 } from "../../kinds/storage/replicated.ts";
 import { volumeAnnotations } from "../../kinds/storage/volume_annotations.ts";
 import { holdAnnotation } from "../../kinds/storage/volume_hold.ts";
+import { roamingAnnotation } from "../../node/network/node_routes.ts";
 import { type AddressUsers, addressProblem } from "../records/addresses.ts";
 import type { AgentRegistry } from "./registry.ts";
 
@@ -144,7 +145,14 @@ export class AgentRestriction implements AdmissionPlugin {
       observed: connected.length > 0 ? connected : [registry.get(agent)?.host?.address ?? ""],
       otherNodes: nodes.items
         .filter(({ metadata }) => metadata.name !== agent)
-        .map(({ metadata, status }) => ({ name: metadata.name, addresses: status.addresses ?? [] })),
+        .map(({ metadata, status }) => ({
+          name: metadata.name,
+          addresses: status.addresses ?? [],
+          roamsFrom:
+            metadata.annotations?.[roamingAnnotation] === "true"
+              ? registry.get(metadata.name)?.host?.address
+              : undefined,
+        })),
       serviceAddresses: services.items.flatMap(({ spec }) => spec.externalIPs ?? []),
     };
     for (const one of added) {

@@ -6,6 +6,13 @@ export interface NodeAddress {
   readonly address?: string | undefined;
 }
 
+interface OtherNode {
+  readonly name: string;
+  readonly addresses: readonly NodeAddress[];
+  /** For an agent that roams with WireGuard: the source address of its tunnels. */
+  readonly roamsFrom?: string | undefined;
+}
+
 export interface AddressUsers {
   /** The source addresses of the agent's tunnels, as the servers saw them. */
   readonly observed: readonly string[];
@@ -13,7 +20,7 @@ export interface AddressUsers {
   readonly serverName: string;
   /** The cluster's pod and Service CIDRs. */
   readonly clusterCidrs: readonly string[];
-  readonly otherNodes: readonly { readonly name: string; readonly addresses: readonly NodeAddress[] }[];
+  readonly otherNodes: readonly OtherNode[];
   readonly serviceAddresses: readonly string[];
 }
 
@@ -41,9 +48,11 @@ export function addressProblem({ type, address = "" }: NodeAddress, users: Addre
   if (users.observed.some(isSame)) return undefined;
   const isOnServer = users.observed.some((one) => isIn(canonical(one), loopback));
   if (isIn(address, isOnServer ? reserved : [...reserved, ...loopback])) return "other hosts cannot reach it";
-  const owner = users.otherNodes.find(
-    ({ name, addresses }) => !(isOnServer && name === users.serverName) && addresses.some((one) => isSame(one.address)),
-  );
+  // Agents behind different NAT gateways can have the same private address.
+  const isBehindNat = ({ roamsFrom }: OtherNode) => roamsFrom !== undefined && !isSame(roamsFrom);
+  const owner = users.otherNodes
+    .filter((node) => !isBehindNat(node) && !(isOnServer && node.name === users.serverName))
+    .find(({ addresses }) => addresses.some((one) => isSame(one.address)));
   if (owner !== undefined) return `node "${owner.name}" has it, and this agent does not connect from it`;
   const isOfService = !isOnServer && users.serviceAddresses.some(isSame);
   return isOfService ? "a Service has it, and this agent does not connect from it" : undefined;
