@@ -61,8 +61,16 @@ export function objectsOf(
 }
 
 /** The names of the nodes or namespaces as of `revision` (default: the newest). */
-export function namesIn({ manifest, snapshot }: Backup, plural: "nodes" | "namespaces", revision?: number): string[] {
-  const prefix = `/registry/core/${plural}/`;
+export function namesIn(backup: Backup, plural: "nodes" | "namespaces", revision?: number): string[] {
+  return namesUnder(backup, `/registry/core/${plural}/`, revision);
+}
+
+/** The names of the agents that had a record, with or without a Node. */
+export function agentsIn(backup: Backup, revision?: number): string[] {
+  return namesUnder(backup, "/wherry/agents/members/", revision);
+}
+
+function namesUnder({ manifest, snapshot }: Backup, prefix: string, revision: number | undefined): string[] {
   const heads = headsAt(snapshot, checkRevision(manifest, revision));
   return heads.flatMap(({ name }) => (name.startsWith(prefix) ? [name.slice(prefix.length)] : []));
 }

@@ -30,6 +30,7 @@ import { displayName } from "../../volumes/restore/placement.ts";
 import { savedInventoryInput } from "../../volumes/restore/saved_inventory.ts";
 import { spaceNeeded } from "../../volumes/restore/space.ts";
 import type { Cli } from "../cli.ts";
+import { describeCredentials } from "./restored_credentials.ts";
 
 export interface ClusterRestoreFlags {
   readonly dataDir: string;
@@ -73,6 +74,7 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   for (const { image, time, backup } of images) await cli.print(`  image ${image}: from ${time} (${backup})`);
   await warnOfGaps(cli, plan);
   await warnOfPaths(cli, plan, unsaved, dataDir);
+  const credentials = describeCredentials(backup, revision, env);
   const settings = Object.entries(manifest.settings).filter(([name, value]) => usual[name] !== value);
   const files = {
     [clusterPlanFile]: encodeClusterPlan(plan),
@@ -88,6 +90,7 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
     await cli.print(
       `Nodes in the backup: ${restored.nodes.join(", ")}. On a new host, the server replaces every node that ${flags.starting ? "--restore-map-node" : "--map-node"} does not name, and uses the backup's data even if that node has survived. On one of these nodes, it waits for the others; if one is permanently lost, run: wherry delete node NAME`,
     );
+  for (const line of credentials) await cli.print(line);
   if (flags.starting) return;
   const flagsOfUp = settings.map(([name, value]) => ` --${name} ${value}`).join("");
   await cli.print(`To start the server, run: wherry up --data-dir ${dataDir}${flagsOfUp}`);

@@ -126,7 +126,11 @@ async function rejectTakenName(sources: NameSources, name: string, publicKey: st
   if (recorded === name) return;
   const problem = await readNameProblem(sources, { name, role: "server", publicKey });
   if (problem === undefined) return;
-  throw new ConfigError(recorded ? `Cannot rename the server "${recorded}": ${problem}` : problem);
+  const message = recorded ? `Cannot rename the server "${recorded}": ${problem}` : problem;
+  // As after a restore on an agent's host.
+  const isAlone = sources.cluster?.members().length === 1;
+  const advice = ". That command needs a running server, so start this server with another --node-name first";
+  throw new ConfigError(isAlone ? message + advice : message);
 }
 
 /** Without its --datastore-endpoint, or its store, a server that was in a cluster would take an empty one for it, and its pods for strangers. */

@@ -1,5 +1,8 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { MemberGrant } from "../../api/cluster_service.ts";
+import { readArchive } from "../../backup/archive.ts";
+import { describeCredentials } from "../../cli/backup/restored_credentials.ts";
+import { bodyChunks } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
 import { declaredTaintsAnnotation } from "../../kinds/core/declared_taints.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
@@ -201,6 +204,15 @@ describe("pod CIDRs", () => {
 });
 
 describe("names", () => {
+  test("the only server is told to start under another name before it removes an agent", () =>
+    simulate(34, async (sim) => {
+      const { n1, agent, outcome } = await cluster(sim, 1);
+      await agent(1);
+      n1.kill();
+      Object.assign(n1.config, { nodeName: "a1" });
+      expect(await outcome(n1.start())).toContain("start this server with another --node-name first");
+    }));
+
   test("a server cannot restart under the name of another node, but can under a free one", () =>
     simulate(6, async (sim) => {
       const { n1, servers, agent, outcome, up } = await cluster(sim, 3);
@@ -364,11 +376,31 @@ test("an agent cannot publish the address of another node, a pod or a Service, u
       for (const address of [n1.address, other.address, `::ffff:${n1.address}`, "10.42.0.7", "10.43.0.10", "127.0.0.1"])
         expect(await publish(address, type)).toContain("cannot use the address");
     expect(await publish("192.0.2.200")).toBe("ok");
-    // As after a new DHCP lease: a node that is off still lists the address from which the agent connects.
+    // Agents behind different NAT gateways share a private address.
+    const annotate = { metadata: { annotations: { "wherry.io/wireguard-roaming": "true" } } };
     other.kill();
+    expect(await publish("192.168.1.10", "InternalIP", admin, "a2")).toBe("ok");
+    expect(await publish("192.168.1.10")).toContain('node "a2" has it');
+    await now(admin.patch(nodeKind, { name: "a2" }, mergePatch, annotate));
+    expect(await publish("192.168.1.10")).toBe("ok");
+    expect(await publish(other.address, "InternalIP", admin, "a2")).toBe("ok");
+    expect(await publish(other.address)).toContain('node "a2" has it');
+    // As after a new DHCP lease: a node that is off still lists the address from which the agent connects.
     expect(await publish(worker.address, "InternalIP", admin, "a2")).toBe("ok");
     expect(await publish(worker.address)).toBe("ok");
     expect((await now(admin.get(nodeKind, { name: "a1" }))).status.addresses?.[0]?.address).toBe(worker.address);
+  }));
+
+test("a restore names the agents and the unexpired join tokens that it brings back", () =>
+  simulate(35, async (sim) => {
+    const { agent, http, joinToken, now } = await cluster(sim, 1);
+    await agent(1);
+    const backup = await now(readArchive("backup", bodyChunks((await http("/wherry/v1/backup")).body)));
+    const [tokens, agents] = describeCredentials(backup, undefined, sim);
+    expect(tokens).toContain(joinToken.split(".")[2] ?? "its ID");
+    expect(agents).toContain("these agents: a1.");
+    const later = { random: sim.random, clock: { now: () => sim.clock.now() + 30 * 86_400_000 } };
+    expect(describeCredentials(backup, undefined, later)).toEqual([agents ?? ""]);
   }));
 
 test("the kubelet port rejects an agent's certificate", () =>

@@ -1,0 +1,47 @@
+/** Names the join tokens and agents that a restored cluster accepts, because some may have been revoked since. */
+import { z } from "zod";
+import type { Backup } from "../../backup/archive.ts";
+import { agentsIn, objectsOf } from "../../backup/objects.ts";
+import type { Env } from "../../env/env.ts";
+import {
+  bootstrapTokenNamespace,
+  bootstrapTokenType,
+  joinRolesOf,
+  tokenField,
+} from "../../kinds/core/bootstrap_token.ts";
+
+const TokenSecret = z.object({ type: z.literal(bootstrapTokenType), data: z.record(z.string(), z.string()) });
+
+/** Returns lines to print. */
+export function describeCredentials(
+  backup: Backup,
+  revision: number | undefined,
+  { clock, random }: Pick<Env, "random"> & { readonly clock: Pick<Env["clock"], "now"> },
+): string[] {
+  const tokens = systemObjects(backup, revision, random).flatMap(({ plural, object }) => {
+    const parsed = TokenSecret.safeParse(object);
+    if (plural !== "secrets" || !parsed.success) return [];
+    const secret = { metadata: {}, ...parsed.data };
+    const hasExpired = Date.parse(tokenField(secret, "expiration")) <= clock.now();
+    return hasExpired || joinRolesOf(secret).length === 0 ? [] : [tokenField(secret, "token-id")];
+  });
+  const line = (what: string, names: readonly string[], advice: string) =>
+    names.length === 0 ? [] : [`The restored cluster accepts these ${what}: ${names.join(", ")}. ${advice}`];
+  return [
+    ...line("join tokens", tokens, "If you revoked one after the backup, repeat that: wherry token revoke ID"),
+    ...line(
+      "agents",
+      agentsIn(backup, revision),
+      "If you removed one after the backup, repeat that: wherry member remove NAME",
+    ),
+  ];
+}
+
+function systemObjects(backup: Backup, revision: number | undefined, random: Env["random"]) {
+  try {
+    return objectsOf(backup, bootstrapTokenNamespace, revision, random).objects;
+  } catch {
+    // One unreadable object must not prevent the restore of a cluster.
+    return [];
+  }
+}
