@@ -339,6 +339,37 @@ test.each(comebacks)("%s does not merge into a namespace that was created again 
   }),
 );
 
+test.each(comebacks)("%s does not give the old users a namespace that has other objects by now", (command) =>
+  simulate(1, async (sim) => {
+    const { wherry, fails, remove, backUp } = await project(sim, named("data"));
+    await wherry("create rolebinding alice -n shop --clusterrole edit --user alice");
+    await wherry("create secret generic password -n shop --from-literal a=b");
+    await backUp();
+    await remove("namespace/shop");
+    await wherry("create namespace shop");
+    await wherry("create secret generic password -n shop --from-literal a=b");
+    await wherry("create secret generic payroll -n shop --from-literal a=b");
+    expect(await fails(command)).toContain("secrets/payroll. These old users would get access to them: User alice");
+    await wherry("delete secret payroll -n shop");
+    expect(await wherry(command)).toContain("rolebindings/alice");
+  }),
+);
+
+test("a copy does not merge into another team's namespace, and can be repeated", () =>
+  simulate(1, async (sim) => {
+    const { wherry, fails, backUp } = await project(sim, named("data"));
+    await wherry("create rolebinding app -n shop --clusterrole view --serviceaccount shop:app");
+    await backUp();
+    await wherry("create namespace blog");
+    await wherry("create rolebinding bob -n blog --clusterrole edit --user bob");
+    const copyTo = (name: string) => `restore /mnt/backups -n shop --new-name ${name}`;
+    expect(await fails(copyTo("blog"))).toContain("blog already exists, and has users");
+    expect(await wherry("get pvc -n blog -o name")).toBe("");
+    await wherry(copyTo("copy"));
+    await wherry(copyTo("copy"));
+    await wherry(`${copyTo("blog")} --allow-new-users`);
+  }));
+
 test.each(comebacks)("%s names the hosts and ports that another namespace has taken", (command) =>
   simulate(1, async (sim) => {
     const { wherry, remove, backUp } = await project(sim, named("data"));

@@ -1,7 +1,10 @@
 /** Compares a namespace that comes back, from a backup or the trash, with the present owners of its names. */
 import type { RestorableObject } from "../../backup/restored_objects.ts";
 import type { Client } from "../../client/client.ts";
+import { deploymentKind } from "../../kinds/apps/deployment.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { secretKind } from "../../kinds/core/secret.ts";
 import { heldPortsOf, portName } from "../../kinds/core/service/held_ports.ts";
 import { serviceKind } from "../../kinds/core/service.ts";
 import type { Observed } from "../../kinds/kind.ts";
@@ -9,22 +12,36 @@ import { StatusError } from "../../kinds/meta/status_error.ts";
 import { recordedHosts, shareHostsAnnotation } from "../../kinds/networking/host_record.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { type RoleBinding, roleBindingKind } from "../../kinds/rbac/role_binding.ts";
+import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { metadataOf } from "../trash/undeleted_objects.ts";
 
+type Listing<T> = Promise<{ readonly items: readonly T[] }>;
+
 /** A namespace's own users can restore its objects, but may be unable to list these kinds. */
-async function visible<T>(listing: Promise<{ readonly items: readonly T[] }>): Promise<readonly T[]> {
+async function visibleOrUndefined<T>(listing: Listing<T>): Promise<readonly T[] | undefined> {
   try {
     return (await listing).items;
   } catch (error) {
-    if (error instanceof StatusError && error.code === 403) return [];
+    if (error instanceof StatusError && error.code === 403) return undefined;
     throw error;
   }
 }
+
+const visible = async <T>(listing: Listing<T>): Promise<readonly T[]> => (await visibleOrUndefined(listing)) ?? [];
 
 const subjectsOf = ({ metadata, subjects }: Observed<RoleBinding>): string[] =>
   (subjects ?? []).map(({ kind, namespace, name }) =>
     kind === "ServiceAccount" ? `${kind} ${namespace || metadata.namespace}/${name}` : `${kind} ${name}`,
   );
+
+function subjectsOnlyIn(bindings: readonly Observed<RoleBinding>[], others: readonly Observed<RoleBinding>[]) {
+  const known = new Set(others.flatMap(subjectsOf));
+  return bindings.flatMap((binding) =>
+    subjectsOf(binding)
+      .filter((subject) => !known.has(subject))
+      .map((subject) => `${subject} (rolebinding/${binding.metadata.name})`),
+  );
+}
 
 /**
  * Why the saved objects must not go into the namespace that has their name now, or undefined if they may. The UID alone
@@ -34,21 +51,42 @@ export async function whyOtherUsers(
   client: Client,
   namespace: string,
   saved: readonly RestorableObject[],
+  isCopy = false,
 ): Promise<string | undefined> {
   const ofKind = ({ plural, apiVersion }: { readonly plural: string; readonly apiVersion: string }) =>
     saved.filter((each) => each.plural === plural && each.object.apiVersion === apiVersion);
   // Sound: the objects came from the API.
   const before = ofKind(roleBindingKind).map(({ object }) => object as unknown as Observed<RoleBinding>);
-  const known = new Set(before.flatMap(subjectsOf));
-  const added = (await visible(client.listAll(roleBindingKind, { namespace }))).flatMap((binding) =>
-    subjectsOf(binding)
-      .filter((subject) => !known.has(subject))
-      .map((subject) => `${subject} (rolebinding/${binding.metadata.name})`),
-  );
-  if (added.length === 0) return undefined;
+  // A caller that cannot list RoleBindings cannot restore them either.
+  const present = await visibleOrUndefined(client.listAll(roleBindingKind, { namespace }));
+  if (present === undefined) return undefined;
+  const added = subjectsOnlyIn(present, before);
+  const ownAccount = `ServiceAccount ${namespace}/`;
+  const returning = subjectsOnlyIn(before, present).filter((subject) => !subject.startsWith(ownAccount));
+  const exposed = added.length === 0 && returning.length > 0 ? await newObject(client, namespace, saved) : undefined;
+  if (added.length === 0 && exposed === undefined) return undefined;
   const { uid } = (await client.get(namespaceKind, { name: namespace })).metadata;
   if (ofKind(namespaceKind).some(({ object }) => metadataOf(object).uid === uid)) return undefined;
-  return `the namespace ${namespace} was created again, and has users that the old one did not have: ${added.join(", ")}. They would get the old Secrets and data, and the old users would get theirs. If that is intended, add --allow-new-users`;
+  const problem =
+    exposed === undefined
+      ? `has users that the old one did not have: ${added.join(", ")}. They would get the old Secrets and data, and the old users would get theirs`
+      : `has objects that the old one did not have, such as ${exposed}. These old users would get access to them: ${returning.join(", ")}`;
+  return `the namespace ${namespace} ${isCopy ? "already exists" : "was created again"}, and ${problem}. If that is intended, add --allow-new-users`;
+}
+
+/** An object that shows that the namespace is in use, and is not just a reinstall of the saved one. */
+async function newObject(client: Client, namespace: string, saved: readonly RestorableObject[]) {
+  const known = new Set(saved.map(({ plural, object }) => `${plural}/${metadataOf(object).name}`));
+  const claims = await visible(client.listAll(persistentVolumeClaimKind, { namespace }));
+  const present = {
+    secrets: await visible(client.listAll(secretKind, { namespace })),
+    // The claim of an image volume gets a new name at every install.
+    persistentvolumeclaims: claims.filter((claim) => imageVolumeOf(claim) === undefined),
+    deployments: await visible(client.listAll(deploymentKind, { namespace })),
+  };
+  return Object.entries(present)
+    .flatMap(([plural, items]) => items.map(({ metadata }) => `${plural}/${metadata.name}`))
+    .find((label) => !known.has(label));
 }
 
 /** Warnings about the namespace's Ingress hosts and load balancer ports that other namespaces hold. */

@@ -66,9 +66,12 @@ export async function planNamespaceRestore(
     volumes: objectsOfKind(volumes, persistentVolumeKind),
   };
   await checkNotTerminating(client, namespace, claimNames);
-  const otherUsers = isCopy || options.allowNewUsers ? undefined : await whyOtherUsers(client, namespace, originals);
+  const saved = originals.map((each) => inNamespace(each, original, namespace));
+  const otherUsers = options.allowNewUsers ? undefined : await whyOtherUsers(client, namespace, saved, isCopy);
   if (otherUsers !== undefined)
-    throw new BackupError(`nothing was restored: ${otherUsers}. To restore beside it, use --new-name`);
+    throw new BackupError(
+      `nothing was restored: ${otherUsers}. To restore beside it, use --new-name with an unused name`,
+    );
   if (!isCopy && !options.allowSecondWriter) await checkOnlyWriter(context, backup, revision, namespace, originals);
   const origin = await readOrigin(client, backup);
   const request = { ...options, namespace: original, revision, newName: isCopy ? namespace : undefined };
