@@ -1,5 +1,6 @@
 /** Tests the first start of a restored cluster that had a server and an agent. */
 import { expect, setDefaultTimeout, test } from "bun:test";
+import { parseBackupName } from "../../backup/names.ts";
 import { sleep } from "../../env/clock.ts";
 import { runWherry } from "../command_line.ts";
 import { agentOf, firstServer } from "../fleet.ts";
@@ -237,7 +238,8 @@ test("status reports the backup that was restored", () =>
     agent.cutPower();
     await restoreStore();
     const { stdout } = await run("status");
-    expect(stdout).toContain(`last taken ${data.last}`);
+    // Not `data.last`, the start of the run: simulated time can pass while a module is loaded.
+    expect(stdout).toContain(`last taken ${parseBackupName(data.file)?.created}`);
     expect(stdout.match(/, backed up \S+ ago/g)).toHaveLength(4);
   }));
 
