@@ -33,6 +33,11 @@ export function reportAnnotations({ ports, networks, otherAddresses = [] }: Host
   return {
     [portsAnnotation]: ports.join(),
     [networksAnnotation]: networks.join(),
-    [addressesAnnotation]: otherAddresses.join(),
+    ...(otherAddresses.length > 0 && { [addressesAnnotation]: otherAddresses.join() }),
   };
+}
+
+/** The annotations for a merge patch that replaces an earlier report. */
+export function reportPatch(report: HostReport): Record<string, string | null> {
+  return { [addressesAnnotation]: null, ...reportAnnotations(report) };
 }

@@ -1,7 +1,7 @@
 import type { Client } from "../../client/client.ts";
 import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
-import { type HostReport, hostReportOf, reportAnnotations } from "../../kinds/core/host_report.ts";
+import { type HostReport, hostReportOf, reportPatch } from "../../kinds/core/host_report.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 
 interface ListeningPort {
@@ -77,7 +77,7 @@ export async function runHostReport(options: HostReportOptions, signal: AbortSig
         ...(otherAddresses.length > 0 && { otherAddresses }),
       };
       if (JSON.stringify(report) !== told) {
-        const body = { metadata: { annotations: reportAnnotations(report) } };
+        const body = { metadata: { annotations: reportPatch(report) } };
         await client.patch(nodeKind, { name: nodeName }, "application/merge-patch+json", body);
         told = JSON.stringify(report);
       }
