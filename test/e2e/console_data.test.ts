@@ -176,10 +176,14 @@ ui.test("a user of one namespace sees only its volumes and trash, and no backups
   ]);
   await open("data/volumes", page);
   await shows(page.getByRole("row"), "orders");
+  // The trash holds the volume of the earlier namespace of this name, which only administrators see.
   await open("data/trash", page);
-  await button("Purge", page).click();
-  await confirm("Purge", "shop", page);
-  await shows(alert(page), "Only cluster administrators can change the trash");
+  await shows(main(page), "The trash is empty");
+  const [{ id }] = JSON.parse(await kubectl(["get", "--raw", "/wherry/v1/data/trash"])).items;
+  const purge = ["create", "--raw", "/wherry/v1/data/trash/purge", "-f", "-"];
+  await expect(kubectl([...purge, "--as=system:serviceaccount:default:clerk"], { id })).rejects.toThrow(
+    "Only cluster administrators can change the trash",
+  );
 });
 
 ui.test("the trash is purged after a typed confirmation, and a namespace is undeleted (needs restic)", async () => {
