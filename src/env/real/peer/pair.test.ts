@@ -30,7 +30,7 @@ test("the side that decides uses the first connection, and drops a second one wh
   expect(ours.inUse).toBe(one);
 });
 
-test("a connection that gives no sign of life is replaced by the one that waits, after three ticks", () => {
+test("a connection that stops responding is replaced by the one that waits, after three ticks", () => {
   const { said, make, pair: ours } = pair(true);
   ours.greeted(make("c1"));
   ours.greeted(make("c2"));

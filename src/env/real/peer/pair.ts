@@ -25,10 +25,11 @@ export interface PairActions<C extends Candidate> {
 const probeLimitTicks = 3;
 
 /**
- * Which of the connections with one peer is in use. Both sides may dial, at the same time too, and one may have noticed the end
- * of a connection that the other still believes in. So one side decides, the one with the lower key, and says so over the
- * connection that it chooses; the other follows. A connection in use is replaced only if it gives no sign of life,
- * or if the peer has restarted on the same host: two that dial each other at once keep the first and lose nothing, and a clone cannot displace its original.
+ * Selects the connection to use with one peer. Both sides may dial, even at the same time, and one may notice a closed
+ * connection before the other does. The side with the lower key therefore decides, and announces its choice on the
+ * chosen connection. A connection in use is replaced only if it stops responding, or if the peer has restarted on the
+ * same host. Peers that dial each other at once thus keep the first connection and lose nothing, and a clone cannot
+ * displace its original.
  */
 export class Pair<C extends Candidate> {
   readonly #decides: boolean;
