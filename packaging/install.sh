@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs Wherry on a server with Docker: the executable, man page, shell completion and systemd unit. Lists the changes
-# and asks before making them. Run it from an unpacked archive, or pass one: install.sh wherry-VERSION-linux-amd64.tar.xz.
+# and asks before making them. Run it from an unpacked archive, or pass one: install.sh wherry-VERSION-linux-ARCH.tar.xz.
 # It needs no internet access. `wherry uninstall` removes everything that it installs.
 set -eu
 
@@ -10,7 +10,7 @@ Usage: install.sh [FLAGS] [ARCHIVE]
 
 Install the Wherry executable, man page, shell completion and systemd unit.
 
-ARCHIVE is the path or https URL of wherry-VERSION-linux-amd64.tar.xz (default: the files in this script's directory).
+ARCHIVE is the path or https URL of wherry-VERSION-linux-ARCH.tar.xz (default: the files in this script's directory).
 
 Flags:
   -y, --yes       Do not ask for confirmation
@@ -41,7 +41,13 @@ while [ $# -gt 0 ]; do
   shift
 done
 
-[ "$(uname -s) $(uname -m)" = "Linux x86_64" ] || fail "Wherry requires Linux on x86-64, but this host is $(uname -s) on $(uname -m)"
+case "$(uname -s) $(uname -m)" in
+  'Linux x86_64') arch=amd64 ;;
+  'Linux aarch64') arch=arm64 ;;
+  *) fail "Wherry requires Linux on amd64 (x86_64) or arm64 (aarch64), but this host is $(uname -s) on $(uname -m)" ;;
+esac
+# Some boards run a 32-bit system on a 64-bit kernel.
+[ "$(getconf LONG_BIT 2>/dev/null)" != 32 ] || fail "Wherry requires a 64-bit operating system, but this one is 32-bit; install its $arch edition"
 [ -n "$root" ] || [ -n "$dry" ] || [ "$(id -u)" = 0 ] || fail "installation requires root; run this script with sudo"
 
 scratch=$(mktemp -d)
@@ -62,9 +68,16 @@ if [ -n "$archive" ]; then
   source=$scratch/unpacked
 fi
 for file in wherry wherry.service wherry.1 completion/bash completion/zsh completion/fish; do
-  [ -f "$source/$file" ] || fail "$file is missing from $source; pass the path of wherry-VERSION-linux-amd64.tar.xz"
+  [ -f "$source/$file" ] || fail "$file is missing from $source; pass the path of wherry-VERSION-linux-$arch.tar.xz"
 done
-version=$("$source/wherry" version --client) || fail "the executable does not run on this host; for a CPU without AVX2, build it with ./scripts/build.sh --baseline"
+# Read e_machine from the ELF header instead of running the file, because the host may emulate other architectures.
+case $(od -An -tx1 -j18 -N2 "$source/wherry" 2>/dev/null) in
+  ' 3e 00') built_for=amd64 ;;
+  ' b7 00') built_for=arm64 ;;
+  *) built_for=$arch ;;
+esac
+[ "$built_for" = "$arch" ] || fail "this executable is for $built_for, but this host is $arch, so nothing was installed; use wherry-VERSION-linux-$arch.tar.xz"
+version=$("$source/wherry" version --client) || fail "the executable does not run on this host; it needs glibc, and on amd64 a CPU with AVX2; for an older CPU, build it with ./scripts/build.sh --baseline"
 
 echo "Running preflight checks"
 if ! "$source/wherry" doctor --before-install; then

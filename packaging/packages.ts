@@ -1,9 +1,10 @@
 /** Packages the executable, systemd unit, man page, completions and notices as a .deb and a .tar.xz. */
 import { execFileSync } from "node:child_process";
-import { chmodSync, cpSync, mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
+import { type Architecture, executableArchitecture } from "../src/env/architecture.ts";
 import { systemdUnit } from "./systemd_unit.ts";
 
 const shells = {
@@ -13,9 +14,9 @@ const shells = {
 };
 
 /** For dpkg, a tilde marks a version that comes before its release. */
-const control = (version: string, kilobytes: number) => `Package: wherry
+const control = (version: string, architecture: Architecture, kilobytes: number) => `Package: wherry
 Version: ${version.replace("-", "~")}
-Architecture: amd64
+Architecture: ${architecture}
 Maintainer: The Wherry project
 Installed-Size: ${kilobytes}
 Depends: nftables, iproute2, util-linux
@@ -33,9 +34,11 @@ function put(path: string, content: string | Uint8Array): void {
   writeFileSync(path, content);
 }
 
-/** Writes the .deb, the .tar.xz and SHA256SUMS into `directory`, and returns their paths in that order. */
-export function writePackages(executable: string, directory = dirname(executable)): string[] {
-  const output = (...args: string[]) => execFileSync(executable, args, { encoding: "utf8", maxBuffer: 1 << 24 });
+/** Writes the .deb and the .tar.xz of `executable`. `native` is the same build for this host, which can be run. */
+function writeDebAndArchive(executable: string, native: string, directory: string): string[] {
+  const architecture = executableArchitecture(readFileSync(executable));
+  if (architecture === undefined) throw new Error(`${executable} is not an executable for amd64 or arm64`);
+  const output = (...args: string[]) => execFileSync(native, args, { encoding: "utf8", maxBuffer: 1 << 24 });
   const scratch = mkdtempSync(join(tmpdir(), "wherry-packages-"));
   try {
     const fullVersion: string = JSON.parse(output("version", "--client", "-o", "json")).clientVersion.version;
@@ -49,11 +52,11 @@ export function writePackages(executable: string, directory = dirname(executable
     put(join(deb, "usr/share/doc/wherry/copyright"), notices);
     put(join(deb, "usr/share/man/man1/wherry.1.gz"), gzipSync(output("manual")));
     for (const [shell, path] of Object.entries(shells)) put(join(deb, "usr/share", path), output("completion", shell));
-    put(join(deb, "DEBIAN/control"), control(fullVersion, Math.ceil(statSync(executable).size / 1024)));
-    const debian = join(directory, `wherry_${version}_amd64.deb`);
+    put(join(deb, "DEBIAN/control"), control(fullVersion, architecture, Math.ceil(statSync(executable).size / 1024)));
+    const debian = join(directory, `wherry_${version}_${architecture}.deb`);
     execFileSync("dpkg-deb", ["--build", "--root-owner-group", "-Zxz", "-z1", deb, debian], { stdio: "pipe" });
 
-    const name = `wherry-${version}-linux-amd64`;
+    const name = `wherry-${version}-linux-${architecture}`;
     const tree = join(scratch, name);
     mkdirSync(tree);
     cpSync(executable, join(tree, "wherry"));
@@ -66,12 +69,31 @@ export function writePackages(executable: string, directory = dirname(executable
     const archive = join(directory, `${name}.tar.xz`);
     const options = { env: { ...process.env, XZ_OPT: "-1 -T0" }, stdio: "pipe" } as const;
     execFileSync("tar", ["-C", scratch, "--owner=0", "--group=0", "-cJf", archive, name], options);
-
-    // Relative names, so that `sha256sum --check` works wherever the files are downloaded to.
-    const checksums = join(directory, "SHA256SUMS");
-    writeFileSync(checksums, execFileSync("sha256sum", [basename(debian), basename(archive)], { cwd: directory }));
-    return [debian, archive, checksums];
+    return [debian, archive];
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
+}
+
+/**
+ * Writes the .deb and the .tar.xz of each executable, and then SHA256SUMS, into `directory`. Returns their paths in
+ * that order. `foreign` lists the same build for other architectures.
+ */
+export function writePackages(
+  executable: string,
+  directory = dirname(executable),
+  foreign: readonly string[] = [],
+): string[] {
+  const packages = [executable, ...foreign].flatMap((path) => writeDebAndArchive(path, executable, directory));
+  // Relative names, so that `sha256sum --check` works wherever the files are downloaded to.
+  const checksums = join(directory, "SHA256SUMS");
+  writeFileSync(
+    checksums,
+    execFileSync(
+      "sha256sum",
+      packages.map((path) => basename(path)),
+      { cwd: directory },
+    ),
+  );
+  return [...packages, checksums];
 }

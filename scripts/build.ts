@@ -1,7 +1,9 @@
 /**
- * Builds the executable dist/wherry: `bun scripts/build.ts [--baseline] [--packages] [--outfile FILE]`. `--baseline`
- * uses a runtime for CPUs without AVX2, which Bun downloads from the npm registry. `--packages` also writes a .deb, a
- * .tar.xz and SHA256SUMS. `--version VERSION` overrides the version that is derived from git.
+ * Builds the executable dist/wherry: `bun scripts/build.ts [--arch ARCH] [--baseline] [--packages] [--outfile FILE]`.
+ * - `--arch` is amd64 or arm64. If it is not the host's architecture, the output is dist/wherry-linux-ARCH.
+ * - `--baseline` uses a runtime for amd64 CPUs without AVX2, which Bun downloads from the npm registry.
+ * - `--packages` also writes a .deb, a .tar.xz and SHA256SUMS, for the host's architecture and for ARCH.
+ * - `--version VERSION` overrides the version that is derived from git.
  */
 import {
   cpSync,
@@ -19,21 +21,43 @@ import { dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import type { BunPlugin } from "bun";
 import { buildVersion } from "../packaging/build_version.ts";
+import { unpackBunRuntime } from "../packaging/bun_runtime.ts";
 import { collectNotices } from "../packaging/notices.ts";
 import { writePackages } from "../packaging/packages.ts";
+import { type Architecture, parseArchitecture, processArchitecture } from "../src/env/architecture.ts";
 import { bundleConsole } from "../src/server/process/bundled_console.ts";
 import { version as release } from "../src/server/version.ts";
 
 const root = join(import.meta.dirname, "..");
 const { values } = parseArgs({
   options: {
+    arch: { type: "string" },
     baseline: { type: "boolean", default: false },
     packages: { type: "boolean", default: false },
     outfile: { type: "string" },
     version: { type: "string" },
   },
 });
-const outfile = resolve(values.outfile ?? join(root, "dist", "wherry"));
+
+function usageError(message: string): never {
+  console.error(`error: ${message}`);
+  process.exit(2);
+}
+
+const host = processArchitecture();
+const target =
+  parseArchitecture(values.arch ?? host) ?? usageError(`--arch must be amd64 or arm64, not "${values.arch}"`);
+const nameOf = (architecture: Architecture) => (architecture === host ? "wherry" : `wherry-linux-${architecture}`);
+const outfile = resolve(values.outfile ?? join(root, "dist", nameOf(target)));
+const outfiles = new Map([[target, outfile]]);
+// Packaging runs the host's executable to get the man page and the completions.
+const hostOutfile = target === host ? outfile : join(dirname(outfile), nameOf(host));
+if (values.packages && target !== host) {
+  if (hostOutfile === outfile)
+    usageError(`--packages writes the ${host} executable to ${outfile}; use another --outfile`);
+  outfiles.set(host, hostOutfile);
+}
+if (values.baseline && !outfiles.has("amd64")) usageError("--baseline applies only to amd64");
 
 /**
  * Parts of dockerode that Wherry never calls (Docker over SSH, BuildKit's sessions) bring half of the memory and of the
@@ -67,30 +91,23 @@ function neededPackages(): string[] {
     .map(([path]) => path);
 }
 
-// Paths of the sources end up in the executable: they must not be this machine's.
-const directory = mkdtempSync(join(tmpdir(), "wherry-build-"));
-try {
+function runtimeFor(architecture: Architecture, directory: string): Bun.CompileBuildOptions {
+  if (values.baseline && architecture === "amd64") return { target: "bun-linux-x64-baseline" };
+  if (architecture === host) return {};
+  return {
+    target: architecture === "amd64" ? "bun-linux-x64" : "bun-linux-arm64",
+    executablePath: unpackBunRuntime(root, architecture, join(directory, "runtime")),
+  };
+}
+
+async function compile(directory: string, architecture: Architecture, outfile: string): Promise<void> {
   const startedAt = performance.now();
-  cpSync(join(root, "src"), join(directory, "src"), { recursive: true });
-  for (const file of ["package.json", "tsconfig.json"]) cpSync(join(root, file), join(directory, file));
-  const version = JSON.stringify(values.version ?? buildVersion(root, release));
-  writeFileSync(join(directory, "src/server/version.ts"), `export const version = ${version};\n`);
-  const packages = neededPackages();
-  for (const path of packages) cpSync(join(root, path), join(directory, path), { recursive: true });
-  const notices = JSON.stringify(collectNotices(root, packages));
-  writeFileSync(join(directory, "src/cli/notices.ts"), `export const notices: string | undefined = ${notices};\n`);
-  const app = JSON.stringify(await bundleConsole());
-  writeFileSync(
-    join(directory, "src/console/app_files.ts"),
-    `export type AppFiles = Readonly<Record<string, string>>;\nexport const builtApp: AppFiles | undefined = ${app};\n`,
-  );
-  process.chdir(directory);
   const built = join(directory, "wherry");
   const result = await Bun.build({
     entrypoints: ["./src/main.ts"],
     compile: {
       outfile: built,
-      ...(values.baseline ? { target: "bun-linux-x64-baseline" } : {}),
+      ...runtimeFor(architecture, directory),
       // Otherwise Bun reads these files from the working directory. A project's .env would count as the shell's
       // variables and override --env-file, and a bunfig.toml could run a script.
       autoloadDotenv: false,
@@ -114,8 +131,29 @@ try {
   renameSync(`${outfile}.new`, outfile);
   const megabytes = (statSync(outfile).size / 1e6).toFixed(1);
   console.log(`${outfile}: ${megabytes} MB, built in ${Math.round(performance.now() - startedAt)} ms`);
+}
+
+// Paths of the sources end up in the executable: they must not be this machine's.
+const directory = mkdtempSync(join(tmpdir(), "wherry-build-"));
+try {
+  cpSync(join(root, "src"), join(directory, "src"), { recursive: true });
+  for (const file of ["package.json", "tsconfig.json"]) cpSync(join(root, file), join(directory, file));
+  const version = JSON.stringify(values.version ?? buildVersion(root, release));
+  writeFileSync(join(directory, "src/server/version.ts"), `export const version = ${version};\n`);
+  const packages = neededPackages();
+  for (const path of packages) cpSync(join(root, path), join(directory, path), { recursive: true });
+  const notices = JSON.stringify(collectNotices(root, packages));
+  writeFileSync(join(directory, "src/cli/notices.ts"), `export const notices: string | undefined = ${notices};\n`);
+  const app = JSON.stringify(await bundleConsole());
+  writeFileSync(
+    join(directory, "src/console/app_files.ts"),
+    `export type AppFiles = Readonly<Record<string, string>>;\nexport const builtApp: AppFiles | undefined = ${app};\n`,
+  );
+  process.chdir(directory);
+  for (const [architecture, path] of outfiles) await compile(directory, architecture, path);
 } finally {
   process.chdir(root);
   rmSync(directory, { recursive: true, force: true });
 }
-if (values.packages) for (const path of writePackages(outfile)) console.log(path);
+if (values.packages)
+  for (const path of writePackages(hostOutfile, dirname(outfile), target === host ? [] : [outfile])) console.log(path);

@@ -1,6 +1,7 @@
 /** Reads information about the host. Implements the interface in node/host.ts. */
 import { mkdir, readdir, readFile, statfs } from "node:fs/promises";
-import { arch, cpus, hostname, release, totalmem } from "node:os";
+import { cpus, hostname, release, totalmem } from "node:os";
+import { processArchitecture } from "../../architecture.ts";
 
 async function textOf(...paths: string[]): Promise<string> {
   for (const path of paths) {
@@ -33,8 +34,6 @@ async function hugePages() {
   return (await Promise.all(pools)).filter(({ pageBytes }) => pageBytes > 0);
 }
 
-const goArchitecture: Readonly<Record<string, string>> = { x64: "amd64", arm64: "arm64", ia32: "386" };
-
 export async function readHostInfo(dataDir: string) {
   await mkdir(dataDir, { recursive: true, mode: 0o700 });
   const [release_, machineId, systemUuid, bootId, hosts, resolver, appArmor, storage] = await Promise.all([
@@ -53,7 +52,7 @@ export async function readHostInfo(dataDir: string) {
     storageBytes: storage.blocks * storage.bsize,
     hugePages: await hugePages(),
     hasAppArmor: appArmor === "Y",
-    architecture: goArchitecture[arch()] ?? arch(),
+    architecture: processArchitecture(),
     osImage: /^PRETTY_NAME="?([^"\n]*)"?$/m.exec(release_)?.[1] ?? "Linux",
     kernelVersion: release(),
     machineId,

@@ -1,0 +1,27 @@
+import { expect, test } from "bun:test";
+import { closeSync, openSync, readSync } from "node:fs";
+import { pauseProgram } from "../node/docker/pause_image.ts";
+import { elfHeaderBytes, executableArchitecture, parseArchitecture, processArchitecture } from "./architecture.ts";
+
+test("an architecture is recognised by Go's, Node's and the kernel's name", () => {
+  expect(["amd64", "x64", "x86_64"].map(parseArchitecture)).toEqual(["amd64", "amd64", "amd64"]);
+  expect(["arm64", "aarch64"].map(parseArchitecture)).toEqual(["arm64", "arm64"]);
+  for (const name of ["arm", "armv7l", "386", "riscv64", ""]) expect(parseArchitecture(name)).toBeUndefined();
+});
+
+test("the ELF header gives the architecture of an executable", () => {
+  const header = new Uint8Array(elfHeaderBytes);
+  const fd = openSync(process.execPath, "r");
+  readSync(fd, header);
+  closeSync(fd);
+  expect(executableArchitecture(header)).toBe(processArchitecture());
+  expect(executableArchitecture(pauseProgram("amd64"))).toBe("amd64");
+  expect(executableArchitecture(pauseProgram("arm64"))).toBe("arm64");
+});
+
+test("a script, a short file, and a 32-bit, big-endian or RISC-V executable have no known architecture", () => {
+  const arm64 = pauseProgram("arm64");
+  const script = Buffer.from("#!/bin/sh\necho this is a script\n");
+  for (const file of [script, arm64.subarray(0, 19), arm64.with(4, 1), arm64.with(5, 2), arm64.with(18, 243)])
+    expect(executableArchitecture(file)).toBeUndefined();
+});

@@ -1,0 +1,43 @@
+/** The CPU architectures that Wherry is built for, and their names in other programs. */
+
+/** Named as in Go, which Kubernetes, Docker and Debian also do. Both are 64-bit and little-endian. */
+export type Architecture = "amd64" | "arm64";
+
+interface ArchitectureNames {
+  /** `process.arch`, also used in the names of npm packages. */
+  readonly node: string;
+  /** `uname -m`, also used in Debian's library directories. */
+  readonly machine: string;
+  /** `e_machine` in an ELF header. */
+  readonly elfMachine: number;
+}
+
+export const architectureNames: Readonly<Record<Architecture, ArchitectureNames>> = {
+  amd64: { node: "x64", machine: "x86_64", elfMachine: 62 },
+  arm64: { node: "arm64", machine: "aarch64", elfMachine: 183 },
+};
+
+export const architectures: readonly Architecture[] = ["amd64", "arm64"];
+
+/** Accepts Go's name, `process.arch` and `uname -m`. Returns undefined for any other architecture. */
+export function parseArchitecture(name: string): Architecture | undefined {
+  return architectures.find((one) => [one, architectureNames[one].node, architectureNames[one].machine].includes(name));
+}
+
+/** The architecture of this process. Throws on any other, where the kernel's constants are not known. */
+export function processArchitecture(): Architecture {
+  const architecture = parseArchitecture(process.arch);
+  if (architecture === undefined) throw new Error(`Wherry runs on amd64 and arm64, but this CPU is ${process.arch}`);
+  return architecture;
+}
+
+/** How much of a file `executableArchitecture` needs. */
+export const elfHeaderBytes = 20;
+
+/** Returns undefined if the file is not a 64-bit little-endian ELF file for one of the architectures. */
+export function executableArchitecture(header: Uint8Array): Architecture | undefined {
+  const identification = [0x7f, 0x45, 0x4c, 0x46, 2, 1];
+  if (header.length < elfHeaderBytes || identification.some((byte, at) => header[at] !== byte)) return undefined;
+  const machine = new DataView(header.buffer, header.byteOffset).getUint16(18, true);
+  return architectures.find((one) => architectureNames[one].elfMachine === machine);
+}
