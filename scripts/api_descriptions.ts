@@ -1,20 +1,20 @@
 /**
- * Generates the OpenAPI field descriptions from the published definitions: `bun scripts/api_descriptions.ts [--data
- * DIR]`. They are stored compressed, because they take a megabyte and only `kubectl explain` reads them.
+ * Generates the parts of the OpenAPI documents that the descriptors lack: `bun scripts/api_descriptions.ts`. These are
+ * the descriptions, the allowed values and the required fields. The descriptions are stored compressed, because they
+ * take a megabyte and only `kubectl explain` reads them.
  */
-import { readFileSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { parseArgs } from "node:util";
 import { brotliCompressSync, constants } from "node:zlib";
-import { z } from "zod";
+import { allKinds } from "../src/kinds/all.ts";
+import { reachableMessages } from "./kubernetes_api/gaps.ts";
+import { loadPublished } from "./kubernetes_api/published.ts";
 
-const { values } = parseArgs({ options: { data: { type: "string", default: "../shared/data" } } });
-const Described = z.object({ description: z.string().optional() });
-const Definitions = z.object({
-  definitions: z.record(z.string(), Described.extend({ properties: z.record(z.string(), Described).optional() })),
-});
-const source = join(values.data, "kubernetes-openapi-1.35.json");
-const { definitions } = Definitions.parse(JSON.parse(readFileSync(source, "utf8")));
+const { definitions, enums, release } = loadPublished();
+const directory = join(import.meta.dirname, "../src/api/http/openapi");
+const notice = (subject: string) =>
+  `${subject} of the Kubernetes ${release.replace("v0", "1")} API, unchanged, from its OpenAPI definitions. ` +
+  "Copyright The Kubernetes Authors. Licensed under the Apache License, Version 2.0 (see LICENSE).";
 
 /** By definition: its own text under "", those of its fields under their names. */
 const texts: Record<string, Record<string, string>> = {};
@@ -34,8 +34,15 @@ const packed = brotliCompressSync(plain, {
     [constants.BROTLI_PARAM_SIZE_HINT]: plain.length,
   },
 });
-const file = join(import.meta.dirname, "../src/api/http/openapi/descriptions.json");
-const notice =
-  "Descriptions of the Kubernetes 1.35 API, unchanged, out of its published OpenAPI definitions. Copyright The Kubernetes Authors. Licensed under the Apache License, Version 2.0 (see LICENSE).";
-writeFileSync(file, `${JSON.stringify({ notice, brotli: packed.toString("base64") }, undefined, 2)}\n`);
-console.log(`${file}: ${plain.length} bytes, compressed to ${packed.length}`);
+const descriptions = { notice: notice("Descriptions"), brotli: packed.toString("base64") };
+writeFileSync(join(directory, "descriptions.json"), `${JSON.stringify(descriptions, undefined, 2)}\n`);
+
+const served = new Set([...reachableMessages(allKinds)].map(({ name }) => name));
+const isWanted = (name: string) => served.has(name) || !/\.v\d+(alpha|beta)\d+\.|List$/.test(name);
+const values = Object.fromEntries(Object.entries(enums).filter(([name]) => name in definitions && isWanted(name)));
+const required = Object.fromEntries(
+  Object.entries(definitions).flatMap(([name, { required }]) => (required && isWanted(name) ? [[name, required]] : [])),
+);
+const constraints = { notice: notice("Allowed values and required fields"), values, required };
+writeFileSync(join(directory, "values.json"), JSON.stringify(constraints));
+console.log(`Wrote descriptions.json and values.json in ${directory}. Format them with Biome.`);

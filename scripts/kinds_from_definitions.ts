@@ -1,68 +1,18 @@
 /**
- * Generates field descriptors from the published OpenAPI definitions, as the starting point for a new kind: `bun
- * scripts/kinds_from_definitions.ts --data DIR OUT=DEFINITION[,DEFINITION...] ...`. Existing files are never
- * overwritten. If several outputs need a definition, assign it to one of them.
+ * Generates field descriptors from Kubernetes' definitions, as the starting point for a new kind: `bun
+ * scripts/kinds_from_definitions.ts OUT=DEFINITION[,DEFINITION...] ...`. Existing files are never overwritten. If
+ * several outputs need a definition, assign it to one of them.
  */
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { dirname, join, relative } from "node:path";
-import { z } from "zod";
-
-interface Property {
-  type?: string | undefined;
-  format?: string | undefined;
-  $ref?: string | undefined;
-  items?: Property | undefined;
-  additionalProperties?: Property | undefined;
-  "x-kubernetes-list-type"?: string | undefined;
-  "x-kubernetes-list-map-keys"?: string[] | undefined;
-  "x-kubernetes-map-type"?: string | undefined;
-  "x-kubernetes-patch-merge-key"?: string | undefined;
-  "x-kubernetes-patch-strategy"?: string | undefined;
-}
-const Property: z.ZodType<Property> = z.lazy(() =>
-  z.object({
-    type: z.string().optional(),
-    format: z.string().optional(),
-    $ref: z.string().optional(),
-    items: Property.optional(),
-    additionalProperties: Property.optional(),
-    "x-kubernetes-list-type": z.string().optional(),
-    "x-kubernetes-list-map-keys": z.array(z.string()).optional(),
-    "x-kubernetes-map-type": z.string().optional(),
-    "x-kubernetes-patch-merge-key": z.string().optional(),
-    "x-kubernetes-patch-strategy": z.string().optional(),
-  }),
-);
-const Definition = z.object({
-  properties: z.record(z.string(), Property).optional(),
-  required: z.array(z.string()).optional(),
-  "x-kubernetes-map-type": z.string().optional(),
-});
-const Definitions = z.object({ definitions: z.record(z.string(), Definition) });
-const Numbers = z.record(z.string(), z.record(z.string(), z.tuple([z.number(), z.string()]).rest(z.string())));
-
-const scalarRefs: Record<string, string> = {
-  "io.k8s.apimachinery.pkg.api.resource.Quantity": "quantity",
-  "io.k8s.apimachinery.pkg.util.intstr.IntOrString": "intOrString",
-  "io.k8s.apimachinery.pkg.apis.meta.v1.Time": "time",
-  "io.k8s.apimachinery.pkg.apis.meta.v1.MicroTime": "microTime",
-  "io.k8s.apimachinery.pkg.apis.meta.v1.Duration": "duration",
-  "io.k8s.apimachinery.pkg.apis.meta.v1.FieldsV1": "fieldsV1",
-  "io.k8s.apimachinery.pkg.runtime.RawExtension": "any",
-  "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSON": "json",
-};
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import { dirname, relative } from "node:path";
+import { loadPublished, type Property, scalarDefinitions } from "./kubernetes_api/published.ts";
 
 const args = process.argv.slice(2);
-const dataIndex = args.indexOf("--data");
-const dataDir = dataIndex >= 0 ? args.splice(dataIndex, 2)[1] : "../shared/data";
-if (dataDir === undefined || args.length === 0) {
-  console.error("usage: bun scripts/kinds_from_definitions.ts [--data DIR] OUT.ts=DEFINITION[,DEFINITION...] ...");
+if (args.length === 0) {
+  console.error("usage: bun scripts/kinds_from_definitions.ts OUT.ts=DEFINITION[,DEFINITION...] ...");
   process.exit(2);
 }
-const { definitions } = Definitions.parse(
-  JSON.parse(readFileSync(join(dataDir, "kubernetes-openapi-1.35.json"), "utf8")),
-);
-const numbers = Numbers.parse(JSON.parse(readFileSync(join(dataDir, "protobuf-fields.json"), "utf8")));
+const { definitions, release, goStruct } = loadPublished();
 
 const refName = (ref: string) => ref.slice("#/definitions/".length);
 const shortName = (definition: string) => definition.slice(definition.lastIndexOf(".") + 1);
@@ -70,7 +20,7 @@ const shortName = (definition: string) => definition.slice(definition.lastIndexO
 function refsOf(property: Property): string[] {
   if (property.$ref) {
     const name = refName(property.$ref);
-    return name in scalarRefs ? [] : [name];
+    return name in scalarDefinitions ? [] : [name];
   }
   if (property.items) return refsOf(property.items);
   if (property.additionalProperties) return refsOf(property.additionalProperties);
@@ -90,7 +40,7 @@ function reach(definition: string, file: string) {
   if (files.has(file)) return;
   reachedBy.set(definition, files.add(file));
   const found = definitions[definition];
-  if (!found) throw new Error(`Cannot find definition ${definition} in ${dataDir}: check its spelling`);
+  if (!found) throw new Error(`Cannot find definition ${definition} in ${release}: check its spelling`);
   for (const property of Object.values(found.properties ?? {}))
     for (const name of refsOf(property)) if (!homes.has(name) || homes.get(name) === file) reach(name, file);
 }
@@ -105,18 +55,6 @@ for (const [definition, files] of reachedBy) {
   homes.set(definition, only);
 }
 
-function protobufPath(definition: string, field: string, properties: Record<string, Property>): number[] {
-  const own = numbers[definition.replace("io.k8s.", "k8s.io.")];
-  if (!own) return [];
-  for (const [name, [number]] of Object.entries(own)) if (name.toLowerCase() === field.toLowerCase()) return [number];
-  for (const [name, [number, type]] of Object.entries(own)) {
-    if (name in properties) continue;
-    for (const [inner, [innerNumber]] of Object.entries(numbers[type] ?? {}))
-      if (inner.toLowerCase() === field.toLowerCase()) return [number, innerNumber];
-  }
-  return [];
-}
-
 function emitFile(file: string): string {
   const mine = [...homes].filter(([, home]) => home === file).map(([definition]) => definition);
   const used = new Set<string>(["message", "type Infer"]);
@@ -128,7 +66,7 @@ function emitFile(file: string): string {
   function typeExpression(property: Property): string {
     if (property.$ref) {
       const name = refName(property.$ref);
-      const scalar = scalarRefs[name];
+      const scalar = scalarDefinitions[name];
       if (scalar) {
         used.add(scalar);
         return scalar;
@@ -177,7 +115,7 @@ function emitFile(file: string): string {
     for (const [, property] of order)
       for (const name of refsOf(property)) if (homes.get(name) === file && !open.has(name)) emit(name);
     const lines = order.map(([name, property]) => {
-      const path = protobufPath(definition, name, properties);
+      const path = goStruct(definition)?.get(name)?.number ?? [];
       const options: string[] = [];
       const mergeKey = property["x-kubernetes-patch-merge-key"];
       const strategy = property["x-kubernetes-patch-strategy"];

@@ -102,7 +102,7 @@ export function message<Fields extends FieldMap>(
 
 const none: FieldOptions = {};
 
-/** A field that the published definitions list as required. `number`: protobuf, a path where Go inlines a struct. */
+/** A field that gets its zero value if it is absent, as in Go. `number`: protobuf, a path where Go inlines a struct. */
 export function required<T extends Type>(
   number: number | readonly number[],
   of: T | (() => T),

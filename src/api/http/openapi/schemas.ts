@@ -73,6 +73,9 @@ const plain: Readonly<Record<string, JsonSchema>> = {
 /** By definition and field: the only values that there are. */
 const valuesOf: Readonly<Record<string, Readonly<Record<string, readonly string[]>> | undefined>> = published.values;
 
+/** A descriptor's `required` means that Go always writes the field. What a client must send can differ from that. */
+const requiredOf: Readonly<Record<string, readonly string[] | undefined>> = published.required;
+
 /** A list or a map names the values of its items. */
 function withValues(schema: JsonSchema, values: readonly string[]): JsonSchema {
   for (const inner of ["items", "additionalProperties"]) {
@@ -80,6 +83,12 @@ function withValues(schema: JsonSchema, values: readonly string[]): JsonSchema {
     if (inner in schema) return { ...schema, [inner]: withValues(schema[inner] as JsonSchema, values) };
   }
   return { ...schema, enum: values };
+}
+
+/** For messages that are not in Kubernetes' own definitions, such as those of the metrics API. */
+function ownRequired({ name, fields }: Message): string[] {
+  if (name.startsWith("io.k8s.api.")) return [];
+  return Object.entries(fields).flatMap(([field, { required }]) => (required ? [field] : []));
 }
 
 /** A custom resource is called by its group backwards: "com.example.v1.Widget". */
@@ -116,12 +125,11 @@ export class SchemaCollection {
       // Entered before its fields are walked: a type may refer to itself.
       this.#schemas[message.name] = {};
       const properties: Record<string, JsonSchema> = {};
-      const required: string[] = [];
+      const required = requiredOf[message.name] ?? ownRequired(message);
       for (const [name, field] of Object.entries(message.fields)) {
         const property = this.#property(field, this.#descriptions[message.name]?.[name]);
         const values = valuesOf[message.name]?.[name];
         properties[name] = values === undefined ? property : withValues(property, values);
-        if (field.required) required.push(name);
       }
       this.#schemas[message.name] = {
         ...this.#described(message.name),

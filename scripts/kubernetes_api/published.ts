@@ -1,0 +1,148 @@
+/** The API of one Kubernetes release, read from the source of its Go modules. Nothing is compiled. */
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { parse } from "yaml";
+import { z } from "zod";
+import { downloadModule } from "./go.ts";
+import { type GoStruct, parseStructs } from "./go_structs.ts";
+
+/** The release of k8s.io/api and client-go that Wherry is generated from and tested against. */
+export const pinnedRelease = "v0.37.3";
+
+const Property = z.looseObject({
+  description: z.string().optional(),
+  type: z.string().optional(),
+  format: z.string().optional(),
+  $ref: z.string().optional(),
+  get items() {
+    return Property.optional();
+  },
+  get additionalProperties() {
+    return Property.optional();
+  },
+  "x-kubernetes-list-type": z.string().optional(),
+  "x-kubernetes-list-map-keys": z.array(z.string()).optional(),
+  "x-kubernetes-map-type": z.string().optional(),
+  "x-kubernetes-patch-merge-key": z.string().optional(),
+  "x-kubernetes-patch-strategy": z.string().optional(),
+});
+export type Property = z.infer<typeof Property>;
+
+const Definition = z.looseObject({
+  description: z.string().optional(),
+  properties: z.record(z.string(), Property).optional(),
+  required: z.array(z.string()).optional(),
+  "x-kubernetes-map-type": z.string().optional(),
+});
+export type Definition = z.infer<typeof Definition>;
+
+const Swagger = z.object({
+  definitions: z.record(z.string(), Definition),
+  paths: z.record(z.string(), z.record(z.string(), z.unknown())),
+});
+const Operation = z.object({
+  "x-kubernetes-action": z.string(),
+  "x-kubernetes-group-version-kind": z.object({ group: z.string(), version: z.string(), kind: z.string() }),
+});
+const GateState = z.object({ default: z.boolean(), preRelease: z.string(), version: z.string() });
+const Gates = z.array(z.object({ name: z.string(), versionedSpecs: z.array(GateState) }));
+export type GateState = z.infer<typeof GateState>;
+
+export interface Route {
+  readonly path: string;
+  readonly method: string;
+  /** "post", "list", "connect", ... */
+  readonly action: string;
+  /** The kind that is sent or returned. Its group can differ from the path's, as for a Scale. */
+  readonly group: string;
+  readonly version: string;
+  readonly kind: string;
+}
+
+export interface Published {
+  /** "v0.37.3" */
+  readonly release: string;
+  readonly definitions: Readonly<Record<string, Definition>>;
+  readonly routes: readonly Route[];
+  /** The state of each feature gate in this release. */
+  readonly gates: ReadonlyMap<string, GateState>;
+  /** The allowed values, by definition and field. */
+  readonly enums: Readonly<Record<string, Record<string, string[]>>>;
+  goStruct(definition: string): GoStruct | undefined;
+}
+
+/** Definitions that are scalars in Wherry's descriptors. */
+export const scalarDefinitions: Readonly<Record<string, string>> = {
+  "io.k8s.apimachinery.pkg.api.resource.Quantity": "quantity",
+  "io.k8s.apimachinery.pkg.util.intstr.IntOrString": "intOrString",
+  "io.k8s.apimachinery.pkg.apis.meta.v1.Time": "time",
+  "io.k8s.apimachinery.pkg.apis.meta.v1.MicroTime": "microTime",
+  "io.k8s.apimachinery.pkg.apis.meta.v1.Duration": "duration",
+  "io.k8s.apimachinery.pkg.apis.meta.v1.FieldsV1": "fieldsV1",
+  "io.k8s.apimachinery.pkg.runtime.RawExtension": "any",
+  "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSON": "json",
+  "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaPropsOrArray": "json",
+  "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaPropsOrBool": "json",
+  "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaPropsOrStringArray": "json",
+};
+
+/** Fetches about 30 MB into Go's module cache at the first call. `wanted` is a version of k8s.io/api. */
+export function loadPublished(wanted = pinnedRelease): Published {
+  const release = downloadModule("k8s.io/api", wanted).version;
+  const { directory } = downloadModule("k8s.io/kubernetes", release.replace(/^v0/, "v1"));
+  const read = (path: string) => readFileSync(join(directory, path), "utf8");
+  const { definitions, paths } = Swagger.parse(JSON.parse(read("api/openapi-spec/swagger.json")));
+  const routes = Object.entries(paths).flatMap(([path, operations]) =>
+    Object.entries(operations).flatMap(([method, operation]) => {
+      const { data } = Operation.safeParse(operation);
+      if (data === undefined) return [];
+      return [{ path, method, action: data["x-kubernetes-action"], ...data["x-kubernetes-group-version-kind"] }];
+    }),
+  );
+  const gates = Gates.parse(parse(read("test/compatibility_lifecycle/reference/versioned_feature_list.yaml")));
+  return {
+    release,
+    definitions,
+    routes,
+    gates: new Map(gates.flatMap(({ name, versionedSpecs }) => versionedSpecs.slice(-1).map((last) => [name, last]))),
+    enums: parseEnums(read("pkg/generated/openapi/zz_generated.openapi.go")),
+    goStruct: structReader(release),
+  };
+}
+
+/** Only the generated Go has the enums, because the published OpenAPI files are written without them. */
+function parseEnums(source: string): Published["enums"] {
+  const enums: Record<string, Record<string, string[]>> = {};
+  for (const [, name = "", body = ""] of source.matchAll(
+    /^func schema_(k8sio_api_\w+|pkg_apis_apiextensions_\w+)\((.*?)^\}/gms,
+  ))
+    for (const [, field = "", schema = ""] of body.matchAll(/^\t{5}"(\w+)": \{\n(.*?)^\t{5}\},/gms)) {
+      const values = /Enum: +\[\]interface\{\}\{(.*)\},/.exec(schema)?.[1];
+      if (values === undefined) continue;
+      const path = name.replace(/^k8sio_/, "").replace(/^pkg_/, "apiextensions-apiserver_pkg_");
+      const definition = `io.k8s.${path.replaceAll("_", ".")}`;
+      enums[definition] = { ...enums[definition], [field]: z.array(z.string()).parse(JSON.parse(`[${values}]`)) };
+    }
+  return enums;
+}
+
+function structReader(release: string): Published["goStruct"] {
+  const packages = new Map<string, Map<string, GoStruct>>();
+  const modules = new Map<string, string>();
+  const sourceOf = ([module = "", ...path]: readonly string[]) => {
+    const root = modules.get(module) ?? downloadModule(`k8s.io/${module}`, release).directory;
+    modules.set(module, root);
+    const directory = join(root, ...path);
+    const files = existsSync(directory) ? readdirSync(directory) : [];
+    const sources = files.filter((name) => name.endsWith(".go") && !/generated|_test\.go$/.test(name));
+    return sources.map((name) => readFileSync(join(directory, name), "utf8")).join("\n");
+  };
+  // "io.k8s.api.core.v1.Pod" is the struct Pod in the directory core/v1 of the module k8s.io/api.
+  return (definition) => {
+    const path = definition.split(".").slice(2);
+    const name = path.pop() ?? "";
+    const structs = packages.get(path.join("/")) ?? parseStructs(sourceOf(path), sourceOf(path.with(-1, "v1")));
+    packages.set(path.join("/"), structs);
+    return structs.get(name);
+  };
+}
