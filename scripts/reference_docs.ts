@@ -1,4 +1,5 @@
 /** Generates the CLI and configuration references in docs/reference from the help: `bun scripts/reference_docs.ts`. */
+
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Cli } from "../src/cli/cli.ts";
@@ -14,8 +15,9 @@ import {
 } from "../src/cli/help/pages.ts";
 import type { HelpPage, HelpSection } from "../src/cli/help/render.ts";
 import { wrapText } from "../src/cli/output/word_wrap.ts";
+import { variableOf } from "../src/installation/service.ts";
 import { upCommand } from "../src/server/process/config.ts";
-import { flagTerm, type ServerCommand, type Setting, settingHelp, variableOf } from "../src/server/process/settings.ts";
+import { flagTerm, type ServerCommand, type Setting, settingHelp } from "../src/server/process/settings.ts";
 import { witnessCommand } from "../src/server/process/witness_config.ts";
 
 export const cliPath = join(import.meta.dirname, "../docs/reference/cli.md");

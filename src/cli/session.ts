@@ -1,5 +1,7 @@
 import { DiskError } from "../env/disk.ts";
 import { describeError } from "../env/log.ts";
+import { findLocalNode, type LocalHost } from "../installation/local_node.ts";
+import { nodeService } from "../installation/service.ts";
 import { agentStateFile } from "../kinds/core/agent_state.ts";
 import { yamlErrorMessage } from "../lib/yaml/error_message.ts";
 import type { CliEnv, GlobalFlags, Session } from "./cli.ts";
@@ -35,12 +37,13 @@ export async function findKubeconfig(env: CliEnv, flags: GlobalFlags): Promise<s
   );
 }
 
-/** Where a node on this machine writes its kubeconfig: as the environment says, else the one that runs, else in the usual place. */
-export async function nodeKubeconfigs(env: Pick<CliEnv, "environment" | "runningNode">): Promise<string[]> {
+/** Where a node on this host writes its kubeconfig, the most likely path first. */
+export async function nodeKubeconfigs(env: LocalHost): Promise<string[]> {
   const { WHERRY_WRITE_KUBECONFIG: written, WHERRY_DATA_DIR: named } = env.environment;
-  const running = written || named ? undefined : await env.runningNode();
-  const dataDirs = new Set([...(running === undefined ? [] : [running]), named || "/var/lib/wherry"]);
-  return [...(written ? [written] : []), ...[...dataDirs].map((dir) => `${dir}/kubeconfig.yaml`)];
+  const { dataDir, settings } = await findLocalNode(written ? { disk: env.disk, environment: env.environment } : env);
+  const paths = [written, settings["write-kubeconfig"], `${dataDir}/kubeconfig.yaml`];
+  if (!named) paths.push(`${nodeService.defaultDataDir}/kubeconfig.yaml`);
+  return [...new Set(paths.flatMap((path) => path || []))];
 }
 
 /** The kubeconfig in force, parsed but not checked yet. */

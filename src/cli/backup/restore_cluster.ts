@@ -1,9 +1,11 @@
 /** Restores a cluster's store into a data directory, with the plan by which its first server restores the volumes. */
+
 import type { Backup } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import { namesIn, objectsOf } from "../../backup/objects.ts";
 import { restoreBackup } from "../../backup/restore.ts";
 import { restoredSettingsFile } from "../../backup/restored_settings.ts";
+import { findLocalNode } from "../../installation/local_node.ts";
 import { imageVolumeOf } from "../../kinds/storage/image_volumes.ts";
 import { isReplicated } from "../../kinds/storage/replicated.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
@@ -153,7 +155,10 @@ async function checkSpace(cli: Cli, plan: ClusterPlan, dataDir: string): Promise
       `${what} ${formatBytes(spaceNeeded(bytes))}, and ${directory} has ${formatBytes(free)} free, so nothing was restored. Mount a larger disk there, or map some nodes to other hosts`,
     );
   };
-  const storage = cli.env.environment.WHERRY_DEFAULT_LOCAL_STORAGE_PATH || `${dataDir}/storage`;
+  const storage =
+    cli.env.environment.WHERRY_DEFAULT_LOCAL_STORAGE_PATH ||
+    (await findLocalNode(cli.env, { dataDir })).settings["default-local-storage-path"] ||
+    `${dataDir}/storage`;
   const local = plan.volumes.filter(
     ({ volume, oldNode }) => !isReplicated(volume) && imageVolumeOf(volume) === undefined && comesHere(plan, oldNode),
   );

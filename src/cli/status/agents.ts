@@ -4,6 +4,7 @@ import { z } from "zod";
 import type { ApiConnection } from "../../client/rest/api_connection.ts";
 import { abortAfter } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import { findLocalNode } from "../../installation/local_node.ts";
 import { agentStateFile } from "../../kinds/core/agent_state.ts";
 import { readStatus } from "../../kinds/meta/read_status.ts";
 import type { Cli } from "../cli.ts";
@@ -90,8 +91,7 @@ export async function agentWithoutKubeconfig(cli: Cli, dataDir?: string): Promis
     )
   )
     return undefined;
-  const { environment, runningNode } = cli.env;
-  return inspectLocalAgent(cli, dataDir ?? (environment.WHERRY_DATA_DIR || (await runningNode()) || "/var/lib/wherry"));
+  return inspectLocalAgent(cli, (await findLocalNode(cli.env, { dataDir })).dataDir);
 }
 
 /** Lines for `wherry status`. */

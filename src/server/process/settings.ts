@@ -3,6 +3,7 @@ import { z } from "zod";
 import { renderHelp, withDefault } from "../../cli/help/render.ts";
 import { textWidth } from "../../cli/output/word_wrap.ts";
 import { didYouMean } from "../../cli/suggestions.ts";
+import { repeatableSettings, type Settings, settingText, variableOf } from "../../installation/service.ts";
 
 /** A setting is a flag, an environment variable (WHERRY_NAME) and a key of the configuration file. */
 export interface Setting {
@@ -115,26 +116,10 @@ export interface SettingSources {
   readonly defaults?: Readonly<Record<string, string>>;
 }
 
-export function variableOf(name: string): string {
-  return `WHERRY_${name.toUpperCase().replaceAll("-", "_")}`;
-}
-
 function unknownSetting(of: ServerCommand, given: string, shown: string): ConfigError {
   const names = settingsOf(of).map(({ name }) => name);
   return new ConfigError(`unknown setting ${shown}${didYouMean(given, names)} (see wherry ${of.name} --help)`);
 }
-
-const repeatable: ReadonlySet<string> = new Set([
-  "disable",
-  "dns-forward",
-  "tls-san",
-  "node-label",
-  "node-taint",
-  "restore-map-node",
-  "load-balancer-pool",
-  "ingress-trusted-proxies",
-  "ingress-proxy-protocol-from",
-]);
 
 function fromFlags(of: ServerCommand, argv: readonly string[]): Record<string, unknown> {
   const values: Record<string, unknown> = {};
@@ -151,7 +136,8 @@ function fromFlags(of: ServerCommand, argv: readonly string[]): Record<string, u
     const value = match[2] ?? (setting.value === "" ? "true" : argv[++at]);
     if (value === undefined) throw new ConfigError(`--${name} needs a value; see wherry ${of.name} --help`);
     // Some may be given several times; of other flags the last one counts.
-    values[name] = repeatable.has(name) && typeof values[name] === "string" ? `${values[name]},${value}` : value;
+    values[name] =
+      repeatableSettings.has(name) && typeof values[name] === "string" ? `${values[name]},${value}` : value;
   }
   return values;
 }
@@ -180,6 +166,12 @@ function fromFile(of: ServerCommand, path: string, readYaml: SettingSources["rea
     if (!settingsOf(of).some((setting) => setting.name === name))
       throw unknownSetting(of, name, `"${name}" in ${path}`);
   return record.data;
+}
+
+/** The settings that are not left at their defaults, as they would be written in flags. Throws ConfigError. */
+export function givenSettings(of: ServerCommand, sources: SettingSources): Settings {
+  const { values } = readSettings(of, z.record(z.string(), z.unknown()), sources);
+  return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, settingText(value)]));
 }
 
 /** A flag wins over a variable, a variable over the file, the file over the default. Throws ConfigError. */
@@ -215,7 +207,7 @@ export function flagTerm({ name, value }: Setting): string {
 }
 
 export function settingHelp({ name, help }: Setting): string {
-  return repeatable.has(name) ? `${help}; repeatable` : help;
+  return repeatableSettings.has(name) ? `${help}; repeatable` : help;
 }
 
 /** `columns` is the width of the terminal, or undefined if the output is not a terminal. */

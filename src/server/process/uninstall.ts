@@ -11,6 +11,7 @@ import { realPodFiles } from "../../env/real/fs/pod_files.ts";
 import { installedFiles, removeInstallation, stopService } from "../../env/real/host/installation.ts";
 import { logindSettings, oldLogindSettings } from "../../env/real/host/shutdown_inhibitor.ts";
 import { LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
+import { recordFile } from "../../installation/record.ts";
 import { agentStateFile } from "../../kinds/core/agent_state.ts";
 import { removeBrokenLogLinks } from "../../node/container/log_links.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
@@ -34,6 +35,7 @@ const ownEntries = [
   "api-address",
   "cluster-uid",
   "history",
+  recordFile,
   "kubeconfig.yaml",
   "kubelet",
   "lock",

@@ -57,8 +57,9 @@ import {
   waitForAddress,
   waitForAddressChange,
 } from "./host.ts";
+import { recordStart } from "./installation.ts";
 import { readRestoredSettings } from "./restore_flags.ts";
-import { ConfigError, serverHelp } from "./settings.ts";
+import { ConfigError, givenSettings, serverHelp } from "./settings.ts";
 import { whyNoUpgrade } from "./upgrade_flags.ts";
 
 /**
@@ -132,6 +133,20 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     say(`error: ${describeError(error)}`);
     return codeOf(error);
   }
+
+  await recordStart(
+    {
+      dataDir: config.dataDir,
+      role: config.agent ? "agent" : "server",
+      executable: process.execPath,
+      version,
+      settings: {
+        ...givenSettings(upCommand, sources),
+        ...(config.dockerHost && { "docker-host": config.dockerHost }),
+      },
+    },
+    env,
+  );
 
   const doors = new NetnsDialer(selfCommand("inner-door"));
   releaseMemoryWhenIdle(env.clock);

@@ -6,6 +6,7 @@ import { isPodFinding } from "../../../diagnosis/health_findings.ts";
 import { beforeInstallFindings, hostFindings } from "../../../diagnosis/host_findings.ts";
 import { sourceFindings } from "../../../diagnosis/source_findings.ts";
 import type { HostDiagnostics } from "../../../env/host_inspector.ts";
+import { findLocalNode } from "../../../installation/local_node.ts";
 import { StatusError } from "../../../kinds/meta/status_error.ts";
 import type { Cli } from "../../cli.ts";
 import { localAgentFindings } from "../../doctor/agent_findings.ts";
@@ -97,17 +98,13 @@ async function inspectLocalHost(cli: Cli, dataDir: string, dockerHost?: string):
   return (await cli.env.disk.exists(dataDir)) ? inspect(cli, dataDir, dockerHost) : undefined;
 }
 
-function inspect(cli: Cli, dataDir: string, dockerHost: string | undefined): Promise<HostDiagnostics> {
-  const { environment, machine } = cli.env;
-  const host = dockerHost ?? (environment.WHERRY_DOCKER_HOST || environment.DOCKER_HOST);
-  return machine.inspect({ dataDir, dockerHost: host || "unix:///var/run/docker.sock" });
+async function inspect({ env }: Cli, dataDir: string, given: string | undefined): Promise<HostDiagnostics> {
+  const { dockerHost } = await findLocalNode(env, { dataDir, dockerHost: given });
+  return env.machine.inspect({ dataDir, dockerHost });
 }
 
 async function dataDirectory({ env }: Cli, named: string | undefined): Promise<string> {
-  const configured = named ?? (env.environment.WHERRY_DATA_DIR || undefined);
-  return configured === undefined
-    ? ((await env.runningNode()) ?? "/var/lib/wherry")
-    : absolutePath(env.workingDirectory, configured);
+  return absolutePath(env.workingDirectory, named ?? (await findLocalNode(env)).dataDir);
 }
 
 function allFindings(

@@ -3,6 +3,7 @@ import { BackupError } from "../../../backup/backup_error.ts";
 import { keyFileName } from "../../../backup/names.ts";
 import { namesIn } from "../../../backup/objects.ts";
 import { checkEmpty } from "../../../backup/restore.ts";
+import { findLocalNode } from "../../../installation/local_node.ts";
 import { dnsLabelProblems, dnsSubdomainProblems } from "../../../kinds/machinery/names.ts";
 import type { RestoreContext } from "../../../volumes/restore/context.ts";
 import { parseNodeMap } from "../../../volumes/restore/node_map.ts";
@@ -45,7 +46,10 @@ export function define(cli: Cli) {
       "Use the last backup up to this time, date or age, such as 2026-11-23T12:00:00Z or 2d (default: the newest)",
       (text) => parsePointInTime(text, cli.env.clock.now()),
     )
-    .option("--data-dir <dir>", "Empty directory to restore into (default: $WHERRY_DATA_DIR, or /var/lib/wherry)")
+    .option(
+      "--data-dir <dir>",
+      "Empty directory to restore into (default: $WHERRY_DATA_DIR, the service's directory, or /var/lib/wherry)",
+    )
     .option(
       "--volume <claim>",
       "Restore only this claim or bind mount (its path on the host), and the volumes that its workload uses with it",
@@ -84,11 +88,7 @@ export function define(cli: Cli) {
       const scope = scopeOf(cli, flags);
       checkFlags(scope, flags);
       if (scope === "cluster") {
-        const { environment, workingDirectory } = env;
-        const dataDir = absolutePath(
-          workingDirectory,
-          flags.dataDir ?? (environment.WHERRY_DATA_DIR || "/var/lib/wherry"),
-        );
+        const dataDir = absolutePath(env.workingDirectory, flags.dataDir ?? (await findLocalNode(env)).dataDir);
         await checkEmpty(env.disk, dataDir);
         return restoreCluster(cli, await openSource(cli, given, flags), { ...flags, dataDir });
       }

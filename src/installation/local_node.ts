@@ -1,0 +1,62 @@
+/** Finds the node on this host, for commands that read or change its files. */
+import type { DiskReader } from "./files.ts";
+import { type InstallationRecord, readRecord } from "./record.ts";
+import { nodeService, readPointer, readService, type ServiceKind, type Settings } from "./service.ts";
+
+export const defaultDockerHost = "unix:///var/run/docker.sock";
+
+/** A CliEnv satisfies this. */
+export interface LocalHost {
+  readonly disk: DiskReader;
+  readonly environment: Readonly<Record<string, string | undefined>>;
+  /** The data directory of the node that is running. */
+  runningNode?(): Promise<string | undefined>;
+}
+
+export interface InstalledNode {
+  /** Where the node's data is, or would be. The directory may not exist. */
+  readonly dataDir: string;
+  readonly dockerHost: string;
+  /** By flag name, such as `settings["write-kubeconfig"]`. A setting at its default is absent. */
+  readonly settings: Settings;
+  readonly record: InstallationRecord | undefined;
+  /** Whether the host's service runs this node. */
+  readonly isService: boolean;
+}
+
+/** A command's own flags, which override everything else. `dataDir` is an absolute path. */
+export interface NodeFlags {
+  readonly dataDir?: string | undefined;
+  readonly dockerHost?: string | undefined;
+}
+
+/** DESIGN.md lists the sources and their order. Pass `witnessService` to find the host's witness. */
+export async function findLocalNode(
+  host: LocalHost,
+  flags: NodeFlags = {},
+  kind: ServiceKind = nodeService,
+): Promise<InstalledNode> {
+  const { disk, environment } = host;
+  const service = await readService(disk, kind);
+  const serviceDir = service?.settings["data-dir"] ?? (await readPointer(disk, kind)) ?? kind.defaultDataDir;
+  const dataDir =
+    flags.dataDir ??
+    (environment.WHERRY_DATA_DIR || (kind === nodeService && (await host.runningNode?.())) || serviceDir);
+  const isService = service !== undefined && isSamePath(dataDir, serviceDir);
+  const record = await readRecord(disk, dataDir);
+  const settings = { ...(isService ? service.settings : {}), ...record?.settings };
+  const dockerHost =
+    flags.dockerHost ??
+    (environment.WHERRY_DOCKER_HOST ||
+      settings["docker-host"] ||
+      (isService && service.environment.DOCKER_HOST) ||
+      // A record without the setting means that the node uses the default, whatever this shell uses.
+      (record?.role === undefined && environment.DOCKER_HOST) ||
+      defaultDockerHost);
+  return { dataDir, dockerHost, settings, record, isService };
+}
+
+export function isSamePath(a: string, b: string): boolean {
+  const normal = (path: string) => path.replace(/\/+/g, "/").replace(/\/$/, "");
+  return normal(a) === normal(b);
+}

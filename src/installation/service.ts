@@ -1,0 +1,143 @@
+/** Reads how systemd starts a node: the unit, its drop-ins, its environment files and its configuration file. */
+import { type DiskReader, readText } from "./files.ts";
+import { expandArguments, parseEnvironmentFile, serviceDirectives, splitArguments } from "./systemd_syntax.ts";
+
+export interface ServiceKind {
+  readonly unit: string;
+  /** The command of Wherry that the unit runs. */
+  readonly command: string;
+  readonly defaultDataDir: string;
+  readonly environmentFile: string;
+  /** Contains the data directory of the node that this service runs, and so leads to that node's record. */
+  readonly pointer: string;
+}
+
+export const nodeService: ServiceKind = {
+  unit: "wherry.service",
+  command: "up",
+  defaultDataDir: "/var/lib/wherry",
+  environmentFile: "/etc/default/wherry",
+  pointer: "/etc/wherry/node",
+};
+
+export const witnessService: ServiceKind = {
+  unit: "wherry-witness.service",
+  command: "witness",
+  defaultDataDir: "/var/lib/wherry-witness",
+  environmentFile: "/etc/default/wherry-witness",
+  pointer: "/etc/wherry/witness",
+};
+
+export type Settings = Readonly<Record<string, string>>;
+
+export interface Service {
+  readonly executable: string;
+  /** The unit, its drop-ins and the environment files that exist. */
+  readonly files: readonly string[];
+  /** The paths that EnvironmentFile names, whether they exist or not. */
+  readonly environmentFiles: readonly string[];
+  readonly environment: Readonly<Record<string, string>>;
+  /** By flag name, from ExecStart, the variables and the configuration file. They are not validated. */
+  readonly settings: Settings;
+}
+
+/** In systemd's order of precedence. */
+const unitDirectories = ["/etc", "/run", "/usr/local/lib", "/lib", "/usr/lib"].map((base) => `${base}/systemd/system`);
+
+export function variableOf(name: string): string {
+  return `WHERRY_${name.toUpperCase().replaceAll("-", "_")}`;
+}
+
+/** A value of a configuration file, as it would be written in a flag. */
+export function settingText(value: unknown): string {
+  return Array.isArray(value) ? value.join(",") : String(value);
+}
+
+/** Undefined if the unit is not installed, or does not run the command of `kind`. */
+export async function readService(disk: DiskReader, kind: ServiceKind): Promise<Service | undefined> {
+  const files = await unitFiles(disk, kind.unit);
+  const directives: [string, string][] = [];
+  for (const path of files) directives.push(...serviceDirectives((await readText(disk, path)) ?? ""));
+  // An empty assignment resets the list.
+  const valuesOf = (name: string) => {
+    const values = directives.filter(([key]) => key === name).map(([, value]) => value);
+    return values.slice(values.lastIndexOf("") + 1);
+  };
+  const environment: Record<string, string> = {};
+  for (const item of valuesOf("Environment").flatMap(splitArguments))
+    environment[item.split("=")[0] ?? ""] = item.slice(item.indexOf("=") + 1);
+  const environmentFiles = valuesOf("EnvironmentFile").map((path) => path.replace(/^-/, ""));
+  for (const path of environmentFiles) {
+    const text = await readText(disk, path);
+    if (text !== undefined) files.push(path);
+    Object.assign(environment, parseEnvironmentFile(text ?? ""));
+  }
+  const args = expandArguments(splitArguments(valuesOf("ExecStart")[0] ?? ""), environment);
+  // Wherry may follow a wrapper such as nice.
+  const commandAt = args.indexOf(kind.command, 1);
+  const executable = args[commandAt - 1]?.replace(/^[-@:+!]+/, "");
+  if (executable === undefined) return undefined;
+  const given = { ...settingsInEnvironment(environment), ...settingsInArguments(args.slice(commandAt + 1)) };
+  const settings = { ...(await settingsInFile(disk, given.config)), ...given };
+  return { executable, files, environmentFiles, environment, settings };
+}
+
+/** The data directory of the node that the service last ran, or was set up for. */
+export async function readPointer(disk: DiskReader, kind: ServiceKind): Promise<string | undefined> {
+  const path = (await readText(disk, kind.pointer))?.trim();
+  return path?.startsWith("/") ? path : undefined;
+}
+
+async function unitFiles(disk: DiskReader, unit: string): Promise<string[]> {
+  const paths = unitDirectories.map((directory) => `${directory}/${unit}`);
+  const found = await Promise.all(paths.map((path) => disk.exists(path)));
+  const main = paths[found.indexOf(true)];
+  if (main === undefined) return [];
+  const dropIns = new Map<string, string>();
+  for (const path of paths)
+    for (const name of await disk.list(`${path}.d`).catch(() => []))
+      if (name.endsWith(".conf") && !dropIns.has(name)) dropIns.set(name, `${path}.d/${name}`);
+  return [main, ...[...dropIns].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, path]) => path)];
+}
+
+function settingsInEnvironment(environment: Readonly<Record<string, string>>): Settings {
+  const variables = Object.entries(environment).filter(([name, value]) => name.startsWith("WHERRY_") && value !== "");
+  return Object.fromEntries(
+    variables.map(([name, value]) => [name.slice("WHERRY_".length).toLowerCase().replaceAll("_", "-"), value]),
+  );
+}
+
+/** The settings whose flags may be given several times. Of other flags, the last one wins. */
+export const repeatableSettings: ReadonlySet<string> = new Set([
+  "disable",
+  "dns-forward",
+  "tls-san",
+  "node-label",
+  "node-taint",
+  "restore-map-node",
+  "load-balancer-pool",
+  "ingress-trusted-proxies",
+  "ingress-proxy-protocol-from",
+]);
+
+function settingsInArguments(args: readonly string[]): Settings {
+  const settings: Record<string, string> = {};
+  for (const [index, argument] of args.entries()) {
+    const [, name, inline] = /^--([^=]+)(?:=([\s\S]*))?$/.exec(argument) ?? [];
+    if (name === undefined) continue;
+    const next = args[index + 1];
+    const value = inline ?? (next === undefined || next.startsWith("--") ? "true" : next);
+    settings[name] = repeatableSettings.has(name) && name in settings ? `${settings[name]},${value}` : value;
+  }
+  return settings;
+}
+
+async function settingsInFile(disk: DiskReader, path: string | undefined): Promise<Settings> {
+  const text = path?.startsWith("/") ? await readText(disk, path) : undefined;
+  if (text === undefined) return {};
+  const { parseDocument } = await import("yaml");
+  // The node reports a malformed file when it starts. Other commands use what is readable.
+  const content: unknown = parseDocument(text).toJS();
+  if (typeof content !== "object" || content === null) return {};
+  return Object.fromEntries(Object.entries(content).map(([name, value]) => [name, settingText(value)]));
+}

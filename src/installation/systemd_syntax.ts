@@ -1,0 +1,56 @@
+/** The parts of systemd.syntax(7) and systemd.exec(5) that determine a service's arguments and environment. */
+
+const withoutLineEndings = (text: string) => text.replace(/^\uFEFF/, "").replaceAll("\r\n", "\n");
+
+/** The assignments in the [Service] section of a unit, in order. */
+export function serviceDirectives(unit: string): [name: string, value: string][] {
+  const lines = withoutLineEndings(unit)
+    .replace(/^[ \t]*[#;].*\n?/gm, "")
+    .replaceAll("\\\n", " ")
+    .split("\n");
+  const directives: [string, string][] = [];
+  let section = "";
+  for (const line of lines.map((text) => text.trim())) {
+    if (line.startsWith("[")) section = line;
+    const [, name, value = ""] = /^(\w+)\s*=\s*(.*)$/.exec(line) ?? [];
+    if (section === "[Service]" && name !== undefined) directives.push([name, value]);
+  }
+  return directives;
+}
+
+/** Splits the value of ExecStart or Environment at white space, and removes quotes. */
+export function splitArguments(value: string): string[] {
+  const items = value.match(/(?:"(?:\\.|[^"\\])*"|'[^']*'|\\.|[^\s"'\\])+/g) ?? [];
+  return items.map((item) =>
+    item.replace(/"((?:\\.|[^"\\])*)"|'([^']*)'|\\(.)/g, (_, double?: string, single?: string, escaped?: string) =>
+      double === undefined ? (single ?? escaped ?? "") : double.replace(/\\(.)/g, "$1"),
+    ),
+  );
+}
+
+/** Substitutes variables in ExecStart: `$NAME` as a whole argument is split at white space, and `${NAME}` is not. */
+export function expandArguments(args: readonly string[], environment: Readonly<Record<string, string>>): string[] {
+  return args.flatMap((argument) =>
+    /^\$\w+$/.test(argument)
+      ? splitArguments(environment[argument.slice(1)] ?? "")
+      : argument.replace(/\$\$|%%|\$\{(\w+)\}/g, (match, name?: string) =>
+          name === undefined ? match.slice(1) : (environment[name] ?? ""),
+        ),
+  );
+}
+
+const assignment = /^[ \t]*([A-Za-z_]\w*)[ \t]*=[ \t]*(?:"((?:\\[\s\S]|[^"\\])*)"|'([^']*)'|((?:\\[\s\S]|[^\n\\])*))/gm;
+
+/** The variables of an EnvironmentFile. The last assignment wins. */
+export function parseEnvironmentFile(text: string): Record<string, string> {
+  const variables: Record<string, string> = {};
+  for (const [, name = "", double, single, bare = ""] of withoutLineEndings(text).matchAll(assignment))
+    variables[name] =
+      single ?? double?.replace(/\\\n|\\(["\\`$])/g, "$1") ?? bare.replace(/\\\n|\\(.)/g, "$1").trimEnd();
+  return variables;
+}
+
+/** A line for an EnvironmentFile. */
+export function formatAssignment(name: string, value: string): string {
+  return `${name}=${/^[\w@%+=:,./-]*$/.test(value) ? value : `"${value.replace(/["\\`$]/g, "\\$&")}"`}`;
+}

@@ -1,0 +1,21 @@
+/** Keeps a node's installation record up to date. See installation/DESIGN.md. */
+import type { Env } from "../../env/env.ts";
+import { describeError } from "../../env/log.ts";
+import { type InstallationRecord, updateRecord } from "../../installation/record.ts";
+import type { Settings } from "../../installation/service.ts";
+
+/** Secrets, and settings that apply to one start only. */
+const isTransient = (name: string) => ["token", "server", "recover"].includes(name) || name.startsWith("restore");
+
+export interface Start extends Pick<InstallationRecord, "role" | "executable" | "version"> {
+  readonly dataDir: string;
+  readonly settings: Settings;
+}
+
+/** Never rejects, because a node with a full disk must start too. */
+export async function recordStart({ dataDir, ...start }: Start, { disk, log }: Pick<Env, "disk" | "log">) {
+  const settings = Object.fromEntries(Object.entries(start.settings).filter(([name]) => !isTransient(name)));
+  await updateRecord(disk, dataDir, (record) => ({ ...record, ...start, settings })).catch((error: unknown) =>
+    log.warn("cannot update the installation record", { error: describeError(error) }),
+  );
+}
