@@ -2,7 +2,7 @@
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { benchIdle, benchPods, benchStart } from "./node.ts";
+import { benchIdle, benchStart } from "./node.ts";
 import { benchChurn } from "./whole_node/churn.ts";
 import { benchWholeNode } from "./whole_node/main.ts";
 import { benchPodStarts } from "./whole_node/starts.ts";
@@ -26,13 +26,13 @@ const usage = `Usage: bun run bench [NAME...] [OPTIONS]
 NAME is ${known.join(", ")} or watch (default: all except watch).
 
 Options:
-  --runs N        Runs of start, pods and failover (default: 20, or 3 for pods with --against); rounds of churn (10)
+  --runs N        Runs of start and failover (default: 20); rounds of pods (3) and churn (10)
   --minutes M     Duration of idle (default: 30, or 3 with --against); rest after churn (10)
   --pods N        Running pods in idle (default: 10, or 100 with --against), or pods started at once in pods
-                  (default: 1, or 20 with --against)
+                  (default: 20)
   --against NAME  Compare with other software, if the benchmark supports it. With "kubernetes", idle and pods run
                   whole nodes; they download Kubernetes with micromamba, and Docker 26 if yours is below 24
-  --installed-docker  With churn or "--against kubernetes", use the installed Docker whatever its version
+  --installed-docker  With pods, churn or "--against kubernetes", use the installed Docker whatever its version
   --json          Print JSON
 
 The store, api, scale and volumes benchmarks have other options: see "bun run bench NAME --help".`;
@@ -96,9 +96,14 @@ for (const name of names.length > 0 ? names : known) {
       json,
     });
   else if (name === "idle") await benchIdle(minutes ?? 30, pods ?? 10, json);
-  else if (name === "pods" && against === "kubernetes")
-    await benchPodStarts({ pods: pods ?? 20, runs: runs ?? 3, installedDocker: values["installed-docker"], json });
-  else if (name === "pods") await benchPods(runs ?? 20, pods ?? 1, json);
+  else if (name === "pods")
+    await benchPodStarts({
+      pods: pods ?? 20,
+      runs: runs ?? 3,
+      withKubernetes: against === "kubernetes",
+      installedDocker: values["installed-docker"],
+      json,
+    });
   else if (name === "churn")
     await benchChurn({ rounds: runs ?? 10, minutes: minutes ?? 10, installedDocker: values["installed-docker"], json });
   else {

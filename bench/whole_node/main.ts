@@ -1,13 +1,10 @@
 /** The memory of a whole node with idle pods, beside Kubernetes in the same run. */
-import { readdirSync, readlinkSync, statSync } from "node:fs";
-import { basename } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { eventually } from "../../test/e2e/support/command.ts";
 import type { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
-import { type Measurement, print, proportionalSetSize } from "../stats.ts";
+import { anonymousSize, type Measurement, print, proportionalSetSize } from "../stats.ts";
 import { image, withBothNodes } from "./nodes.ts";
-
-const shim = "containerd-shim-runc-v2";
+import { processesIn, roles } from "./processes.ts";
 
 export interface WholeNodeOptions {
   readonly pods: number;
@@ -18,36 +15,21 @@ export interface WholeNodeOptions {
   readonly json: boolean;
 }
 
-/** The processes in the host's network namespace, which those of pods are not. */
-function processesIn(host: DockerInNamespace): { pid: number; name: string }[] {
-  const namespace = `net:[${statSync(`/var/run/netns/${host.name}`).ino}]`;
-  return readdirSync("/proc").flatMap((pid) => {
-    try {
-      const isInside = /^\d+$/.test(pid) && readlinkSync(`/proc/${pid}/ns/net`) === namespace;
-      return isInside ? [{ pid: Number(pid), name: basename(readlinkSync(`/proc/${pid}/exe`)) }] : [];
-    } catch {
-      // The process has exited.
-      return [];
-    }
-  });
-}
-
 function measure(title: string, host: DockerInNamespace): { total: number; rows: Measurement[] } {
-  const all = processesIn(host).map(({ pid, name }) => ({ name, megabytes: proportionalSetSize(pid) / 1e6 }));
-  const row = (name: string, matches: (program: string) => boolean) => {
-    const some = all.filter((one) => matches(one.name));
-    const value = some.reduce((sum, { megabytes }) => sum + megabytes, 0);
-    return { name: `${name} (${some.length})`, value, unit: "MB" };
+  const all = processesIn(host);
+  const row = (name: string, some: typeof all) => {
+    const megabytes = (of: (pid: number) => number) => some.reduce((sum, { pid }) => sum + of(pid), 0) / 1e6;
+    const against = `${megabytes(anonymousSize).toFixed(0)} anonymous`;
+    return { name: `${name} (${some.length})`, value: megabytes(proportionalSetSize), unit: "MB", against };
   };
-  const daemons = ["dockerd", "containerd"];
-  const whole = row(`${title}: whole node`, () => true);
-  const rows = [
-    whole,
-    row("  own processes", (name) => name !== shim && !daemons.includes(name)),
-    row("  runtime daemons", (name) => daemons.includes(name)),
-    row("  shims", (name) => name === shim),
-  ];
-  return { total: whole.value, rows };
+  const whole = row(`${title}: whole node`, all);
+  const parts = roles.map((role) =>
+    row(
+      `  ${role}`,
+      all.filter((one) => one.role === role),
+    ),
+  );
+  return { total: whole.value, rows: [whole, ...parts] };
 }
 
 async function runPods(host: DockerInNamespace, count: number): Promise<void> {
@@ -67,7 +49,7 @@ export async function benchWholeNode({ pods, minutes, installedDocker, json }: W
     await delay(minutes * 60_000);
     const own = measure(ours.title, ours.host);
     const other = measure(theirs.title, theirs.host);
-    const ratio = { name: "ratio", value: own.total / other.total, unit: "", against: "aim 0.33" };
+    const ratio = { name: "ratio", value: own.total / other.total, unit: "", against: "aim 0.25" };
     print(`PSS with ${pods} pods after ${minutes} min of rest`, [...own.rows, ...other.rows, ratio], json);
   });
 }

@@ -1,32 +1,40 @@
-/** Pods that are created all at once, on Wherry and on Kubernetes in turn. */
+/** Pods that are created all at once, in turn with Docker's floor and, on request, with Kubernetes. */
 import { setTimeout as delay } from "node:timers/promises";
 import { z } from "zod";
 import { eventually } from "../../test/e2e/support/command.ts";
 import type { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
-import { hostCpuSeconds, type Measurement, median, print } from "../stats.ts";
-import { image, runClient, withBothNodes } from "./nodes.ts";
+import { type Measurement, median, print } from "../stats.ts";
+import { DockerFloor } from "./floor.ts";
+import { type BenchNode, image, runClient, withBothNodes, withWherryNode } from "./nodes.ts";
+import { cpuMsByRole, type Role, roles } from "./processes.ts";
 
 export interface PodStartsOptions {
   readonly pods: number;
   readonly runs: number;
+  readonly withKubernetes: boolean;
   readonly installedDocker: boolean;
   readonly json: boolean;
+}
+
+interface Contender extends BenchNode {
+  /** Resolves with the milliseconds until each pod ran. */
+  start(pods: number): Promise<number[]>;
+  remove(): Promise<void>;
+  /** The highest ratio of Wherry's time to this one's that meets the aim. */
+  readonly aim?: number;
 }
 
 interface Round {
   readonly medianMs: number;
   readonly lastMs: number;
-  readonly cpuMsPerPod: number;
+  cpuMsPerPod(role: Role): number;
 }
 
 const timeoutMs = 300_000;
 /** A kubelet removes a pod's containers and files after the pod's object is gone. */
 const cleanupMs = 2000;
 
-async function startAndDelete(host: DockerInNamespace, pods: number): Promise<Round> {
-  const cpuBefore = hostCpuSeconds();
-  const times = z.array(z.number()).parse(await runClient(host, "start_client.ts", [image, String(pods)], timeoutMs));
-  const cpuMsPerPod = ((hostCpuSeconds() - cpuBefore) * 1000) / pods;
+async function deletePods(host: DockerInNamespace): Promise<void> {
   await host.kubectl(["delete", "--raw", "/api/v1/namespaces/default/pods"]);
   const areGone = async () => {
     const { code, stdout } = await host.kubectl(["get", "pods", "-o", "name"]);
@@ -34,37 +42,58 @@ async function startAndDelete(host: DockerInNamespace, pods: number): Promise<Ro
   };
   await eventually(`the pods on ${host.name} to be deleted`, areGone, timeoutMs);
   await delay(cleanupMs);
+}
+
+async function podsOn({ title, host }: BenchNode): Promise<Contender> {
+  const hasAccount = async () => (await host.kubectl(["get", "serviceaccount", "default"])).code === 0;
+  await eventually(`the default service account on ${host.name}`, hasAccount, timeoutMs);
+  const start = async (pods: number) =>
+    z.array(z.number()).parse(await runClient(host, "start_client.ts", [image, String(pods)], timeoutMs));
+  return { title, host, start, remove: () => deletePods(host) };
+}
+
+function floorOn({ host }: BenchNode): Contender {
+  const floor = new DockerFloor(host);
+  return { title: "Docker's floor", host, start: (pods) => floor.start(pods), remove: () => floor.remove(), aim: 1.25 };
+}
+
+async function runRound({ host, start, remove }: Contender, pods: number): Promise<Round> {
+  const before = cpuMsByRole(host);
+  const times = await start(pods);
+  const after = cpuMsByRole(host);
+  await remove();
+  const cpuMsPerPod = (role: Role) => ((after.get(role) ?? 0) - (before.get(role) ?? 0)) / pods;
   return { medianMs: median(times), lastMs: Math.max(...times), cpuMsPerPod };
 }
 
-/** The first pod also loads what a node needs only once. */
-async function warmUp(host: DockerInNamespace): Promise<void> {
-  const hasAccount = async () => (await host.kubectl(["get", "serviceaccount", "default"])).code === 0;
-  await eventually(`the default service account on ${host.name}`, hasAccount, timeoutMs);
-  await startAndDelete(host, 1);
-}
-
-function rowsOf(title: string, rounds: readonly Round[]): Measurement[] {
-  const each = rounds.map(({ lastMs }) => lastMs.toFixed(0)).join(", ");
+function rowsOf({ title, aim }: Contender, rounds: readonly Round[], wherry: readonly Round[]): Measurement[] {
+  const row = (name: string, of: (round: Round) => number) => ({ name, value: median(rounds.map(of)), unit: "ms" });
+  const ratio = median(wherry.map(({ lastMs }, run) => lastMs / (rounds[run]?.lastMs ?? Number.NaN)));
   return [
-    { name: `${title}: last pod`, value: median(rounds.map((one) => one.lastMs)), unit: "ms", against: each },
-    { name: "  median pod", value: median(rounds.map((one) => one.medianMs)), unit: "ms" },
-    { name: "  CPU time of the host per pod", value: median(rounds.map((one) => one.cpuMsPerPod)), unit: "ms" },
+    {
+      ...row(`${title}: last pod`, (one) => one.lastMs),
+      against: rounds.map((one) => one.lastMs.toFixed(0)).join(", "),
+    },
+    row("  median pod", (one) => one.medianMs),
+    row("  CPU time per pod", (one) => roles.reduce((sum, role) => sum + one.cpuMsPerPod(role), 0)),
+    ...roles.map((role) => row(`    ${role === "shims" ? "shims and runc" : role}`, (one) => one.cpuMsPerPod(role))),
+    ...(aim === undefined
+      ? []
+      : [{ name: "  Wherry's ratio for the last pod, round by round", value: ratio, unit: "", against: `aim ${aim}` }]),
   ];
 }
 
-export function benchPodStarts({ pods, runs, installedDocker, json }: PodStartsOptions): Promise<void> {
-  return withBothNodes(installedDocker, async (ours, theirs) => {
-    await Promise.all([warmUp(ours.host), warmUp(theirs.host)]);
-    const own: Round[] = [];
-    const other: Round[] = [];
-    for (let run = 0; run < runs; run++) {
-      own.push(await startAndDelete(ours.host, pods));
-      other.push(await startAndDelete(theirs.host, pods));
-    }
-    const value = median(own.map(({ lastMs }, run) => lastMs / (other[run]?.lastMs ?? Number.NaN)));
-    const ratio = { name: "ratio for the last pod, round by round", value, unit: "", against: "aim 0.7" };
-    const rows = [...rowsOf(ours.title, own), ...rowsOf(theirs.title, other), ratio];
+export function benchPodStarts({ pods, runs, withKubernetes, installedDocker, json }: PodStartsOptions): Promise<void> {
+  async function compare(wherry: BenchNode, kubernetes?: BenchNode): Promise<void> {
+    const contenders = [await podsOn(wherry), floorOn(wherry)];
+    if (kubernetes !== undefined) contenders.push({ ...(await podsOn(kubernetes)), aim: 0.7 });
+    // The first pod also loads what a node needs only once.
+    for (const contender of contenders) await runRound(contender, 1);
+    const rounds = contenders.map((): Round[] => []);
+    for (let run = 0; run < runs; run++)
+      for (const [index, contender] of contenders.entries()) rounds[index]?.push(await runRound(contender, pods));
+    const rows = contenders.flatMap((contender, index) => rowsOf(contender, rounds[index] ?? [], rounds[0] ?? []));
     print(`${pods} pods at once, POST to Ready, median of ${runs}`, rows, json);
-  });
+  }
+  return withKubernetes ? withBothNodes(installedDocker, compare) : withWherryNode(installedDocker, compare);
 }
