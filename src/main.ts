@@ -143,6 +143,7 @@ async function commandLine(): Promise<number> {
     },
     environment: process.env,
     workingDirectory: process.cwd(),
+    memoryBytes: (await import("node:os")).totalmem(),
     version,
     runningNode: async () => (await import("./server/process/host.ts")).runningNode(),
     listeningPorts: async () => (await import("./env/real/net/listening_ports.ts")).readListeningPorts(),

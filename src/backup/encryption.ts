@@ -15,6 +15,9 @@ export type Encryption =
   /** "age1...": who has the key of one of them opens it. */
   | { readonly recipients: readonly string[] };
 
+/** For servers, which have other work to do, and for small hosts: scrypt takes a tenth of a second and 32 MiB. */
+export const lightWorkFactor = 15;
+
 /** What opens it again. */
 export type Decryption = { readonly passphrase: string } | { readonly identities: readonly string[] };
 

@@ -37,6 +37,8 @@ export interface CliEnv {
   readonly restic?: Restic;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly workingDirectory: string;
+  /** This host's total memory. */
+  readonly memoryBytes?: number;
   /** "0.1.0". */
   readonly version: string;
   /** The data directory of the node on this host, if a trusted one is running. */

@@ -1,6 +1,7 @@
 import type { DiskDiagnostics, HostDiagnostics } from "../env/host_inspector.ts";
 import { formatCapacity } from "../lib/byte_size.ts";
 import { parseCidr } from "../lib/ip.ts";
+import { isSmallHost } from "../lib/small_host.ts";
 import type { Finding, Severity } from "./finding.ts";
 
 /** Checks one host. `sharedPorts` are the host ports that Services and pods use. */
@@ -192,11 +193,9 @@ function dockerFindings({ docker, dockerSettings, units }: HostDiagnostics): Fin
   ];
 }
 
-const smallHostBytes = 2 ** 31;
-
 /** Debian's default. It doubles the memory of Docker's shims, which matters only on a small host. */
 function hugePageFindings({ memory, units }: HostDiagnostics): Finding[] {
-  if (memory?.hugePagesAlways !== true || memory.totalBytes > smallHostBytes) return [];
+  if (memory?.hugePagesAlways !== true || !isSmallHost(memory.totalBytes)) return [];
   const setting = "/sys/kernel/mm/transparent_hugepage/enabled";
   const file = "/etc/tmpfiles.d/wherry-huge-pages.conf";
   return [

@@ -25,8 +25,10 @@ export function untilReady(machine: VirtualMachine): Promise<string> {
 export async function installNode(
   machine: VirtualMachine,
   settings: Readonly<Record<string, string>> = {},
+  { appliesFixes = false } = {},
 ): Promise<void> {
   await machine.put("/usr/local/bin/wherry", readFileSync(executable), "755");
+  if (appliesFixes) await machine.run("wherry doctor --before-install --fix --yes");
   await machine.put("/etc/systemd/system/wherry.service", systemdUnit());
   const lines = Object.entries(settings).map(([name, value]) => `Environment=${name}=${value}\n`);
   await machine.run("mkdir -p /etc/systemd/system/wherry.service.d");

@@ -2,7 +2,6 @@
 import { deepEqual, equal, match, ok } from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { generateIdentity, identityToRecipient } from "age-encryption";
 import Docker from "dockerode";
 import { loadDatabaseImages } from "../e2e/support/database_images.ts";
 import { apply, pod, untilOutputMatches } from "./checks/check.ts";
@@ -12,19 +11,18 @@ import { VirtualMachine } from "./virtual_machine.ts";
 const usage = `Usage: bun run small-host [OPTIONS]
 
 Boots a Debian VM with 1 GB of memory, no swap, systemd and cgroups v2, and installs dist/wherry with its default
-settings. It runs 30 nginx pods and PostgreSQL, takes a backup with the database's volume, and uses the console. Then a
-pod without limits uses up all memory, first with the default settings and then with --kube-reserved. Wherry, Docker and
-the database must survive. Requires root, qemu-system-x86, debootstrap, openssh-client and restic.
+settings and the fixes that the installer offers. It runs 30 nginx pods and PostgreSQL, takes a backup with the
+database's volume, and uses the console. Then a pod without limits uses up all memory, first with the default settings
+and then with --kube-reserved. Wherry, Docker and the database must survive. Requires root, qemu-system-x86,
+debootstrap, openssh-client and restic.
 
 Options:
   --release NAME   Debian release: bookworm has Docker 20.10, trixie 26.1 (default: bookworm)
-  --thp MODE       Transparent huge pages: madvise, as doctor recommends, or Debian's always (default: madvise)
   --directory DIR  Cache for the 2 GB disk image (default: $TMPDIR/wherry-machine)`;
 
 const { values } = parseArgs({
   options: {
     release: { type: "string", default: "bookworm" },
-    thp: { type: "string", default: "madvise" },
     directory: { type: "string" },
     help: { type: "boolean", short: "h", default: false },
   },
@@ -35,8 +33,8 @@ if (values.help) {
 }
 
 const webPods = 30;
-const { release, directory, thp } = values;
-const system = { release, memoryMb: 1024, kernelParameters: `transparent_hugepage=${thp}` };
+const { release, directory } = values;
+const system = { release, memoryMb: 1024 };
 const vm = await VirtualMachine.start({ ...system, ...(directory === undefined ? {} : { directory }) });
 
 async function report(step: string): Promise<void> {
@@ -106,7 +104,8 @@ try {
   await report("booted");
   await vm.put("/usr/local/bin/restic", readFileSync("/usr/bin/restic"), "755");
   await loadDatabaseImages(new Docker({ socketPath: await vm.forward("/var/run/docker.sock") }));
-  await installNode(vm);
+  await installNode(vm, {}, { appliesFixes: true });
+  match(await vm.run("cat /sys/kernel/mm/transparent_hugepage/enabled"), /\[madvise\]/);
   await vm.run(`sed -n 's/.*token: "\\?\\([^"]*\\).*/\\1/p' /var/lib/wherry/kubeconfig.yaml >/root/token`);
   await report("the node is ready");
   await deployDatabase();
@@ -117,9 +116,7 @@ try {
   await report(`${webPods} nginx pods and PostgreSQL run`);
   await useConsole();
   await report("the console was used");
-  // A passphrase would take 256 MiB for its key derivation, which gets a pod evicted.
-  const recipient = await identityToRecipient(await generateIdentity());
-  await vm.run(`mkdir /backups && wherry backup now --volumes --to /backups --recipient ${recipient}`);
+  await vm.run("mkdir /backups && WHERRY_BACKUP_PASSPHRASE='correct horse' wherry backup now --volumes --to /backups");
   equal((await vm.run("journalctl -u wherry | grep -c 'evicting a pod' || true")).trim(), "0");
   await report("a backup with the volume was taken, and no pod was evicted");
   await useUpMemory("unlimited");

@@ -1,7 +1,8 @@
 /** Reads the passphrase or age keys for a backup from flags, the environment or a terminal prompt. */
 import { BackupError } from "../../backup/backup_error.ts";
-import { type Decryption, type Encryption, identitiesIn } from "../../backup/encryption.ts";
+import { type Decryption, type Encryption, identitiesIn, lightWorkFactor } from "../../backup/encryption.ts";
 import { DiskError } from "../../env/disk.ts";
+import { isSmallHost } from "../../lib/small_host.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
 import { absolutePath } from "../path.ts";
@@ -30,6 +31,12 @@ export async function readEncryptionKey(cli: Cli, { passphraseFile, recipient }:
       `the passphrase is too short: it has ${passphrase.length} characters, and at least ${minPassphraseLength} are required`,
     );
   return { passphrase };
+}
+
+/** age's default key derivation takes 256 MiB, for which a small host would evict pods. */
+export function withinMemory(encryption: Encryption, memoryBytes: number | undefined): Encryption {
+  const isTooCostly = "passphrase" in encryption && memoryBytes !== undefined && isSmallHost(memoryBytes);
+  return isTooCostly ? { ...encryption, workFactor: lightWorkFactor } : encryption;
 }
 
 export async function readDecryptionKey(cli: Cli, { passphraseFile, identity }: DecryptionFlags): Promise<Decryption> {

@@ -1,8 +1,15 @@
 /** Decrypts a backup in the schedule's destination, and lists what it contains. */
+
 import { readArchive } from "../../backup/archive.ts";
 import { BackupError } from "../../backup/backup_error.ts";
 import type { Destination } from "../../backup/destination.ts";
-import { type Decryption, decryptBackup, identitiesIn, WrongKeyError } from "../../backup/encryption.ts";
+import {
+  type Decryption,
+  decryptBackup,
+  identitiesIn,
+  lightWorkFactor,
+  WrongKeyError,
+} from "../../backup/encryption.ts";
 import { namesIn, objectsOf } from "../../backup/objects.ts";
 import { restorableObjects } from "../../backup/restored_objects.ts";
 import type { BackupSchedule } from "../../backup/schedule.ts";
@@ -19,7 +26,6 @@ import { DataRestore, dataOf } from "../../volumes/restore/restore_data.ts";
 import { labelOf } from "../../volumes/restore/restore_namespace.ts";
 import { objectsOfKind } from "../../volumes/restore/saved_inventory.ts";
 import { readSource } from "../../volumes/restore/source.ts";
-import { serverWorkFactor } from "../datastore/scheduled_backup.ts";
 import { type BackupContext, requireSchedule } from "./context.ts";
 import type { JobOutput } from "./jobs.ts";
 import type { SavedBackup } from "./requests.ts";
@@ -59,7 +65,7 @@ async function checkWorkFactor(destination: Destination, name: string): Promise<
     header += Buffer.from(chunk.subarray(0, 200)).toString("latin1");
     if (header.length >= 200) break;
   }
-  if (Number(/^-> scrypt \S+ (\d+)$/m.exec(header)?.[1] ?? 0) > serverWorkFactor)
+  if (Number(/^-> scrypt \S+ (\d+)$/m.exec(header)?.[1] ?? 0) > lightWorkFactor)
     throw new BackupError(
       `${name} was encrypted with a passphrase by "wherry backup now", and decrypting it would stall the server. Use a terminal: wherry restore ${destination.name}/${name} --namespace NAME`,
     );

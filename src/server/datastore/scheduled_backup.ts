@@ -1,4 +1,5 @@
 /** One scheduled backup: check the destination, write and verify the archive, save the volumes, then prune. */
+import { lightWorkFactor } from "../../backup/encryption.ts";
 import { ownerOf } from "../../backup/names.ts";
 import type { PruneResult } from "../../backup/prune.ts";
 import { saveBackup } from "../../backup/save.ts";
@@ -48,9 +49,6 @@ export interface BackupResult {
   readonly volumes?: VolumeState;
 }
 
-/** For scrypt: a tenth of a second and 32 MiB, because the server has other work to do. */
-export const serverWorkFactor = 15;
-
 export async function runScheduledBackup(sources: BackupSources, attempt: Attempt): Promise<BackupResult> {
   const { client, clock } = sources;
   const { schedule, signal } = attempt;
@@ -59,7 +57,7 @@ export async function runScheduledBackup(sources: BackupSources, attempt: Attemp
   const { metadata } = await client.get(namespaceKind, { name: "kube-system" });
   const owner = ownerOf(metadata.uid, incarnation, scheduleIdOf(schedule));
   const place = destinationAt(to, s3, sources, signal);
-  const encryption = "passphrase" in seal ? { ...seal, workFactor: serverWorkFactor } : seal;
+  const encryption = "passphrase" in seal ? { ...seal, workFactor: lightWorkFactor } : seal;
   // Nodes and restic have their own time limits, and may move no data for a long time.
   const delegate = async <T>(work: Promise<T>): Promise<T> => {
     const done = new AbortController();

@@ -301,3 +301,21 @@ test("doctor reports transparent huge pages only where they are always on and me
   expect(await ids(1, false)).toEqual([]);
   expect(await ids(8, true)).toEqual([]);
 });
+
+test("doctor --before-install --fix applies the host's fixes, and judges the host as it is afterwards", async () => {
+  const memory = { totalBytes: 1e9, availableBytes: 7e8, swapBytes: 0, freeSwapBytes: 0, hugePagesAlways: true };
+  const fix = async (after: Partial<HostDiagnostics>) => {
+    const ran: string[] = [];
+    const machine = {
+      inspect: async () => ({ ...well, ...(ran.length === 0 ? { memory, missingPrograms: ["nft"] } : after) }),
+      run: async (line: string) => {
+        ran.push(line);
+        return 0;
+      },
+    };
+    const { code } = await wherry(["doctor", "--before-install", "--fix", "--yes"], situation({}, { machine }));
+    return { code, ran };
+  };
+  expect(await fix({})).toEqual({ code: 0, ran: ["apt-get install -y nftables", expect.stringContaining("madvise")] });
+  expect((await fix({ missingPrograms: ["nft"] })).code).toBe(1);
+});

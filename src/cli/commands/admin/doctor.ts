@@ -38,12 +38,12 @@ export function define(cli: Cli) {
     .addOption(new Option("-o, --output <format>", "Output format").choices(["json"]))
     .addHelpText(
       "after",
-      "\nLists the most severe problems first. Exits with status 1 if a problem of high or medium severity remains.\n\nExamples:\n  wherry doctor\n  wherry doctor --fix\n  wherry doctor --bundle report.txt",
+      "\nLists the most severe problems first. Exits with status 1 if a problem of high or medium severity remains.\n\nExamples:\n  wherry doctor\n  wherry doctor --fix\n  wherry doctor --before-install --fix\n  wherry doctor --bundle report.txt",
     )
     .action(async ({ fix, yes, bundle, output, beforeInstall, ...flags }) => {
       if (yes === true && fix !== true) throw new UsageError("--yes requires --fix");
       const dataDir = await dataDirectory(cli, flags.dataDir);
-      if (beforeInstall === true) return checkBeforeInstall(cli, dataDir, flags.dockerHost);
+      if (beforeInstall === true) return checkBeforeInstall(cli, dataDir, flags.dockerHost, { fix, yes });
       const machine = await inspectLocalHost(cli, dataDir, flags.dockerHost);
       const cluster = await readClusterInfo(cli).catch((error: unknown) => formatError(error));
       const canList = typeof cluster !== "string" && cluster.servers?.hasQuorum !== false;
@@ -84,11 +84,21 @@ export function define(cli: Cli) {
 }
 
 /** Exits with status 1 only for problems that prevent Wherry from running. */
-async function checkBeforeInstall(cli: Cli, dataDir: string, dockerHost: string | undefined): Promise<void> {
-  const hostInfo = await inspect(cli, dataDir, dockerHost);
-  const isThere = await cli.env.disk.exists(dataDir);
-  const found = bySeverity([...hostFindings(hostInfo), ...(isThere ? [] : beforeInstallFindings(hostInfo))]);
+async function checkBeforeInstall(
+  cli: Cli,
+  dataDir: string,
+  dockerHost: string | undefined,
+  { fix, yes }: { readonly fix: true | undefined; readonly yes: true | undefined },
+): Promise<void> {
+  const check = async () => {
+    const hostInfo = await inspect(cli, dataDir, dockerHost);
+    const isThere = await cli.env.disk.exists(dataDir);
+    return bySeverity([...hostFindings(hostInfo), ...(isThere ? [] : beforeInstallFindings(hostInfo))]);
+  };
+  let found = await check();
   for (const finding of found) await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);
+  // A command that succeeded may not have solved its problem, so the host is checked again.
+  if (fix === true && (await applyFixes(cli, found, yes === true)).length < found.length) found = await check();
   if (found.some(({ severity }) => severity === "high")) throw new ExitError(1);
   await cli.print(`${found.length === 0 ? "" : "\n"}Wherry can run on this host.`);
 }

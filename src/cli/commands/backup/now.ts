@@ -4,7 +4,7 @@ import { saveBackup } from "../../../backup/save.ts";
 import { formatFileSize } from "../../../lib/byte_size.ts";
 import { checkDestination } from "../../../volumes/backup/destination_history.ts";
 import { bucketHelp, isBucket, openDestination, resolveLocation, s3AccessOf } from "../../backup/destination.ts";
-import { readEncryptionKey } from "../../backup/keys.ts";
+import { readEncryptionKey, withinMemory } from "../../backup/keys.ts";
 import { commandLimitOption, dumpLimitOption, memoryLimitOption, prepareVolumeData } from "../../backup/volume_data.ts";
 import type { Cli } from "../../cli.ts";
 import { ExitError, UsageError } from "../../errors.ts";
@@ -45,7 +45,7 @@ export function define(cli: Cli) {
       const { api } = await cli.session();
       const destination = await openDestination(cli, to);
       await destination.list();
-      const encryption = await readEncryptionKey(cli, flags);
+      const encryption = withinMemory(await readEncryptionKey(cli, flags), cli.env.memoryBytes);
       await checkDestination((await volumeCluster(cli)).client, destination, { acceptMissing });
       const settings = { bindMounts: bindMounts ?? true, commandLimitMs, dumpLimitBytes };
       const target = {
