@@ -1,5 +1,11 @@
-import { mutatingAdmissionPolicyKind } from "./admissionregistration/mutating_admission_policy.ts";
-import { mutatingAdmissionPolicyBindingKind } from "./admissionregistration/mutating_admission_policy_binding.ts";
+import {
+  mutatingAdmissionPolicyKind,
+  mutatingAdmissionPolicyV1Kind,
+} from "./admissionregistration/mutating_admission_policy.ts";
+import {
+  mutatingAdmissionPolicyBindingKind,
+  mutatingAdmissionPolicyBindingV1Kind,
+} from "./admissionregistration/mutating_admission_policy_binding.ts";
 import { mutatingWebhookConfigurationKind } from "./admissionregistration/mutating_webhook_configuration.ts";
 import { validatingAdmissionPolicyKind } from "./admissionregistration/validating_admission_policy.ts";
 import { validatingAdmissionPolicyBindingKind } from "./admissionregistration/validating_admission_policy_binding.ts";
@@ -21,6 +27,8 @@ import { horizontalPodAutoscalerKind, horizontalPodAutoscalerV1Kind } from "./au
 import { cronJobKind } from "./batch/cron_job.ts";
 import { jobKind } from "./batch/job.ts";
 import { certificateSigningRequestKind } from "./certificates/certificate_signing_request.ts";
+import { clusterTrustBundleKind } from "./certificates/cluster_trust_bundle.ts";
+import { podCertificateRequestKind } from "./certificates/pod_certificate_request.ts";
 import { leaseKind } from "./coordination/lease.ts";
 import { bindingKind } from "./core/binding.ts";
 import { componentStatusKind } from "./core/component_status.ts";
@@ -57,6 +65,7 @@ import { clusterRoleBindingKind } from "./rbac/cluster_role_binding.ts";
 import { roleKind } from "./rbac/role.ts";
 import { roleBindingKind } from "./rbac/role_binding.ts";
 import { deviceClassKind } from "./resource/device_class.ts";
+import { deviceTaintRuleKind } from "./resource/device_taint_rule.ts";
 import { resourceClaimKind } from "./resource/resource_claim.ts";
 import { resourceClaimTemplateKind } from "./resource/resource_claim_template.ts";
 import { resourceSliceKind } from "./resource/resource_slice.ts";
@@ -67,6 +76,7 @@ import { csiStorageCapacityKind } from "./storage/csi_storage_capacity.ts";
 import { storageClassKind } from "./storage/storage_class.ts";
 import { volumeAttachmentKind } from "./storage/volume_attachment.ts";
 import { volumeAttributesClassKind } from "./storage/volume_attributes_class.ts";
+import { storageVersionMigrationKind } from "./storagemigration/storage_version_migration.ts";
 
 /** All kinds that the server serves. To add a kind, create its file and list it here. */
 export const allKinds: readonly AnyKind[] = [
@@ -102,6 +112,8 @@ export const allKinds: readonly AnyKind[] = [
   mutatingWebhookConfigurationKind,
   validatingWebhookConfigurationKind,
   certificateSigningRequestKind,
+  clusterTrustBundleKind,
+  podCertificateRequestKind,
   tokenReviewKind,
   selfSubjectReviewKind,
   subjectAccessReviewKind,
@@ -119,6 +131,8 @@ export const allKinds: readonly AnyKind[] = [
   validatingAdmissionPolicyBindingKind,
   mutatingAdmissionPolicyKind,
   mutatingAdmissionPolicyBindingKind,
+  mutatingAdmissionPolicyV1Kind,
+  mutatingAdmissionPolicyBindingV1Kind,
   customResourceDefinitionKind,
   eventsEventKind,
   ingressKind,
@@ -128,6 +142,7 @@ export const allKinds: readonly AnyKind[] = [
   serviceCidrKind,
   runtimeClassKind,
   deviceClassKind,
+  deviceTaintRuleKind,
   resourceClaimKind,
   resourceClaimTemplateKind,
   resourceSliceKind,
@@ -138,6 +153,7 @@ export const allKinds: readonly AnyKind[] = [
   storageClassKind,
   volumeAttachmentKind,
   volumeAttributesClassKind,
+  storageVersionMigrationKind,
 ];
 
 /** Served besides, while no other server does. */

@@ -183,7 +183,7 @@ export interface KindDefinition<T extends KubeObject> {
   defaults?(object: T): void;
   /** Called before validation, in place: clears what users may not set, keeps what they may not change. */
   prepareForCreate?(object: T): void;
-  prepareForUpdate?(object: T, old: Observed<T>): void;
+  prepareForUpdate?(object: T, old: Observed<T>, nowMs?: number): void;
   /** In place: what a DELETE writes into an object that may have to wait for its end. */
   prepareForDelete?(object: T, nowMs: number): void;
   /** The same for writes to /status, which has no say in the rest of the object. */

@@ -1,4 +1,7 @@
-import { mutatingAdmissionPolicyKind } from "../../kinds/admissionregistration/mutating_admission_policy.ts";
+import {
+  mutatingAdmissionPolicyKind,
+  mutatingAdmissionPolicyV1Kind,
+} from "../../kinds/admissionregistration/mutating_admission_policy.ts";
 import { mutatingWebhookConfigurationKind } from "../../kinds/admissionregistration/mutating_webhook_configuration.ts";
 import { validatingAdmissionPolicyKind } from "../../kinds/admissionregistration/validating_admission_policy.ts";
 import { validatingWebhookConfigurationKind } from "../../kinds/admissionregistration/validating_webhook_configuration.ts";
@@ -61,8 +64,9 @@ async function problemsOf(kind: AnyKind, object: unknown): Promise<FieldError[]>
     const { spec = {} } = checkObject(validatingAdmissionPolicyKind, object).object;
     return (await load()).validatingPolicyProblems(spec);
   }
-  if (kind === mutatingAdmissionPolicyKind) {
-    const { spec = {} } = checkObject(mutatingAdmissionPolicyKind, object).object;
+  const mutating = [mutatingAdmissionPolicyKind, mutatingAdmissionPolicyV1Kind].find((each) => each === kind);
+  if (mutating !== undefined) {
+    const { spec = {} } = checkObject(mutating, object).object;
     return (await load()).mutatingPolicyProblems(spec);
   }
   if (kind.group === "resource.k8s.io") {

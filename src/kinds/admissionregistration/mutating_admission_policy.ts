@@ -4,39 +4,43 @@ import { checkOneOf, type Errors } from "../machinery/validation.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { forbiddenValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { type DeepReadonly, type Infer, list, message, optional, required, string } from "../schema.ts";
-import { policyMessages } from "./policy_messages.ts";
+import { mutatingVersions, type PolicyVersion, policyMessages } from "./policy_messages.ts";
 import { defaultMatchResources, paramKindText, validatePolicy } from "./policy_validation.ts";
 
-const published = "io.k8s.api.admissionregistration.v1beta1";
-const { MatchResources, ParamKind, MatchCondition, Variable, byName, atomic } = policyMessages("v1beta1");
+function schemaOf(version: PolicyVersion) {
+  const published = `io.k8s.api.admissionregistration.${version}`;
+  const { MatchResources, ParamKind, MatchCondition, Variable, byName, atomic } = policyMessages(version);
 
-export const Mutation = message(`${published}.Mutation`, {
-  applyConfiguration: optional(3, message(`${published}.ApplyConfiguration`, { expression: optional(1, string) })),
-  jsonPatch: optional(4, message(`${published}.JSONPatch`, { expression: optional(1, string) })),
-  patchType: required(2, string),
-});
-export type Mutation = Infer<typeof Mutation>;
+  const Mutation = message(`${published}.Mutation`, {
+    applyConfiguration: optional(3, message(`${published}.ApplyConfiguration`, { expression: optional(1, string) })),
+    jsonPatch: optional(4, message(`${published}.JSONPatch`, { expression: optional(1, string) })),
+    patchType: required(2, string),
+  });
 
-export const MutatingAdmissionPolicySpec = message(`${published}.MutatingAdmissionPolicySpec`, {
-  failurePolicy: optional(5, string),
-  matchConditions: optional(6, list(MatchCondition), byName),
-  matchConstraints: optional(2, MatchResources),
-  mutations: optional(4, list(Mutation), atomic),
-  paramKind: optional(1, ParamKind),
-  reinvocationPolicy: optional(7, string),
-  variables: optional(3, list(Variable), atomic),
-});
-export type MutatingAdmissionPolicySpec = Infer<typeof MutatingAdmissionPolicySpec>;
+  const MutatingAdmissionPolicySpec = message(`${published}.MutatingAdmissionPolicySpec`, {
+    failurePolicy: optional(5, string),
+    matchConditions: optional(6, list(MatchCondition), byName),
+    matchConstraints: optional(2, MatchResources),
+    mutations: optional(4, list(Mutation), atomic),
+    paramKind: optional(1, ParamKind),
+    reinvocationPolicy: optional(7, string),
+    variables: optional(3, list(Variable), atomic),
+  });
 
-export const MutatingAdmissionPolicy = message(`${published}.MutatingAdmissionPolicy`, {
-  apiVersion: optional([], string),
-  kind: optional([], string),
-  metadata: optional(1, ObjectMeta),
-  spec: optional(2, MutatingAdmissionPolicySpec),
-});
+  return message(`${published}.MutatingAdmissionPolicy`, {
+    apiVersion: optional([], string),
+    kind: optional([], string),
+    metadata: optional(1, ObjectMeta),
+    spec: optional(2, MutatingAdmissionPolicySpec),
+  });
+}
+
+export const MutatingAdmissionPolicy = schemaOf("v1beta1");
 export type MutatingAdmissionPolicy = Infer<typeof MutatingAdmissionPolicy>;
+export type MutatingAdmissionPolicySpec = NonNullable<MutatingAdmissionPolicy["spec"]>;
+export type Mutation = NonNullable<MutatingAdmissionPolicySpec["mutations"]>[number];
 
-/** Beta in Kubernetes 1.35: there is no v1 yet. */
+/** The stored version. */
 export const mutatingAdmissionPolicyKind = defineKind<typeof MutatingAdmissionPolicy>({
   group: "admissionregistration.k8s.io",
   version: "v1beta1",
@@ -46,6 +50,7 @@ export const mutatingAdmissionPolicyKind = defineKind<typeof MutatingAdmissionPo
   categories: ["api-extensions"],
   namespaced: false,
   schema: MutatingAdmissionPolicy,
+  versions: mutatingVersions("mutatingadmissionpolicies"),
   generation: true,
   columns: [
     nameColumn,
@@ -78,6 +83,12 @@ export const mutatingAdmissionPolicyKind = defineKind<typeof MutatingAdmissionPo
       }
     return [...errors, ...validateMutations(spec.mutations ?? [])];
   },
+});
+
+export const mutatingAdmissionPolicyV1Kind = defineKind<typeof MutatingAdmissionPolicy>({
+  ...mutatingAdmissionPolicyKind,
+  version: "v1",
+  schema: schemaOf("v1"),
 });
 
 const patchTypes = { ApplyConfiguration: "applyConfiguration", JSONPatch: "jsonPatch" } as const;

@@ -2,27 +2,32 @@ import { defineKind } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { type Infer, message, optional, string } from "../schema.ts";
-import { policyMessages } from "./policy_messages.ts";
+import { mutatingVersions, type PolicyVersion, policyMessages } from "./policy_messages.ts";
 import { defaultMatchResources, paramRefText, validateBinding } from "./policy_validation.ts";
 
-const published = "io.k8s.api.admissionregistration.v1beta1";
-const { MatchResources, ParamRef } = policyMessages("v1beta1");
+function schemaOf(version: PolicyVersion) {
+  const published = `io.k8s.api.admissionregistration.${version}`;
+  const { MatchResources, ParamRef } = policyMessages(version);
 
-export const MutatingAdmissionPolicyBindingSpec = message(`${published}.MutatingAdmissionPolicyBindingSpec`, {
-  matchResources: optional(3, MatchResources),
-  paramRef: optional(2, ParamRef),
-  policyName: optional(1, string),
-});
-export type MutatingAdmissionPolicyBindingSpec = Infer<typeof MutatingAdmissionPolicyBindingSpec>;
+  const MutatingAdmissionPolicyBindingSpec = message(`${published}.MutatingAdmissionPolicyBindingSpec`, {
+    matchResources: optional(3, MatchResources),
+    paramRef: optional(2, ParamRef),
+    policyName: optional(1, string),
+  });
 
-export const MutatingAdmissionPolicyBinding = message(`${published}.MutatingAdmissionPolicyBinding`, {
-  apiVersion: optional([], string),
-  kind: optional([], string),
-  metadata: optional(1, ObjectMeta),
-  spec: optional(2, MutatingAdmissionPolicyBindingSpec),
-});
+  return message(`${published}.MutatingAdmissionPolicyBinding`, {
+    apiVersion: optional([], string),
+    kind: optional([], string),
+    metadata: optional(1, ObjectMeta),
+    spec: optional(2, MutatingAdmissionPolicyBindingSpec),
+  });
+}
+
+export const MutatingAdmissionPolicyBinding = schemaOf("v1beta1");
 export type MutatingAdmissionPolicyBinding = Infer<typeof MutatingAdmissionPolicyBinding>;
+export type MutatingAdmissionPolicyBindingSpec = NonNullable<MutatingAdmissionPolicyBinding["spec"]>;
 
+/** The stored version. */
 export const mutatingAdmissionPolicyBindingKind = defineKind<typeof MutatingAdmissionPolicyBinding>({
   group: "admissionregistration.k8s.io",
   version: "v1beta1",
@@ -32,6 +37,7 @@ export const mutatingAdmissionPolicyBindingKind = defineKind<typeof MutatingAdmi
   categories: ["api-extensions"],
   namespaced: false,
   schema: MutatingAdmissionPolicyBinding,
+  versions: mutatingVersions("mutatingadmissionpolicybindings"),
   generation: true,
   columns: [
     nameColumn,
@@ -51,4 +57,10 @@ export const mutatingAdmissionPolicyBindingKind = defineKind<typeof MutatingAdmi
   ],
   defaults: ({ spec }) => defaultMatchResources(spec?.matchResources),
   validate: ({ spec = {} }) => validateBinding(spec),
+});
+
+export const mutatingAdmissionPolicyBindingV1Kind = defineKind<typeof MutatingAdmissionPolicyBinding>({
+  ...mutatingAdmissionPolicyBindingKind,
+  version: "v1",
+  schema: schemaOf("v1"),
 });

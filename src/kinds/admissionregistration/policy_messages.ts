@@ -1,5 +1,8 @@
+import type { Versions } from "../kind.ts";
 import { LabelSelector } from "../meta/meta.ts";
 import { type Infer, list, message, optional, required, string } from "../schema.ts";
+
+export type PolicyVersion = "v1" | "v1beta1";
 
 const byName = {
   patchMergeKey: "name",
@@ -9,8 +12,8 @@ const byName = {
 } as const;
 const atomic = { listType: "atomic" } as const;
 
-/** What validating policies (v1) and mutating ones (v1beta1) have in common, under each version's names. */
-export function policyMessages(version: "v1" | "v1beta1") {
+/** The messages that validating and mutating policies share, under the names of one version. */
+function messagesOf(version: PolicyVersion) {
   const name = (short: string) => `io.k8s.api.admissionregistration.${version}.${short}`;
   const NamedRuleWithOperations = message(
     name("NamedRuleWithOperations"),
@@ -62,7 +65,26 @@ export function policyMessages(version: "v1" | "v1beta1") {
   return { MatchResources, ParamKind, ParamRef, MatchCondition, Variable, NamedRuleWithOperations, byName, atomic };
 }
 
-type Messages = ReturnType<typeof policyMessages>;
+const messages = { v1: messagesOf("v1"), v1beta1: messagesOf("v1beta1") };
+
+export const policyMessages = (version: PolicyVersion): Messages => messages[version];
+
+/**
+ * The two versions of a mutating policy, or of its binding, have the same fields. Objects are stored as v1beta1, so
+ * that releases which serve only v1beta1 can read them during an upgrade and after a rollback.
+ */
+export function mutatingVersions(plural: string): Versions {
+  const group = "admissionregistration.k8s.io";
+  return {
+    group,
+    plural,
+    storedVersion: `${group}/v1beta1`,
+    convert: (objects, apiVersion) =>
+      objects.map((object) => (object.apiVersion === apiVersion ? object : { ...object, apiVersion })),
+  };
+}
+
+type Messages = ReturnType<typeof messagesOf>;
 export type MatchResources = Infer<Messages["MatchResources"]>;
 export type NamedRuleWithOperations = Infer<Messages["NamedRuleWithOperations"]>;
 export type ParamKind = Infer<Messages["ParamKind"]>;

@@ -194,7 +194,7 @@ function validateAttribute(attribute: DeepReadonly<DeviceAttribute>, path: strin
   return errors;
 }
 
-function validateTaint({ key, value = "", effect }: DeepReadonly<DeviceTaint>, path: string): Errors {
+export function validateTaint({ key, value = "", effect }: DeepReadonly<DeviceTaint>, path: string): Errors {
   return [
     ...checkQualifiedName(key, `${path}.key`),
     ...checkName(labelValueProblems, value, `${path}.value`),

@@ -175,7 +175,7 @@ async function prepare(
     await validate(registry.admission, admission);
     return admission.conditions;
   }
-  if (change.part === "main") kind.prepareForUpdate?.(desired, old);
+  if (change.part === "main") kind.prepareForUpdate?.(desired, old, registry.clock.now());
   else kind.prepareForStatusUpdate?.(desired, old, registry.clock.now());
   settleGeneration(kind, desired, old);
   const context = { old, subresource: change.subresource, nowMs: registry.clock.now() };

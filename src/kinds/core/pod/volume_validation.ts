@@ -3,8 +3,13 @@ import { parseQuantity } from "../../machinery/quantity.ts";
 import { checkLocalPath, checkNoBacksteps, checkOneOf, type Errors, requireName } from "../../machinery/validation.ts";
 import { duplicateValue, forbiddenValue, invalidValue, requiredValue } from "../../meta/status_error.ts";
 import type { DeepReadonly } from "../../schema.ts";
+import {
+  certificatePathFields,
+  validateBundleProjection,
+  validateCertificateProjection,
+} from "./certificate_projections.ts";
 import { validateFieldRef, validateResourceFieldRef } from "./container_validation.ts";
-import type { DownwardAPIVolumeFile, KeyToPath, ProjectedVolumeSource, Volume } from "./volume.ts";
+import type { DownwardAPIVolumeFile, KeyToPath, ProjectedVolumeSource, Volume, VolumeProjection } from "./volume.ts";
 
 export function validateVolumes(volumes: readonly DeepReadonly<Volume>[], path: string, isPod: boolean): Errors {
   const errors: Errors = [];
@@ -144,6 +149,7 @@ function validateProjected({ defaultMode, sources = [] }: DeepReadonly<Projected
       errors.push(...validateFiles({ items: reference.items }, `${at}.${field}`));
     }
     if (downwardAPI !== undefined) errors.push(...validateDownward(downwardAPI.items ?? [], `${at}.downwardAPI`));
+    errors.push(...validateCertificateSources(source, at));
     if (serviceAccountToken === undefined) continue;
     const token = `${at}.serviceAccountToken`;
     const seconds = serviceAccountToken.expirationSeconds ?? 3600;
@@ -157,5 +163,40 @@ function validateProjected({ defaultMode, sources = [] }: DeepReadonly<Projected
       );
     errors.push(...checkFilePath(serviceAccountToken.path, `${token}.path`));
   }
+  return [...errors, ...checkCertificatePaths(sources, path)];
+}
+
+function validateCertificateSources(
+  { clusterTrustBundle, podCertificate }: DeepReadonly<VolumeProjection>,
+  path: string,
+): Errors {
+  const errors: Errors = [];
+  if (clusterTrustBundle !== undefined) {
+    const at = `${path}.clusterTrustBundle`;
+    errors.push(
+      ...validateBundleProjection(clusterTrustBundle, at),
+      ...checkFilePath(clusterTrustBundle.path, `${at}.path`),
+    );
+  }
+  if (podCertificate === undefined) return errors;
+  const at = `${path}.podCertificate`;
+  errors.push(...validateCertificateProjection(podCertificate, at));
+  for (const field of certificatePathFields)
+    if (podCertificate[field]) errors.push(...checkFilePath(podCertificate[field], `${at}.${field}`));
   return errors;
+}
+
+/** No other file of the volume may have the path of a key, a certificate or a trust bundle. */
+function checkCertificatePaths(sources: readonly DeepReadonly<VolumeProjection>[], path: string): Errors {
+  const own = sources.flatMap(({ clusterTrustBundle, podCertificate }) =>
+    [clusterTrustBundle?.path, ...certificatePathFields.map((field) => podCertificate?.[field])].filter((file) => file),
+  );
+  if (own.length === 0) return [];
+  const others = sources.flatMap(({ secret, configMap, downwardAPI }) => [secret, configMap, downwardAPI]);
+  const taken = new Set<string | undefined>(others.flatMap((source) => source?.items?.map((item) => item.path) ?? []));
+  return own.flatMap((file) => {
+    if (taken.has(file)) return [invalidValue(path, file, "conflicting duplicate paths")];
+    taken.add(file);
+    return [];
+  });
 }

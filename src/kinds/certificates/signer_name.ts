@@ -1,0 +1,68 @@
+/** Rules that the certificate kinds share with the volume projections that refer to them. */
+import { byteLength, dnsLabelProblems, dnsSubdomainProblems, nameProblems } from "../machinery/names.ts";
+import { checkQualifiedName, type Errors } from "../machinery/validation.ts";
+import { invalidValue, requiredValue, tooLongValue } from "../meta/status_error.ts";
+
+/** The signer of the API server's certificate, whose CA the leader publishes as a ClusterTrustBundle. */
+export const apiServerSigner = "kubernetes.io/kube-apiserver-serving";
+
+const maxDomainLength = 253;
+/** A domain, a slash, and a path long enough for "NAMESPACE.NAME". */
+const maxSignerLength = 571;
+const maxAnnotationBytes = 256 * 1024;
+
+export function checkSignerName(name: string, path: string): Errors {
+  if (name === "") return [requiredValue(path)];
+  const [domain = "", rest, ...more] = name.split("/");
+  if (rest === undefined || more.length > 0)
+    return [
+      invalidValue(path, name, "must be a fully qualified domain and path of the form 'example.com/signer-name'"),
+    ];
+  const firstBadLabel = (segment: string, check: (label: string) => string[]): Errors => {
+    const label = segment.split(".").find((each) => check(each).length > 0);
+    if (label === undefined) return [];
+    return check(label).map((why) => invalidValue(path, segment, `validating label ${JSON.stringify(label)}: ${why}`));
+  };
+  const errors = domain.length > maxDomainLength ? [tooLongValue(path, maxDomainLength)] : [];
+  errors.push(...firstBadLabel(domain, dnsLabelProblems));
+  if (!domain.includes("."))
+    errors.push(invalidValue(path, domain, "should be a domain with at least two segments separated by dots"));
+  errors.push(...firstBadLabel(rest, dnsSubdomainProblems));
+  if (name.length > maxSignerLength) errors.push(tooLongValue(path, maxSignerLength));
+  return errors;
+}
+
+/** The names of a signer's bundles begin with this prefix: "example.com:signer:". */
+export const bundlePrefixOf = (signer: string): string => `${signer.replaceAll("/", ":")}:`;
+
+/** `signer` is "" for a bundle that belongs to no signer. */
+export function bundleNameProblems(name: string, signer: string): string[] {
+  if (signer === "")
+    return name.includes(":")
+      ? ['ClusterTrustBundle without signer name must not have ":" in its name']
+      : nameProblems("subdomain", name);
+  const prefix = bundlePrefixOf(signer);
+  return name.startsWith(prefix)
+    ? nameProblems("subdomain", name.slice(prefix.length))
+    : [`ClusterTrustBundle for signerName ${signer} must be named with prefix ${prefix}`];
+}
+
+/** The range of a pod certificate's `maxExpirationSeconds`. Kubernetes' own signers are limited to one day. */
+export function certificateLifetimes(signer: string): { readonly min: number; readonly max: number } {
+  return { min: 3600, max: (/^([^/]*\.)?kubernetes\.io(\/|$)/.test(signer) ? 1 : 91) * 86_400 };
+}
+
+/** Validates the annotations that a pod passes to its signer. */
+export function checkUserAnnotations(annotations: Readonly<Record<string, string>> | undefined, path: string): Errors {
+  const errors: Errors = [];
+  let bytes = 0;
+  for (const [key, value] of Object.entries(annotations ?? {})) {
+    const lower = key.toLowerCase();
+    const problems = checkQualifiedName(lower, path);
+    if (problems.length === 0 && !lower.includes("/"))
+      problems.push(invalidValue(path, lower, 'must be a domain-prefixed key (such as "acme.io/foo")'));
+    errors.push(...problems);
+    bytes += byteLength(key) + byteLength(value);
+  }
+  return bytes > maxAnnotationBytes ? [...errors, tooLongValue(path, maxAnnotationBytes)] : errors;
+}

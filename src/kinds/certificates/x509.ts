@@ -1,0 +1,71 @@
+/** Reads the certificates and PKCS#10 requests that API objects contain. Nothing here throws on bad input. */
+import { constants, createPublicKey, type KeyObject, verify, X509Certificate } from "node:crypto";
+import { derTags, readDer, readDerSequence } from "../../lib/der.ts";
+import type { PemBlock } from "../../lib/pem.ts";
+
+export function readCertificate({ base64 }: PemBlock): X509Certificate | undefined {
+  try {
+    return new X509Certificate(Buffer.from(base64, "base64"));
+  } catch {
+    return undefined;
+  }
+}
+
+/** Signature algorithms by the hexadecimal DER content of their object identifiers (RFC 4055, 5758 and 8410). */
+export const signatureAlgorithms = {
+  ecdsaSha256: { oid: "2a8648ce3d040302", keyType: "ec", hash: "sha256" },
+  ecdsaSha384: { oid: "2a8648ce3d040303", keyType: "ec", hash: "sha384" },
+  ecdsaSha512: { oid: "2a8648ce3d040304", keyType: "ec", hash: "sha512" },
+  rsaSha256: { oid: "2a864886f70d01010b", keyType: "rsa", hash: "sha256" },
+  rsaSha384: { oid: "2a864886f70d01010c", keyType: "rsa", hash: "sha384" },
+  rsaSha512: { oid: "2a864886f70d01010d", keyType: "rsa", hash: "sha512" },
+  ed25519: { oid: "2b6570", keyType: "ed25519", hash: null },
+} as const;
+const rsaPss = "2a864886f70d01010a";
+
+export interface SigningRequest {
+  readonly publicKey: KeyObject;
+  /** Whether the request is signed by its own key, which proves that the requester has the private key. */
+  isSelfSigned(): boolean;
+}
+
+/** Reads a DER-encoded PKCS#10 request (RFC 2986). */
+export function readSigningRequest(der: Uint8Array): SigningRequest | undefined {
+  const [info, algorithm, signature, ...more] = readDerSequence(der) ?? [];
+  if (!info || !algorithm || signature?.tag !== derTags.bitString || more.length > 0) return undefined;
+  const keyInfo = readDerSequence(info.encoded)?.[2];
+  const oid = readDer(algorithm.content)?.[0];
+  if (keyInfo === undefined || oid?.tag !== derTags.oid) return undefined;
+  try {
+    const key = createPublicKey({ key: Buffer.from(keyInfo.encoded), format: "der", type: "spki" });
+    const name = Buffer.from(oid.content).toString("hex");
+    // A BIT STRING begins with the number of its unused bits.
+    return { publicKey: key, isSelfSigned: () => isSigned(info.encoded, signature.content.subarray(1), name, key) };
+  } catch {
+    return undefined;
+  }
+}
+
+function isSigned(data: Uint8Array, signature: Uint8Array, oid: string, key: KeyObject): boolean {
+  try {
+    if (oid === rsaPss) {
+      const options = { key, padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST };
+      return ["sha256", "sha384", "sha512"].some((hash) => verify(hash, data, options, signature));
+    }
+    const algorithm = Object.values(signatureAlgorithms).find((each) => each.oid === oid);
+    if (algorithm === undefined || algorithm.keyType !== key.asymmetricKeyType) return false;
+    return verify(algorithm.hash, data, key, signature);
+  } catch {
+    return false;
+  }
+}
+
+/** Whether the certificate was issued for this public key. */
+export function certifies(certificate: X509Certificate, publicKey: KeyObject): boolean {
+  const encoded = (key: KeyObject) => key.export({ type: "spki", format: "der" });
+  try {
+    return encoded(certificate.publicKey).equals(encoded(publicKey));
+  } catch {
+    return false;
+  }
+}

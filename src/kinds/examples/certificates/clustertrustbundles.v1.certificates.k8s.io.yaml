@@ -1,0 +1,16 @@
+apiVersion: certificates.k8s.io/v1
+kind: ClusterTrustBundle
+metadata: { name: "example.com:signer:first" }
+spec:
+  signerName: example.com/signer
+  trustBundle: |
+    -----BEGIN CERTIFICATE-----
+    MIIBejCCASGgAwIBAgIUV0T+SmEPY0vr7GSWl7c93HwV094wCgYIKoZIzj0EAwIw
+    EjEQMA4GA1UEAwwHZXhhbXBsZTAgFw0yNjEyMjgwMTI0NTRaGA8yMTI2MTIwNDAx
+    MjQ1NFowEjEQMA4GA1UEAwwHZXhhbXBsZTBZMBMGByqGSM49AgEGCCqGSM49AwEH
+    A0IABPgEDfFHq6umtMtBoMe91w2HNKt023XFPoKQH/14D1JYRVrmVuJFTGgmQPI7
+    xvJYUegUvFKpnejmQ+y14SM9v0mjUzBRMB0GA1UdDgQWBBTLzM9mDwQM6JNIVewU
+    FoTDqd55RDAfBgNVHSMEGDAWgBTLzM9mDwQM6JNIVewUFoTDqd55RDAPBgNVHRMB
+    Af8EBTADAQH/MAoGCCqGSM49BAMCA0cAMEQCICjS2HzDd3QO8NCiSJVn7Jcyw0MM
+    jWJ7+mr77MaC/rkkAiBBXy89E++4z4ky7XdRHq5M3LQvij+P8NiQ/UHwy9y5Zw==
+    -----END CERTIFICATE-----

@@ -1,0 +1,31 @@
+/** PEM (RFC 7468). As in Go's encoding/pem, text between blocks and malformed blocks are skipped. */
+
+export interface PemBlock {
+  /** For example, "CERTIFICATE". */
+  readonly type: string;
+  readonly hasHeaders: boolean;
+  /** Without white space, so that equal contents give equal strings. */
+  readonly base64: string;
+}
+
+export function readPem(text: string): PemBlock[] {
+  const blocks: PemBlock[] = [];
+  let open: { readonly type: string; hasHeaders: boolean; base64: string } | undefined;
+  for (const line of text.split("\n").map((each) => each.trimEnd())) {
+    const type = /^-----BEGIN (.*)-----$/.exec(line)?.[1];
+    if (type !== undefined) open = { type, hasHeaders: false, base64: "" };
+    else if (open === undefined) continue;
+    else if (line.startsWith("-----END ")) {
+      if (line === `-----END ${open.type}-----` && isBase64(open.base64)) blocks.push(open);
+      open = undefined;
+    } else if (open.base64 === "" && line.includes(":")) open.hasHeaders = true;
+    else open.base64 += line.replace(/[ \t]/g, "");
+  }
+  return blocks;
+}
+
+const isBase64 = (text: string): boolean => text.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(text);
+
+export function writePem({ type, base64 }: Pick<PemBlock, "type" | "base64">): string {
+  return [`-----BEGIN ${type}-----`, ...(base64.match(/.{1,64}/g) ?? []), `-----END ${type}-----`, ""].join("\n");
+}
