@@ -117,6 +117,7 @@ const scraped = simulate(21, async (sim) => {
     "/proc/stat": "cpu  10 0 10 100 0 0 0 0 0 0\nbtime 1767225600\n",
     "/proc/meminfo": "MemTotal: 1000 kB\nMemFree: 500 kB\nInactive(file): 100 kB\n",
     "/proc/self/stat": `7 (wherry (up)) S ${"1 ".repeat(30)}`,
+    "/proc/self/status": "VmRSS:\t   16 kB\n",
     "/proc/self/net/dev": `  ${vethOf(uid)}: 1 2 3 4 0 0 0 0 5 6 7 8 0 0 0 0\n`,
   };
   for (const [path, text] of Object.entries(texts)) kernelFiles.texts.set(path, text);

@@ -1,3 +1,4 @@
+import { processArchitecture } from "../../env/architecture.ts";
 import { versionMetadata } from "../../lib/version.ts";
 import { buildResponse } from "./respond.ts";
 
@@ -9,7 +10,7 @@ export interface BuildInfo {
   readonly buildDate?: string;
   /** What runs us: "bun 1.4.5". */
   readonly runtime?: string;
-  /** "linux/amd64". */
+  /** Default: that of this process, such as "linux/arm64". */
   readonly platform?: string;
 }
 
@@ -42,6 +43,6 @@ export function versionInfo(build: BuildInfo) {
     buildDate: build.buildDate ?? "1970-01-01T00:00:00Z",
     goVersion: build.runtime ?? "",
     compiler: "bun",
-    platform: build.platform ?? "linux/amd64",
+    platform: build.platform ?? `linux/${processArchitecture()}`,
   };
 }

@@ -1,5 +1,6 @@
 /** /metrics: the kubelet's own operations, and volume statistics of PersistentVolumeClaims. */
 
+import { processArchitecture } from "../../env/architecture.ts";
 import type { Family, Sample } from "../../lib/prometheus_text.ts";
 import { mountedVolumes } from "../volumes/pod_volumes.ts";
 import type { DiskStats, FileSystemStats } from "./disk_stats.ts";
@@ -40,7 +41,7 @@ export async function kubeletMetrics(sources: KubeletMetricsSources): Promise<re
   });
   return [
     gauge("kubernetes_build_info", "A metric with a constant '1' value labelled by the version.", {
-      labels: { git_version: kubeletVersion, platform: "linux/amd64" },
+      labels: { git_version: kubeletVersion, platform: `linux/${processArchitecture()}` },
       value: 1,
     }),
     gauge("kubelet_node_name", "The node's name. The count is always 1.", { labels: { node: nodeName }, value: 1 }),

@@ -4,7 +4,6 @@ import { hostStartedAtMs } from "./host_stats.ts";
 import type { KernelFiles } from "./kernel_files.ts";
 
 const ticksASecond = 100;
-const pageBytes = 4096;
 
 export function* processMetrics(files: KernelFiles): Generator<Family> {
   const text = files.read("/proc/self/stat");
@@ -15,7 +14,9 @@ export function* processMetrics(files: KernelFiles): Generator<Family> {
     .split(" ")
     .map(Number);
   const [user = 0, system = 0] = [fields[11], fields[12]];
-  const [startedTicks = 0, virtualBytes = 0, residentPages = 0] = [fields[19], fields[20], fields[21]];
+  const [startedTicks = 0, virtualBytes = 0] = [fields[19], fields[20]];
+  // /proc/self/stat counts pages, whose size varies on arm64.
+  const residentKib = /^VmRSS:\s+(\d+) kB$/m.exec(files.read("/proc/self/status") ?? "")?.[1];
   const one = (name: string, type: Family["type"], help: string, value: number): Family => ({
     name,
     type,
@@ -29,7 +30,8 @@ export function* processMetrics(files: KernelFiles): Generator<Family> {
     "Total user and system CPU time spent in seconds.",
     (user + system) / ticksASecond,
   );
-  yield one("process_resident_memory_bytes", "gauge", "Resident memory size in bytes.", residentPages * pageBytes);
+  if (residentKib !== undefined)
+    yield one("process_resident_memory_bytes", "gauge", "Resident memory size in bytes.", Number(residentKib) * 1024);
   yield one("process_virtual_memory_bytes", "gauge", "Virtual memory size in bytes.", virtualBytes);
   yield one("process_start_time_seconds", "gauge", "Start time of the process since unix epoch in seconds.", startedAt);
 }

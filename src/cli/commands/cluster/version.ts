@@ -1,4 +1,5 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { processArchitecture } from "../../../env/architecture.ts";
 import { goJson } from "../../../lib/json/go_json.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { goYaml } from "../../../lib/yaml/go_yaml.ts";
@@ -23,7 +24,7 @@ export function define(cli: Cli) {
       }
       const gitVersion = isRecord(server) ? String(server.gitVersion) : undefined;
       const whole = {
-        clientVersion: { version },
+        clientVersion: { version, platform: `linux/${processArchitecture()}` },
         ...(server === undefined ? {} : { serverVersion: server }),
       };
       if (output === "json") await cli.print(goJson(whole, "  "));

@@ -3,9 +3,10 @@
  * directory, whatever symbolic links that process creates.
  */
 import { chmod, chown, type FileHandle, mkdir, open, readlink } from "node:fs/promises";
+import { abi } from "../linux_abi.ts";
 
-/** Linux: a handle to a place, not to its content; and never through a link. */
-const pathOnlyFlags = 0o10000000 | 0o400000;
+/** Opens the path without its content, and does not follow a symbolic link. */
+const pathOnlyFlags = abi.O_PATH | abi.O_NOFOLLOW;
 /** As the kernel allows in one path. */
 const mostLinks = 40;
 

@@ -1,9 +1,10 @@
 /** ARP over a packet socket (RFC 826, RFC 5227). */
 
 import { ipv4Octets } from "../../../lib/ipv4.ts";
-import { closeOnExec, dontWait, type Libc, loadLibc } from "./libc.ts";
+import { abi } from "../linux_abi.ts";
+import { type Libc, loadLibc } from "./libc.ts";
 
-const [packetFamily, datagram] = [17, 2];
+const sockaddrBytes = abi["sizeof(struct sockaddr_ll)"];
 const arpProtocol = 0x0806;
 const arpBytes = 28;
 const [request, reply] = [1, 2];
@@ -52,7 +53,7 @@ export class ArpSocket {
   readonly #libc: Libc;
   readonly #fd: number;
   readonly #frame = new Uint8Array(64);
-  readonly #from = new Uint8Array(20);
+  readonly #from = new Uint8Array(sockaddrBytes);
 
   private constructor(libc: Libc, fd: number) {
     this.#libc = libc;
@@ -63,7 +64,7 @@ export class ArpSocket {
   static async open(): Promise<ArpSocket> {
     const libc = await loadLibc();
     const inNetworkOrder = ((arpProtocol & 255) << 8) | (arpProtocol >> 8);
-    const fd = libc.socket(packetFamily, datagram | closeOnExec, inNetworkOrder);
+    const fd = libc.socket(abi.AF_PACKET, abi.SOCK_DGRAM | abi.SOCK_CLOEXEC, inNetworkOrder);
     if (fd < 0) throw new Error("Cannot open a packet socket for ARP: this requires root or CAP_NET_RAW");
     return new ArpSocket(libc, fd);
   }
@@ -81,12 +82,12 @@ export class ArpSocket {
   #send({ name }: Interface, message: Uint8Array): boolean {
     const index = this.#libc.if_nametoindex(Buffer.from(`${name}\0`));
     if (index === 0) return false;
-    const to = Buffer.alloc(20);
-    to.writeUInt16LE(packetFamily, 0);
-    to.writeUInt16BE(arpProtocol, 2);
-    to.writeInt32LE(index, 4);
-    to[11] = 6;
-    to.set(broadcast, 12);
+    const to = Buffer.alloc(sockaddrBytes);
+    to.writeUInt16LE(abi.AF_PACKET, 0);
+    to.writeUInt16BE(arpProtocol, abi["offsetof(struct sockaddr_ll, sll_protocol)"]);
+    to.writeInt32LE(index, abi["offsetof(struct sockaddr_ll, sll_ifindex)"]);
+    to[abi["offsetof(struct sockaddr_ll, sll_halen)"]] = broadcast.length;
+    to.set(broadcast, abi["offsetof(struct sockaddr_ll, sll_addr)"]);
     return this.#libc.sendto(this.#fd, message, message.length, 0, to, to.length) >= 0;
   }
 
@@ -95,7 +96,7 @@ export class ArpSocket {
     const messages: ArpMessage[] = [];
     const room = Uint8Array.from([this.#from.length, 0, 0, 0]);
     for (let count = 0; count < 1000; count++) {
-      const length = this.#libc.recvfrom(this.#fd, this.#frame, this.#frame.length, dontWait, this.#from, room);
+      const length = this.#libc.recvfrom(this.#fd, this.#frame, this.#frame.length, abi.MSG_DONTWAIT, this.#from, room);
       if (length < 0) break;
       const message = decodeArp(this.#frame.subarray(0, length));
       if (message !== undefined) messages.push(message);

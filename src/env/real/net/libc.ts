@@ -21,8 +21,6 @@ const signatures: Readonly<Record<keyof Libc, string>> = {
 };
 export const libcNames = ["libc.so.6", "libc.musl-x86_64.so.1", "libc.musl-aarch64.so.1"];
 
-export const [closeOnExec, dontWait] = [0o2000000, 0x40];
-
 interface DenoFfi {
   dlopen(path: string, symbols: Record<string, { parameters: string[]; result: string }>): { symbols: unknown };
 }

@@ -3,6 +3,7 @@
  * <linux/netfilter/nfnetlink.h>). Calls are synchronous, like the kernel's responses. They take tens of microseconds,
  * whereas `nft` takes ten milliseconds.
  */
+import { abi } from "../linux_abi.ts";
 
 export interface Netlink {
   /** Sends one message, or one batch; returns all that is answered at once. Throws when the kernel refuses to take it. */
@@ -19,9 +20,6 @@ export interface NetlinkMessage {
   readonly payload: Uint8Array;
 }
 
-const [afNetlink, sockRaw, netlinkNetfilter] = [16, 3 | 0o2000000, 12];
-const doNotWait = 0x40;
-const [solSocket, soReceiveTimeout, soReceiveBuffer] = [1, 20, 33];
 const bufferBytes = 256 * 1024;
 export const messageError = 2;
 const messageDone = 3;
@@ -39,15 +37,15 @@ export async function openNetlink(): Promise<Netlink | undefined> {
       connect: { args: ["i32", "ptr", "u32"], returns: "i32" },
       close: { args: ["i32"], returns: "i32" },
     });
-    const socket = c.socket(afNetlink, sockRaw, netlinkNetfilter);
+    const socket = c.socket(abi.AF_NETLINK, abi.SOCK_RAW | abi.SOCK_CLOEXEC, abi.NETLINK_NETFILTER);
     if (socket < 0) return undefined;
-    const kernel = new Uint8Array(12);
-    kernel[0] = afNetlink;
+    const kernel = new Uint8Array(abi["sizeof(struct sockaddr_nl)"]);
+    kernel[0] = abi.AF_NETLINK;
     c.connect(socket, ptr(kernel), kernel.length);
     // A kernel that does not finish a list must not hold this process for ever.
     const twoSeconds = new BigInt64Array([2n, 0n]);
-    c.setsockopt(socket, solSocket, soReceiveTimeout, ptr(twoSeconds), 16);
-    c.setsockopt(socket, solSocket, soReceiveBuffer, ptr(new Int32Array([4 * 1024 * 1024])), 4);
+    c.setsockopt(socket, abi.SOL_SOCKET, abi.SO_RCVTIMEO, ptr(twoSeconds), abi["sizeof(struct timeval)"]);
+    c.setsockopt(socket, abi.SOL_SOCKET, abi.SO_RCVBUFFORCE, ptr(new Int32Array([4 * 1024 * 1024])), 4);
     const buffer = new Uint8Array(bufferBytes);
     const receive = (flags: number): NetlinkMessage[] => {
       const length = Number(c.recv(socket, ptr(buffer), buffer.length, flags));
@@ -55,7 +53,7 @@ export async function openNetlink(): Promise<Netlink | undefined> {
     };
     const send = (message: Uint8Array) => {
       // What an interrupted call left unread is nobody's answer.
-      while (receive(doNotWait).length > 0);
+      while (receive(abi.MSG_DONTWAIT).length > 0);
       const sent = Number(c.send(socket, ptr(message), message.length, 0));
       if (sent !== message.length) throw new Error(`Cannot send ${message.length} bytes to the kernel's packet filter`);
     };
@@ -73,7 +71,8 @@ export async function openNetlink(): Promise<Netlink | undefined> {
       request(message) {
         send(message);
         const answers: NetlinkMessage[] = [];
-        for (let some = receive(doNotWait); some.length > 0; some = receive(doNotWait)) answers.push(...some);
+        for (let some = receive(abi.MSG_DONTWAIT); some.length > 0; some = receive(abi.MSG_DONTWAIT))
+          answers.push(...some);
         return answers;
       },
       dump: (message) => [...pieces(message)].flat(),

@@ -5,11 +5,9 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { ipv4Octets } from "../../../lib/ipv4.ts";
-import { closeOnExec, dontWait, type Libc, loadLibc } from "./libc.ts";
+import { abi } from "../linux_abi.ts";
+import { type Libc, loadLibc } from "./libc.ts";
 
-const [ipv4, raw, icmp] = [2, 3, 1];
-/** IP_MTU_DISCOVER: never cut it, and ask no older answer. */
-const [mtuDiscover, probe] = [10, 3];
 const [echoRequest, echoReply, unreachable, tooLarge] = [8, 0, 3, 4];
 const ipHeaderBytes = 20;
 /** What every link has to carry. */
@@ -55,10 +53,11 @@ export function parseEchoReply(
 /** The largest packet that arrives, at most `linkMtu`; undefined: the machine answers none, or nothing can be sent. */
 export async function measurePathMtu(address: string, linkMtu: number): Promise<number | undefined> {
   const libc = await loadLibc();
-  const fd = libc.socket(ipv4, raw | closeOnExec, icmp);
+  const fd = libc.socket(abi.AF_INET, abi.SOCK_RAW | abi.SOCK_CLOEXEC, abi.IPPROTO_ICMP);
   if (fd < 0) throw new Error("Cannot open a socket for ICMP: this requires root or CAP_NET_RAW");
   try {
-    libc.setsockopt(fd, 0, mtuDiscover, Uint8Array.from([probe, 0, 0, 0]), 4);
+    // Never fragment, and ignore the cached path MTU.
+    libc.setsockopt(fd, abi.IPPROTO_IP, abi.IP_MTU_DISCOVER, Uint8Array.from([abi.IP_PMTUDISC_PROBE, 0, 0, 0]), 4);
     const arrives = (size: number) => probeSize(libc, fd, address, size);
     let [good, bad] = [leastMtu, linkMtu + 1];
     for (let next = linkMtu; bad - good > 1; ) {
@@ -80,7 +79,7 @@ let sequence = 0;
 
 /** True: it arrives. A number: a router says that no more than that does. */
 async function probeSize(libc: Libc, fd: number, address: string, size: number): Promise<boolean | number> {
-  const to = Uint8Array.from([ipv4, 0, 0, 0, ...ipv4Octets(address), 0, 0, 0, 0, 0, 0, 0, 0]);
+  const to = Uint8Array.from([abi.AF_INET, 0, 0, 0, ...ipv4Octets(address), 0, 0, 0, 0, 0, 0, 0, 0]);
   const id = process.pid & 0xffff;
   const [packet, from] = [new Uint8Array(2048), new Uint8Array(16)];
   for (let attempt = 0; attempt < tries; attempt++) {
@@ -91,7 +90,7 @@ async function probeSize(libc: Libc, fd: number, address: string, size: number):
     if (libc.sendto(fd, message, message.length, 0, to, to.length) < 0) return false;
     const endMs = performance.now() + waitMs;
     while (performance.now() < endMs) {
-      const length = libc.recvfrom(fd, packet, packet.length, dontWait, from, Uint8Array.from([16, 0, 0, 0]));
+      const length = libc.recvfrom(fd, packet, packet.length, abi.MSG_DONTWAIT, from, Uint8Array.from([16, 0, 0, 0]));
       if (length < 0) {
         await pause(2);
         continue;

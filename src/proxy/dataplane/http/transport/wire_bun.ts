@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
 import { checkServerIdentity } from "node:tls";
 import type { Socket, TLSOptions, TLSUpgradeOptions } from "bun";
+import { abi } from "../../../../env/real/linux_abi.ts";
 import { type Libc, loadLibc } from "../../../../env/real/net/libc.ts";
 import type { StreamEvents } from "../../relay/stream.ts";
 import { SecureContexts } from "../tls/secure_contexts.ts";
@@ -323,12 +324,17 @@ function serverTls(tlsHost: (serverName: string) => TlsHost) {
   return { tls, socket };
 }
 
-const [tcpLevel, tcpNotsentLowat] = [6, 25];
 const maxUnsentBytes = 512 << 10;
 
 /** Otherwise the kernel holds 4 MB for each client that reads nothing. Accepted sockets inherit the option. */
 function limitUnsentBytes(libc: Libc, listener: number): void {
-  libc.setsockopt(listener, tcpLevel, tcpNotsentLowat, new Uint8Array(Int32Array.of(maxUnsentBytes).buffer), 4);
+  libc.setsockopt(
+    listener,
+    abi.IPPROTO_TCP,
+    abi.TCP_NOTSENT_LOWAT,
+    new Uint8Array(Int32Array.of(maxUnsentBytes).buffer),
+    4,
+  );
 }
 
 export const bunWires: Wires = {

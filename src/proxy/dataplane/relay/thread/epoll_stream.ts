@@ -1,4 +1,5 @@
 import { ptr } from "bun:ffi";
+import { abi } from "../../../../env/real/linux_abi.ts";
 import type { Stream, StreamEvents } from "../stream.ts";
 import {
   type EventLoop,
@@ -11,14 +12,13 @@ import {
   writable,
 } from "./event_loop.ts";
 import { keepAlive, resetOnClose } from "./socket_options.ts";
-import { errno, lastError, system, wouldBlock } from "./system_calls.ts";
+import { errno, lastError, system } from "./system_calls.ts";
 
 /**
  * The read buffer of all streams in the thread. One stream's data is written or copied before the next stream reads.
  */
 const buffer = new ArrayBuffer(256 * 1024);
 const bufferPointer = ptr(buffer);
-const [noSignal, shutWrite] = [0x4000, 1];
 
 /** A connected socket. The loop tells each change once, so it remembers whether there is more to read. */
 export class EpollStream implements Stream, Watcher {
@@ -67,7 +67,7 @@ export class EpollStream implements Stream, Watcher {
     } else if (count === 0) {
       this.#hasEnded = true;
       this.events?.ended();
-    } else if (errno() === wouldBlock) this.#hasInput = false;
+    } else if (errno() === abi.EAGAIN) this.#hasInput = false;
     else this.#end(lastError("read"));
   }
 
@@ -93,9 +93,9 @@ export class EpollStream implements Stream, Watcher {
   /** How much of it the kernel took. */
   #send(chunk: Uint8Array): number {
     if (this.#fd < 0 || chunk.length === 0) return 0;
-    const count = system.send(this.#fd, chunk, chunk.length, noSignal);
+    const count = system.send(this.#fd, chunk, chunk.length, abi.MSG_NOSIGNAL);
     if (count >= 0) return count;
-    if (errno() === wouldBlock) return 0;
+    if (errno() === abi.EAGAIN) return 0;
     const error = lastError("write");
     this.reset();
     // Not into the call of whoever writes.
@@ -127,7 +127,7 @@ export class EpollStream implements Stream, Watcher {
 
   finish(): void {
     if (this.#queue !== undefined) this.#onceWritten ??= "finish";
-    else if (this.#fd >= 0) system.shutdown(this.#fd, shutWrite);
+    else if (this.#fd >= 0) system.shutdown(this.#fd, abi.SHUT_WR);
   }
 
   close(): void {

@@ -2,17 +2,17 @@
 
 import { ptr } from "bun:ffi";
 import type { Clock, Timer } from "../../../../env/clock.ts";
-import { closeOnExec } from "../../../../env/real/net/libc.ts";
+import { abi } from "../../../../env/real/linux_abi.ts";
 import { lastError, system } from "./system_calls.ts";
 
-/** EPOLLIN, EPOLLPRI, EPOLLOUT, EPOLLERR, EPOLLHUP, EPOLLRDHUP */
-export const [readable, urgent, writable, failed, hungUp, peerFinished] = [0x1, 0x2, 0x4, 0x8, 0x10, 0x2000];
+export const { EPOLLIN: readable, EPOLLPRI: urgent, EPOLLOUT: writable } = abi;
+export const { EPOLLERR: failed, EPOLLHUP: hungUp, EPOLLRDHUP: peerFinished } = abi;
 /** Each change is told once (EPOLLET), so a descriptor is registered once for its life. */
-const everyChange = readable | urgent | writable | peerFinished | (1 << 31);
-const addOperation = 1;
+const everyChange = readable | urgent | writable | peerFinished | abi.EPOLLET;
 const batch = 256;
-/** struct epoll_event in numbers of 32 bits, and where its data begins: it is packed on amd64 alone. */
-const [eventSize, dataAt] = process.arch === "x64" ? [3, 1] : [4, 2];
+/** In elements of an Int32Array. */
+const eventSize = abi["sizeof(struct epoll_event)"] / 4;
+const dataAt = abi["offsetof(struct epoll_event, data)"] / 4;
 
 export interface Watcher {
   happened(events: number): void;
@@ -24,7 +24,7 @@ interface Pending {
 }
 
 export class EventLoop implements Clock {
-  readonly #fd = system.epoll_create1(closeOnExec);
+  readonly #fd = system.epoll_create1(abi.EPOLL_CLOEXEC);
   readonly #events = new Int32Array(batch * eventSize);
   readonly #eventsPointer = ptr(this.#events);
   readonly #interest = new Int32Array(eventSize);
@@ -67,7 +67,7 @@ export class EventLoop implements Clock {
     this.#interest[0] = everyChange;
     this.#interest[dataAt] = fd;
     this.#interest[dataAt + 1] = this.#serial;
-    if (system.epoll_ctl(this.#fd, addOperation, fd, this.#interest) < 0) return false;
+    if (system.epoll_ctl(this.#fd, abi.EPOLL_CTL_ADD, fd, this.#interest) < 0) return false;
     this.pass(fd, watcher);
     this.#serials[fd] = this.#serial;
     return true;

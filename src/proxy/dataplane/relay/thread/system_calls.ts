@@ -48,9 +48,6 @@ if (errnoPointer === null) throw new Error("The C library has no errno");
 const errnoCell = new Int32Array(toArrayBuffer(errnoPointer, 0, 4));
 
 export const errno = (): number => errnoCell[0] ?? 0;
-export const [wouldBlock, inProgress] = [11, 115];
-/** SOCK_NONBLOCK, which is the same for an eventfd. */
-export const nonBlocking = 0o4000;
 
 /** Of the call that has just failed. */
 export function lastError(what: string): Error {

@@ -1,14 +1,14 @@
 /** TCP over IPv4 with raw system calls: two for each forwarded chunk, and no promise per connection. */
-import { closeOnExec } from "../../../../env/real/net/libc.ts";
+import { abi } from "../../../../env/real/linux_abi.ts";
 import { formatIpv4, ipv4Octets } from "../../../../lib/ipv4.ts";
 import type { EndpointAddress } from "../../../state.ts";
 import type { ConnectOutcome, Listening, TcpSockets } from "../stream.ts";
 import { EpollStream } from "./epoll_stream.ts";
 import { type EventLoop, failed, hungUp, type Watcher } from "./event_loop.ts";
 import { resetOnClose, reuseAddress, setNoDelay, setQuickAck } from "./socket_options.ts";
-import { errno, inProgress, lastError, nonBlocking, system, wouldBlock } from "./system_calls.ts";
+import { errno, lastError, system } from "./system_calls.ts";
 
-const [internet, stream] = [2, 1];
+const socketFlags = abi.SOCK_NONBLOCK | abi.SOCK_CLOEXEC;
 /** The kernel cuts it to net.core.somaxconn. */
 const backlog = 65_535;
 /** In one turn: those that are open have theirs too. */
@@ -17,7 +17,7 @@ const mostAccepts = 64;
 const acceptAgainMs = 100;
 
 /** struct sockaddr_in, and its length. */
-const sockaddr = new Uint8Array(16);
+const sockaddr = new Uint8Array(abi["sizeof(struct sockaddr_in)"]);
 const sockaddrView = new DataView(sockaddr.buffer);
 const sockaddrLength = Int32Array.of(sockaddr.length);
 /** Endpoints are the same objects for many connections. */
@@ -28,7 +28,7 @@ function sockaddrOf(endpoint: EndpointAddress): Uint8Array {
   if (known === undefined) {
     const { address, port } = endpoint;
     known = new Uint8Array(sockaddr.length);
-    known.set([internet, 0, port >> 8, port & 255, ...ipv4Octets(address)]);
+    known.set([abi.AF_INET, 0, port >> 8, port & 255, ...ipv4Octets(address)]);
     sockaddrs.set(endpoint, known);
   }
   return known;
@@ -45,7 +45,7 @@ class Listener implements Listening, Watcher {
   readonly port: number;
   readonly #loop: EventLoop;
   readonly #accept: Parameters<TcpSockets["listen"]>[2];
-  #fd = system.socket(internet, stream | nonBlocking | closeOnExec, 0);
+  #fd = system.socket(abi.AF_INET, abi.SOCK_STREAM | socketFlags, 0);
   #isDue = false;
 
   constructor(loop: EventLoop, at: EndpointAddress, accept: Parameters<TcpSockets["listen"]>[2]) {
@@ -72,9 +72,9 @@ class Listener implements Listening, Watcher {
     if (this.#isDue) return;
     for (let count = 0; count < mostAccepts; count++) {
       if (this.#fd < 0) return;
-      const fd = system.accept4(this.#fd, sockaddr, sockaddrLength, nonBlocking | closeOnExec);
+      const fd = system.accept4(this.#fd, sockaddr, sockaddrLength, socketFlags);
       if (fd < 0) {
-        if (errno() !== wouldBlock) this.#loop.schedule(acceptAgainMs, this.#goOn());
+        if (errno() !== abi.EAGAIN) this.#loop.schedule(acceptAgainMs, this.#goOn());
         return;
       }
       this.#take(fd, sockaddrView.getUint32(4), sockaddrView.getUint16(2));
@@ -106,7 +106,7 @@ class Listener implements Listening, Watcher {
 class Attempt implements Watcher {
   readonly #loop: EventLoop;
   readonly #outcome: ConnectOutcome;
-  readonly #fd = system.socket(internet, stream | nonBlocking | closeOnExec, 0);
+  readonly #fd = system.socket(abi.AF_INET, abi.SOCK_STREAM | socketFlags, 0);
   #isOver = false;
 
   constructor(loop: EventLoop, endpoint: EndpointAddress, outcome: ConnectOutcome) {
@@ -117,7 +117,7 @@ class Attempt implements Watcher {
       setNoDelay(fd);
       // Most clients have spoken by the time the endpoint answers: a packet less.
       setQuickAck(fd, false);
-      const hasBegun = system.connect(fd, sockaddrOf(endpoint), sockaddr.length) === 0 || errno() === inProgress;
+      const hasBegun = system.connect(fd, sockaddrOf(endpoint), sockaddr.length) === 0 || errno() === abi.EINPROGRESS;
       if (hasBegun && loop.watch(fd, this)) return;
     }
     const error = lastError(`connect to ${endpoint.address}:${endpoint.port}`);

@@ -5,11 +5,11 @@
 
 import { MessageChannel, type MessagePort, Worker } from "node:worker_threads";
 import type { Clock } from "../../../../env/clock.ts";
-import { closeOnExec } from "../../../../env/real/net/libc.ts";
+import { abi } from "../../../../env/real/linux_abi.ts";
 import type { LiveRelay, RelayAddress, RelayTargets, TcpRelays } from "../relays.ts";
 import type { SharedBudget } from "../shared_budget.ts";
 import type { ThreadCommand, ThreadResponse, ThreadSetup } from "./commands.ts";
-import { lastError, nonBlocking, system } from "./system_calls.ts";
+import { lastError, system } from "./system_calls.ts";
 
 export interface ThreadOptions {
   /** The executable's entry, which knows the hidden command `relay-thread`. */
@@ -23,7 +23,7 @@ export interface ThreadOptions {
 export class ThreadRelays implements TcpRelays {
   readonly #clock: Clock;
   readonly #port: MessagePort;
-  readonly #bell = system.eventfd(0, nonBlocking | closeOnExec);
+  readonly #bell = system.eventfd(0, abi.EFD_NONBLOCK | abi.EFD_CLOEXEC);
   readonly #waiting: PromiseWithResolvers<number>[] = [];
   #count = 0;
   #failed: ThreadOptions["failed"] | undefined;

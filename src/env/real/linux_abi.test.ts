@@ -1,0 +1,93 @@
+import { describe, expect, test } from "bun:test";
+import { spawnSync } from "node:child_process";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { pauseProgram } from "../../node/docker/pause_image.ts";
+import { type Architecture, architectureNames, architectures, processArchitecture } from "../architecture.ts";
+import { linuxAbis } from "./linux_abi.ts";
+
+const headers = [
+  ...["stddef.h", "errno.h", "fcntl.h", "signal.h", "sys/epoll.h", "sys/eventfd.h", "sys/socket.h", "sys/syscall.h"],
+  ...["sys/time.h", "sys/wait.h", "netinet/in.h", "netinet/tcp.h", "netpacket/packet.h", "linux/netlink.h"],
+];
+
+const includeDirectory = (architecture: Architecture) =>
+  architecture === processArchitecture()
+    ? "/usr/include"
+    : `/usr/${architectureNames[architecture].machine}-linux-gnu/include`;
+
+/**
+ * Returns the C expressions whose value in the headers is not the expected one. The host's compiler can check the
+ * other architecture's headers, because both architectures have the same sizes and alignments of integers and pointers.
+ */
+function mismatches(architecture: Architecture, expected: Readonly<Record<string, number>>): string[] {
+  const source = [
+    ...headers.map((header) => `#include <${header}>`),
+    ...Object.entries(expected).map(([name, value]) => `_Static_assert((${name}) == ${value}, "${name}");`),
+  ];
+  const macro = (of: Architecture) => `__${architectureNames[of].machine}__`;
+  const builtIn = spawnSync("gcc", ["-print-file-name=include"], { encoding: "utf8" }).stdout.trim();
+  const foreign = [
+    ...["-nostdinc", "-isystem", includeDirectory(architecture), "-isystem", builtIn],
+    ...[`-U${macro(processArchitecture())}`, `-D${macro(architecture)}`],
+  ];
+  const flags = ["-fsyntax-only", "-D_GNU_SOURCE", ...(architecture === processArchitecture() ? [] : foreign)];
+  const { stderr } = spawnSync("gcc", [...flags, "-xc", "-"], {
+    input: source.join("\n"),
+    encoding: "utf8",
+    env: { ...process.env, LC_ALL: "C" },
+  });
+  return [...stderr.matchAll(/error: (?:static assertion failed: "(.*)"|(.*))/g)].map(
+    ([, name, other]) => name ?? other ?? "",
+  );
+}
+
+/** The number that the machine code loads before each of its system calls. */
+function systemCallsOf(architecture: Architecture): number[] {
+  const code = Buffer.from(pauseProgram(architecture)).subarray(120);
+  if (architecture === "amd64") {
+    // push $N; pop %rax, or mov $N,%eax. Then possibly xor %edi,%edi, and syscall.
+    const calls = code.toString("hex").matchAll(/(?:6a(..)58|b8(..)000000)(?:31ff)?0f05/g);
+    return [...calls].map(([, pushed, moved]) => Number.parseInt(pushed ?? moved ?? "", 16));
+  }
+  // movz x8,#N before svc #0.
+  const words = Array.from({ length: code.length / 4 }, (_, at) => code.readUInt32LE(at * 4));
+  return words.flatMap((word, at) => (words[at + 1] === 0xd4000001 ? [(word >>> 5) & 0xffff] : []));
+}
+
+for (const architecture of architectures) {
+  const isMissing = Bun.which("gcc") === null || !existsSync(join(includeDirectory(architecture), "fcntl.h"));
+  describe.skipIf(isMissing)(`${architecture} (needs gcc and its C headers)`, () => {
+    test("every constant and layout equals the one in the headers", () => {
+      expect(mismatches(architecture, linuxAbis[architecture])).toEqual([]);
+    });
+
+    test("the other architecture's table does not pass", () => {
+      expect(mismatches(architecture, linuxAbis[architecture === "amd64" ? "arm64" : "amd64"])).toEqual([
+        "O_NOFOLLOW",
+        "sizeof(struct epoll_event)",
+        "offsetof(struct epoll_event, data)",
+      ]);
+    });
+
+    test("the pause program uses the system call and signal numbers of the headers", () => {
+      const calls = systemCallsOf(architecture);
+      expect(calls).toHaveLength(4);
+      const [mask = 0, wait = 0, exit = 0, reap = 0] = calls;
+      const numbers = { SYS_rt_sigprocmask: mask, SYS_rt_sigtimedwait: wait, SYS_exit: exit, SYS_wait4: reap };
+      const signals = { "1 << SIGINT - 1 | 1 << SIGTERM - 1 | 1 << SIGCHLD - 1": 0x14002, SIGCHLD: 17 };
+      expect(mismatches(architecture, { ...numbers, ...signals, SIG_BLOCK: 0, WNOHANG: 1 })).toEqual([]);
+    });
+  });
+}
+
+test("no other source file spells out an open flag or tests the architecture", () => {
+  const source = join(import.meta.dirname, "../..");
+  // The flags that differ between the architectures: O_DIRECT, O_LARGEFILE, O_DIRECTORY and O_NOFOLLOW.
+  const pattern = /\b0o(?:4|10|20|40)0000\b|\bprocess\.arch\b/;
+  const found = readdirSync(source, { recursive: true, encoding: "utf8" })
+    .filter((path) => path.endsWith(".ts") && !/\.test(_support)?\.ts$/.test(path))
+    .filter((path) => /(^|\/)real\/|^proxy\/dataplane\//.test(path))
+    .filter((path) => pattern.test(readFileSync(join(source, path), "utf8")));
+  expect(found).toEqual(["env/real/linux_abi.ts"]);
+});
