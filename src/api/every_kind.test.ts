@@ -142,7 +142,8 @@ async function lifeOf(kind: AnyKind): Promise<void> {
     const now = await client.send("get", { name });
     const told = await client.send("update", { name, subresource: "status", body: { ...now, status } });
     expect(told).toMatchObject({ status: Object(status) });
-    expect(await nextOfMine()).toEqual({ type: "MODIFIED", object: told });
+    // Every field of a CSINode's status is behind a feature gate that is off, so that write changes nothing.
+    if (Object.keys(Object(status)).length > 0) expect(await nextOfMine()).toEqual({ type: "MODIFIED", object: told });
     expect(await client.send("get", { name, subresource: "status" })).toEqual(told);
     // The object itself takes no status.
     expect(await client.send("update", { name, body: { ...told, status: {} } })).toEqual(told);

@@ -150,15 +150,7 @@ function specProblems(spec: SubjectAccessReviewSpec): FieldError[] {
 }
 
 function attributeProblems({ resourceAttributes, nonResourceAttributes }: Asked): FieldError[] {
-  if (resourceAttributes && nonResourceAttributes)
-    return [
-      invalidValue(
-        "spec.nonResourceAttributes",
-        nonResourceAttributes,
-        "cannot be specified in combination with resourceAttributes",
-      ),
-    ];
-  if (resourceAttributes || nonResourceAttributes) return [];
+  if ((resourceAttributes === undefined) !== (nonResourceAttributes === undefined)) return [];
   const why = "exactly one of nonResourceAttributes or resourceAttributes must be specified";
-  return [invalidValue("spec.resourceAttributes", null, why)];
+  return [invalidValue("spec", nonResourceAttributes ?? null, why)];
 }

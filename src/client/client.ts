@@ -107,10 +107,22 @@ export class Client {
   }
 
   /** The namespace is the object's. */
-  async create<T extends KubeObject>(kind: Kind<T>, object: NoInfer<T>): Promise<Observed<T>> {
+  async create<T extends KubeObject>(
+    kind: Kind<T>,
+    object: NoInfer<T>,
+    options?: { readonly restored: true },
+  ): Promise<Observed<T>> {
     const namespace = kind.namespaced ? object.metadata?.namespace : undefined;
     const body = { ...object, apiVersion: kind.apiVersion, kind: kind.kind };
-    return observed<T>(await this.#transport.send({ verb: "create", resource: kind, namespace, body }));
+    return observed<T>(
+      await this.#transport.send({
+        verb: "create",
+        resource: kind,
+        namespace,
+        body,
+        ...(options && { query: query(options) }),
+      }),
+    );
   }
 
   update<T extends KubeObject>(kind: Kind<T>, object: NoInfer<T>): Promise<Observed<T>> {

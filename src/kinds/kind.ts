@@ -50,8 +50,8 @@ export interface Column<T> {
   /** 1 and more: only with -o wide. */
   readonly priority?: number;
   readonly description: string;
-  /** `nowMs` (milliseconds since the epoch) for ages. */
-  cell(object: Observed<T>, nowMs: number): string | number | bigint | boolean | null;
+  /** `nowMs` (milliseconds since the epoch) for ages. `rows` are all objects of the table. */
+  cell(object: Observed<T>, nowMs: number, rows?: readonly Observed<T>[]): string | number | bigint | boolean | null;
 }
 
 /** A subresource that has a life of its own; status and scale are declared by `status` and `scale`. */
@@ -78,6 +78,8 @@ export interface Checked<T> {
   readonly object: T;
   /** `unknown field "spec.foo"`, for strict decoding and for warnings; at most 100, each once. */
   readonly problems: readonly string[];
+  /** One warning for each field that was dropped because its feature gate is off. */
+  readonly dropped?: readonly string[];
 }
 
 export interface CheckOptions {
@@ -85,6 +87,8 @@ export interface CheckOptions {
   readonly fillRequired?: boolean;
   /** Quantities in one form, "1" for "+1": for who compares objects. Default false: as they were written, where Kubernetes keeps that. */
   readonly onlyCanonicalQuantities?: boolean;
+  /** Keeps fields whose feature gate is off, for tests of the codecs. Default false. */
+  readonly keepDisabled?: boolean;
 }
 
 /**

@@ -58,6 +58,8 @@ export interface FieldOptions {
   readonly mapType?: "atomic" | "granular";
   /** The published default, only where the definitions name one. */
   readonly default?: unknown;
+  /** The field's feature gate, if it is off by default. The field is then decoded and dropped, as in Kubernetes. */
+  readonly disabledGate?: string;
 }
 
 export interface Field<T extends Type = Type, Required extends boolean = boolean> {

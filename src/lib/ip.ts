@@ -101,19 +101,32 @@ function isMapped({ family, value }: IpNumber): boolean {
   return family === "IPv6" && value >> 32n === 0xffffn;
 }
 
+/** The problems of an address that can be parsed, but that programs interpret in different ways. */
+export function ambiguousIpProblems(text: string): string[] {
+  const ip = text.includes(":") ? parseIp(text) : undefined;
+  return ip !== undefined && isMapped(ip) ? ["must not be an IPv4-mapped IPv6 address"] : [];
+}
+
+export function ambiguousCidrProblems(text: string): string[] {
+  const network = parseCidr(text);
+  if (network === undefined) return [];
+  if (isMapped(network.address)) return ["must not have an IPv4-mapped IPv6 address"];
+  return network.value === network.address.value ? [] : ["must not have bits set beyond the prefix length"];
+}
+
 /** For fields as young as IPAddress: one address has one text. */
 export function strictIpProblems(text: string): string[] {
   const ip = parseIp(text);
   if (ip === undefined) return ipProblems(text);
-  if (isMapped(ip)) return ["must not be an IPv4-mapped IPv6 address"];
+  if (isMapped(ip)) return ambiguousIpProblems(text);
   return formatIp(ip) === text ? [] : [`must be in canonical form (${JSON.stringify(formatIp(ip))})`];
 }
 
 export function strictCidrProblems(text: string): string[] {
   const network = parseCidr(text);
   if (network === undefined) return cidrProblems(text);
-  if (isMapped(network.address)) return ["must not have an IPv4-mapped IPv6 address"];
-  if (network.value !== network.address.value) return ["must not have bits set beyond the prefix length"];
+  const ambiguous = ambiguousCidrProblems(text);
+  if (ambiguous.length > 0) return ambiguous;
   return formatCidr(network) === text ? [] : [`must be in canonical form (${JSON.stringify(formatCidr(network))})`];
 }
 

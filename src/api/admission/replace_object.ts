@@ -10,7 +10,9 @@ import type { AdmissionRequest } from "./admission.ts";
 export function replaceObject(request: AdmissionRequest, patched: unknown): boolean {
   const { object, kind, objectKind } = request;
   if (object === undefined || !isRecord(patched)) throw new Error("the patch result is not an object");
-  const result = objectKind ? patched : settled(request, object, checkedBody(kind, patched, "Ignore", [], []));
+  const result = objectKind
+    ? patched
+    : settled(request, object, checkedBody(kind, patched, "Ignore", [], request.warnings));
   const before = copyJson(object);
   for (const key of Object.keys(object)) delete object[key];
   Object.assign(object, result);

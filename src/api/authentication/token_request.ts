@@ -40,6 +40,11 @@ export function requestToken({ tokens, objects, audiences: own }: TokenRequestOp
     const refuse = (detail: string) => errors.push(invalidValue("spec.expirationSeconds", expirationSeconds, detail));
     if (expirationSeconds < leastSeconds) refuse("may not specify a duration less than 10 minutes");
     if (expirationSeconds > mostSeconds) refuse("may not specify a duration larger than 2^32 seconds");
+    // Tokens for webhooks are behind a feature gate that is off, so `boundTo` rejects those references.
+    const { attestations } = tokenSpec.spec;
+    const detail = "attestations may only be specified with a webhook bound object reference";
+    if (attestations && !boundObjectRef?.kind?.endsWith("WebhookConfiguration"))
+      errors.push(invalidValue("spec.attestations", attestations, detail));
     if (errors.length > 0) throw invalid(kind, name, errors);
 
     const account = await objects.get("serviceaccounts", namespace, name);

@@ -51,10 +51,13 @@ export interface AutoscalerPlan {
 
 /** Whether the size is decided without metrics, and how. */
 export function decidedByBounds(
-  { minReplicas = 1, maxReplicas }: DeepReadonly<HorizontalPodAutoscalerSpec>,
+  { spec, status }: Observed<HorizontalPodAutoscaler>,
   current: number,
 ): { readonly replicas: number; readonly reason: string } | undefined {
-  if (current === 0 && minReplicas !== 0) return { replicas: 0, reason: "" };
+  const { minReplicas = 1, maxReplicas } = spec;
+  // If a user scaled the target to zero, autoscaling is paused. If the autoscaler did, it can scale up again.
+  const isOwnZero = status.conditions?.some(({ type, status }) => type === "ScaledToZero" && status === "True");
+  if (current === 0 && !isOwnZero) return { replicas: 0, reason: "" };
   if (current > maxReplicas)
     return { replicas: maxReplicas, reason: "Current number of replicas above Spec.MaxReplicas" };
   if (current < minReplicas)
@@ -81,7 +84,7 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
   const events: AutoscalerEvent[] = [];
   const plan = { conditions, events, proposal: undefined, metrics: undefined };
 
-  const bounds = decidedByBounds(spec, current);
+  const bounds = decidedByBounds(autoscaler, current);
   if (bounds !== undefined) {
     const message = "scaling is disabled since the replica count of the target is zero";
     if (current === 0 && bounds.replicas === 0) note("ScalingActive", "False", { reason: "ScalingDisabled", message });
@@ -128,6 +131,19 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
         ? "All metrics below target"
         : "";
   return { ...plan, replicas, reason, proposal: highest.replicas, metrics: statuses };
+}
+
+/** Records whether a rescale to `replicas` leaves the target at zero. */
+export function setScaledToZero(conditions: HorizontalPodAutoscalerCondition[], replicas: number, nowMs: number): void {
+  const condition =
+    replicas === 0
+      ? { status: "True", reason: "ScaledToZero", message: "the HPA controller scaled the workload to zero" }
+      : {
+          status: "False",
+          reason: "NotScaledToZero",
+          message: "the HPA controller did not scale the workload to zero",
+        };
+  setCondition(conditions, { type: "ScaledToZero", ...condition }, nowMs);
 }
 
 export function setCondition(

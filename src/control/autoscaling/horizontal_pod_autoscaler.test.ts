@@ -88,11 +88,33 @@ describe("an autoscaler", () => {
         "AbleToScale True ScaleDownStabilized",
         "ScalingActive True ValidMetricFound",
         "ScalingLimited False DesiredWithinRange",
+        "ScaledToZero False NotScaledToZero",
       ]);
       await clock.runUntil(() => replicas() === 1, 120_000, "one that is left");
       const query = "?labelSelector=app%3Dweb&metricLabelSelector=verb%3DGET";
       const place = "namespaces/default/pods/*/requests";
       expect([...asked].at(-1)).toBe(`/apis/custom.metrics.k8s.io/v1beta1/${place}${query}`);
+    });
+  });
+
+  test("scales to zero and back by an external metric, but leaves a zero that a user has set", async () => {
+    let queued = "0";
+    const read: ReadExtension = async () => ({ items: [{ timestamp: "2026-01-01T00:00:00Z", value: queued }] });
+    const external = { metric: { name: "queued" }, target: { type: "AverageValue", averageValue: "10" } };
+    const spec = { minReplicas: 0, metrics: [{ type: "External", external }] };
+    await withAutoscaler(spec, read, async (cluster, replicas) => {
+      const { clock, client } = cluster;
+      await clock.runUntil(() => replicas() === 0, 400_000, "no pods");
+      expect(conditions(cluster)).toContain("ScaledToZero True ScaledToZero");
+      expect(statusOf(cluster)?.observedGeneration).toBe(1);
+      await clock.advance(60_000);
+      queued = "30";
+      await clock.runUntil(() => replicas() === 3, 60_000, "three pods");
+      await clock.advance(1000);
+      await client.scale(deploymentKind, name, 0);
+      await clock.advance(120_000);
+      expect(replicas()).toBe(0);
+      expect(conditions(cluster)).toContain("ScalingActive False ScalingDisabled");
     });
   });
 

@@ -19,6 +19,7 @@ import {
   decidedByBounds,
   planAutoscaler,
   setCondition,
+  setScaledToZero,
   toleranceOf,
 } from "./autoscaler_plan.ts";
 import { type Proposal, proposeByMetric } from "./metric_proposal.ts";
@@ -70,7 +71,8 @@ export function runAutoscalerController(
     return { requeueAfterMs: lookEveryMs };
   };
 
-  const look = async (key: string, autoscaler: Observed<HorizontalPodAutoscaler>) => {
+  const look = async (key: string, observed: Observed<HorizontalPodAutoscaler>) => {
+    let autoscaler = observed;
     const { spec, metadata } = autoscaler;
     const target = { namespace: metadata.namespace, name: spec.scaleTargetRef.name };
     let kind: AnyKind;
@@ -87,7 +89,7 @@ export function runAutoscalerController(
     selectors.set(key, selector);
     const nowMs = clock.now();
     const history = histories.get(key) ?? { proposals: [{ atMs: nowMs, replicas: current }], changes: [] };
-    const isDecided = decidedByBounds(spec, current) !== undefined;
+    const isDecided = decidedByBounds(autoscaler, current) !== undefined;
     const { found, problem } = isDecided ? { found: [] } : findPods(metadata.namespace ?? "", selector);
     const proposals = isDecided || problem ? [] : await propose(autoscaler, scale, found);
     const plan = planAutoscaler({ autoscaler, current, proposals, problem, history, nowMs });
@@ -95,6 +97,11 @@ export function runAutoscalerController(
 
     const { conditions, replicas = current, reason } = plan;
     const rescales = replicas !== current;
+    if (rescales && replicas === 0) {
+      // Written first, because a target that is at zero without this condition is never scaled up again.
+      setScaledToZero(conditions, 0, nowMs);
+      autoscaler = await writeStatus(autoscaler, { ...editable(autoscaler.status), conditions: editable(conditions) });
+    }
     if (rescales) {
       try {
         await client.scale(kind, target, replicas);
@@ -113,6 +120,7 @@ export function runAutoscalerController(
       }
       const message = `the HPA controller was able to update the target scale to ${replicas}`;
       setCondition(conditions, { type: "AbleToScale", status: "True", reason: "SucceededRescale", message }, nowMs);
+      setScaledToZero(conditions, replicas, nowMs);
       events.report(autoscaler, "Normal", "SuccessfulRescale", `New size: ${replicas}; reason: ${reason}`);
     }
     histories.set(key, remember(history, nowMs, plan.proposal, replicas - current));
@@ -192,10 +200,11 @@ export function runAutoscalerController(
   };
 
   const writeStatus = async (autoscaler: Observed<HorizontalPodAutoscaler>, status: HorizontalPodAutoscalerStatus) => {
-    if (same(status, autoscaler.status)) return;
     const copy = editable(autoscaler);
-    copy.status = status;
-    await client.updateStatus(horizontalPodAutoscalerKind, copy);
+    const { generation } = autoscaler.metadata;
+    copy.status = generation === undefined ? status : { ...status, observedGeneration: generation };
+    if (same(copy.status, autoscaler.status)) return autoscaler;
+    return await client.updateStatus(horizontalPodAutoscalerKind, copy);
   };
 
   const synced = [autoscalers.synced, pods.synced];

@@ -1,5 +1,6 @@
 import { persistentVolumeKind } from "../../kinds/core/persistent_volume.ts";
 import { persistentVolumeClaimKind } from "../../kinds/core/persistent_volume_claim.ts";
+import { csiDriverKind } from "../../kinds/storage/csi_driver.ts";
 import { attachedVolumeName } from "../../kinds/storage/csi_names.ts";
 import { csiNodeKind } from "../../kinds/storage/csi_node.ts";
 import { storageClassKind } from "../../kinds/storage/storage_class.ts";
@@ -11,16 +12,19 @@ import type { PluginHost, SchedulerPlugin } from "./plugin.ts";
 
 /**
  * Enforces a CSI driver's limit of volumes per node (`allocatable` in CSINode). Both attached volumes and the volumes
- * of the node's pods count.
+ * of the node's pods count. Also excludes nodes without the driver, if its CSIDriver sets
+ * `preventPodSchedulingIfMissing`.
  */
 export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin {
   const claims = informers.of(persistentVolumeClaimKind);
   const volumes = informers.of(persistentVolumeKind);
   const classes = informers.of(storageClassKind);
   const csiNodes = informers.of(csiNodeKind);
+  const drivers = informers.of(csiDriverKind);
   const attachments = informers.of(volumeAttachmentKind);
   const usesClaims = (pod: ObservedPod) => claimsOf(pod).length > 0;
   csiNodes.on({ add: () => retry(usesClaims), update: () => retry(usesClaims) });
+  drivers.on({ update: () => retry(usesClaims), delete: () => retry(usesClaims) });
   attachments.on({ delete: () => retry(usesClaims) });
 
   /** Drivers by volume, each volume once however many pods share it. One that is still to be made counts too. */
@@ -42,8 +46,14 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
     prepare(pod) {
       const wanted = volumesOf(pod);
       if (wanted.size === 0) return undefined;
+      const needed = [...wanted.values()].filter((name) => drivers.byKey(name)?.spec.preventPodSchedulingIfMissing);
       return ({ node, pods }) => {
         const nodeName = node.metadata.name;
+        const missing = needed.find(
+          (driver) => !csiNodes.byKey(nodeName)?.spec.drivers?.some(({ name }) => name === driver),
+        );
+        if (missing !== undefined)
+          return { reasons: [`${missing} CSI driver is not installed on the node`], resolvable: true };
         const limits = new Map(
           csiNodes
             .byKey(nodeName)

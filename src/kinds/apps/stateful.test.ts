@@ -49,7 +49,7 @@ describe("a StatefulSet", () => {
     const change = { replicas: 3, template: template("nginx:2"), minReadySeconds: 5 };
     expect(updateProblems(statefulSetKind, of(), of(change))).toEqual([]);
     expect(updateProblems(statefulSetKind, of(), of({ serviceName: "db" }))).toEqual([
-      "spec: Forbidden: updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', 'updateStrategy', 'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden",
+      'spec.serviceName: Invalid value: "db": field is immutable',
     ]);
   });
 

@@ -4,12 +4,11 @@ import { PodTemplateSpec } from "../core/pod/spec.ts";
 import { templateColumns } from "../core/pod/template_columns.ts";
 import { defineKind, type Observed } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
-import { sameValue } from "../machinery/equality.ts";
-import { checkNotNegative, checkOneOf, type Errors } from "../machinery/validation.ts";
+import { checkImmutable, checkNotNegative, checkOneOf, type Errors } from "../machinery/validation.ts";
 import { selectorString } from "../meta/label_selector.ts";
 import { LabelSelector, ObjectMeta } from "../meta/meta.ts";
 import { validateAnnotations, validateLabels } from "../meta/metadata_validation.ts";
-import { forbiddenValue, invalidValue } from "../meta/status_error.ts";
+import { invalidValue } from "../meta/status_error.ts";
 import { type Infer, int32, int64, intOrString, list, message, optional, required, string, time } from "../schema.ts";
 import {
   checkAtMost100Percent,
@@ -169,26 +168,9 @@ function validateUpdateStrategy({ type, rollingUpdate }: StatefulSetUpdateStrate
   return [...errors, ...checkAtMost100Percent(maxUnavailable, `${at}.maxUnavailable`)];
 }
 
-const changeable = [
-  "replicas",
-  "ordinals",
-  "template",
-  "updateStrategy",
-  "revisionHistoryLimit",
-  "persistentVolumeClaimRetentionPolicy",
-  "minReadySeconds",
-];
-
 function validateStatefulSetUpdate(spec: StatefulSetSpec, old: Observed<StatefulSet>["spec"]): Errors {
-  const fixed = (of: object) => Object.fromEntries(Object.entries(of).filter(([field]) => !changeable.includes(field)));
-  return sameValue(fixed(spec), fixed(old))
-    ? []
-    : [
-        forbiddenValue(
-          "spec",
-          "updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', 'updateStrategy', 'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden",
-        ),
-      ];
+  const fields = ["selector", "volumeClaimTemplates", "serviceName", "podManagementPolicy"] as const;
+  return fields.flatMap((field) => checkImmutable(spec[field], old[field], `spec.${field}`));
 }
 
 function validateStatefulSetStatus(status: StatefulSetStatus, old: Observed<StatefulSet>["status"]): Errors {

@@ -1,5 +1,5 @@
 import { ObjectMeta } from "../meta/meta.ts";
-import { type Infer, int64, list, message, optional, required, string, time } from "../schema.ts";
+import { type Infer, int64, list, map, message, optional, required, string, time } from "../schema.ts";
 
 export const BoundObjectReference = message("io.k8s.api.authentication.v1.BoundObjectReference", {
   apiVersion: optional(2, string),
@@ -10,6 +10,7 @@ export const BoundObjectReference = message("io.k8s.api.authentication.v1.BoundO
 export type BoundObjectReference = Infer<typeof BoundObjectReference>;
 
 export const TokenRequestSpec = message("io.k8s.api.authentication.v1.TokenRequestSpec", {
+  attestations: optional(5, map(list(string))),
   audiences: required(1, list(string), { listType: "atomic" }),
   boundObjectRef: optional(3, BoundObjectReference),
   expirationSeconds: optional(4, int64),

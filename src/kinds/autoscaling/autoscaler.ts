@@ -117,6 +117,7 @@ export type HorizontalPodAutoscalerSpec = Infer<typeof HorizontalPodAutoscalerSp
 export const HorizontalPodAutoscalerCondition = message("io.k8s.api.autoscaling.v2.HorizontalPodAutoscalerCondition", {
   lastTransitionTime: optional(3, time),
   message: optional(5, string),
+  observedGeneration: optional(6, int64),
   reason: optional(4, string),
   status: required(2, string),
   type: required(1, string),

@@ -35,14 +35,25 @@ function lacksGroup({ apiVersion = "", kind }: Reference, old: Reference | undef
   return !apiVersion.includes("/") && kind !== "ReplicationController" && (old?.apiVersion ?? "/").includes("/");
 }
 
+/** Whether a metric can be read while the target has no pods. */
+function hasMetricWithoutPods({ metrics = [] }: DeepReadonly<HorizontalPodAutoscalerSpec>): boolean {
+  return metrics.some(({ type }) => type === "Object" || type === "External");
+}
+
 export function validateAutoscaler(
   spec: DeepReadonly<HorizontalPodAutoscalerSpec>,
   old?: DeepReadonly<HorizontalPodAutoscalerSpec>,
 ): Errors {
   const { minReplicas = 1, maxReplicas, scaleTargetRef, metrics = [], behavior } = spec;
   const errors: Errors = [];
-  // None at all is for a feature that is not on by default.
-  if (minReplicas < 1) errors.push(invalidValue("spec.minReplicas", minReplicas, "must be greater than or equal to 1"));
+  if (minReplicas < 0) errors.push(invalidValue("spec.minReplicas", minReplicas, "must be greater than or equal to 0"));
+  if (minReplicas === 0 && !hasMetricWithoutPods(spec))
+    errors.push(
+      forbiddenValue(
+        "spec.metrics",
+        "must specify at least one Object or External metric to support scaling to zero replicas",
+      ),
+    );
   if (maxReplicas === 0) errors.push(requiredValue("spec.maxReplicas", "must be set and greater than 0"));
   else if (maxReplicas < 0)
     errors.push(invalidValue("spec.maxReplicas", maxReplicas, "must be greater than or equal to 1"));

@@ -1,5 +1,6 @@
 import { defineKind, editable, type Observed } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
+import { sameValue } from "../machinery/equality.ts";
 import { checkNotNegative, type Errors } from "../machinery/validation.ts";
 import { changeAsStored, columnsThrough } from "../machinery/versions.ts";
 import type { DeepReadonly } from "../schema.ts";
@@ -100,9 +101,23 @@ const names = {
 const noSpec: HorizontalPodAutoscalerSpec = { maxReplicas: 0, scaleTargetRef: { kind: "", name: "" } };
 
 function validateAutoscalerStatus(status: DeepReadonly<HorizontalPodAutoscaler>["status"]): Errors {
-  return (["currentReplicas", "desiredReplicas"] as const).flatMap((field) =>
-    checkNotNegative(status?.[field], `status.${field}`),
-  );
+  return [
+    ...(status?.conditions ?? []).flatMap(({ observedGeneration }, index) =>
+      checkNotNegative(observedGeneration, `status.conditions[${index}].observedGeneration`),
+    ),
+    ...(["currentReplicas", "desiredReplicas"] as const).flatMap((field) =>
+      checkNotNegative(status?.[field], `status.${field}`),
+    ),
+  ];
+}
+
+/** The registry cannot count generations, because v1 has parts of the spec in annotations. */
+function countGeneration(
+  { metadata }: Pick<HorizontalPodAutoscaler, "metadata">,
+  spec: DeepReadonly<HorizontalPodAutoscaler>["spec"],
+  old: DeepReadonly<HorizontalPodAutoscaler>,
+): void {
+  if (metadata && !sameValue(spec, old.spec)) metadata.generation = Number(old.metadata?.generation ?? 0) + 1;
 }
 
 export const horizontalPodAutoscalerKind = defineKind<typeof HorizontalPodAutoscaler>({
@@ -146,7 +161,9 @@ export const horizontalPodAutoscalerKind = defineKind<typeof HorizontalPodAutosc
   defaults: defaultAutoscaler,
   prepareForCreate(autoscaler) {
     autoscaler.status = { currentReplicas: 0, desiredReplicas: 0 };
+    if (autoscaler.metadata) autoscaler.metadata.generation = 1;
   },
+  prepareForUpdate: (autoscaler, old) => countGeneration(autoscaler, autoscaler.spec, old),
   validate: ({ spec }, { old }) => validateAutoscaler(spec ?? noSpec, old?.spec),
   validateStatus: ({ status }) => validateAutoscalerStatus(status),
 });
@@ -164,13 +181,15 @@ export const horizontalPodAutoscalerV1Kind = defineKind<typeof HorizontalPodAuto
     changeAsStored(autoscalerConversion, autoscaler, (stored) =>
       horizontalPodAutoscalerKind.prepareForCreate?.(stored),
     );
+    if (autoscaler.metadata) autoscaler.metadata.generation = 1;
   },
   // Both parts lie in annotations too, which is why neither write may take them as they come.
   prepareForUpdate(autoscaler, old) {
-    const { status } = editable(autoscalerConversion.toStored(old));
+    const before = editable(autoscalerConversion.toStored(old));
     changeAsStored(autoscalerConversion, autoscaler, (stored) => {
-      stored.status = status;
+      stored.status = before.status;
     });
+    countGeneration(autoscaler, autoscalerConversion.toStored(autoscaler).spec, before);
   },
   prepareForStatusUpdate(autoscaler, old) {
     const { spec } = editable(autoscalerConversion.toStored(old));

@@ -69,6 +69,11 @@ function has(conditions: readonly DeepReadonly<JobCondition>[] | undefined, type
   return (conditions ?? []).some((condition) => condition.type === type && condition.status === "True");
 }
 
+/** Whether the Job is suspended, and the controller has stopped its pods or has never started any. */
+function isIdle({ spec, status: { startTime, conditions, active = 0 } }: Observed<Job>): boolean {
+  return spec.suspend === true && active === 0 && (startTime === undefined || has(conditions, "Suspended"));
+}
+
 function stateOf({ metadata, status: { conditions } }: Observed<Job>): string {
   if (has(conditions, "Complete")) return "Complete";
   if (has(conditions, "Failed")) return "Failed";
@@ -157,7 +162,7 @@ export const jobKind = defineKind<typeof Job>({
       errors.push(
         invalidValue("spec.template.metadata.labels", labels ?? null, "`selector` does not match template `labels`"),
       );
-    if (old !== undefined) errors.push(...validateJobUpdate(spec, old.spec, old.status.startTime !== undefined));
+    if (old !== undefined) errors.push(...validateJobUpdate(spec, old.spec, isIdle(old)));
     return [...errors, ...checkIndexedName(metadata?.name ?? "", spec)];
   },
   validateStatus({ spec, status }, { old }) {

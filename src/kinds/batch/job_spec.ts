@@ -2,6 +2,7 @@ import { PodTemplateSpec } from "../core/pod/spec.ts";
 import { podTemplateWarnings } from "../core/pod/warnings.ts";
 import { LabelSelector } from "../meta/meta.ts";
 import { boolean, type Infer, int32, int64, list, message, optional, required, string } from "../schema.ts";
+import { JobSchedulingConfiguration } from "./gated_messages.ts";
 
 export const PodFailurePolicyOnExitCodesRequirement = message(
   "io.k8s.api.batch.v1.PodFailurePolicyOnExitCodesRequirement",
@@ -57,6 +58,7 @@ export const JobSpec = message("io.k8s.api.batch.v1.JobSpec", {
   parallelism: optional(1, int32),
   podFailurePolicy: optional(11, PodFailurePolicy),
   podReplacementPolicy: optional(14, string),
+  scheduling: optional(17, JobSchedulingConfiguration, { disabledGate: "WorkloadWithJob" }),
   selector: optional(4, LabelSelector),
   successPolicy: optional(16, SuccessPolicy),
   suspend: optional(10, boolean),

@@ -243,7 +243,7 @@ export function validateGenerated(
 }
 
 /** What a running Job may still change is how many pods it uses at once, and little besides. */
-export function validateJobUpdate(spec: DeepReadonly<JobSpec>, old: DeepReadonly<JobSpec>, started: boolean): Errors {
+export function validateJobUpdate(spec: DeepReadonly<JobSpec>, old: DeepReadonly<JobSpec>, isIdle: boolean): Errors {
   const errors: Errors = [];
   const { completions } = spec;
   if (spec.completionMode !== "Indexed")
@@ -251,7 +251,7 @@ export function validateJobUpdate(spec: DeepReadonly<JobSpec>, old: DeepReadonly
   else if (completions !== undefined && completions !== old.completions && completions !== spec.parallelism)
     errors.push(invalidValue("spec.completions", completions, "can only be modified in tandem with spec.parallelism"));
   errors.push(...checkImmutable(spec.selector, old.selector, "spec.selector"));
-  const template = old.suspend === true && !started ? withDirectivesOf(spec.template, old.template) : old.template;
+  const template = isIdle ? withMutableFieldsOf(spec.template, old.template) : old.template;
   errors.push(...checkImmutable(spec.template, template, "spec.template"));
   for (const field of [
     "completionMode",
@@ -264,18 +264,21 @@ export function validateJobUpdate(spec: DeepReadonly<JobSpec>, old: DeepReadonly
   return errors;
 }
 
-/** `old` with what says where pods go: that may change until the first one starts. */
-function withDirectivesOf(
+/** `old` with the fields that can change while a Job is idle: the placement of its pods, and their resources. */
+function withMutableFieldsOf(
   template: DeepReadonly<PodTemplateSpec>,
   old: DeepReadonly<PodTemplateSpec>,
 ): DeepReadonly<PodTemplateSpec> {
   const { labels, annotations } = template.metadata ?? {};
   const { nodeSelector, tolerations, schedulingGates, affinity } = template.spec ?? {};
+  const resized = (list: "containers" | "initContainers") =>
+    (old.spec?.[list] ?? []).map((one, index) => ({ ...one, resources: template.spec?.[list]?.[index]?.resources }));
   return {
     metadata: { ...old.metadata, labels, annotations },
     spec: {
-      containers: [],
       ...old.spec,
+      containers: resized("containers"),
+      initContainers: resized("initContainers"),
       nodeSelector,
       tolerations,
       schedulingGates,

@@ -1,8 +1,10 @@
 import { defineKind } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
-import type { Errors } from "../machinery/validation.ts";
+import { dnsSubdomainProblems } from "../machinery/names.ts";
+import { type Errors, requireName } from "../machinery/validation.ts";
 import { ObjectMeta } from "../meta/meta.ts";
-import { notSupportedValue, requiredValue } from "../meta/status_error.ts";
+import { validateAnnotations, validateLabels } from "../meta/metadata_validation.ts";
+import { notSupportedValue } from "../meta/status_error.ts";
 import { type Infer, message, optional, required, string } from "../schema.ts";
 import { ObjectReference } from "./reference.ts";
 
@@ -24,11 +26,13 @@ export const bindingKind = defineKind<typeof Binding>({
   schema: Binding,
   verbs: ["create"],
   columns: [nameColumn, ageColumn],
-  validate: ({ target }) => {
+  validate: ({ metadata, target }) => {
     const errors: Errors = [];
     if (target.kind && target.kind !== "Node")
       errors.push(notSupportedValue("target.kind", target.kind, ["Node", "<empty>"]));
-    if (!target.name) errors.push(requiredValue("target.name"));
-    return errors;
+    errors.push(...requireName(dnsSubdomainProblems, target.name, "target.name"));
+    // Both are copied to the pod.
+    errors.push(...validateAnnotations(metadata?.annotations, "metadata.annotations"));
+    return [...errors, ...validateLabels(metadata?.labels, "metadata.labels")];
   },
 });

@@ -1,9 +1,8 @@
-import { cidrProblems } from "../../lib/ip.ts";
 import { connectVerbs, defineKind, type Observed } from "../kind.ts";
 import { ageColumn, nameColumn, wide } from "../machinery/columns.ts";
 import { labelValueProblems } from "../machinery/names.ts";
 import { parseQuantity } from "../machinery/quantity.ts";
-import { checkName, checkOneOf, checkQualifiedName, type Errors } from "../machinery/validation.ts";
+import { checkCidr, checkName, checkOneOf, checkQualifiedName, type Errors } from "../machinery/validation.ts";
 import { ObjectMeta } from "../meta/meta.ts";
 import { duplicateValue, forbiddenValue, invalidValue } from "../meta/status_error.ts";
 import {
@@ -20,6 +19,7 @@ import {
   string,
   time,
 } from "../schema.ts";
+import { NodePodPreemptionPolicy } from "./gated_messages.ts";
 import { taintEffects } from "./pod/scheduling_validation.ts";
 
 export const AttachedVolume = message("io.k8s.api.core.v1.AttachedVolume", {
@@ -66,6 +66,9 @@ export const NodeSpec = message("io.k8s.api.core.v1.NodeSpec", {
   externalID: optional(2, string),
   podCIDR: optional(1, string),
   podCIDRs: optional(7, list(string), { patchStrategy: "merge", listType: "set" }),
+  podPreemptionPolicy: optional(8, NodePodPreemptionPolicy, {
+    disabledGate: "InPlacePodVerticalScalingSchedulerPreemption",
+  }),
   providerID: optional(3, string),
   taints: optional(5, list(Taint), { listType: "atomic" }),
   unschedulable: optional(4, boolean),
@@ -121,6 +124,7 @@ export const NodeSystemInfo = message("io.k8s.api.core.v1.NodeSystemInfo", {
   machineID: required(1, string),
   operatingSystem: required(9, string),
   osImage: required(5, string),
+  runningInUserNamespace: optional(12, boolean),
   swap: optional(11, NodeSwapStatus),
   systemUUID: required(2, string),
 });
@@ -212,7 +216,7 @@ function validateNode({ spec, status }: Node): Errors {
     taints.add(pair);
   }
   for (const [index, range] of (spec?.podCIDRs ?? []).entries())
-    errors.push(...checkName(cidrProblems, range, `spec.podCIDRs[${index}]`));
+    errors.push(...checkCidr(range, `spec.podCIDRs[${index}]`));
   for (const field of ["capacity", "allocatable"] as const)
     for (const [name, text] of Object.entries(status?.[field] ?? {})) {
       const at = `status.${field}[${name}]`;
@@ -231,14 +235,13 @@ function validateNode({ spec, status }: Node): Errors {
 /** A node's pod CIDRs and provider ID can be set only once. */
 function validateNodeUpdate({ spec }: Node, old: Observed<Node>): Errors {
   const errors: Errors = [];
-  const once = (field: "podCIDRs" | "providerID", what: string) => {
-    const before = old.spec[field];
-    if (before === undefined || before.length === 0) return;
-    if (String(spec?.[field] ?? "") !== String(before))
-      errors.push(forbiddenValue(`spec.${field}`, `node updates may not change ${what} except from "" to valid`));
-  };
-  once("podCIDRs", "podCIDR");
-  once("providerID", "providerID");
+  const { podCIDRs = [], providerID } = old.spec;
+  if (podCIDRs.length > 0 && String(spec?.podCIDRs ?? "") !== String(podCIDRs))
+    errors.push(forbiddenValue("spec.podCIDRs", 'node updates may not change podCIDR except from "" to valid'));
+  if (providerID && spec?.providerID !== providerID)
+    errors.push(
+      invalidValue("spec.providerID", null, `field cannot be ${spec?.providerID ? "modified" : "cleared"} once set`),
+    );
   return errors;
 }
 
@@ -290,8 +293,9 @@ export const nodeKind = defineKind<typeof Node>({
     wide({
       name: "Kernel-Version",
       type: "string",
-      description: "The kernel.",
-      cell: ({ status }) => status.nodeInfo?.kernelVersion || "<unknown>",
+      description: "The kernel and the architecture.",
+      cell: ({ status: { nodeInfo } }) =>
+        `${nodeInfo?.kernelVersion || "<unknown>"}${nodeInfo?.architecture ? ` (${nodeInfo.architecture})` : ""}`,
     }),
     wide({
       name: "Container-Runtime",

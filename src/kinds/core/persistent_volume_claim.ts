@@ -24,6 +24,7 @@ import {
   string,
   time,
 } from "../schema.ts";
+import { VolumeHealthStatus } from "./gated_messages.ts";
 import { PersistentVolumeClaimSpec } from "./pod/volume.ts";
 import type { TypedObjectReference } from "./reference.ts";
 
@@ -55,6 +56,7 @@ export const PersistentVolumeClaimStatus = message("io.k8s.api.core.v1.Persisten
     listMapKeys: ["type"],
   }),
   currentVolumeAttributesClassName: optional(8, string),
+  healthStatus: optional(10, VolumeHealthStatus, { disabledGate: "CSIVolumeHealth" }),
   modifyVolumeStatus: optional(9, ModifyVolumeStatus),
   phase: optional(1, string),
 });

@@ -26,13 +26,15 @@ function serviceWarnings({ metadata, spec = {} }: Service): string[] {
   const warnings: string[] = [];
   if (metadata?.annotations?.[topologyHints] !== undefined)
     warnings.push(`annotation ${topologyHints} is deprecated, please use service.kubernetes.io/topology-mode instead`);
-  if (type === "ClusterIP" && clusterIP === "None")
+  if (type === "ClusterIP" && clusterIP === "None") {
     for (const [field, isSet] of [
       ["loadBalancerIP", loadBalancerIP !== ""],
       ["externalIPs", externalIPs.length > 0],
       ["SessionAffinity", sessionAffinity === "ClientIP"],
     ])
       if (isSet) warnings.push(`spec.${field} is ignored for headless services`);
+  } else if (type !== "ExternalName" && externalIPs.length > 0)
+    warnings.push("spec.externalIPs is deprecated and may no longer be implemented in some clusters");
   if (type === "ExternalName" && externalIPs.length > 0)
     warnings.push('spec.externalIPs is ignored when spec.type is "ExternalName"');
   if (type !== "ExternalName" && externalName !== "")
@@ -52,7 +54,7 @@ export const serviceKind = defineKind<typeof Service>({
   namespaced: true,
   schema: Service,
   status: true,
-  nameRule: "label1035",
+  nameRule: "label",
   subresources: [{ name: "proxy", group: "", version: "v1", kind: "ServiceProxyOptions", verbs: connectVerbs }],
   columns: serviceColumns,
   selectableFields: {

@@ -17,6 +17,7 @@ export class TypeMismatch extends Error {
  * Untyped JSON against a descriptor. What Kubernetes' decoder does, this does:
  * - a value of the wrong type is refused, in the words of Go's decoder;
  * - an unknown field is reported and left out;
+ * - a field whose feature gate is off is reported and left out;
  * - null means absent (inside a list or map: the zero value);
  * - 0, false, "" and empty lists and maps are left out where a Go client would leave them out: they say nothing;
  * - quantities and times come out in their canonical form, a number for a quantity becomes a string;
@@ -29,10 +30,11 @@ export class TypeMismatch extends Error {
  */
 export function checkMessage<M extends Message>(schema: M, value: unknown, options?: CheckOptions): Checked<Infer<M>> {
   const run = new Run(options?.fillRequired ?? true, options?.onlyCanonicalQuantities ?? false);
+  run.keepDisabled = options?.keepDisabled ?? false;
   const object = planOf(schema).check(value, run, goType(schema));
   // Sound because each field of the result was compared with the same descriptor that Infer turns into the type, and the
   // absent required ones were filled in (with fillRequired false the caller asked for less than the type).
-  return { object: object as Infer<M>, problems: run.problems };
+  return { object: object as Infer<M>, problems: run.problems, ...(run.dropped && { dropped: run.dropped }) };
 }
 
 /** Throws StatusError 400. apiVersion and kind are filled in where they are absent. */
@@ -60,7 +62,7 @@ export function checkObject<T extends KubeObject>(kind: Kind<T>, value: unknown,
     throw cannot(`the kind in the data is ${said}, but the request is for ${kind.plural}`);
   if (apiVersion !== kind.apiVersion || said !== kind.kind)
     object = { ...object, apiVersion: kind.apiVersion, kind: kind.kind };
-  return { object, problems: checked.problems };
+  return { ...checked, object };
 }
 
 /** A spec is a struct in Go: always there, and defaults may count on it. */
@@ -80,6 +82,8 @@ class Run {
   readonly fillRequired: boolean;
   /** The innermost message. */
   struct = "";
+  keepDisabled = false;
+  dropped: string[] | undefined;
 
   readonly onlyCanonicalQuantities: boolean;
 
@@ -90,14 +94,23 @@ class Run {
 
   unknownField(name: string): void {
     if (this.problems.length >= problemLimit) return;
+    const problem = `unknown field ${JSON.stringify(this.#pathOf(name))}`;
+    if (!this.problems.includes(problem)) this.problems.push(problem);
+  }
+
+  disabledField(name: string, gate: string): void {
+    this.dropped ??= [];
+    if (this.dropped.length >= problemLimit) return;
+    this.dropped.push(`${this.#pathOf(name)} is ignored: its feature gate ${gate} is off, as in Kubernetes by default`);
+  }
+
+  #pathOf(name: string): string {
     let text = "";
     for (const step of this.path) {
       if (typeof step === "number") text += `[${step}]`;
       else text += `${text === "" ? "" : "."}${typeof step === "string" ? step : step.key}`;
     }
-    const whole = text === "" ? name : `${text}.${name}`;
-    const problem = `unknown field ${JSON.stringify(truncated(whole, maxPathLength))}`;
-    if (!this.problems.includes(problem)) this.problems.push(problem);
+    return truncated(text === "" ? name : `${text}.${name}`, maxPathLength);
   }
 
   mismatch(value: unknown, goType: string, shown = jsonTypeOf(value)): TypeMismatch {
@@ -126,6 +139,7 @@ interface FieldPlan {
   readonly check: Check;
   readonly goType: string;
   readonly omitsZero: boolean;
+  readonly disabledGate: string | undefined;
 }
 interface Plan {
   readonly check: Check;
@@ -149,6 +163,7 @@ function planOf(message: Message): Plan {
       check: checkOf(type),
       goType: goFieldType(message, name, type),
       omitsZero: !field.required && omitsZero(message.name, name, type.type),
+      disabledGate: field.options.disabledGate,
     };
     fields.set(name, fieldPlan);
     const zero = zeroValue(message, name, field, type);
@@ -181,7 +196,11 @@ function checkFields(
     run.path.push(name);
     const after = field.check(before, run, field.goType);
     run.path.pop();
-    if (field.omitsZero && run.fillRequired && isZero(after)) {
+    if (field.disabledGate !== undefined && !run.keepDisabled) {
+      if (!(field.omitsZero && isZero(after))) run.disabledField(name, field.disabledGate);
+      copy ??= { ...value };
+      delete copy[name];
+    } else if (field.omitsZero && run.fillRequired && isZero(after)) {
       copy ??= { ...value };
       delete copy[name];
     } else if (after !== before) {

@@ -87,7 +87,7 @@ export const wildcardSubdomainProblems: NameCheck = (value) => {
   return problems;
 };
 
-/** RFC 1035 label: starts with a letter. Service names. */
+/** RFC 1035 label: starts with a letter. */
 export const dns1035LabelProblems: NameCheck = (value) => {
   const problems: string[] = [];
   if (byteLength(value) > 63) problems.push(tooManyCharacters(63));

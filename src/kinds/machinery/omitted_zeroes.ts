@@ -1,7 +1,7 @@
 /**
- * Which zero values Kubernetes 1.35 omits; only its Go types record this. A typed client sends every non-pointer field,
+ * Which zero values Kubernetes omits; only its Go types record this. A typed client sends every non-pointer field,
  * even if it is empty, whereas its JSON would omit the field. In a pointer field, 0, false and "" are meaningful.
- * `scripts/wire_facts` generates these tables from k8s.io/client-go.
+ * `scripts/api_gaps.ts` compares these tables with k8s.io/api.
  */
 
 /** Optional numbers and booleans that are no pointers. */
@@ -131,8 +131,9 @@ const pointers: Readonly<Record<string, string>> = {
   "io.k8s.api.core.v1.EndpointPort": "appProtocol",
   "io.k8s.api.core.v1.EphemeralContainer": "restartPolicy",
   "io.k8s.api.core.v1.Event": "reportingComponent reportingInstance",
-  "io.k8s.api.core.v1.GRPCAction": "service",
+  "io.k8s.api.core.v1.GRPCAction": "mode service",
   "io.k8s.api.core.v1.GlusterfsPersistentVolumeSource": "endpointsNamespace",
+  "io.k8s.api.core.v1.HTTPGetAction": "protocol",
   "io.k8s.api.core.v1.HostPathVolumeSource": "type",
   "io.k8s.api.core.v1.ISCSIPersistentVolumeSource": "initiatorName",
   "io.k8s.api.core.v1.ISCSIVolumeSource": "initiatorName",
@@ -146,9 +147,11 @@ const pointers: Readonly<Record<string, string>> = {
   "io.k8s.api.core.v1.PodDNSConfigOption": "value",
   "io.k8s.api.core.v1.PodResourceClaim": "resourceClaimName resourceClaimTemplateName",
   "io.k8s.api.core.v1.PodResourceClaimStatus": "resourceClaimName",
+  "io.k8s.api.core.v1.PodSchedulingGroup": "podGroupName",
   "io.k8s.api.core.v1.PodSecurityContext": "fsGroupChangePolicy seLinuxChangePolicy supplementalGroupsPolicy",
   "io.k8s.api.core.v1.PodSpec": "hostnameOverride preemptionPolicy runtimeClassName",
   "io.k8s.api.core.v1.PortStatus": "error",
+  "io.k8s.api.core.v1.ResourceHealth": "message",
   "io.k8s.api.core.v1.SeccompProfile": "localhostProfile",
   "io.k8s.api.core.v1.SecurityContext": "procMount",
   "io.k8s.api.core.v1.ServicePort": "appProtocol",
@@ -172,10 +175,13 @@ const pointers: Readonly<Record<string, string>> = {
   "io.k8s.api.resource.v1.DeviceClassSpec": "extendedResourceName",
   "io.k8s.api.resource.v1.DeviceConstraint": "distinctAttribute matchAttribute",
   "io.k8s.api.resource.v1.DeviceRequestAllocationResult": "shareID",
-  "io.k8s.api.resource.v1.ResourceSliceSpec": "nodeName",
+  "io.k8s.api.resource.v1.NodeAllocatableMapping": "capacityKey",
+  "io.k8s.api.resource.v1.ResourceSliceSpec": "nodeName partitionTypeAttribute",
   "io.k8s.api.scheduling.v1.PriorityClass": "preemptionPolicy",
+  "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupResourceClaim": "resourceClaimName resourceClaimTemplateName",
   "io.k8s.api.storage.v1.CSIDriverSpec": "fsGroupPolicy",
   "io.k8s.api.storage.v1.StorageClass": "reclaimPolicy volumeBindingMode",
+  "io.k8s.api.storage.v1.StorageHealthCondition": "accessMode volumeMode",
   "io.k8s.api.storage.v1.VolumeAttachmentSource": "persistentVolumeName",
   "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.CustomResourceDefinitionVersion": "deprecationWarning",
   "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.CustomResourceSubresourceScale": "labelSelectorPath",

@@ -1,4 +1,4 @@
-import { ipProblems } from "../../lib/ip.ts";
+import { ambiguousCidrProblems, ambiguousIpProblems, cidrProblems, ipProblems } from "../../lib/ip.ts";
 import type { LabelSelector } from "../meta/meta.ts";
 import { validateLabels } from "../meta/metadata_validation.ts";
 import {
@@ -21,6 +21,7 @@ import {
   portNumberProblems,
   qualifiedNameProblems,
 } from "./names.ts";
+import { ratcheted } from "./ratchet.ts";
 
 /** Validation rules that many kinds share. Each returns the errors of the value at `path`. */
 export type Errors = FieldError[];
@@ -36,7 +37,14 @@ export function requireName(check: NameCheck, value: string | undefined, path: s
 export const checkDnsLabel = (value: string, path: string) => checkName(dnsLabelProblems, value, path);
 export const checkDnsSubdomain = (value: string, path: string) => checkName(dnsSubdomainProblems, value, path);
 export const checkQualifiedName = (value: string, path: string) => checkName(qualifiedNameProblems, value, path);
-export const checkIp = (value: string, path: string) => checkName(ipProblems, value, path);
+
+export function checkIp(value: string, path: string): Errors {
+  return [...checkName(ipProblems, value, path), ...ratcheted(checkName(ambiguousIpProblems, value, path))];
+}
+
+export function checkCidr(value: string, path: string): Errors {
+  return [...checkName(cidrProblems, value, path), ...ratcheted(checkName(ambiguousCidrProblems, value, path))];
+}
 
 export function checkNotNegative(value: number | bigint | undefined, path: string): Errors {
   return (value ?? 0) < 0 ? [invalidValue(path, value, "must be greater than or equal to 0")] : [];

@@ -13,6 +13,7 @@ import {
   string,
   time,
 } from "../schema.ts";
+import { ShardInfo } from "./gated_messages.ts";
 
 export const Condition = message("io.k8s.apimachinery.pkg.apis.meta.v1.Condition", {
   lastTransitionTime: required(4, time),
@@ -71,6 +72,7 @@ export const ListMeta = message("io.k8s.apimachinery.pkg.apis.meta.v1.ListMeta",
   remainingItemCount: optional(4, int64),
   resourceVersion: optional(2, string),
   selfLink: optional(1, string),
+  shardInfo: optional(5, ShardInfo, { disabledGate: "ShardedListAndWatch" }),
 });
 export type ListMeta = Infer<typeof ListMeta>;
 

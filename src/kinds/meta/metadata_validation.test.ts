@@ -23,8 +23,8 @@ describe("metadata of a new object", () => {
 
   test("follows the kind's own rule for names", () => {
     expect(validateMetadata(podKind, { ...right, name: "1.2" })).toEqual([]);
-    expect(texts(validateMetadata(serviceKind, { ...right, name: "1a" }))[0]).toStartWith(
-      'metadata.name: Invalid value: "1a": a DNS-1035 label must consist of',
+    expect(texts(validateMetadata(serviceKind, { ...right, name: "1.2" }))[0]).toStartWith(
+      'metadata.name: Invalid value: "1.2": must not contain dots',
     );
     expect(validateMetadata(podKind, { ...right, generateName: "web-" })).toEqual([]);
     expect(texts(validateMetadata(podKind, { ...right, generateName: "Web-" }))[0]).toStartWith(

@@ -56,7 +56,11 @@ export const ingressClassKind = defineKind<typeof IngressClass>({
   schema: IngressClass,
   generation: true,
   columns: [
-    nameColumn,
+    {
+      ...nameColumn,
+      cell: ({ metadata: { name, annotations } }) =>
+        annotations?.["ingressclass.kubernetes.io/is-default-class"] === "true" ? `${name} (default)` : name,
+    },
     {
       name: "Controller",
       type: "string",

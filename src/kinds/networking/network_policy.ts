@@ -1,7 +1,7 @@
-import { cidrProblems, cidrWarnings, isStrictSubnet, parseCidr } from "../../lib/ip.ts";
+import { cidrWarnings, isStrictSubnet, parseCidr } from "../../lib/ip.ts";
 import { defineKind } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
-import { checkName, checkPort, checkPortNumber, type Errors, validateLabelSelector } from "../machinery/validation.ts";
+import { checkCidr, checkPort, checkPortNumber, type Errors, validateLabelSelector } from "../machinery/validation.ts";
 import { selectorText } from "../meta/label_selector.ts";
 import { LabelSelector, ObjectMeta } from "../meta/meta.ts";
 import { forbiddenValue, invalidValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
@@ -88,11 +88,11 @@ function validatePort({ protocol, port, endPort }: DeepReadonly<NetworkPolicyPor
 
 function validateBlock({ cidr, except = [] }: DeepReadonly<IPBlock>, path: string): Errors {
   if (cidr === "") return [requiredValue(`${path}.cidr`)];
-  const errors = checkName(cidrProblems, cidr, `${path}.cidr`);
+  const errors = checkCidr(cidr, `${path}.cidr`);
   const outer = parseCidr(cidr);
   for (const [index, text] of except.entries()) {
     const at = `${path}.except[${index}]`;
-    errors.push(...checkName(cidrProblems, text, at));
+    errors.push(...checkCidr(text, at));
     const inner = parseCidr(text);
     if (inner !== undefined && outer !== undefined && !isStrictSubnet(inner, outer))
       errors.push(invalidValue(at, text, "must be a strict subset of `cidr`"));

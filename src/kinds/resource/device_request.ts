@@ -11,6 +11,7 @@ import {
   required,
   string,
 } from "../schema.ts";
+import { DeviceDerivedAttribute } from "./gated_messages.ts";
 
 export const CELDeviceSelector = message("io.k8s.api.resource.v1.CELDeviceSelector", {
   expression: required(1, string),
@@ -60,6 +61,10 @@ export const ExactDeviceRequest = message("io.k8s.api.resource.v1.ExactDeviceReq
   allocationMode: optional(3, string),
   capacity: optional(7, CapacityRequirements),
   count: optional(4, int64),
+  derivedAttributes: optional(8, list(DeviceDerivedAttribute), {
+    listType: "atomic",
+    disabledGate: "DRADerivedAttributes",
+  }),
   deviceClassName: required(1, string),
   selectors: optional(2, list(DeviceSelector), { listType: "atomic" }),
   tolerations: optional(6, list(DeviceToleration), { listType: "atomic" }),
@@ -70,6 +75,10 @@ export const DeviceSubRequest = message("io.k8s.api.resource.v1.DeviceSubRequest
   allocationMode: optional(4, string),
   capacity: optional(7, CapacityRequirements),
   count: optional(5, int64),
+  derivedAttributes: optional(8, list(DeviceDerivedAttribute), {
+    listType: "atomic",
+    disabledGate: "DRADerivedAttributes",
+  }),
   deviceClassName: required(2, string),
   name: required(1, string),
   selectors: optional(3, list(DeviceSelector), { listType: "atomic" }),

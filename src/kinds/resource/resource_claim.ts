@@ -67,6 +67,7 @@ export const DeviceRequestAllocationResult = message("io.k8s.api.resource.v1.Dev
   pool: required(3, string),
   request: required(1, string),
   shareID: optional(9, string),
+  skipNodeOperations: optional(11, list(string), { listType: "set", disabledGate: "DRAOptionalNodeOperations" }),
   tolerations: optional(6, list(DeviceToleration), { listType: "atomic" }),
 });
 export type DeviceRequestAllocationResult = Infer<typeof DeviceRequestAllocationResult>;

@@ -48,6 +48,7 @@ export const resourceSliceKind = defineKind<typeof ResourceSlice>({
   selectableFields: {
     "spec.nodeName": ({ spec }) => spec.nodeName ?? "",
     "spec.driver": ({ spec }) => spec.driver,
+    "spec.pool.name": ({ spec }) => spec.pool.name,
   },
   /** Sets timeAdded to now on taints that have none. */
   prepareForCreate({ spec, metadata }) {

@@ -12,6 +12,7 @@ import {
   string,
   time,
 } from "../schema.ts";
+import { NodeAllocatableResource } from "./gated_messages.ts";
 
 export const CapacityRequestPolicyRange = message("io.k8s.api.resource.v1.CapacityRequestPolicyRange", {
   max: optional(2, quantity),
@@ -40,9 +41,13 @@ export type CounterSet = Infer<typeof CounterSet>;
 
 export const DeviceAttribute = message("io.k8s.api.resource.v1.DeviceAttribute", {
   bool: optional(3, boolean),
+  bools: optional(7, list(boolean), { listType: "atomic", disabledGate: "DRAListTypeAttributes" }),
   int: optional(2, int64),
+  ints: optional(6, list(int64), { listType: "atomic", disabledGate: "DRAListTypeAttributes" }),
   string: optional(4, string),
+  strings: optional(8, list(string), { listType: "atomic", disabledGate: "DRAListTypeAttributes" }),
   version: optional(5, string),
+  versions: optional(9, list(string), { listType: "atomic", disabledGate: "DRAListTypeAttributes" }),
 });
 export type DeviceAttribute = Infer<typeof DeviceAttribute>;
 
@@ -53,6 +58,7 @@ export const DeviceCapacity = message("io.k8s.api.resource.v1.DeviceCapacity", {
 export type DeviceCapacity = Infer<typeof DeviceCapacity>;
 
 export const DeviceCounterConsumption = message("io.k8s.api.resource.v1.DeviceCounterConsumption", {
+  compatibilityGroups: optional(3, list(string), { listType: "atomic", disabledGate: "DRADeviceCompatibilityGroups" }),
   counterSet: required(1, string),
   counters: required(2, map(Counter)),
 });
@@ -76,6 +82,7 @@ export const Device = message("io.k8s.api.resource.v1.Device", {
   capacity: optional(3, map(DeviceCapacity)),
   consumesCounters: optional(4, list(DeviceCounterConsumption), { listType: "atomic" }),
   name: required(1, string),
+  nodeAllocatableResources: optional(14, map(NodeAllocatableResource), { disabledGate: "DRANodeAllocatableResources" }),
   nodeName: optional(5, string),
   nodeSelector: optional(6, NodeSelector),
   taints: optional(8, list(DeviceTaint), { listType: "atomic" }),
@@ -95,8 +102,10 @@ export const ResourceSliceSpec = message("io.k8s.api.resource.v1.ResourceSliceSp
   driver: required(1, string),
   nodeName: optional(3, string),
   nodeSelector: optional(4, NodeSelector),
+  partitionTypeAttribute: optional(9, string, { disabledGate: "DRAPartitionableDevicesType" }),
   perDeviceNodeSelection: optional(7, boolean),
   pool: required(2, ResourcePool),
   sharedCounters: optional(8, list(CounterSet), { listType: "atomic" }),
+  skipNodeOperations: optional(10, list(string), { listType: "set", disabledGate: "DRAOptionalNodeOperations" }),
 });
 export type ResourceSliceSpec = Infer<typeof ResourceSliceSpec>;

@@ -17,6 +17,7 @@ export const CSIDriverSpec = message("io.k8s.api.storage.v1.CSIDriverSpec", {
   fsGroupPolicy: optional(5, string),
   nodeAllocatableUpdatePeriodSeconds: optional(9, int64),
   podInfoOnMount: optional(2, boolean),
+  preventPodSchedulingIfMissing: optional(11, boolean),
   requiresRepublish: optional(7, boolean),
   seLinuxMount: optional(8, boolean),
   serviceAccountTokenInSecrets: optional(10, boolean),
@@ -135,6 +136,7 @@ export const csiDriverKind = defineKind<typeof CSIDriver>({
     spec.fsGroupPolicy ??= "ReadWriteOnceWithFSType";
     for (const field of ["podInfoOnMount", "storageCapacity", "requiresRepublish", "seLinuxMount"] as const)
       spec[field] ??= false;
+    spec.preventPodSchedulingIfMissing ??= false;
     if ((spec.volumeLifecycleModes ?? []).length === 0) spec.volumeLifecycleModes = ["Persistent"];
   },
   /** Only what a running driver must hear of counts as a generation; there is none before the first such change. */

@@ -6,6 +6,7 @@ import { checkDriverName, checkNotNegative, checkQualifiedName, type Errors } fr
 import { ObjectMeta } from "../meta/meta.ts";
 import { duplicateValue, invalidValue, requiredValue } from "../meta/status_error.ts";
 import { type Infer, int32, list, message, optional, required, string } from "../schema.ts";
+import { StorageHealth } from "./gated_messages.ts";
 
 export const VolumeNodeResources = message("io.k8s.api.storage.v1.VolumeNodeResources", {
   count: optional(1, int32),
@@ -30,11 +31,22 @@ export const CSINodeSpec = message("io.k8s.api.storage.v1.CSINodeSpec", {
 });
 export type CSINodeSpec = Infer<typeof CSINodeSpec>;
 
+export const CSINodeStatus = message("io.k8s.api.storage.v1.CSINodeStatus", {
+  storageHealth: optional(1, list(StorageHealth), {
+    patchMergeKey: "name",
+    patchStrategy: "merge",
+    listType: "map",
+    listMapKeys: ["name"],
+    disabledGate: "CSIVolumeHealth",
+  }),
+});
+
 export const CSINode = message("io.k8s.api.storage.v1.CSINode", {
   apiVersion: optional([], string),
   kind: optional([], string),
   metadata: optional(1, ObjectMeta),
   spec: required(2, CSINodeSpec),
+  status: optional(3, CSINodeStatus),
 });
 export type CSINode = Infer<typeof CSINode>;
 
@@ -63,6 +75,7 @@ export const csiNodeKind = defineKind<typeof CSINode>({
   deleteShowsObject: true,
   namespaced: false,
   schema: CSINode,
+  status: true,
   columns: [
     nameColumn,
     {

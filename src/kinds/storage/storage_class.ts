@@ -1,10 +1,9 @@
 import { nodeLabelWarnings } from "../core/node_label_warnings.ts";
 import { defineKind, type Observed } from "../kind.ts";
 import { ageColumn, nameColumn } from "../machinery/columns.ts";
-import { sameValue } from "../machinery/equality.ts";
 import { checkImmutable, checkOneOf, checkQualifiedName, type Errors } from "../machinery/validation.ts";
 import { ObjectMeta } from "../meta/meta.ts";
-import { duplicateValue, forbiddenValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
+import { duplicateValue, notSupportedValue, requiredValue } from "../meta/status_error.ts";
 import { boolean, type DeepReadonly, type Infer, list, map, message, optional, required, string } from "../schema.ts";
 import { checkParameters, checkProvisioner } from "./provisioner.ts";
 import { checkReplicationParameters, replicatedDriver } from "./replicated.ts";
@@ -78,11 +77,16 @@ function validateTopologies(terms: readonly DeepReadonly<TopologySelectorTerm>[]
 }
 
 function validateUpdate(storageClass: StorageClass, old: Observed<StorageClass>): Errors {
-  const errors: Errors = [];
-  for (const field of ["parameters", "provisioner", "reclaimPolicy"] as const)
-    if (!sameValue(storageClass[field], old[field]))
-      errors.push(forbiddenValue(field, `updates to ${field} are forbidden.`));
-  return [...errors, ...checkImmutable(storageClass.volumeBindingMode, old.volumeBindingMode, "volumeBindingMode")];
+  const fields = ["parameters", "provisioner", "reclaimPolicy", "volumeBindingMode"] as const;
+  return fields.flatMap((field) => checkImmutable(storageClass[field], old[field], field));
+}
+
+/** If several classes are marked as the default, the newest one is used. A tie is decided by name. */
+function isEffectiveDefault(object: Observed<StorageClass>, all: readonly Observed<StorageClass>[]): boolean {
+  const { creationTimestamp, name } = object.metadata;
+  const precedes = ({ metadata: other }: Observed<StorageClass>) =>
+    other.creationTimestamp === creationTimestamp ? other.name < name : other.creationTimestamp > creationTimestamp;
+  return isDefaultClass(object) && !all.some((other) => isDefaultClass(other) && precedes(other));
 }
 
 export const storageClassKind = defineKind<typeof StorageClass>({
@@ -96,7 +100,10 @@ export const storageClassKind = defineKind<typeof StorageClass>({
   namespaced: false,
   schema: StorageClass,
   columns: [
-    { ...nameColumn, cell: (object) => `${object.metadata.name}${isDefaultClass(object) ? " (default)" : ""}` },
+    {
+      ...nameColumn,
+      cell: (object, _, rows = []) => `${object.metadata.name}${isEffectiveDefault(object, rows) ? " (default)" : ""}`,
+    },
     {
       name: "Provisioner",
       type: "string",

@@ -10,7 +10,9 @@ import { type PodRun, runPod } from "./pod_run.test_support.ts";
 function leavesOf(type: Type, path: readonly string[] = []): string[] {
   if (type.type === "list") return leavesOf(type.item, path);
   if (type.type !== "message") return [path.join(".")];
-  return Object.entries(type.fields).flatMap(([name, field]) => leavesOf(fieldType(field), [...path, name]));
+  // The API server drops a field whose feature gate is off, with a warning.
+  const stored = Object.entries(type.fields).filter(([, { options }]) => options.disabledGate === undefined);
+  return stored.flatMap(([name, field]) => leavesOf(fieldType(field), [...path, name]));
 }
 
 const leaves = leavesOf(PodSpec);

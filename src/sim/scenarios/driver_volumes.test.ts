@@ -73,6 +73,25 @@ test("a node gets no more volumes of a driver than it can have, and the next pod
     expect(await nodeOf("second")).toBe("node-1");
   }));
 
+test("a pod waits for a node with its driver, if the CSIDriver sets preventPodSchedulingIfMissing", () =>
+  simulate(1, async (sim) => {
+    const { client, now, clock, addNode, createClaim, createPod, nodeOf, why } = await sharedNetwork(sim);
+    await addNode("node-1");
+    const settings = { attachRequired: false, preventPodSchedulingIfMissing: true };
+    await now(client.create(csiDriverKind, { metadata: { name: driver }, spec: settings }));
+    const spec = { accessModes: ["ReadWriteOnce"], capacity: { storage: "1Gi" }, csi: { driver, volumeHandle: "one" } };
+    await now(client.create(persistentVolumeKind, { metadata: { name: "one" }, spec }));
+    await createClaim("one", "1Gi", { volumeName: "one" });
+    await clock.advance(5000);
+    await createPod("first", "one");
+    await clock.advance(5000);
+    expect(await why("first")).toContain(`1 ${driver} CSI driver is not installed on the node`);
+    const drivers = [{ name: driver, nodeID: "1" }];
+    await now(client.create(csiNodeKind, { metadata: { name: "node-1" }, spec: { drivers } }));
+    await clock.advance(15_000);
+    expect(await nodeOf("first")).toBe("node-1");
+  }));
+
 test("a volume is made where its driver has room for it, once it says so", () =>
   simulate(2, async (sim) => {
     const { client, now, clock, addNode, createClaim, createPod, nodeOf, why } = await sharedNetwork(sim);

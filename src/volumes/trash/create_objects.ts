@@ -71,7 +71,7 @@ export async function createIfMissing(client: Client, each: KeptObject): Promise
   const send = async (object: KeptObject["object"]) => {
     try {
       // The round trip drops undefined fields, as HTTP would.
-      return { ...(await client.create(kind, parseJson(stringifyJson(object)) as KubeObject)) };
+      return { ...(await client.create(kind, parseJson(stringifyJson(object)) as KubeObject, { restored: true })) };
     } catch (error) {
       if (isAlreadyExists(error)) return undefined;
       throw error;

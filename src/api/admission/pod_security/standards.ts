@@ -41,9 +41,10 @@ const sysctls29 = [
   "net.ipv4.tcp_keepalive_probes",
 ];
 const sysctls32 = [...sysctls29, "net.ipv4.tcp_rmem", "net.ipv4.tcp_wmem"];
+const sysctls37 = [...sysctls32, "net.ipv4.tcp_slow_start_after_idle", "net.ipv4.tcp_notsent_lowat"];
 const seLinuxTypes = ["container_t", "container_init_t", "container_kvm_t"];
 
-/** The published standards up to 1.35 and then the checks of Compose settings, in the order of reporting. */
+/** The published standards up to 1.37 and then the checks of Compose settings, in the order of reporting. */
 const standards: readonly Entry[] = [
   { level: "baseline", versions: [[0, baseline.appArmorProfile]] },
   { level: "baseline", replacedSince: 22, versions: [[0, baseline.capabilities]] },
@@ -81,6 +82,7 @@ const standards: readonly Entry[] = [
       [27, baseline.sysctls(...sysctls27)],
       [29, baseline.sysctls(...sysctls29)],
       [32, baseline.sysctls(...sysctls32)],
+      [37, baseline.sysctls(...sysctls37)],
     ],
   },
   { level: "baseline", versions: [[0, baseline.hostProcess]] },

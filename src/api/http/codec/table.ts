@@ -42,16 +42,22 @@ export function toTable(object: unknown, columns: readonly Column<KubeObject>[],
           priority: priority ?? 0,
         }))
       : null,
-    rows: items.map((item) => row(item, columns, options)),
+    rows: items.map((item) => row(item, items, columns, options)),
   };
 }
 
-function row(item: unknown, columns: readonly Column<KubeObject>[], options: TableOptions): unknown {
+function row(
+  item: unknown,
+  items: readonly unknown[],
+  columns: readonly Column<KubeObject>[],
+  options: TableOptions,
+): unknown {
   // Sound: the core returns objects of the kind that the columns are of, checked against its schema; a bookmark has no fields to show.
   const object = item as Observed<KubeObject>;
+  const rows = items as readonly Observed<KubeObject>[];
   const live = stringAt(recordAt(item, "metadata"), "name") !== "";
   return {
-    cells: live ? columns.map((column) => column.cell(object, options.nowMs)) : columns.map(() => ""),
+    cells: live ? columns.map((column) => column.cell(object, options.nowMs, rows)) : columns.map(() => ""),
     ...(options.includeObject === "None"
       ? {}
       : { object: options.includeObject === "Object" ? item : toPartial(item, options.metaVersion) }),

@@ -1,6 +1,7 @@
 import { parseJson, stringifyJson } from "../../../lib/json/text.ts";
 import { isRecord } from "../../../lib/record.ts";
 import { type ApiObject, deepFreeze, type StoredObject } from "../object.ts";
+import { addNewerDefaults, withoutNewerDefaults } from "./newer_defaults.ts";
 
 /**
  * A stored value: one byte, the format's version, then JSON in UTF-8. resourceVersion is not in it: it is the store's
@@ -18,7 +19,7 @@ export class StoredValueError extends Error {
 export function encodeStored(object: ApiObject): Uint8Array {
   const isNew = object.metadata.resourceVersion === undefined;
   const stored = isNew ? object : { ...object, metadata: { ...object.metadata, resourceVersion: undefined } };
-  return encoder.encode(String.fromCharCode(formatVersion) + stringifyJson(stored));
+  return encoder.encode(String.fromCharCode(formatVersion) + stringifyJson(withoutNewerDefaults(stored)));
 }
 
 /** Throws StoredValueError: a newer version wrote it, or it is damaged. */
@@ -37,6 +38,7 @@ export function decodeStored(key: string, value: Uint8Array, modRevision: number
   if (!isRecord(object) || !isRecord(object.metadata))
     throw new StoredValueError(`Cannot read ${key}: the stored value is not an object with metadata`);
   object.metadata.resourceVersion = String(modRevision);
+  addNewerDefaults(object);
   // Written by encodeStored from an object whose identity was filled in and whose types were checked.
   return deepFreeze(object as unknown as StoredObject);
 }

@@ -3,7 +3,7 @@ import { bindingKind } from "../../../kinds/core/binding.ts";
 import type { Container } from "../../../kinds/core/pod/container.ts";
 import { Pod } from "../../../kinds/core/pod.ts";
 import { checkMessage, checkObject, TypeMismatch } from "../../../kinds/machinery/check.ts";
-import { badRequest, conflict, invalid, notSupportedValue, requiredValue } from "../../../kinds/meta/status_error.ts";
+import { badRequest, conflict, invalid } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { CoreRequest, CoreResponse } from "../../core.ts";
 import { type ApiObject, draftOf, type StoredObject } from "../object.ts";
@@ -20,10 +20,9 @@ export async function bindPod(registry: Registry, subject: Subject, request: Cor
   const options = writeOptions(request.query, "CreateOptions", request.userAgent);
   const { object: binding } = checkObject(bindingKind, request.body);
   const name = request.name ?? binding.metadata?.name ?? "";
-  const { kind: targetKind = "", name: node = "" } = binding.target;
-  if (targetKind !== "" && targetKind !== "Node")
-    throw invalid(bindingKind, name, [notSupportedValue("target.kind", targetKind, ["Node", "<empty>"])]);
-  if (node === "") throw invalid(bindingKind, name, [requiredValue("target.name")]);
+  const { name: node = "" } = binding.target;
+  const errors = bindingKind.validate?.(binding, { nowMs: registry.clock.now() }) ?? [];
+  if (errors.length > 0) throw invalid(bindingKind, name, errors);
   const about = { name, subresource: "binding", body: binding, dryRun: options.dryRun };
   await admitSubresource(registry, subject, about, "CREATE", bindingKind);
   await updateObject(registry, subject, {

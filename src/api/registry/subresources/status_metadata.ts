@@ -25,9 +25,10 @@ const exceptions: ReadonlyMap<string, StatusMetadataRule> = new Map([
   ["flowschemas.flowcontrol.apiserver.k8s.io", changesNone],
   ["prioritylevelconfigurations.flowcontrol.apiserver.k8s.io", changesNone],
   ["validatingadmissionpolicies.admissionregistration.k8s.io", changesNone],
+  ["csinodes.storage.k8s.io", changesNone],
   ["volumeattachments.storage.k8s.io", changesNone],
   ["resourceclaims.resource.k8s.io", changesNoneButOwns],
-  ["servicecidrs.networking.k8s.io", changesNoneButOwns],
+  ["servicecidrs.networking.k8s.io", changesNone],
 ]);
 
 export function statusMetadataRule(kind: AnyKind): StatusMetadataRule {

@@ -114,7 +114,7 @@ function configurationOf(
     throw badRequest(`the configuration has kind ${JSON.stringify(said)}, but the request is for a ${kind.kind}`);
   if (isRecord(body.metadata) && (body.metadata.managedFields ?? undefined) !== undefined)
     throw badRequest("metadata.managedFields must be nil");
-  const { object, problems } = checkObject(kind, body, { fillRequired: false });
+  const { object, problems, dropped = [] } = checkObject(kind, body, { fillRequired: false });
   if (problems.length > 0) {
     const unknown = problems.map(
       (problem) => `.${/"(.*)"/.exec(problem)?.[1] ?? problem}: field not declared in schema`,
@@ -125,6 +125,7 @@ function configurationOf(
   if (repeated.length > 0 && mode === "Strict")
     throw badRequest(`error strict decoding YAML: error converting YAML to JSON: ${yamlDuplicateKeyError(repeated)}`);
   if (mode === "Warn") warnings.push(...repeated);
+  warnings.push(...dropped);
   const metadata = { ...object.metadata };
   if (metadata.name !== undefined && metadata.name !== "" && metadata.name !== name)
     throw badRequest(`the name of the object (${metadata.name}) does not match the name on the URL (${name})`);

@@ -1,5 +1,6 @@
 import { rfc3339 } from "../../../env/clock.ts";
 import { nameSuffix, uuid } from "../../../env/random.ts";
+import { errorsOfCreate } from "../../../kinds/machinery/ratchet.ts";
 import { metadataWarnings, validateMetadata } from "../../../kinds/meta/metadata_validation.ts";
 import { alreadyExists, fieldErrors, invalid, StatusError } from "../../../kinds/meta/status_error.ts";
 import { admissionRequest, mutate, validate } from "../../admission/admission.ts";
@@ -69,10 +70,11 @@ export async function createObject(
     if (kind.generation) object.metadata.generation = 1;
     else delete object.metadata.generation;
     kind.prepareForCreate?.(object);
-    const errors = fieldErrors(() => [
+    const found = fieldErrors(() => [
       ...validateMetadata(kind, object.metadata),
       ...(kind.validate?.(object, { nowMs: registry.clock.now() }) ?? []),
     ]);
+    const errors = errorsOfCreate(found, kind, object, options.isRestored);
     if (errors.length > 0) throw invalid(kind, object.metadata.name ?? "", errors);
     await validate(registry.admission, admission);
     if (attempt === 1) warnings.push(...metadataWarnings(object.metadata), ...(kind.warnings?.(object) ?? []));

@@ -1,4 +1,5 @@
 import type { AnyKind } from "../../../kinds/kind.ts";
+import { checkObject } from "../../../kinds/machinery/check.ts";
 import { jsonPatch } from "../../../kinds/machinery/patch/json_patch.ts";
 import { mergePatch } from "../../../kinds/machinery/patch/merge_patch.ts";
 import { PatchError } from "../../../kinds/machinery/patch/patch_error.ts";
@@ -28,6 +29,10 @@ export function patchedObject(kind: AnyKind, old: StoredObject, patch: Patch, wa
     object = checkedBody(kind, result, patch.fieldValidation, patch.decodeProblems, warnings);
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
+    // A newer release may have stored fields that this one does not know. They are not the client's fault.
+    const stored = kind.custom ? undefined : checkObject(kind, old);
+    // Sound: the check removes only unknown fields.
+    if (stored?.problems.length) return patchedObject(kind, stored.object as StoredObject, patch, warnings);
     throw invalid(kind, old.metadata.name, [invalidValue("patch", patch.body, error.message)]);
   }
   // A patch that does not speak of the resourceVersion is for whatever revision there is. One that names the present one

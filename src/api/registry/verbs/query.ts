@@ -24,6 +24,8 @@ export interface WriteOptions {
   readonly dryRun: boolean;
   readonly fieldValidation: "Strict" | "Warn" | "Ignore";
   readonly fieldManager: string;
+  /** `restored=true`: the object is from a backup, so it may break rules that are newer than the backup. */
+  readonly isRestored?: boolean;
 }
 
 /** `optionsKind`: CreateOptions, UpdateOptions, PatchOptions; Kubernetes names it in the error. */
@@ -41,6 +43,7 @@ export function writeOptions(query: Query, optionsKind: string, userAgent: strin
     dryRun: dryRun === "All",
     fieldValidation: mode === "Strict" || mode === "Ignore" ? mode : "Warn",
     fieldManager: manager === "" ? managerOf(userAgent ?? "unknown") : manager,
+    isRestored: query.restored === "true",
   };
 }
 

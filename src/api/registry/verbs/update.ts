@@ -1,4 +1,5 @@
 import type { AnyKind } from "../../../kinds/kind.ts";
+import { errorsOfUpdate } from "../../../kinds/machinery/ratchet.ts";
 import { metadataWarnings, validateMetadataUpdate } from "../../../kinds/meta/metadata_validation.ts";
 import { badRequest, conflict, fieldErrors, invalid, notFound } from "../../../kinds/meta/status_error.ts";
 import { isRecord } from "../../../lib/record.ts";
@@ -179,10 +180,12 @@ async function prepare(
   else kind.prepareForStatusUpdate?.(desired, old, registry.clock.now());
   settleGeneration(kind, desired, old);
   const context = { old, subresource: change.subresource, nowMs: registry.clock.now() };
-  const errors = fieldErrors(() => [
-    ...validateMetadataUpdate(desired.metadata, old.metadata),
-    ...((change.part === "main" ? kind.validate?.(desired, context) : kind.validateStatus?.(desired, context)) ?? []),
-  ]);
+  const errorsOf = (object: ApiObject) =>
+    fieldErrors(() => [
+      ...validateMetadataUpdate(object.metadata, old.metadata),
+      ...((change.part === "main" ? kind.validate?.(object, context) : kind.validateStatus?.(object, context)) ?? []),
+    ]);
+  const errors = errorsOfUpdate(errorsOf(desired), () => errorsOf(draftOf(old)));
   if (errors.length > 0) throw invalid(kind, change.name, errors);
   await validate(registry.admission, admission);
   if (first && change.part === "main") {

@@ -1,9 +1,12 @@
+import { editable } from "../../kind.ts";
+import { sameValue } from "../../machinery/equality.ts";
 import { compareQuantities, tryParseQuantity } from "../../machinery/quantity.ts";
 import type { DeepReadonly } from "../../schema.ts";
 import { applyAppArmorAnnotations } from "./app_armor.ts";
 import type { Container, ResourceRequirements } from "./container.ts";
 import { mergeLabelKeys } from "./label_keys.ts";
 import type { Toleration } from "./node_selector.ts";
+import { defaultPodLevelResources } from "./pod_level_defaults.ts";
 import type { PodSpec } from "./spec.ts";
 import type { PodStatus } from "./status.ts";
 
@@ -40,6 +43,7 @@ export function preparePod(pod: NewPod): void {
   addDefaultTolerations(spec);
   mergeLabelKeys(spec, pod.metadata?.labels);
   applyAppArmorAnnotations(spec, pod.metadata?.annotations);
+  defaultPodLevelResources(spec);
   pod.status = { phase: "Pending", qosClass: qosClass(spec) };
   if (spec.schedulingGates !== undefined && spec.schedulingGates.length > 0)
     pod.status.conditions = [
@@ -60,12 +64,21 @@ export function preparePodUpdate(
   if (pod.spec === undefined) return;
   pod.spec.priority ??= old.spec.priority;
   pod.spec.preemptionPolicy ??= old.spec.preemptionPolicy;
+  // A manifest lacks the defaults that the pod got when it was created.
+  const { resources } = pod.spec;
+  if (old.spec.resources !== undefined && isPartOf(resources, old.spec.resources))
+    pod.spec.resources = editable(old.spec.resources);
   // The pod keeps the times that it was created with, which depend on the server's settings.
   const before = (key: string) =>
     Number(
       old.spec.tolerations?.find((one) => one.key === key && covers(one, key))?.tolerationSeconds ?? standardSeconds,
     );
   addDefaultTolerations(pod.spec, { notReady: before(notReadyTaint), unreachable: before(unreachableTaint) });
+}
+
+function isPartOf(part: ResourceRequirements | undefined, whole: DeepReadonly<ResourceRequirements>): boolean {
+  const requests = { ...whole.requests, ...part?.requests };
+  return sameValue({ ...part, requests, limits: { ...whole.limits, ...part?.limits } }, whole);
 }
 
 /** How long a pod stays on a node that is not ready or unreachable, unless it has its own toleration. */

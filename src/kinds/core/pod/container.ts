@@ -111,6 +111,7 @@ export const HTTPGetAction = message("io.k8s.api.core.v1.HTTPGetAction", {
   httpHeaders: optional(5, list(HTTPHeader), { listType: "atomic" }),
   path: optional(1, string),
   port: required(2, intOrString),
+  protocol: optional(6, string, { disabledGate: "H2CContainerProbe" }),
   scheme: optional(4, string),
 });
 export type HTTPGetAction = Infer<typeof HTTPGetAction>;
@@ -142,6 +143,7 @@ export const Lifecycle = message("io.k8s.api.core.v1.Lifecycle", {
 export type Lifecycle = Infer<typeof Lifecycle>;
 
 export const GRPCAction = message("io.k8s.api.core.v1.GRPCAction", {
+  mode: optional(3, string, { disabledGate: "GRPCContainerProbeTLS" }),
   port: required(1, int32),
   service: optional(2, string),
 });
@@ -246,6 +248,7 @@ export const VolumeDevice = message("io.k8s.api.core.v1.VolumeDevice", {
 export type VolumeDevice = Infer<typeof VolumeDevice>;
 
 export const VolumeMount = message("io.k8s.api.core.v1.VolumeMount", {
+  bindMountOptions: optional(8, list(string), { listType: "set", disabledGate: "VolumeBindMountOptions" }),
   mountPath: required(3, string),
   mountPropagation: optional(5, string),
   name: required(1, string),

@@ -5,6 +5,7 @@ import {
   envNameProblems,
   portNameProblems,
 } from "../../machinery/names.ts";
+import { ratcheted } from "../../machinery/ratchet.ts";
 import {
   checkLocalPath,
   checkName,
@@ -90,6 +91,11 @@ export function validateInitContainers(
     if (container.restartPolicy === "Always") {
       errors.push(...validateProbes(container, around.graceSeconds, at));
       continue;
+    }
+    for (const [policy, { restartPolicy }] of (container.resizePolicy ?? []).entries()) {
+      if (restartPolicy !== "RestartContainer") continue;
+      const detail = "must not be set to 'RestartContainer' for non-sidecar initContainers";
+      errors.push(...ratcheted([invalidValue(`${at}.resizePolicy[${policy}].restartPolicy`, restartPolicy, detail)]));
     }
     for (const field of ["lifecycle", "livenessProbe", "readinessProbe", "startupProbe"] as const)
       if (container[field] !== undefined)
@@ -456,7 +462,7 @@ function validateResizePolicy(container: Any, around: ContainerValidationContext
       ...checkOneOf(restartPolicy, ["NotRequired", "RestartContainer"], path, "required"),
     );
     if (around.restartPolicy === "Never" && restartPolicy !== "NotRequired")
-      errors.push(invalidValue(path, restartPolicy, "must be 'NotRequired' when `restartPolicy` is 'Never'"));
+      errors.push(invalidValue(path, restartPolicy, "must be 'NotRequired' when pod `restartPolicy` is 'Never'"));
   }
   return errors;
 }

@@ -1,4 +1,4 @@
-import { compareQuantities, formatQuantity, milliValue, tryParseQuantity } from "../../machinery/quantity.ts";
+import { formatQuantity, milliValue, tryParseQuantity } from "../../machinery/quantity.ts";
 import type { ObjectFieldSelector } from "../reference.ts";
 import type { Container, EphemeralContainer, Lifecycle, Probe } from "./container.ts";
 import { defaultPullPolicy } from "./image.ts";
@@ -10,7 +10,7 @@ export function defaultPod(pod: { spec?: PodSpec | undefined }): void {
   pod.spec ??= { containers: [] };
   const { spec } = pod;
   for (const container of [...spec.containers, ...(spec.initContainers ?? [])]) requestWhatIsLimited(container);
-  defaultPodLevelRequests(spec);
+  if ((spec.terminationGracePeriodSeconds ?? 0) < 0) spec.terminationGracePeriodSeconds = 1;
   spec.enableServiceLinks ??= true;
   if (spec.hostNetwork === true)
     for (const { ports = [] } of [...spec.containers, ...(spec.initContainers ?? [])])
@@ -89,36 +89,6 @@ function requestWhatIsLimited(container: Container): void {
   const limits = container.resources?.limits;
   if (container.resources === undefined || limits === undefined || Object.keys(limits).length === 0) return;
   container.resources.requests = { ...limits, ...container.resources.requests };
-}
-
-/** Resources of the pod as a whole: what is limited is requested, by the containers' sum where they request it. */
-function defaultPodLevelRequests(spec: PodSpec): void {
-  const limits = spec.resources?.limits;
-  if (spec.resources === undefined || limits === undefined || Object.keys(limits).length === 0) return;
-  const requests = { ...spec.resources.requests };
-  for (const name of ["cpu", "memory"]) {
-    if (requests[name] !== undefined) continue;
-    const sum = sumOfRequests(spec, name);
-    if (sum !== undefined) requests[name] = sum;
-    else if (limits[name] !== undefined) requests[name] = limits[name];
-  }
-  if (Object.keys(requests).length > 0) spec.resources.requests = requests;
-}
-
-/** The containers' requests together, or an init container's where it alone needs more. */
-function sumOfRequests(spec: PodSpec, name: string): string | undefined {
-  const of = (container: Container) => tryParseQuantity(container.resources?.requests?.[name] ?? "");
-  const sidecars = (spec.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === "Always");
-  let total: ReturnType<typeof of>;
-  for (const container of [...spec.containers, ...sidecars]) {
-    const request = of(container);
-    if (request !== undefined) total = { nanos: (total?.nanos ?? 0n) + request.nanos, format: request.format };
-  }
-  for (const container of spec.initContainers ?? []) {
-    const request = of(container);
-    if (request !== undefined && (total === undefined || compareQuantities(request, total) > 0)) total = request;
-  }
-  return total === undefined ? undefined : formatQuantity(total);
 }
 
 /** Nothing finer than a thousandth is kept. */

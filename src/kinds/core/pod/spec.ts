@@ -12,6 +12,7 @@ import {
   required,
   string,
 } from "../../schema.ts";
+import { EvictionResponder, PodSchedulingGroup } from "../gated_messages.ts";
 import { LocalObjectReference } from "../reference.ts";
 import { Container, EphemeralContainer, PodSecurityContext, ResourceRequirements } from "./container.ts";
 import { Affinity, Toleration, TopologySpreadConstraint } from "./node_selector.ts";
@@ -84,6 +85,13 @@ export const PodSpec = message("io.k8s.api.core.v1.PodSpec", {
     listType: "map",
     listMapKeys: ["name"],
   }),
+  evictionResponders: optional(44, list(EvictionResponder), {
+    patchMergeKey: "name",
+    patchStrategy: "merge",
+    listType: "map",
+    listMapKeys: ["name"],
+    disabledGate: "EvictionRequestAPI",
+  }),
   hostAliases: optional(23, list(HostAlias), {
     patchMergeKey: "ip",
     patchStrategy: "merge",
@@ -132,6 +140,7 @@ export const PodSpec = message("io.k8s.api.core.v1.PodSpec", {
     listType: "map",
     listMapKeys: ["name"],
   }),
+  schedulingGroup: optional(43, PodSchedulingGroup, { disabledGate: "GenericWorkload" }),
   securityContext: optional(14, PodSecurityContext),
   serviceAccount: optional(9, string),
   serviceAccountName: optional(8, string),

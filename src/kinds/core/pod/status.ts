@@ -12,6 +12,7 @@ import {
   string,
   time,
 } from "../../schema.ts";
+import { NodeAllocatableResourceClaimStatus, PodVolumeHealth, VolumeStatus } from "../gated_messages.ts";
 import { ResourceRequirements } from "./container.ts";
 
 export const ContainerExtendedResourceRequest = message("io.k8s.api.core.v1.ContainerExtendedResourceRequest", {
@@ -52,6 +53,7 @@ export type ContainerState = Infer<typeof ContainerState>;
 
 export const ResourceHealth = message("io.k8s.api.core.v1.ResourceHealth", {
   health: optional(2, string),
+  message: optional(6, string),
   resourceID: required(1, string),
 });
 export type ResourceHealth = Infer<typeof ResourceHealth>;
@@ -79,6 +81,7 @@ export const VolumeMountStatus = message("io.k8s.api.core.v1.VolumeMountStatus",
   name: required(1, string),
   readOnly: optional(3, boolean),
   recursiveReadOnly: optional(4, string),
+  volumeStatus: optional(5, VolumeStatus, { disabledGate: "ImageVolumeWithDigest" }),
 });
 export type VolumeMountStatus = Infer<typeof VolumeMountStatus>;
 
@@ -159,6 +162,13 @@ export const PodStatus = message("io.k8s.api.core.v1.PodStatus", {
   hostIPs: optional(16, list(HostIP), { patchMergeKey: "ip", patchStrategy: "merge", listType: "atomic" }),
   initContainerStatuses: optional(10, list(ContainerStatus), { listType: "atomic" }),
   message: optional(3, string),
+  nodeAllocatableResourceClaimStatuses: optional(21, list(NodeAllocatableResourceClaimStatus), {
+    patchMergeKey: "resourceClaimName",
+    patchStrategy: "merge",
+    listType: "map",
+    listMapKeys: ["resourceClaimName"],
+    disabledGate: "DRANodeAllocatableResources",
+  }),
   nominatedNodeName: optional(11, string),
   observedGeneration: optional(17, int64),
   phase: optional(1, string),
@@ -180,5 +190,10 @@ export const PodStatus = message("io.k8s.api.core.v1.PodStatus", {
   }),
   resources: optional(20, ResourceRequirements),
   startTime: optional(7, time),
+  volumeHealth: optional(22, list(PodVolumeHealth), {
+    listType: "map",
+    listMapKeys: ["name"],
+    disabledGate: "CSIVolumeHealth",
+  }),
 });
 export type PodStatus = Infer<typeof PodStatus>;

@@ -137,7 +137,7 @@ describe("a resize", () => {
       "spec: Forbidden: only cpu and memory resources are mutable",
     ]);
   });
-  test("neither renames, moves, adds nor removes containers, and leaves init containers alone that are no sidecars", () => {
+  test("neither renames, moves, adds nor removes containers, and applies to init containers too", () => {
     const one = (name: string, cpu = "1", restartPolicy?: string) => ({
       name,
       image: "x",
@@ -155,9 +155,7 @@ describe("a resize", () => {
       "spec.containers: Forbidden: containers may not be added or removed on resize",
     ]);
     expect(faults({ initContainers: [one("i"), one("s", "2", "Always")] })).toEqual([]);
-    expect(faults({ initContainers: [one("i", "2"), one("s", "1", "Always")] })).toEqual([
-      "spec: Forbidden: resources for non-sidecar init containers are immutable",
-    ]);
+    expect(faults({ initContainers: [one("i", "2"), one("s", "1", "Always")] })).toEqual([]);
   });
   test("takes nothing away", () =>
     expect(check(sized({ cpu: "1" }, { cpu: "2", memory: "2Gi" }))).toEqual([

@@ -1,7 +1,7 @@
 import { firstDifference, sameValue } from "../../machinery/equality.ts";
-import { outsideRange } from "../../machinery/names.ts";
+import { byteLength, outsideRange } from "../../machinery/names.ts";
 import { checkDnsSubdomain, checkIp, type Errors } from "../../machinery/validation.ts";
-import { forbiddenValue, invalidValue, requiredValue } from "../../meta/status_error.ts";
+import { forbiddenValue, invalidValue, requiredValue, tooLongValue } from "../../meta/status_error.ts";
 import type { DeepReadonly } from "../../schema.ts";
 import { qosClass } from "./admission.ts";
 import type { Container, ResourceRequirements } from "./container.ts";
@@ -138,16 +138,14 @@ export function validateResize(spec: Spec, old: Spec): Errors {
             );
   const initContainers = (spec.initContainers ?? []).map((container, index) => {
     const previous = old.initContainers?.[index];
-    const isSidecar = container.restartPolicy === "Always";
-    const comparable = isSidecar ? resizable(container, previous) : container;
+    const comparable = resizable(container, previous);
+    const path = `spec.initContainers[${index}]`;
     if (!sameValue(comparable, previous))
+      errors.push(forbiddenValue(path, "only cpu and memory resources for init or sidecar containers are mutable"));
+    const restarts = container.resizePolicy?.some(({ restartPolicy }) => restartPolicy === "RestartContainer");
+    if (restarts && container.restartPolicy !== "Always" && !sameValue(container, previous))
       errors.push(
-        forbiddenValue(
-          "spec",
-          isSidecar
-            ? "only cpu and memory resources for sidecar containers are mutable"
-            : "resources for non-sidecar init containers are immutable",
-        ),
+        forbiddenValue(path, "non-sidecar init containers with a resize policy of RestartContainer cannot be resized"),
       );
     return comparable;
   });
@@ -218,8 +216,21 @@ export function validatePodStatusUpdate(
         );
     }
   }
+  for (const field of fields)
+    for (const [index, container] of (status[field] ?? []).entries())
+      errors.push(...validateHealthMessages(container, `status.${field}[${index}]`));
   for (const [index, { ip }] of (status.podIPs ?? []).entries()) errors.push(...checkIp(ip, `status.podIPs[${index}]`));
   return errors;
+}
+
+function validateHealthMessages({ allocatedResourcesStatus }: DeepReadonly<ContainerStatus>, path: string): Errors {
+  return (allocatedResourcesStatus ?? []).flatMap(({ resources = [] }, outer) =>
+    resources.flatMap(({ message }, index) => {
+      const at = `${path}.allocatedResourcesStatus[${outer}].resources[${index}].message`;
+      if (message === "") return [requiredValue(at, "must be non-empty if specified")];
+      return byteLength(message ?? "") > 1024 ? [tooLongValue(at, 1024)] : [];
+    }),
+  );
 }
 
 function hasEnded(status: DeepReadonly<ContainerStatus>, policy: string | undefined): boolean {

@@ -79,6 +79,7 @@ export const ClusterTrustBundleProjection = message("io.k8s.api.core.v1.ClusterT
   optional: optional(5, boolean),
   path: required(4, string),
   signerName: optional(2, string),
+  user: optional(6, int64, { disabledGate: "AtomicWriteVolumeUserFields" }),
 });
 export type ClusterTrustBundleProjection = Infer<typeof ClusterTrustBundleProjection>;
 
@@ -86,6 +87,7 @@ export const KeyToPath = message("io.k8s.api.core.v1.KeyToPath", {
   key: required(1, string),
   mode: optional(3, int32),
   path: required(2, string),
+  user: optional(4, int64, { disabledGate: "AtomicWriteVolumeUserFields" }),
 });
 export type KeyToPath = Infer<typeof KeyToPath>;
 
@@ -98,6 +100,7 @@ export type ConfigMapProjection = Infer<typeof ConfigMapProjection>;
 
 export const ConfigMapVolumeSource = message("io.k8s.api.core.v1.ConfigMapVolumeSource", {
   defaultMode: optional(3, int32),
+  defaultUser: optional(5, int64, { disabledGate: "AtomicWriteVolumeUserFields" }),
   items: optional(2, list(KeyToPath), { listType: "atomic" }),
   name: optional([1, 1], string),
   optional: optional(4, boolean),
@@ -109,6 +112,7 @@ export const DownwardAPIVolumeFile = message("io.k8s.api.core.v1.DownwardAPIVolu
   mode: optional(4, int32),
   path: required(1, string),
   resourceFieldRef: optional(3, ResourceFieldSelector),
+  user: optional(5, int64, { disabledGate: "AtomicWriteVolumeUserFields" }),
 });
 export type DownwardAPIVolumeFile = Infer<typeof DownwardAPIVolumeFile>;
 
@@ -119,12 +123,14 @@ export type DownwardAPIProjection = Infer<typeof DownwardAPIProjection>;
 
 export const DownwardAPIVolumeSource = message("io.k8s.api.core.v1.DownwardAPIVolumeSource", {
   defaultMode: optional(2, int32),
+  defaultUser: optional(3, int64, { disabledGate: "AtomicWriteVolumeUserFields" }),
   items: optional(1, list(DownwardAPIVolumeFile), { listType: "atomic" }),
 });
 export type DownwardAPIVolumeSource = Infer<typeof DownwardAPIVolumeSource>;
 
 export const EmptyDirVolumeSource = message("io.k8s.api.core.v1.EmptyDirVolumeSource", {
   medium: optional(1, string),
+  mode: optional(3, int32, { disabledGate: "EmptyDirVolumeMode" }),
   sizeLimit: optional(2, quantity),
 });
 export type EmptyDirVolumeSource = Infer<typeof EmptyDirVolumeSource>;
@@ -252,6 +258,7 @@ export const PodCertificateProjection = message("io.k8s.api.core.v1.PodCertifica
   keyType: required(2, string),
   maxExpirationSeconds: optional(3, int32),
   signerName: required(1, string),
+  user: optional(8, int64, { disabledGate: "AtomicWriteVolumeUserFields" }),
   userAnnotations: optional(7, map(string)),
 });
 export type PodCertificateProjection = Infer<typeof PodCertificateProjection>;
@@ -274,6 +281,7 @@ export const ServiceAccountTokenProjection = message("io.k8s.api.core.v1.Service
   audience: optional(1, string),
   expirationSeconds: optional(2, int64),
   path: required(3, string),
+  user: optional(4, int64, { disabledGate: "AtomicWriteVolumeUserFields" }),
 });
 export type ServiceAccountTokenProjection = Infer<typeof ServiceAccountTokenProjection>;
 
@@ -289,6 +297,7 @@ export type VolumeProjection = Infer<typeof VolumeProjection>;
 
 export const ProjectedVolumeSource = message("io.k8s.api.core.v1.ProjectedVolumeSource", {
   defaultMode: optional(2, int32),
+  defaultUser: optional(3, int64, { disabledGate: "AtomicWriteVolumeUserFields" }),
   sources: optional(1, list(VolumeProjection), { listType: "atomic" }),
 });
 export type ProjectedVolumeSource = Infer<typeof ProjectedVolumeSource>;
@@ -331,6 +340,7 @@ export type ScaleIOVolumeSource = Infer<typeof ScaleIOVolumeSource>;
 
 export const SecretVolumeSource = message("io.k8s.api.core.v1.SecretVolumeSource", {
   defaultMode: optional(3, int32),
+  defaultUser: optional(5, int64, { disabledGate: "AtomicWriteVolumeUserFields" }),
   items: optional(2, list(KeyToPath), { listType: "atomic" }),
   optional: optional(4, boolean),
   secretName: optional(1, string),

@@ -1,5 +1,6 @@
 import { dnsLabelProblems } from "../../machinery/names.ts";
 import { parseQuantity } from "../../machinery/quantity.ts";
+import { ratcheted } from "../../machinery/ratchet.ts";
 import { checkLocalPath, checkNoBacksteps, checkOneOf, type Errors, requireName } from "../../machinery/validation.ts";
 import { duplicateValue, forbiddenValue, invalidValue, requiredValue } from "../../meta/status_error.ts";
 import type { DeepReadonly } from "../../schema.ts";
@@ -62,6 +63,7 @@ function validateSource(volume: DeepReadonly<Volume>, path: string, isPod: boole
   }
   if (volume.image !== undefined) {
     if (isPod) need(volume.image.reference, "image.reference");
+    else if (!volume.image.reference) errors.push(...ratcheted([requiredValue(`${path}.image.reference`)]));
     const policies = ["Always", "IfNotPresent", "Never"];
     errors.push(...checkOneOf(volume.image.pullPolicy, policies, `${path}.image.pullPolicy`, "required"));
   }

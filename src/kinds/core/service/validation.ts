@@ -1,10 +1,10 @@
-import { cidrProblems, ipFamily } from "../../../lib/ip.ts";
+import { ipFamily } from "../../../lib/ip.ts";
 import { sameValue } from "../../machinery/equality.ts";
 import {
+  checkCidr,
   checkDnsLabel,
   checkDnsSubdomain,
   checkIp,
-  checkName,
   checkOneOf,
   checkPort,
   checkPortNumber,
@@ -220,7 +220,7 @@ function validateTraffic(spec: Spec): Errors {
     if (spec.loadBalancerClass !== undefined) only("loadBalancerClass");
   }
   for (const [index, range] of (spec.loadBalancerSourceRanges ?? []).entries())
-    errors.push(...checkName(cidrProblems, range.trim(), `spec.LoadBalancerSourceRanges[${index}]`));
+    errors.push(...checkCidr(range.trim(), `spec.LoadBalancerSourceRanges[${index}]`));
   return errors;
 }
 

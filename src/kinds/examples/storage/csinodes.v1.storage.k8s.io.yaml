@@ -5,3 +5,4 @@ spec:
   {
     drivers: [{ name: disks.example.com, nodeID: boat-1, topologyKeys: [example.com/zone], allocatable: { count: 8 } }],
   }
+status: {}

@@ -1,0 +1,116 @@
+/** Defaults, validation and columns of Kubernetes 1.36 and 1.37. The expected values are from Kubernetes' source. */
+import { expect, test } from "bun:test";
+import { toTable } from "../http/codec/table.ts";
+import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
+
+const merge = "application/merge-patch+json";
+const strategic = "application/strategic-merge-patch+json";
+const metadata = { name: "a" };
+const main = { name: "main", image: "nginx" };
+const messageOf = async (request: Promise<unknown>) => (await rejectionOf(request)).message;
+
+test("a Service's name can start with a digit, and externalIPs are deprecated", async () => {
+  const cluster = await TestCluster.started();
+  const spec = { ports: [{ port: 80 }], externalIPs: ["192.0.2.1"] };
+  const { warnings } = await cluster.send("create", "services", {}, { metadata: { name: "3scale" }, spec });
+  expect(warnings).toEqual(["spec.externalIPs is deprecated and may no longer be implemented in some clusters"]);
+});
+
+test("a Job's resources can change while it is suspended and has no active pods", async () => {
+  const cluster = await TestCluster.started();
+  const template = { spec: { restartPolicy: "Never", containers: [main] } };
+  await cluster.create("jobs", { metadata, spec: { suspend: true, template } });
+  const change = (container: object) =>
+    cluster.patch("jobs", "a", strategic, {
+      spec: { template: { spec: { containers: [{ ...main, ...container }] } } },
+    });
+  const setStatus = (status: object) => cluster.patch("jobs", "a", merge, { status }, { subresource: "status" });
+  const cpu = (amount: string) => ({ resources: { requests: { cpu: amount } } });
+
+  await change(cpu("1"));
+  expect(await messageOf(change({ image: "other" }))).toContain("field is immutable");
+  const conditions = [{ type: "Suspended", status: "True" }];
+  await setStatus({ startTime: "2026-01-02T03:04:05Z", active: 1, conditions });
+  expect(await messageOf(change(cpu("2")))).toContain("field is immutable");
+  await setStatus({ active: 0 });
+  expect(valueAt(await change(cpu("2")), "spec.template.spec.containers.0.resources.requests.cpu")).toBe("2");
+});
+
+test("an init container can be resized", async () => {
+  const cluster = await TestCluster.started();
+  const init = (cpu: string) => [{ name: "init", image: "a", resources: { requests: { cpu } } }];
+  await cluster.create("pods", { metadata, spec: { containers: [main], initContainers: init("1") } });
+  const patch = { spec: { initContainers: init("2") } };
+  const resized = await cluster.patch("pods", "a", strategic, patch, { subresource: "resize" });
+  expect(valueAt(resized, "spec.initContainers.0.resources.requests.cpu")).toBe("2");
+});
+
+test("pod-level resources are completed from the containers, and survive an update that omits them", async () => {
+  const cluster = await TestCluster.started();
+  const containers = [
+    { ...main, resources: { limits: { cpu: "1", memory: "1Gi" } } },
+    { name: "other", image: "a", resources: { limits: { memory: "1Gi" } } },
+  ];
+  const pod = { metadata, spec: { containers, resources: { requests: { cpu: "2" } }, serviceAccountName: "default", automountServiceAccountToken: false } };
+  const expected = { requests: { cpu: "2", memory: "2Gi" }, limits: { memory: "2Gi" } };
+  expect(valueAt(await cluster.create("pods", pod), "spec.resources")).toEqual(expected);
+  expect(valueAt(await cluster.update("pods", "a", pod), "spec.resources")).toEqual(expected);
+  const changed = { spec: { resources: { requests: { cpu: "3" } } } };
+  expect(await messageOf(cluster.patch("pods", "a", merge, changed))).toContain("pod updates may not change");
+});
+
+test("a pod's negative grace period becomes one second", async () => {
+  const cluster = await TestCluster.started();
+  const pod = await cluster.create("pods", {
+    metadata,
+    spec: { containers: [main], terminationGracePeriodSeconds: -5 },
+  });
+  expect(valueAt(pod, "spec.terminationGracePeriodSeconds")).toBe(1);
+});
+
+test("an autoscaler counts generations in both versions, and needs an external metric to scale to zero", async () => {
+  const cluster = await TestCluster.started();
+  const plural = "horizontalpodautoscalers";
+  const spec = { maxReplicas: 2, scaleTargetRef: { apiVersion: "apps/v1", kind: "Deployment", name: "a" } };
+  expect(await messageOf(cluster.create(plural, { metadata, spec: { ...spec, minReplicas: 0 } }))).toContain(
+    "spec.metrics: Forbidden: must specify at least one Object or External metric",
+  );
+  expect(valueAt(await cluster.create(plural, { metadata, spec }), "metadata.generation")).toBe(1);
+  const generationAfter = async (version: string, body: object) => {
+    const request = cluster.request("patch", plural, { name: "a", patchType: merge }, body);
+    const { object } = await cluster.core.call({ ...request, resource: { ...request.resource, version } });
+    return valueAt(object, "metadata.generation");
+  };
+  expect(await generationAfter("v2", { spec: { maxReplicas: 3 } })).toBe(2);
+  expect(await generationAfter("v1", { metadata: { labels: { a: "b" } } })).toBe(2);
+  expect(await generationAfter("v1", { spec: { maxReplicas: 4 } })).toBe(3);
+});
+
+test("a binding needs a valid node name and valid labels, and the message of a device's health is limited", async () => {
+  const cluster = await TestCluster.started();
+  await cluster.create("pods", { metadata, spec: { containers: [main] } });
+  const binding = { metadata: { ...metadata, labels: { "a b": "c" } }, target: { name: "No Node" } };
+  expect(await messageOf(cluster.create("pods", binding, { name: "a", subresource: "binding" }))).toMatch(
+    /target\.name: Invalid value.*metadata\.labels: Invalid value/,
+  );
+  const allocatedResourcesStatus = [{ name: "gpu", resources: [{ resourceID: "1", message: "x".repeat(1025) }] }];
+  const status = { containerStatuses: [{ name: "main", allocatedResourcesStatus }] };
+  expect(await messageOf(cluster.patch("pods", "a", merge, { status }, { subresource: "status" }))).toContain(
+    "resources[0].message: Too long",
+  );
+});
+
+test("tables mark the default IngressClass, and only the StorageClass that is used as the default", () => {
+  const names = (plural: string, annotation: string) => {
+    const items = ["2026-01-02", "2026-01-01", "2026-01-02"].map((day, index) => ({
+      metadata: { name: `c${index}`, creationTimestamp: `${day}T00:00:00Z`, annotations: { [annotation]: "true" } },
+      spec: {},
+    }));
+    const columns = new TestCluster().kinds.byWord(plural)?.columns.slice(0, 1) ?? [];
+    const options = { includeObject: "None", metaVersion: "v1", nowMs: 0, columnDefinitions: false } as const;
+    const table = toTable({ kind: "List", items }, columns, options);
+    return items.map((_, index) => valueAt(table, `rows.${index}.cells.0`));
+  };
+  expect(names("storageclasses", "storageclass.kubernetes.io/is-default-class")).toEqual(["c0 (default)", "c1", "c2"]);
+  expect(names("ingressclasses", "ingressclass.kubernetes.io/is-default-class")[1]).toBe("c1 (default)");
+});

@@ -1,0 +1,124 @@
+/** What keeps stored objects usable across Kubernetes versions: disabled fields, newer rules and newer defaults. */
+import { describe, expect, test } from "bun:test";
+import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
+import type { ApiObject } from "./object.ts";
+import { decodeStored, encodeStored } from "./storage/stored_value.ts";
+import { patchedObject } from "./verbs/patch.ts";
+
+const merge = "application/merge-patch+json";
+const metadata = { name: "a" };
+const containers = [{ name: "main", image: "nginx" }];
+const strict = { query: { fieldValidation: "Strict" } };
+const restored = { query: { restored: "true" } };
+const messageOf = async (request: Promise<unknown>) => (await rejectionOf(request)).message;
+
+describe("a field whose feature gate is off", () => {
+  const volumes = [{ name: "v", emptyDir: { mode: 0o700 } }];
+  const spec = { containers, volumes, automountServiceAccountToken: false };
+  const pod = { apiVersion: "v1", kind: "Pod", metadata, spec };
+  const warning =
+    "spec.volumes[0].emptyDir.mode is ignored: its feature gate EmptyDirVolumeMode is off, as in Kubernetes by default";
+
+  test("is dropped with a warning by create, patch and apply, also with strict validation", async () => {
+    const cluster = await TestCluster.started();
+    const apply = { name: "a", patchType: "application/apply-patch+yaml", query: { fieldManager: "test" } };
+    for (const { object, warnings } of [
+      await cluster.send("create", "pods", strict, pod),
+      await cluster.send(
+        "patch",
+        "pods",
+        { ...strict, name: "a", patchType: merge },
+        { spec: { volumes } },
+      ),
+      await cluster.send("patch", "pods", apply, pod),
+    ]) {
+      expect(valueAt(object, "spec.volumes.0.emptyDir")).toEqual({});
+      expect(warnings).toEqual([warning]);
+      expect(JSON.stringify(object)).not.toContain("f:mode");
+    }
+  });
+
+  test("must still have the right type", async () => {
+    const cluster = await TestCluster.started();
+    const wrong = { metadata, spec: { containers, volumes: [{ name: "v", emptyDir: { mode: "rwx" } }] } };
+    expect(await messageOf(cluster.create("pods", wrong))).toContain("cannot unmarshal string");
+  });
+});
+
+describe("a rule that is newer than stored objects", () => {
+  const policy = (...cidrs: string[]) => ({
+    metadata,
+    spec: { podSelector: {}, ingress: [{ from: cidrs.map((cidr) => ({ ipBlock: { cidr } })) }] },
+  });
+  const resizePolicy = [{ resourceName: "cpu", restartPolicy: "RestartContainer" }];
+  const cases = [
+    ["networkpolicies", policy("10.0.0.1/8").spec, "must not have bits set beyond the prefix length"],
+    ["services", { ports: [{ port: 80 }], externalIPs: ["::ffff:192.0.2.1"] }, "must not be an IPv4-mapped"],
+    ["pods", { containers, hostAliases: [{ ip: "::ffff:192.0.2.1", hostnames: ["a"] }] }, "must not be an IPv4-mapped"],
+    [
+      "pods",
+      { containers, initContainers: [{ name: "init", image: "a", resizePolicy }] },
+      "non-sidecar initContainers",
+    ],
+    [
+      "jobs",
+      { template: { spec: { containers, restartPolicy: "Never", volumes: [{ name: "v", image: {} }] } } },
+      "image.reference: Required value",
+    ],
+  ] as const;
+
+  test.each(cases)("rejects new %s, but not a restore or an unrelated update (%#)", async (plural, spec, message) => {
+    const cluster = await TestCluster.started();
+    expect(await messageOf(cluster.create(plural, { metadata, spec }))).toContain(message);
+    await cluster.create(plural, { metadata, spec }, restored);
+    const patched = await cluster.patch(plural, "a", merge, { metadata: { labels: { a: "b" } } });
+    expect(valueAt(patched, "metadata.labels.a")).toBe("b");
+  });
+
+  test("lets a stored violation move, and rejects another one", async () => {
+    const cluster = await TestCluster.started();
+    await cluster.create("networkpolicies", policy("10.0.0.1/8"), restored);
+    await cluster.update("networkpolicies", "a", policy("192.0.2.0/24", "10.0.0.1/8"));
+    const message = await messageOf(cluster.update("networkpolicies", "a", policy("10.0.0.1/8", "10.0.0.2/8")));
+    expect([message.includes("10.0.0.1/8"), message.includes("10.0.0.2/8")]).toEqual([false, true]);
+  });
+
+  test("lets a controller create pods from a stored template, and older rules still apply", async () => {
+    const cluster = await TestCluster.started();
+    const ownerReferences = [{ apiVersion: "apps/v1", kind: "ReplicaSet", name: "a", uid: "u", controller: true }];
+    await cluster.create("pods", { metadata: { ...metadata, ownerReferences }, spec: cases[3][1] });
+    expect(await messageOf(cluster.create("networkpolicies", policy("ten"), restored))).toContain("valid CIDR");
+  });
+});
+
+describe("fields that an earlier release does not know", () => {
+  const roundTrip = (object: ApiObject) => {
+    const value = encodeStored(object);
+    return { text: new TextDecoder().decode(value), read: decodeStored("key", value, 1) };
+  };
+  const storage = { apiVersion: "storage.k8s.io/v1", metadata };
+
+  test("are not stored if they have their default, and are read with it", () => {
+    const driver = roundTrip({ ...storage, kind: "CSIDriver", spec: { preventPodSchedulingIfMissing: false } });
+    expect(driver.text).not.toContain("prevent");
+    expect(driver.read.spec).toEqual({ preventPodSchedulingIfMissing: false });
+    const node = roundTrip({ ...storage, kind: "CSINode", spec: { drivers: [] }, status: {} });
+    expect(node.text).not.toContain("status");
+    expect(node.read.status).toEqual({});
+  });
+
+  test("are stored if a client has set them", () => {
+    const driver = roundTrip({ ...storage, kind: "CSIDriver", spec: { preventPodSchedulingIfMissing: true } });
+    expect(driver.read.spec).toEqual({ preventPodSchedulingIfMissing: true });
+  });
+});
+
+test("a strict patch drops a field that a newer release has stored, and rejects the client's own unknown field", () => {
+  const kind = new TestCluster().kinds.byKind("v1", "ConfigMap");
+  if (kind === undefined) throw new Error("ConfigMaps are not served");
+  const old = decodeStored("key", encodeStored({ apiVersion: "v1", kind: "ConfigMap", metadata, future: 1 }), 1);
+  const patch = (body: unknown) =>
+    patchedObject(kind, old, { type: merge, body, fieldValidation: "Strict", decodeProblems: [] }, []);
+  expect(patch({ data: { a: "b" } })).toEqual({ apiVersion: "v1", kind: "ConfigMap", metadata, data: { a: "b" } });
+  expect(() => patch({ typo: 1 })).toThrow(/unknown field \\?"typo/);
+});

@@ -1,0 +1,30 @@
+import { compareQuantities, formatQuantity, parseQuantity } from "../../machinery/quantity.ts";
+import { podResources } from "./resources.ts";
+import type { PodSpec } from "./spec.ts";
+
+/**
+ * Completes a pod's own requests and limits from those of its containers. This runs after admission, so that it counts
+ * injected containers and the defaults of a LimitRange.
+ */
+export function defaultPodLevelResources(spec: PodSpec): void {
+  const { resources } = spec;
+  const requests = { ...resources?.requests };
+  const limits = { ...resources?.limits };
+  if (resources === undefined || Object.keys({ ...requests, ...limits }).length === 0) return;
+  const containers = [...spec.containers, ...(spec.initContainers ?? [])];
+  const withoutOwn = { ...spec, resources: undefined };
+  const [requested, limited] = [podResources(withoutOwn, "requests"), podResources(withoutOwn, "limits")];
+
+  for (const name of ["cpu", "memory"]) {
+    const sum = requested.get(name);
+    const request = requests[name] ?? (sum === undefined ? limits[name] : formatQuantity(sum));
+    if (request === undefined) continue;
+    requests[name] = request;
+    const total = limited.get(name);
+    // If one container has no limit, the pod has none.
+    if (total === undefined || containers.some((one) => one.resources?.limits?.[name] === undefined)) continue;
+    limits[name] ??= compareQuantities(parseQuantity(request), total) > 0 ? request : formatQuantity(total);
+  }
+  if (Object.keys(requests).length > 0) resources.requests = requests;
+  if (Object.keys(limits).length > 0) resources.limits = limits;
+}
