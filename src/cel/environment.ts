@@ -30,7 +30,7 @@ const foldLibrary = new Library()
   .add("global cel.@mapInsert(map(A, B), A, B) -> map(A, B)", () => noSuchOverload)
   .add("global cel.@mapInsert(map(A, B), map(A, B)) -> map(A, B)", () => noSuchOverload);
 
-/** All libraries of Kubernetes 1.35. */
+/** All libraries of Kubernetes 1.37. */
 export const kubernetesFunctions: Functions = functionsOf([
   ...standardLibraries,
   foldLibrary,

@@ -123,7 +123,7 @@ export interface KubeletOptions {
   readonly traffic?: KubeletTraffic;
   /** Where its metrics are. */
   readonly kubeletPort: number;
-  /** "v1.35.0+wherry.0.1.0" */
+  /** "v1.37.0+wherry.0.1.0" */
   readonly kubeletVersion: string;
 }
 

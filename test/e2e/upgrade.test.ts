@@ -259,7 +259,7 @@ describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git h
     console.log(output);
     expect(output).toEndWith(`${leader} (server): runs ${later}\nThe upgrade is complete.\n`);
     await expectVersion(later);
-    expect(await wherry("get", "nodes")).toContain("v1.35.0+wherry.9.9.9.g0123abcd");
+    expect(await wherry("get", "nodes")).toContain("v1.37.0+wherry.9.9.9.g0123abcd");
     expect(servers.map(({ isRunning }) => isRunning)).toEqual([true, true, true]);
     await expectUndisturbed();
 

@@ -39,7 +39,7 @@ test("one check says why it fails, to whom may know", async () => {
 
 test("version says which Kubernetes this is, and whose", async () => {
   const version = await (await testServer().fetchPlain("/version")).json();
-  expect(version).toMatchObject({ major: "1", minor: "35", gitVersion: "v1.35.0+wherry.0.1.0" });
+  expect(version).toMatchObject({ major: "1", minor: "37", gitVersion: "v1.37.0+wherry.0.1.0" });
 });
 
 test("metrics count requests by verb, resource and code", async () => {

@@ -15,9 +15,9 @@ export interface BuildInfo {
 }
 
 /** The Kubernetes whose API this is. */
-export const kubernetesMinor = 35;
+export const kubernetesMinor = 37;
 
-/** v1.35.0+wherry.0.2.0.g1a2b3c4d */
+/** v1.37.0+wherry.0.2.0.g1a2b3c4d */
 export function gitVersion(build: BuildInfo): string {
   return `v1.${kubernetesMinor}.0+${versionMetadata(build.version)}`;
 }

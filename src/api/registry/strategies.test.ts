@@ -51,7 +51,15 @@ test("pod-level resources are completed from the containers, and survive an upda
     { ...main, resources: { limits: { cpu: "1", memory: "1Gi" } } },
     { name: "other", image: "a", resources: { limits: { memory: "1Gi" } } },
   ];
-  const pod = { metadata, spec: { containers, resources: { requests: { cpu: "2" } }, serviceAccountName: "default", automountServiceAccountToken: false } };
+  const pod = {
+    metadata,
+    spec: {
+      containers,
+      resources: { requests: { cpu: "2" } },
+      serviceAccountName: "default",
+      automountServiceAccountToken: false,
+    },
+  };
   const expected = { requests: { cpu: "2", memory: "2Gi" }, limits: { memory: "2Gi" } };
   expect(valueAt(await cluster.create("pods", pod), "spec.resources")).toEqual(expected);
   expect(valueAt(await cluster.update("pods", "a", pod), "spec.resources")).toEqual(expected);

@@ -24,12 +24,7 @@ describe("a field whose feature gate is off", () => {
     const apply = { name: "a", patchType: "application/apply-patch+yaml", query: { fieldManager: "test" } };
     for (const { object, warnings } of [
       await cluster.send("create", "pods", strict, pod),
-      await cluster.send(
-        "patch",
-        "pods",
-        { ...strict, name: "a", patchType: merge },
-        { spec: { volumes } },
-      ),
+      await cluster.send("patch", "pods", { ...strict, name: "a", patchType: merge }, { spec: { volumes } }),
       await cluster.send("patch", "pods", apply, pod),
     ]) {
       expect(valueAt(object, "spec.volumes.0.emptyDir")).toEqual({});

@@ -1,5 +1,5 @@
 /**
- * The default objects of every cluster, as in Kubernetes 1.35: four priority levels for system components, and three
+ * The default objects of every cluster, as in Kubernetes 1.37: four priority levels for system components, and three
  * for other clients.
  */
 import type { FlowSchema, PolicyRulesWithSubjects, ResourcePolicyRule, Subject } from "./flow_schema.ts";

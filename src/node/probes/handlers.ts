@@ -130,7 +130,7 @@ async function tryHttp(
   const host = action.host || target.podIp;
   const path = action.path ?? "/";
   const url = `${scheme}://${host}:${portOf(target.container, action.port)}${path.startsWith("/") ? "" : "/"}${path}`;
-  const headers = new Headers({ "user-agent": "kube-probe/1.35", accept: "*/*", connection: "close" });
+  const headers = new Headers({ "user-agent": "kube-probe/1.37", accept: "*/*", connection: "close" });
   for (const { name, value } of action.httpHeaders ?? []) headers.set(name, value);
   const limit = abortAfter(clock, timeoutMs);
   try {

@@ -16,7 +16,7 @@ export interface NodeStatusInput {
   readonly nodeIp: string;
   readonly nodeName: string;
   readonly kubeletPort: number;
-  /** "v1.35.0+wherry.0.1.0" */
+  /** "v1.37.0+wherry.0.1.0" */
   readonly kubeletVersion: string;
   readonly runtime: RuntimeVersion | undefined;
   readonly images: readonly ObservedImage[];

@@ -43,7 +43,7 @@ export function callGrpc(
       ":method": "POST",
       ":path": method,
       "content-type": "application/grpc",
-      "user-agent": "kube-probe/1.35",
+      "user-agent": "kube-probe/1.37",
       te: "trailers",
     });
     const chunks: Buffer[] = [];
