@@ -21,7 +21,7 @@ afterAll(async () => {
 
 describe("wherry's own commands", () => {
   test("version, status and get nodes", async () => {
-    expect(await node.mustWherry(["version"])).toMatch(/v1\.35\.\d+\+wherry/);
+    expect(await node.mustWherry(["version"])).toMatch(/v1\.37\.\d+\+wherry/);
     expect(await node.mustWherry(["status"])).toContain("boat");
     expect(await node.mustWherry(["get", "nodes"])).toMatch(/^NAME +STATUS +ROLES +AGE +VERSION\nboat +Ready /);
   });

@@ -78,7 +78,7 @@ for (const release of ["v35", "v30"] as const satisfies readonly Release[])
     });
 
     test("says what is served", async () => {
-      expect(await kubectl("version")).toMatch(/Server Version: v1\.35\.\d+\+wherry/);
+      expect(await kubectl("version")).toMatch(/Server Version: v1\.37\.\d+\+wherry/);
       expect(await kubectl("api-resources --api-group=apps")).toMatch(
         /deployments +deploy +apps\/v1 +true +Deployment/,
       );

@@ -31,7 +31,7 @@ describe("the walk-through", () => {
   });
 
   test("kubectl version and get nodes", async () => {
-    expect(await node.mustKubectl(["version"])).toMatch(/Server Version: v1\.35\.\d+\+wherry/);
+    expect(await node.mustKubectl(["version"])).toMatch(/Server Version: v1\.37\.\d+\+wherry/);
     const nodes = await node.mustKubectl(["get", "nodes"]);
     expect(nodes).toMatch(/^NAME +STATUS +ROLES +AGE +VERSION\nboat +Ready /);
   });

@@ -39,7 +39,7 @@ async function withAutoscaler(
     );
     await client.create(deploymentKind, deploymentOf("web", { replicas: size }));
     const full = { minReplicas: 1, maxReplicas: 8, scaleTargetRef, metrics: [cpu], ...spec };
-    await client.create(horizontalPodAutoscalerKind, { metadata: name, spec: full });
+    await client.create(horizontalPodAutoscalerKind, { metadata: { ...name, generation: 1 }, spec: full });
     await check(cluster, () => api.stored(deploymentKind)[0]?.spec.replicas);
   });
 }

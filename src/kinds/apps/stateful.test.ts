@@ -50,6 +50,7 @@ describe("a StatefulSet", () => {
     expect(updateProblems(statefulSetKind, of(), of(change))).toEqual([]);
     expect(updateProblems(statefulSetKind, of(), of({ serviceName: "db" }))).toEqual([
       'spec.serviceName: Invalid value: "db": field is immutable',
+      expect.stringContaining("spec: Forbidden: updates to statefulset spec for fields other than 'replicas'"),
     ]);
   });
 

@@ -8,7 +8,7 @@ import { checkImmutable, checkNotNegative, checkOneOf, type Errors } from "../ma
 import { selectorString } from "../meta/label_selector.ts";
 import { LabelSelector, ObjectMeta } from "../meta/meta.ts";
 import { validateAnnotations, validateLabels } from "../meta/metadata_validation.ts";
-import { invalidValue } from "../meta/status_error.ts";
+import { forbiddenValue, invalidValue } from "../meta/status_error.ts";
 import { type Infer, int32, int64, intOrString, list, message, optional, required, string, time } from "../schema.ts";
 import {
   checkAtMost100Percent,
@@ -170,7 +170,11 @@ function validateUpdateStrategy({ type, rollingUpdate }: StatefulSetUpdateStrate
 
 function validateStatefulSetUpdate(spec: StatefulSetSpec, old: Observed<StatefulSet>["spec"]): Errors {
   const fields = ["selector", "volumeClaimTemplates", "serviceName", "podManagementPolicy"] as const;
-  return fields.flatMap((field) => checkImmutable(spec[field], old[field], `spec.${field}`));
+  const errors = fields.flatMap((field) => checkImmutable(spec[field], old[field], `spec.${field}`));
+  // Kubernetes 1.37 names only the fields. Tools match the earlier message to decide that they must re-create the object.
+  const earlier =
+    "updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', 'updateStrategy', 'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden";
+  return errors.length === 0 ? [] : [...errors, forbiddenValue("spec", earlier)];
 }
 
 function validateStatefulSetStatus(status: StatefulSetStatus, old: Observed<StatefulSet>["status"]): Errors {
