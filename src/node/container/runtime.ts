@@ -50,9 +50,9 @@ export interface ContainerRuntime {
   /** Writes the files of an image that is present into an empty directory, and syncs them to disk. */
   unpackImage(imageId: string, directory: string, signal: AbortSignal): Promise<void>;
   pullImage(image: string, signal?: AbortSignal, login?: RegistryCredentials): Promise<void>;
-  /** An archive of the image under that one of its tags, which `loadImage` of any engine of this kind reads. */
+  /** An archive of the image under that tag, for `loadImage`. Reading it fails if the archive is incomplete. */
   saveImage(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>>;
-  /** What comes so has no registry digest. */
+  /** Rejects with InvalidArgument, and changes no tag, if the archive is incomplete or for another architecture. */
   loadImage(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
   listImages(): Promise<readonly ObservedImage[]>;
   /** By its id. Resolves to false when it stays: a container needs it, or it has more than one name. An absent one is no error. */

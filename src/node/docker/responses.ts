@@ -120,6 +120,8 @@ export const DockerEvent = z.object({
   Actor: z.object({ ID: z.string().optional(), Attributes: stringMap }).optional(),
 });
 export const Progress = z.object({
+  stream: z.string().optional(),
+  // Deprecated since API 1.48, in favour of errorDetail.
   error: z.string().optional(),
   errorDetail: z.object({ message: z.string() }).optional(),
 });

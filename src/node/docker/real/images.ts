@@ -1,5 +1,6 @@
 /** Pulls, loads, saves, lists and removes Docker's images. */
 import { Readable } from "node:stream";
+import { ArchiveError, unpackFailure, verifiedArchive } from "../../../lib/images/archive.ts";
 import { type ObservedImage, type RegistryCredentials, RuntimeError } from "../../container/runtime.ts";
 import { dockerError, pullError, statusOf } from "../errors.ts";
 import { pauseArchive, pauseImage } from "../pause_image.ts";
@@ -44,8 +45,9 @@ export class DockerImages {
         ...(login ? { login } : {}),
       });
       for await (const line of jsonLines(stream)) {
-        const { error } = Progress.parse(line);
-        if (error !== undefined) throw pullError(image, error);
+        const { error, errorDetail } = Progress.parse(line);
+        const problem = errorDetail?.message ?? error;
+        if (problem !== undefined) throw pullError(image, problem);
       }
     } catch (error) {
       if (error instanceof RuntimeError) throw error;
@@ -56,16 +58,22 @@ export class DockerImages {
 
   async save(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {
     try {
-      return await this.#connection.stream("GET", `/images/${tag}/get`, { signal, timeoutMs: slowRequestMs });
+      const limits = { signal, timeoutMs: slowRequestMs };
+      return verifiedArchive(await this.#connection.stream("GET", `/images/${tag}/get`, limits));
     } catch (error) {
       throw dockerError(`save the image ${tag}`, error);
     }
   }
 
   async load(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+    const failed = new AbortController();
     try {
-      await this.#upload(archive, { signal, timeoutMs: loadingMs });
+      const verified = verifiedArchive(archive, { architecture: await this.#connection.architecture() });
+      await this.#upload(verified, { signal: AbortSignal.any([signal, failed.signal]), timeoutMs: loadingMs });
     } catch (error) {
+      failed.abort();
+      if (error instanceof ArchiveError)
+        throw new RuntimeError("InvalidArgument", `Cannot load the image: ${error.message}`);
       throw dockerError("load the image", error);
     }
   }
@@ -79,8 +87,14 @@ export class DockerImages {
     const broken = new Promise<never>((_, reject) => file.once("error", reject));
     const loading = this.#connection.stream("POST", "/images/load", { file, query: { quiet: true }, ...limits });
     for await (const line of jsonLines(await Promise.race([loading, broken]))) {
-      const { error } = Progress.parse(line);
-      if (error !== undefined) throw new Error(error);
+      const { error, errorDetail, stream = "" } = Progress.parse(line);
+      const problem = errorDetail?.message ?? error;
+      if (problem !== undefined) throw new RuntimeError("Unknown", `Cannot load the image: ${problem}`);
+      const failure = unpackFailure(stream);
+      if (failure === undefined) continue;
+      // If the tag remained, the image would count as present and never be pulled.
+      await this.remove(failure.image);
+      throw new RuntimeError("Unknown", `Cannot load the image: ${failure.message}`);
     }
   }
 

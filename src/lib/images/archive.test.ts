@@ -1,0 +1,93 @@
+import { expect, test } from "bun:test";
+import { tarHeader } from "../tar.ts";
+import { blobOf, chunksOf, classicFiles, configOf, type Files, ociFiles, tarOf } from "./archive.test_support.ts";
+import { archivedImages, scanArchive, unpackFailure, verifiedArchive } from "./archive.ts";
+import { canRun } from "./platform.ts";
+
+/** What Docker would receive, and why the copy failed. */
+async function copy(archive: Uint8Array, architecture = "amd64") {
+  const chunks: Uint8Array[] = [];
+  let error: unknown;
+  try {
+    for await (const chunk of verifiedArchive(chunksOf(archive), { architecture })) chunks.push(chunk);
+  } catch (caught) {
+    error = caught;
+  }
+  return { bytes: Buffer.concat(chunks), error };
+}
+
+const formats: readonly (readonly [string, (architecture: string) => Files])[] = [
+  ["classic", (architecture) => classicFiles("shop:1", architecture, ["low", "top"])],
+  ["OCI", (architecture) => ociFiles("shop:1", { [architecture]: ["low", "top"] })],
+];
+
+test.each(formats)("a complete %s archive is copied with all of its files", async (_, files) => {
+  const { bytes, error } = await copy(tarOf(files("amd64")));
+  expect(error).toBeUndefined();
+  expect(await scanArchive(chunksOf(bytes))).toEqual(await scanArchive(chunksOf(tarOf(files("amd64")))));
+});
+
+test.each(formats)("Docker gets no image names from a %s archive without a layer or configuration", async (_, make) => {
+  const needed = ["low", "top", configOf("amd64", ["low", "top"])];
+  for (const text of needed) {
+    const files = new Map([...make("amd64")].filter(([, content]) => content !== text).reverse());
+    const { bytes, error } = await copy(tarOf(files));
+    expect(error).toMatchObject({ reason: "incomplete", message: expect.stringContaining("shop:1 is incomplete") });
+    expect(bytes.includes("shop:1")).toBe(false);
+  }
+});
+
+test.each(formats)("a %s archive for another architecture is rejected", async (_, files) => {
+  const { bytes, error } = await copy(tarOf(files("arm64")), "x86_64");
+  const message = expect.stringContaining("built for linux/arm64, but the node's architecture is linux/amd64");
+  expect(error).toMatchObject({ reason: "platform", message });
+  expect(bytes.includes("shop:1")).toBe(false);
+});
+
+test("a damaged blob, a truncated archive and other files are rejected", async () => {
+  const files = ociFiles("shop:1", { amd64: ["low"] });
+  expect((await copy(tarOf(new Map(files).set(blobOf("low"), "lox")))).error).toMatchObject({ reason: "incomplete" });
+  expect((await copy(tarOf(files).subarray(0, 700))).error).toMatchObject({ reason: "incomplete" });
+  for (const other of [Buffer.alloc(0), Buffer.alloc(2000, "text"), tarOf(new Map([["etc/passwd", "root"]]))])
+    expect((await copy(other)).error).toMatchObject({ reason: "invalid" });
+});
+
+test("the classic store gets its own platform from a multi-platform archive", async () => {
+  const archive = tarOf(ociFiles("shop:1", { arm64: ["a"], "386": ["b"], amd64: ["c"] }));
+  for (const [architecture, layer] of Object.entries({ amd64: "c", arm64: "a" })) {
+    const contents = await scanArchive(chunksOf((await copy(archive, architecture)).bytes));
+    contents.sizes.delete("oci-layout");
+    expect(archivedImages(contents)).toMatchObject([{ names: ["shop:1"], layers: [blobOf(layer)] }]);
+  }
+});
+
+test("the blobs of other platforms may be absent", async () => {
+  const files = ociFiles("shop:1", { arm64: ["a"], amd64: ["b"] });
+  files.delete(blobOf("a"));
+  expect((await copy(tarOf(files))).error).toBeUndefined();
+  expect((await copy(tarOf(files), "arm64")).error).toMatchObject({ reason: "incomplete" });
+});
+
+test("a layer may be a link to an identical one, and paths may start with ./", async () => {
+  const files = classicFiles("shop:1", "amd64", ["low", "top"]);
+  files.delete("top/layer.tar");
+  const link = tarHeader({ path: "./top/layer.tar", type: "symlink", mode: 0, size: 0, target: "../low/layer.tar" });
+  const { bytes, error } = await copy(Buffer.concat([link, tarOf(files)]));
+  expect(error).toBeUndefined();
+  expect((await scanArchive(chunksOf(bytes))).links).toEqual(new Map([["top/layer.tar", "low/layer.tar"]]));
+});
+
+test("a node runs Linux images of its own architecture and of its 32-bit predecessor", () => {
+  const runs = (node: string) =>
+    ["amd64", "386", "arm64", "arm"].filter((architecture) => canRun(node, { os: "linux", architecture }));
+  expect([runs("amd64"), runs("aarch64")]).toEqual([
+    ["amd64", "386"],
+    ["arm64", "arm"],
+  ]);
+  expect(canRun("amd64", { os: "windows", architecture: "amd64" })).toBe(false);
+});
+
+test("a failed unpack is found in the output of a load", () => {
+  expect(unpackFailure("Loaded image: a:1\n")).toBeUndefined();
+  expect(unpackFailure("Loaded image: a:1\nError unpacking image a:1: no space left\n")?.image).toBe("a:1");
+});

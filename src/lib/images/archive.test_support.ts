@@ -1,0 +1,54 @@
+/** Builds the archives that the image stores write. */
+import { createHash } from "node:crypto";
+import { tarEnd, tarHeader, tarPadding } from "../tar.ts";
+
+export type Files = Map<string, string>;
+
+export const digestOf = (text: string) => `sha256:${createHash("sha256").update(text).digest("hex")}`;
+export const blobOf = (text: string) => `blobs/${digestOf(text).replace(":", "/")}`;
+
+export const configOf = (architecture: string, layers: readonly string[]) =>
+  JSON.stringify({ os: "linux", architecture, rootfs: { diff_ids: layers.map(digestOf) } });
+
+/** As Docker 24 and older write it. */
+export function classicFiles(name: string, architecture: string, layers: readonly string[]): Files {
+  const paths = layers.map((layer) => `${layer}/layer.tar`);
+  return new Map([
+    ...layers.map((layer) => [`${layer}/layer.tar`, layer] as const),
+    ["c.json", configOf(architecture, layers)],
+    ["manifest.json", JSON.stringify([{ Config: "c.json", RepoTags: [name], Layers: paths }])],
+  ]);
+}
+
+/** As the containerd store writes it, with an attestation. `manifest.json` names the first architecture. */
+export function ociFiles(name: string, layersByArchitecture: Readonly<Record<string, readonly string[]>>): Files {
+  const files: Files = new Map();
+  const add = (text: string) => {
+    files.set(blobOf(text), text);
+    return { digest: digestOf(text) };
+  };
+  const variants = Object.entries({ ...layersByArchitecture, unknown: ["{}"] });
+  const manifests = variants.map(([architecture, layers]) =>
+    add(JSON.stringify({ config: add(configOf(architecture, layers)), layers: layers.map(add) })),
+  );
+  const index = { ...add(JSON.stringify({ manifests })), annotations: { "io.containerd.image.name": name } };
+  const [architecture = "", layers = []] = variants[0] ?? [];
+  const first = { Config: blobOf(configOf(architecture, layers)), RepoTags: [name], Layers: layers.map(blobOf) };
+  return files
+    .set("index.json", JSON.stringify({ manifests: [index] }))
+    .set("manifest.json", JSON.stringify([first]))
+    .set("oci-layout", '{"imageLayoutVersion":"1.0.0"}');
+}
+
+export function tarOf(files: Files): Uint8Array {
+  const entries = [...files].flatMap(([path, text]) => [
+    tarHeader({ path, type: "file", mode: 0o644, size: text.length }),
+    Buffer.from(text),
+    tarPadding(text.length),
+  ]);
+  return Buffer.concat([...entries, tarEnd]);
+}
+
+export async function* chunksOf(bytes: Uint8Array, size = 100): AsyncGenerator<Uint8Array> {
+  for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
+}

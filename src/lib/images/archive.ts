@@ -1,0 +1,273 @@
+/**
+ * Verifies the archives that `docker save` writes and `docker load` reads. With the containerd image store, both
+ * succeed although blobs are missing, and no store checks the architecture.
+ *
+ * An archive describes its images up to twice. The classic store reads `manifest.json`, which has one platform for each
+ * image. The containerd store prefers the OCI layout's `index.json`, which can have several.
+ */
+import { createHash } from "node:crypto";
+import { posix } from "node:path";
+import { z } from "zod";
+import { type ReadEntry, readTar, TruncatedArchive, tarEnd, tarHeader, tarPadding } from "../tar.ts";
+import { canRun, goArchitecture, type Platform, platformProblem } from "./platform.ts";
+
+export class ArchiveError extends Error {
+  override readonly name = "ArchiveError";
+  readonly reason: "invalid" | "incomplete" | "platform";
+
+  constructor(reason: ArchiveError["reason"], message: string) {
+    super(message);
+    this.reason = reason;
+  }
+}
+
+/** What was found in an archive. A blob that does not match its digest counts as absent. */
+export interface ArchiveContents {
+  readonly sizes: Map<string, number>;
+  readonly links: Map<string, string>;
+  /** The files that may be JSON documents. */
+  readonly documents: Map<string, Uint8Array>;
+}
+
+/** One platform of one image, with all of its files present. */
+export interface ArchivedImage {
+  readonly names: readonly string[];
+  readonly platform: Platform;
+  /** Paths in the archive. Layers are listed from the base layer up. */
+  readonly config: string;
+  readonly layers: readonly string[];
+  /** The digests of the uncompressed layers, as `docker image inspect` lists them. */
+  readonly diffIds: readonly string[];
+}
+
+const Descriptor = z.object({ digest: z.string(), annotations: z.record(z.string(), z.string()).nullish() });
+const Index = z.object({ manifests: z.array(Descriptor) });
+const Manifest = z.object({ config: Descriptor, layers: z.array(Descriptor).nullish() });
+const DockerManifest = z.array(
+  z.object({ Config: z.string(), RepoTags: z.array(z.string()).nullish(), Layers: z.array(z.string()).nullish() }),
+);
+const Config = z.object({
+  os: z.string().default(""),
+  architecture: z.string().default(""),
+  rootfs: z.object({ diff_ids: z.array(z.string()).nullish() }),
+});
+
+/** Docker loads no image from an archive that lacks these files. */
+const entryPoints = ["oci-layout", "index.json", "repositories", "manifest.json"];
+const maxDocumentBytes = 4 << 20;
+const maxTotalDocumentBytes = 64 << 20;
+const maxIndexDepth = 4;
+
+const cleanPath = (path: string) => posix.join("/", path).slice(1);
+const blobPath = ({ digest }: z.infer<typeof Descriptor>) => `blobs/${digest.replace(":", "/")}`;
+const noContents = (): ArchiveContents => ({ sizes: new Map(), links: new Map(), documents: new Map() });
+
+/** Yields the archive's entries, and adds each to `contents`. The caller must read each entry's content. */
+async function* recordedEntries(archive: AsyncIterable<Uint8Array>, contents: ArchiveContents) {
+  let documentBytes = 0;
+  async function* recorded(path: string, { size, content }: ReadEntry): AsyncGenerator<Uint8Array> {
+    const digest = /^blobs\/sha256\/([0-9a-f]{64})$/.exec(path)?.[1];
+    const hash = createHash("sha256");
+    const chunks: Uint8Array[] = [];
+    let isDocument: boolean | undefined;
+    for await (const chunk of content) {
+      isDocument ??= size <= maxDocumentBytes && /[[{\s]/.test(String.fromCharCode(chunk[0] ?? 0));
+      if (isDocument) chunks.push(Uint8Array.from(chunk));
+      if (digest !== undefined) hash.update(chunk);
+      yield chunk;
+    }
+    if (digest !== undefined && hash.digest("hex") !== digest) return;
+    contents.sizes.set(path, size);
+    if (!isDocument) return;
+    documentBytes += size;
+    if (documentBytes > maxTotalDocumentBytes) throw new ArchiveError("invalid", "the archive has too much metadata");
+    contents.documents.set(path, Buffer.concat(chunks));
+  }
+  for await (const entry of readTar(archive, { hardLinks: true })) {
+    const path = cleanPath(entry.path);
+    if (path === "") continue;
+    if (entry.type === "file" && !entry.isHardLink) {
+      yield { ...entry, path, content: recorded(path, entry) };
+      continue;
+    }
+    const directory = posix.dirname(`/${path}`);
+    const target = posix.resolve(entry.isHardLink ? "/" : directory, entry.target ?? "");
+    if (entry.type === "directory") yield { ...entry, path: path.replace(/\/$/, "") };
+    else {
+      contents.links.set(path, target.slice(1));
+      yield { ...entry, path, type: "symlink" as const, target: posix.relative(directory, target) };
+    }
+  }
+}
+
+function asArchiveError(error: unknown): unknown {
+  if (error instanceof TruncatedArchive)
+    return new ArchiveError("incomplete", "the archive is truncated, or is not a tar archive");
+  if (error instanceof Error && error.message.startsWith("not a tar archive"))
+    return new ArchiveError("invalid", "this is not a tar archive. Create one with docker save");
+  return error;
+}
+
+/** Reads an uncompressed archive to its end. */
+export async function scanArchive(archive: AsyncIterable<Uint8Array>): Promise<ArchiveContents> {
+  const contents = noContents();
+  try {
+    for await (const { content } of recordedEntries(archive, contents)) for await (const _ of content);
+  } catch (error) {
+    throw asArchiveError(error);
+  }
+  return contents;
+}
+
+function documentAt<T>({ documents, links }: ArchiveContents, path: string, schema: z.ZodType<T>): T | undefined {
+  const bytes = documents.get(links.get(path) ?? path);
+  try {
+    return bytes && schema.safeParse(JSON.parse(new TextDecoder().decode(bytes))).data;
+  } catch {
+    return undefined;
+  }
+}
+
+/** An image as the archive describes it. A variant is absent if its manifest or configuration is. */
+interface Described {
+  readonly names: readonly string[];
+  readonly variants: readonly Omit<ArchivedImage, "names">[];
+}
+
+function variantAt(contents: ArchiveContents, config: string, layers: readonly string[]): Described["variants"] {
+  const found = documentAt(contents, config, Config);
+  // BuildKit's attestations are manifests for the platform unknown/unknown.
+  if (found === undefined || found.architecture === "unknown") return [];
+  const { os, architecture, rootfs } = found;
+  return [{ platform: { os, architecture }, config, layers, diffIds: rootfs.diff_ids ?? [] }];
+}
+
+function variantsBelow(contents: ArchiveContents, path: string, depth = 0): Described["variants"] {
+  const manifest = documentAt(contents, path, Manifest);
+  if (manifest) return variantAt(contents, blobPath(manifest.config), (manifest.layers ?? []).map(blobPath));
+  const children = depth < maxIndexDepth ? (documentAt(contents, path, Index)?.manifests ?? []) : [];
+  return children.flatMap((child) => variantsBelow(contents, blobPath(child), depth + 1));
+}
+
+function ociImages(contents: ArchiveContents): Described[] {
+  const listed = contents.sizes.has("oci-layout") ? documentAt(contents, "index.json", Index)?.manifests : undefined;
+  // Docker 29 also lists signatures and other referrers, which are not images.
+  const images = (listed ?? []).filter(({ annotations }) => !annotations?.["io.containerd.manifest.subject"]);
+  return [...Map.groupBy(images, blobPath)].map(([path, descriptors]) => ({
+    names: descriptors.flatMap(({ annotations }) => annotations?.["io.containerd.image.name"] ?? []),
+    variants: variantsBelow(contents, path),
+  }));
+}
+
+function classicImages(contents: ArchiveContents): Described[] {
+  return (documentAt(contents, "manifest.json", DockerManifest) ?? []).map(({ Config, RepoTags, Layers }) => ({
+    names: RepoTags ?? [],
+    variants: variantAt(contents, cleanPath(Config), (Layers ?? []).map(cleanPath)),
+  }));
+}
+
+function selectVariant({ sizes, links }: ArchiveContents, image: Described, architecture?: string): ArchivedImage {
+  const { names, variants } = image;
+  const name = names[0]?.replace(/^docker\.io\/(library\/)?/, "") ?? "without a name";
+  const isNative = ({ platform }: (typeof variants)[number]) =>
+    goArchitecture(platform.architecture) === goArchitecture(architecture ?? "");
+  const usable = variants
+    .filter(({ platform }) => architecture === undefined || canRun(architecture, platform))
+    .toSorted((a, b) => Number(isNative(b)) - Number(isNative(a)));
+  if (architecture !== undefined && variants.length > 0) {
+    const platforms = variants.map(({ platform }) => platform);
+    const problem = platformProblem(name, platforms, architecture);
+    if (problem !== undefined) throw new ArchiveError("platform", problem);
+  }
+  const missingOf = ({ layers, diffIds }: (typeof variants)[number]) =>
+    diffIds.filter((_, at) => !sizes.has(links.get(layers[at] ?? "") ?? layers[at] ?? "")).length;
+  // Docker runs the native variant even if only a compatible one is complete.
+  const complete = (architecture === undefined ? usable : usable.slice(0, 1)).find((one) => missingOf(one) === 0);
+  if (complete !== undefined) return { names, ...complete };
+  const [first] = usable;
+  const missing = first ? `${missingOf(first)} of its ${first.diffIds.length} layers` : "its configuration";
+  throw new ArchiveError(
+    "incomplete",
+    `the archive of the image ${name} is incomplete: it lacks ${missing}. The archive is damaged, or the Docker that wrote it does not have all of the image's blobs. Remove the image there, then pull or build it again`,
+  );
+}
+
+/**
+ * The images that a node with this architecture gets from the archive. Throws an ArchiveError unless every image is
+ * complete and runs there. Without an architecture, any complete platform is accepted.
+ */
+export function archivedImages(contents: ArchiveContents, architecture?: string): ArchivedImage[] {
+  const oci = ociImages(contents);
+  const described = oci.length > 0 ? oci : classicImages(contents);
+  if (described.length === 0)
+    throw new ArchiveError("invalid", "the archive contains no image. Create it with docker save, not docker export");
+  return described.map((image) => selectVariant(contents, image, architecture));
+}
+
+/** A `manifest.json` with which the classic store loads these images. Undefined if the archive's own does that. */
+export function replacementManifest(contents: ArchiveContents, images: readonly ArchivedImage[]) {
+  const key = ({ config, layers }: Omit<ArchivedImage, "names">) => [config, ...layers].join();
+  const listed = new Set(classicImages(contents).flatMap(({ variants }) => variants.map(key)));
+  if (images.every((image) => listed.has(key(image)))) return undefined;
+  const manifest = images.map(({ config, names, layers }) => ({
+    Config: config,
+    RepoTags: names.filter((name) => !name.includes("@")),
+    Layers: layers,
+  }));
+  return new TextEncoder().encode(JSON.stringify(manifest));
+}
+
+export interface VerifyOptions {
+  /** Of the node that loads the archive. */
+  readonly architecture?: string;
+  /** Layers to leave out of the copy, because the node has them. They must still be in the original. */
+  readonly omitted?: ReadonlySet<string>;
+}
+
+/**
+ * Copies an archive while verifying it, and fails with an ArchiveError where `archivedImages` does. The files that name
+ * the images are written last, so Docker changes no tag if the copy fails.
+ */
+export async function* verifiedArchive(
+  archive: AsyncIterable<Uint8Array>,
+  { architecture, omitted }: VerifyOptions = {},
+): AsyncGenerator<Uint8Array> {
+  const contents = noContents();
+  try {
+    for await (const { content, ...header } of recordedEntries(archive, contents)) {
+      if (entryPoints.includes(header.path) || omitted?.has(header.path)) {
+        for await (const _ of content);
+        continue;
+      }
+      yield tarHeader(header);
+      yield* content;
+      if (header.size % 512 !== 0) yield tarPadding(header.size);
+    }
+  } catch (error) {
+    throw asArchiveError(error);
+  }
+  const images = archivedImages(contents, architecture);
+  const manifest = architecture === undefined ? undefined : replacementManifest(contents, images);
+  if (manifest !== undefined) contents.documents.set("manifest.json", manifest);
+  const last = entryPoints.flatMap((path) => {
+    const bytes = contents.documents.get(path);
+    if (bytes === undefined) return [];
+    return [tarHeader({ path, type: "file", mode: 0o644, size: bytes.length }), bytes, tarPadding(bytes.length)];
+  });
+  yield Buffer.concat([...last, tarEnd]);
+}
+
+/** The repositories from which the containerd store had pulled the images when it wrote the archive. */
+export function archivedSources(contents: ArchiveContents): string[] {
+  const annotations = documentAt(contents, "index.json", Index)?.manifests.map((one) => one.annotations ?? {}) ?? [];
+  return annotations.flatMap(Object.entries<string>).flatMap(([key, paths]) => {
+    const registry = /^containerd\.io\/distribution\.source\.(.+)$/.exec(key)?.[1];
+    return registry === undefined ? [] : paths.split(",").map((path) => `${registry}/${path}`);
+  });
+}
+
+/** The containerd store reports a failed unpack in the ordinary output of a successful load, and keeps the tag. */
+export function unpackFailure(output: string): { readonly image: string; readonly message: string } | undefined {
+  const [message, image] = /^Error unpacking image (\S+): .*/m.exec(output) ?? [];
+  return message === undefined || image === undefined ? undefined : { image, message };
+}

@@ -1,0 +1,30 @@
+/** Which container images a node can run. */
+
+/** In Go's terms, as image configurations and Node labels have them. An empty field is unspecified. */
+export interface Platform {
+  readonly os: string;
+  readonly architecture: string;
+}
+
+const aliases: Readonly<Record<string, string>> = { x86_64: "amd64", "x86-64": "amd64", aarch64: "arm64", i386: "386" };
+/** The 32-bit architecture that Docker also accepts on a 64-bit host. */
+const compatible: Readonly<Record<string, string>> = { amd64: "386", arm64: "arm" };
+
+/** Go's name for an architecture that may have uname's name, as in `docker info`. */
+export const goArchitecture = (name: string): string => aliases[name] ?? name;
+
+export const platformName = ({ os, architecture }: Platform): string => `${os || "linux"}/${architecture}`;
+
+/** Whether a Linux node with this architecture runs the image without emulation. */
+export function canRun(architecture: string, image: Platform): boolean {
+  const [node, wanted] = [goArchitecture(architecture), goArchitecture(image.architecture)];
+  return ["", "linux"].includes(image.os) && ["", node, compatible[node]].includes(wanted);
+}
+
+/** Explains why a node cannot run an image that exists for these platforms. Undefined if it can. */
+export function platformProblem(image: string, platforms: readonly Platform[], architecture: string) {
+  if (platforms.some((platform) => canRun(architecture, platform))) return undefined;
+  const needed = `linux/${goArchitecture(architecture)}`;
+  const available = [...new Set(platforms.map(platformName))].join(" and ");
+  return `the image ${image} is built for ${available}, but the node's architecture is ${needed}. Build or pull it with --platform ${needed}`;
+}
