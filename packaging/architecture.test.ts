@@ -20,7 +20,15 @@ function writeTree(files: Readonly<Record<string, string | Uint8Array>>): string
 
 /** Runs install.sh with an archive for `builtFor`, on a host that reports `machine` and a system of `bits`. */
 function install(builtFor: string, machine: string, bits = 64) {
-  const texts = ["wherry.service", "wherry.1", "completion/bash", "completion/zsh", "completion/fish"];
+  const texts = [
+    "wherry.service",
+    "wherry-witness.service",
+    "first-start",
+    "wherry.1",
+    "completion/bash",
+    "completion/zsh",
+    "completion/fish",
+  ];
   const directory = writeTree({
     ...Object.fromEntries(texts.map((name) => [`archive/${name}`, name])),
     "archive/wherry": pauseProgram(builtFor),

@@ -8,13 +8,14 @@ usage() {
   cat <<'END'
 Usage: install.sh [FLAGS] [ARCHIVE]
 
-Install the Wherry executable, man page, shell completion and systemd unit.
+Install the Wherry executable, man page, shell completion and systemd units. A unit that you have edited is kept.
 
 ARCHIVE is the path or https URL of wherry-VERSION-linux-ARCH.tar.xz (default: the files in this script's directory).
 
 Flags:
   -y, --yes       Do not ask for confirmation
       --force     Install even if the preflight checks fail
+      --tune-host Apply the recommended kernel and Docker settings without asking
       --dry-run   Run the checks and list the changes, without making them
       --root DIR  Install under DIR, for example into a disk image (default: /)
   -h, --help      Show this help
@@ -26,12 +27,13 @@ END
 
 fail() { echo "error: $1" >&2; exit "${2:-1}"; }
 
-root='' yes='' force='' dry='' archive=''
+root='' yes='' force='' dry='' tune='' archive=''
 while [ $# -gt 0 ]; do
   case $1 in
     --yes | -y) yes=1 ;;
     --force) force=1 ;;
     --dry-run) dry=1 ;;
+    --tune-host) tune=1 ;;
     --root) [ $# -gt 1 ] || fail "--root requires a directory" 2; root=${2%/}; shift ;;
     --root=*) root=${1#--root=}; root=${root%/} ;;
     --help | -h) usage; exit 0 ;;
@@ -49,6 +51,10 @@ esac
 # Some boards run a 32-bit system on a 64-bit kernel.
 [ "$(getconf LONG_BIT 2>/dev/null)" != 32 ] || fail "Wherry requires a 64-bit operating system, but this one is 32-bit; install its $arch edition"
 [ -n "$root" ] || [ -n "$dry" ] || [ "$(id -u)" = 0 ] || fail "installation requires root; run this script with sudo"
+[ -z "$root" ] || [ -z "$tune" ] || fail "--tune-host changes the running host, so it cannot be used with --root" 2
+if [ -f "$root/var/lib/dpkg/info/wherry.list" ] && [ -f "$root/usr/bin/wherry" ]; then
+  fail "Wherry is installed from the Debian package, which these files would override; install the new package instead, or run \"apt remove wherry\" first, which keeps the node's data"
+fi
 
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
@@ -64,10 +70,10 @@ case $archive in
 esac
 if [ -n "$archive" ]; then
   mkdir "$scratch/unpacked"
-  tar -C "$scratch/unpacked" --strip-components=1 -xJf "$archive" || fail "cannot unpack $archive; check that it is complete and that xz is installed"
+  tar -C "$scratch/unpacked" --strip-components=1 -xf "$archive" || fail "cannot unpack $archive; check that it is complete and that xz is installed"
   source=$scratch/unpacked
 fi
-for file in wherry wherry.service wherry.1 completion/bash completion/zsh completion/fish; do
+for file in wherry wherry.service wherry-witness.service first-start wherry.1 completion/bash completion/zsh completion/fish; do
   [ -f "$source/$file" ] || fail "$file is missing from $source; pass the path of wherry-VERSION-linux-$arch.tar.xz"
 done
 # Read e_machine from the ELF header instead of running the file, because the host may emulate other architectures.
@@ -85,25 +91,37 @@ if ! "$source/wherry" doctor --before-install; then
 fi
 
 bin=/usr/local/bin/wherry
-unit=/etc/systemd/system/wherry.service
+units=/etc/systemd/system
 share=/usr/local/share
 record=$share/wherry/installed
-# The source and destination of each file.
+# The source and destination of each file. The second copy of a unit shows later whether the first was edited.
 files="wherry $bin
-wherry.service $unit
+wherry.service $units/wherry.service
+wherry.service $share/wherry/wherry.service
+wherry-witness.service $units/wherry-witness.service
+wherry-witness.service $share/wherry/wherry-witness.service
 wherry.1 $share/man/man1/wherry.1
 completion/bash $share/bash-completion/completions/wherry
 completion/zsh $share/zsh/site-functions/_wherry
 completion/fish $share/fish/vendor_completions.d/wherry.fish"
 
+# Prints what happens to the file $2, whose source is $1.
+action() {
+  if [ ! -e "$root$2" ]; then echo new
+  elif cmp -s "$source/$1" "$root$2"; then echo unchanged
+  elif [ "$2" = "$units/$1" ] && ! cmp -s "$root$2" "$root$share/wherry/$1"; then echo kept
+  else echo replaced; fi
+}
+plan=$(echo "$files" | while read -r from to; do echo "$(action "$from" "$to") $from $to"; done)
+
 echo
 echo "${version#Client Version: } will be installed as:"
-echo "$files" | while read -r from to; do
-  if [ ! -e "$root$to" ]; then echo "  new        $root$to"
-  elif cmp -s "$source/$from" "$root$to"; then echo "  unchanged  $root$to"
-  else echo "  replaced   $root$to"; fi
+echo "$plan" | while read -r what from to; do
+  printf '  %-10s %s\n' "$what" "$root$to"
+  [ "$what" != kept ] || echo "             It may have been edited. Compare it with the new unit, $share/wherry/$from."
 done
-echo "No other files are changed, and no service is started."
+if [ -n "$tune" ]; then echo "The recommended kernel and Docker settings are applied. Wherry is not started."
+else echo "No other files are changed without confirmation, and no service is started."; fi
 [ -z "$dry" ] || exit 0
 
 if [ -z "$yes" ]; then
@@ -116,13 +134,22 @@ fi
 # Write the file list first, so that an interrupted installation can be uninstalled too.
 mkdir -p "$root$share/wherry"
 echo "$files" | sed 's/.* //' >"$root$record"
-echo "$files" | while read -r from to; do
+echo "$plan" | while read -r what from to; do
+  # An identical executable stays, so that a running node still recognises it as its own.
+  case $what in unchanged | kept) continue ;; esac
   mkdir -p "$root$(dirname "$to")"
   # Copy, then rename atomically, because the old executable may be running.
   cp "$source/$from" "$root$to.new"
   if [ "$to" = "$bin" ]; then chmod 755 "$root$to.new"; else chmod 644 "$root$to.new"; fi
+  sync "$root$to.new"
   mv -f "$root$to.new" "$root$to"
 done
+
+# These checks ran before, so only a fix that fails is new, and doctor reports it.
+if [ -n "$tune" ]; then "$bin" doctor --before-install --fix --yes || true
+elif [ -z "$root" ] && [ -z "$yes" ]; then "$bin" doctor --before-install --fix || true
+elif [ -z "$root" ]; then printf '\nTo apply the recommended kernel and Docker settings, run:\n  wherry doctor --before-install --fix\n'
+fi
 
 echo
 if [ -n "$root" ]; then
@@ -131,14 +158,22 @@ elif [ ! -d /run/systemd/system ]; then
   printf 'Installed. Start the first server:\n  wherry up\n'
 else
   systemctl daemon-reload
-  if systemctl is-active --quiet wherry; then
-    printf 'Installed. Restart Wherry to use the new version (pods keep running):\n  systemctl restart wherry\n'
-  else
-    printf 'Installed. Start the first server, and enable it at boot:\n  systemctl enable --now wherry\n'
-    printf 'To join an existing cluster instead, get a TOKEN with "wherry token create" on one of its servers, and first run:\n'
-    printf '  wherry up --server https://ADDRESS:6443 --token TOKEN\n'
-    printf 'For a worker node, add --agent, and put WHERRY_AGENT=true in /etc/default/wherry for the unit.\n'
-  fi
+  echo Installed.
+  has_node=''
+  for service in wherry:node wherry-witness:witness; do
+    unit=${service%:*} pointer=/etc/wherry/${service#*:}
+    if systemctl is-active --quiet "$unit"; then
+      has_node=1
+      case $plan in
+        unchanged*) ;;
+        *) printf 'Restart Wherry to use the new version (pods keep running):\n  systemctl restart %s\n' "$unit" ;;
+      esac
+    elif [ -f "$pointer" ]; then
+      has_node=1
+      printf 'Start the node in %s:\n  systemctl enable --now %s\n' "$(cat "$pointer")" "$unit"
+    fi
+  done
+  [ -n "$has_node" ] || cat "$source/first-start"
 fi
 if [ -z "$root" ] && ! command -v restic >/dev/null; then
   printf 'Backups include the data in volumes only if restic 0.14 or later is installed:\n  apt install restic\n'

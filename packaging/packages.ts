@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { type Architecture, executableArchitecture } from "../src/env/architecture.ts";
-import { systemdUnit } from "./systemd_unit.ts";
+import { systemdUnits } from "./systemd_unit.ts";
 
 const shells = {
   bash: "bash-completion/completions/wherry",
@@ -35,7 +35,7 @@ function put(path: string, content: string | Uint8Array): void {
 }
 
 /** Writes the .deb and the .tar.xz of `executable`. `native` is the same build for this host, which can be run. */
-function writeDebAndArchive(executable: string, native: string, directory: string): string[] {
+function writeDebAndArchive(executable: string, native: string, directory: string, compress: boolean): string[] {
   const architecture = executableArchitecture(readFileSync(executable));
   if (architecture === undefined) throw new Error(`${executable} is not an executable for amd64 or arm64`);
   const output = (...args: string[]) => execFileSync(native, args, { encoding: "utf8", maxBuffer: 1 << 24 });
@@ -48,27 +48,38 @@ function writeDebAndArchive(executable: string, native: string, directory: strin
     const deb = join(scratch, "deb");
     mkdirSync(join(deb, "usr/bin"), { recursive: true });
     cpSync(executable, join(deb, "usr/bin/wherry"));
-    put(join(deb, "lib/systemd/system/wherry.service"), systemdUnit().replace("/usr/local/bin/", "/usr/bin/"));
+    const units = Object.entries(systemdUnits());
+    for (const [name, unit] of units)
+      put(join(deb, "lib/systemd/system", name), unit.replace("/usr/local/bin/", "/usr/bin/"));
+    cpSync(join(import.meta.dirname, "debian"), join(deb, "DEBIAN"), { recursive: true });
+    for (const name of ["", "postinst", "prerm", "postrm"]) chmodSync(join(deb, "DEBIAN", name), 0o755);
+    const firstStart = readFileSync(join(import.meta.dirname, "first-start"));
+    put(join(deb, "usr/share/wherry/first-start"), firstStart);
     put(join(deb, "usr/share/doc/wherry/copyright"), notices);
     put(join(deb, "usr/share/man/man1/wherry.1.gz"), gzipSync(output("manual")));
     for (const [shell, path] of Object.entries(shells)) put(join(deb, "usr/share", path), output("completion", shell));
     put(join(deb, "DEBIAN/control"), control(fullVersion, architecture, Math.ceil(statSync(executable).size / 1024)));
     const debian = join(directory, `wherry_${version}_${architecture}.deb`);
-    execFileSync("dpkg-deb", ["--build", "--root-owner-group", "-Zxz", "-z1", deb, debian], { stdio: "pipe" });
+    execFileSync(
+      "dpkg-deb",
+      ["--build", "--root-owner-group", ...(compress ? ["-Zxz", "-z1"] : ["-Znone"]), deb, debian],
+      { stdio: "pipe" },
+    );
 
     const name = `wherry-${version}-linux-${architecture}`;
     const tree = join(scratch, name);
     mkdirSync(tree);
     cpSync(executable, join(tree, "wherry"));
     chmodSync(join(tree, "wherry"), 0o755);
-    put(join(tree, "wherry.service"), systemdUnit());
+    for (const [name, unit] of units) put(join(tree, name), unit);
+    put(join(tree, "first-start"), firstStart);
     put(join(tree, "wherry.1"), output("manual"));
     put(join(tree, "NOTICES"), notices);
     cpSync(join(import.meta.dirname, "install.sh"), join(tree, "install.sh"));
     for (const shell of Object.keys(shells)) put(join(tree, "completion", shell), output("completion", shell));
     const archive = join(directory, `${name}.tar.xz`);
     const options = { env: { ...process.env, XZ_OPT: "-1 -T0" }, stdio: "pipe" } as const;
-    execFileSync("tar", ["-C", scratch, "--owner=0", "--group=0", "-cJf", archive, name], options);
+    execFileSync("tar", ["-C", scratch, "--owner=0", "--group=0", compress ? "-cJf" : "-cf", archive, name], options);
     return [debian, archive];
   } finally {
     rmSync(scratch, { recursive: true, force: true });
@@ -77,14 +88,17 @@ function writeDebAndArchive(executable: string, native: string, directory: strin
 
 /**
  * Writes the .deb and the .tar.xz of each executable, and then SHA256SUMS, into `directory`. Returns their paths in
- * that order. `foreign` lists the same build for other architectures.
+ * that order. `foreign` lists the same build for other architectures. Tests turn `compress` off to save time.
  */
 export function writePackages(
   executable: string,
   directory = dirname(executable),
   foreign: readonly string[] = [],
+  { compress = true } = {},
 ): string[] {
-  const packages = [executable, ...foreign].flatMap((path) => writeDebAndArchive(path, executable, directory));
+  const packages = [executable, ...foreign].flatMap((path) =>
+    writeDebAndArchive(path, executable, directory, compress),
+  );
   // Relative names, so that `sha256sum --check` works wherever the files are downloaded to.
   const checksums = join(directory, "SHA256SUMS");
   writeFileSync(

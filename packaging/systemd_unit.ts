@@ -8,3 +8,15 @@ export function systemdUnit(): string {
   if (unit === undefined) throw new Error("docs/guides/install.md contains no systemd unit");
   return unit;
 }
+
+/** The units by file name. A witness has its own settings and command, and does not need Docker. */
+export function systemdUnits(): Readonly<Record<string, string>> {
+  const node = systemdUnit();
+  const witness = node
+    .replace("Description=Wherry", "Description=Wherry witness")
+    .replace(" docker.service", "")
+    .replace(/^# Optional settings.*/m, "# Optional settings, such as WHERRY_NAME=witness1.")
+    .replace("/etc/default/wherry", "/etc/default/wherry-witness")
+    .replace("wherry up", "wherry witness");
+  return { "wherry.service": node, "wherry-witness.service": witness };
+}

@@ -13,7 +13,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   cel: ["kinds"],
   registry: [],
   inventory: ["kinds"],
-  installation: ["env"],
+  installation: ["kinds", "env"],
   rpc: ["kinds", "env"],
   store: ["raft", "env"],
   api: ["upgrade", "store", "cel", "kinds", "env"],

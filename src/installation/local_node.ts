@@ -49,7 +49,6 @@ export async function findLocalNode(
     flags.dockerHost ??
     (environment.WHERRY_DOCKER_HOST ||
       settings["docker-host"] ||
-      (isService && service.environment.DOCKER_HOST) ||
       // A record without the setting means that the node uses the default, whatever this shell uses.
       (record?.role === undefined && environment.DOCKER_HOST) ||
       defaultDockerHost);

@@ -37,7 +37,9 @@ export interface Service {
   /** The paths that EnvironmentFile names, whether they exist or not. */
   readonly environmentFiles: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
-  /** By flag name, from ExecStart, the variables and the configuration file. They are not validated. */
+  /** By flag name, from ExecStart and the variables. They are not validated. */
+  readonly given: Settings;
+  /** `given`, and the contents of the configuration file. */
   readonly settings: Settings;
 }
 
@@ -79,7 +81,9 @@ export async function readService(disk: DiskReader, kind: ServiceKind): Promise<
   if (executable === undefined) return undefined;
   const given = { ...settingsInEnvironment(environment), ...settingsInArguments(args.slice(commandAt + 1)) };
   const settings = { ...(await settingsInFile(disk, given.config)), ...given };
-  return { executable, files, environmentFiles, environment, settings };
+  if (environment.DOCKER_HOST && kind === nodeService && settings["docker-host"] === undefined)
+    given["docker-host"] = settings["docker-host"] = environment.DOCKER_HOST;
+  return { executable, files, environmentFiles, environment, given, settings };
 }
 
 /** The data directory of the node that the service last ran, or was set up for. */

@@ -62,8 +62,10 @@ test("a Debian package and an archive hold the executable with its unit, complet
   expect((await readdir(unpacked)).sort()).toEqual([
     "NOTICES",
     "completion",
+    "first-start",
     "install.sh",
     "wherry",
+    "wherry-witness.service",
     "wherry.1",
     "wherry.service",
   ]);

@@ -97,7 +97,7 @@ export async function restoreCluster(cli: Cli, source: RestoreSource, flags: Clu
   const flagsOfUp = settings.map(([name, value]) => ` --${name} ${value}`).join("");
   await cli.print(`To start the server, run: wherry up --data-dir ${dataDir}${flagsOfUp}`);
   await cli.print(
-    "Then join any other servers as new members, each with an empty data directory. For a join token, run: wherry token create",
+    "Then join any other servers as new members, each with an empty data directory. For a join token, run: wherry token create --role server",
   );
 }
 

@@ -27,7 +27,7 @@ export const nodeCommands: readonly CommandEntry[] = [
   },
   {
     name: "token",
-    example: "wherry token create --ttl 1h",
+    example: "wherry token create --role agent --ttl 1h",
     group: "node",
     summary: "Manage join tokens for new nodes",
     subcommands: [

@@ -35,6 +35,7 @@ async function join(
     {
       server: "https://192.0.2.7:6443",
       token,
+      role: "witness",
       applicant: {
         nodeName: "w",
         publicKey: "",
@@ -81,7 +82,9 @@ test("a place that cannot be read is said to be so, and none is asked for again 
 
 test("a refusal is told; one that breaks off, and one for the moment, are not", async () => {
   const refusal = () => Response.json({ message: "the token has expired" }, { status: 401 });
-  expect((await join({ join: [refusal] })).outcome).toBe("Cannot join https://192.0.2.7:6443: the token has expired");
+  expect((await join({ join: [refusal] })).outcome).toBe(
+    "Cannot join https://192.0.2.7:6443: the token has expired. To get a new token, run wherry token create --role witness on a server",
+  );
   const busy = () => Response.json({ message: "no leader" }, { status: 503 });
   expect(await join({ join: [broken, busy, () => Response.json(place)] })).toEqual({ ...joined, asked: 3 });
 });

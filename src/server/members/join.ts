@@ -8,7 +8,7 @@ import { sleep } from "../../env/clock.ts";
 import type { Env } from "../../env/env.ts";
 import { readBodyText } from "../../env/http.ts";
 import { describeError } from "../../env/log.ts";
-import { caHash, parseJoinToken } from "../../kinds/core/bootstrap_token.ts";
+import { caHash, type JoinRole, parseJoinToken } from "../../kinds/core/bootstrap_token.ts";
 import { abortedWith } from "../../lib/abort.ts";
 import { etcdScheme, type MemberDetails, type MemberSlot } from "../../store/cluster.ts";
 import { readIdText, readMemberText } from "../../store/membership/members_file.ts";
@@ -44,6 +44,7 @@ export class JoinError extends Error {
 
 /** What a joining process says to the cluster, and where. */
 export interface JoinRequest<T> {
+  readonly role: JoinRole;
   readonly server: string;
   readonly token: string | undefined;
   /** Default: that of servers and witnesses. */
@@ -57,7 +58,7 @@ export interface JoinRequest<T> {
  * when it is not the one that the token is of.
  */
 export async function requestJoin<T>(
-  { server, token: text, path = "/wherry/v1/join", applicant, answer }: JoinRequest<T>,
+  { server, token: text, role, path = "/wherry/v1/join", applicant, answer }: JoinRequest<T>,
   env: Pick<Env, "httpClient" | "clock" | "log">,
   signal: AbortSignal,
 ): Promise<T> {
@@ -65,7 +66,7 @@ export async function requestJoin<T>(
   if (token === undefined)
     throw new JoinError(
       `Cannot join ${server}: --token is ${text === undefined ? "missing" : "not a join token"}. ` +
-        "To create one, run wherry token create on a server of the cluster",
+        `To create one, run wherry token create --role ${role} on a server of the cluster`,
     );
   const again = async (why: string, error: string, delayMs: number) => {
     env.log.warn(why, { server, error });
@@ -105,6 +106,10 @@ export async function requestJoin<T>(
       attempt.abort();
     }
     if (status === 200) return readGrant(body, answer, server);
+    if (status === 401)
+      throw new JoinError(
+        `Cannot join ${server}: ${messageOf(body)}. To get a new token, run wherry token create --role ${role} on a server`,
+      );
     // The cluster is busy electing, or another server joins just now.
     if (status !== 503 && status !== 429) throw new JoinError(`Cannot join ${server}: ${messageOf(body)}`);
     await again("the cluster cannot add a member yet; retrying", messageOf(body), 1000);
@@ -154,7 +159,7 @@ export function joinAsServer(
     role: "server",
     settings: settingsOf(config),
   };
-  return requestJoin({ server, token, applicant, answer: JoinGrant }, env, signal);
+  return requestJoin({ server, token, role: "server", applicant, answer: JoinGrant }, env, signal);
 }
 
 /** Advice for a server that has just made the number of voting members even; undefined if none is needed. */

@@ -46,14 +46,14 @@ export interface CheckedToken {
 export async function checkJoinToken({ client, clock }: TokenOptions, text: string): Promise<CheckedToken> {
   const token = parseJoinToken(text);
   const refused = (why: string) => new StatusError(401, "Unauthorized", why);
-  if (token === undefined) throw refused("this is not a join token: create one with wherry token create");
+  if (token === undefined) throw refused("this is not a join token");
   const key = { namespace: bootstrapTokenNamespace, name: bootstrapTokenName(token.id) };
   const stored = await client.get(secretKind, key).catch((error: unknown) => {
     if (isNotFound(error)) return undefined;
     throw error;
   });
   const why = joinTokenProblem(stored, token.secret, clock.now());
-  if (why !== undefined) throw refused(`${why}: create a new one with wherry token create`);
+  if (why !== undefined) throw refused(why);
   const roles = joinRolesOf(stored);
   return {
     requireRole(role) {

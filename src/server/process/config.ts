@@ -118,7 +118,7 @@ export const upCommand: ServerCommand = {
         {
           name: "token",
           value: "TOKEN",
-          help: 'A join token from "wherry token create", for --server. Any other value sets the admin bearer token',
+          help: 'A join token from "wherry token create --role server" or "--role agent", for --server. Any other value sets the admin bearer token',
           defaultDescription: "generated at the first start",
         },
         {

@@ -1,12 +1,17 @@
 /** Reads the host's name and address, and locks the data directory and the network namespace. */
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { mkdir, readdir, readFile, readlink, rename, rm, stat, symlink } from "node:fs/promises";
 import { connect, createServer } from "node:net";
 import { hostname, networkInterfaces } from "node:os";
-import { join } from "node:path";
+import { join, resolve as resolveRelative } from "node:path";
 import { type Clock, nextAlignedTick, sleep } from "../../env/clock.ts";
 import { isReachable } from "./reachable_address.ts";
 import { NoAddressYet } from "./settings.ts";
+
+/** Makes a path absolute, and follows symbolic links if it exists. */
+export function resolvePath(path: string): string {
+  return existsSync(path) ? realpathSync(path) : resolveRelative(path);
+}
 
 export function hostName(): string {
   return hostname();

@@ -1,11 +1,12 @@
 /** Keeps a node's installation record up to date. See installation/DESIGN.md. */
 import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
-import { type InstallationRecord, updateRecord } from "../../installation/record.ts";
+import { type InstallationRecord, readRecord, updateRecord } from "../../installation/record.ts";
 import type { Settings } from "../../installation/service.ts";
 
 /** Secrets, and settings that apply to one start only. */
-const isTransient = (name: string) => ["token", "server", "recover"].includes(name) || name.startsWith("restore");
+export const isTransient = (name: string) =>
+  ["token", "server", "recover"].includes(name) || name.startsWith("restore");
 
 export interface Start extends Pick<InstallationRecord, "role" | "executable" | "version"> {
   readonly dataDir: string;
@@ -15,6 +16,12 @@ export interface Start extends Pick<InstallationRecord, "role" | "executable" | 
 /** Never rejects, because a node with a full disk must start too. */
 export async function recordStart({ dataDir, ...start }: Start, { disk, log }: Pick<Env, "disk" | "log">) {
   const settings = Object.fromEntries(Object.entries(start.settings).filter(([name]) => !isTransient(name)));
+  const before = await readRecord(disk, dataDir).catch(() => undefined);
+  for (const [name, value] of Object.entries(before?.settings ?? {}))
+    if (!(name in settings) && name !== "data-dir")
+      log.warn(`--${name} was set at the previous start, but is not set now, so its default applies`, {
+        previous: value.replace(/\/\/[^/@]*@/g, "//...@"),
+      });
   await updateRecord(disk, dataDir, (record) => ({ ...record, ...start, settings })).catch((error: unknown) =>
     log.warn("cannot update the installation record", { error: describeError(error) }),
   );

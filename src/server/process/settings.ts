@@ -114,6 +114,8 @@ export interface SettingSources {
   readonly readYaml: (path: string) => unknown;
   /** Values that replace the built-in defaults. */
   readonly defaults?: Readonly<Record<string, string>>;
+  /** The flags and variables of the host's service, which this process's own settings override. */
+  readonly inherited?: { readonly source: string; readonly values: Settings } | undefined;
 }
 
 function unknownSetting(of: ServerCommand, given: string, shown: string): ConfigError {
@@ -168,6 +170,12 @@ function fromFile(of: ServerCommand, path: string, readYaml: SettingSources["rea
   return record.data;
 }
 
+/** The settings in this process's own flags and variables. Throws ConfigError. */
+export function commandLineSettings(of: ServerCommand, { argv, environment }: SettingSources): Settings {
+  const values = { ...fromEnvironment(of, environment), ...fromFlags(of, argv) };
+  return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, settingText(value)]));
+}
+
 /** The settings that are not left at their defaults, as they would be written in flags. Throws ConfigError. */
 export function givenSettings(of: ServerCommand, sources: SettingSources): Settings {
   const { values } = readSettings(of, z.record(z.string(), z.unknown()), sources);
@@ -182,15 +190,22 @@ export function readSettings<T>(
 ): { readonly values: T; readonly given: readonly string[]; readonly sourceOf: (name: string) => string } {
   const flags = fromFlags(of, sources.argv);
   const variables = fromEnvironment(of, sources.environment);
-  const path = flags.config ?? variables.config;
+  const inherited = Object.fromEntries(
+    Object.entries(sources.inherited?.values ?? {}).filter(([name]) => settingsOf(of).some((one) => one.name === name)),
+  );
+  const ownPath = flags.config ?? variables.config;
+  const path = ownPath ?? inherited.config;
   const file = typeof path === "string" ? fromFile(of, path, sources.readYaml) : {};
-  const merged: Record<string, unknown> = { ...sources.defaults, ...file, ...variables, ...flags };
+  const lower = ownPath === undefined ? { ...file, ...inherited } : { ...inherited, ...file };
+  const merged: Record<string, unknown> = { ...sources.defaults, ...lower, ...variables, ...flags };
+  const fileOf = (name: string) =>
+    name in inherited && lower[name] === inherited[name]
+      ? `the settings of ${sources.inherited?.source}`
+      : name in file
+        ? String(path)
+        : "the restored backup";
   const sourceOf = (name: string) =>
-    name in flags
-      ? `--${name}`
-      : name in variables
-        ? variableOf(name)
-        : `"${name}" in ${name in file ? String(path) : "the restored backup"}`;
+    name in flags ? `--${name}` : name in variables ? variableOf(name) : `"${name}" in ${fileOf(name)}`;
   const parsed = schema.safeParse(merged);
   if (parsed.success) return { values: parsed.data, given: Object.keys(merged), sourceOf };
   const texts = parsed.error.issues.map((issue) => {

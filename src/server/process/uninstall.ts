@@ -2,16 +2,19 @@
 
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { rm, rmdir } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { LocalNode } from "../../cli/cli.ts";
 import { realEnv } from "../../env/real/env.ts";
+import { realDisk } from "../../env/real/fs/disk.ts";
 import { removeUnlessMounted } from "../../env/real/fs/mount_safe_remove.ts";
 import { unmountAll } from "../../env/real/fs/mounts.ts";
 import { realPodFiles } from "../../env/real/fs/pod_files.ts";
-import { installedFiles, removeInstallation, stopService } from "../../env/real/host/installation.ts";
+import { installedFiles, isPackaged, removeInstallation, stopService } from "../../env/real/host/installation.ts";
 import { logindSettings, oldLogindSettings } from "../../env/real/host/shutdown_inhibitor.ts";
 import { LoadBalancerAddresses } from "../../env/real/net/load_balancer_addresses.ts";
+import { findLocalNode } from "../../installation/local_node.ts";
 import { recordFile } from "../../installation/record.ts";
+import { witnessService } from "../../installation/service.ts";
 import { agentStateFile } from "../../kinds/core/agent_state.ts";
 import { removeBrokenLogLinks } from "../../node/container/log_links.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
@@ -28,6 +31,7 @@ import { TrashIndex, trashDirectoryName, trashIndexName } from "../../volumes/tr
 import { offlineCacheDirectory } from "../agent/agent_files.ts";
 import { clusterUidPath } from "../datastore/cluster_uid.ts";
 import { lockDataDirectory } from "./host.ts";
+import { releaseService, servicesOf } from "./uninstall_services.ts";
 
 /** What a node makes in its data directory. Anything else there is somebody else's, and stays. */
 const ownEntries = [
@@ -61,21 +65,43 @@ const ownEntries = [
 const storeCopy = /^store\.(restoring|recovering|damaged-\d+)$/;
 const containerGraceSeconds = 2;
 
-/** What would be removed, in words. Empty: there is nothing. */
-export async function surveyHost(node: LocalNode): Promise<string[]> {
-  const files = node.program ? await installedFiles() : [];
-  const program = files.length === 0 ? [] : [`the wherry service and its binary: ${files.join(", ")}`];
-  return [...(await surveyNode(node)), ...program];
+/** The data directories to remove: the node's, and the host's witness's unless the user has singled out the node. */
+async function directoriesOf({ dataDir, program, isNamed }: LocalNode): Promise<string[]> {
+  if (isNamed || (!program && ownEntriesIn(dataDir).length > 0)) return [dataDir];
+  const witness = await findLocalNode({ disk: realDisk, environment: {} }, {}, witnessService);
+  return witness.isService && witness.dataDir !== dataDir ? [dataDir, witness.dataDir] : [dataDir];
 }
 
-/** As `removeNode`; the program last, so that it can be called again when the node cannot be removed. */
+/** Describes what would be removed. Empty if there is nothing. */
+export async function surveyHost(node: LocalNode): Promise<string[]> {
+  const lines: string[] = [];
+  for (const dataDir of await directoriesOf(node)) {
+    const found = await surveyNode({ dataDir });
+    lines.push(...found);
+    for (const { unit, pointer } of await servicesOf(realDisk, dataDir))
+      if (found.length > 0 || existsSync(pointer)) lines.push(`the settings of ${unit}, which is stopped and disabled`);
+  }
+  const files = node.program ? await installedFiles() : [];
+  return files.length === 0 ? lines : [...lines, `the installed files: ${files.join(", ")}`];
+}
+
+/** Disables a service before its data goes, and removes the executable last, so that a failed run can be repeated. */
 export async function cleanHost(node: LocalNode, say: (line: string) => Promise<void>): Promise<void> {
-  const isInstalled = node.program && (await installedFiles()).length > 0;
-  if (isInstalled) await stopService();
-  if ((await surveyNode(node)).length > 0) await removeNode(node, say);
-  if (!isInstalled) return;
-  await removeInstallation();
-  await say("Removed the service and the binary.");
+  for (const dataDir of await directoriesOf(node)) {
+    const services = await servicesOf(realDisk, dataDir);
+    for (const { unit } of services) await stopService(unit);
+    if ((await surveyNode({ dataDir })).length > 0) await removeNode({ ...node, dataDir }, say);
+    for (const kind of services) {
+      for (const line of await releaseService(realDisk, kind, !node.program)) await say(line);
+      // It stays if it has the other service's pointer, or the administrator's files.
+      await rmdir(dirname(kind.pointer)).catch(() => undefined);
+    }
+  }
+  if (!node.program) return;
+  const hasFiles = (await installedFiles()).length > 0;
+  if (hasFiles) await removeInstallation();
+  if (isPackaged()) await say('The Debian package is still installed. To remove it, run "apt remove wherry".');
+  else if (hasFiles) await say("Removed the service and the binary.");
 }
 
 /** Empty: there is no node. */
@@ -93,7 +119,7 @@ export async function surveyNode({ dataDir }: Pick<LocalNode, "dataDir">): Promi
 
 /** Rejects with DataDirectoryInUse while the node runs, and when its Docker Engine does not answer. */
 export async function removeNode(
-  { dataDir, dockerHost }: Omit<LocalNode, "program">,
+  { dataDir, dockerHost }: Pick<LocalNode, "dataDir" | "dockerHost">,
   say: (line: string) => Promise<void>,
 ): Promise<void> {
   const unlock = await lockDataDirectory(dataDir);

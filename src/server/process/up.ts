@@ -12,6 +12,7 @@ import type { Env } from "../../env/env.ts";
 import { describeError } from "../../env/log.ts";
 import { realClock } from "../../env/real/clock.ts";
 import { realEnv } from "../../env/real/env.ts";
+import { realDisk } from "../../env/real/fs/disk.ts";
 import { realDiskStats } from "../../env/real/fs/disk_stats.ts";
 import { realPodFiles } from "../../env/real/fs/pod_files.ts";
 import { realVolumeDirectories } from "../../env/real/fs/volume_directories.ts";
@@ -27,6 +28,7 @@ import { NetnsDialer } from "../../env/real/net/netns_dialer.ts";
 import { createPluginSockets } from "../../env/real/net/plugin_sockets.ts";
 import { realDialer } from "../../env/real/net/pod_dialer.ts";
 import { publicAddressesOf } from "../../env/real/net/public_addresses.ts";
+import { nodeService } from "../../installation/service.ts";
 import { DockerConnection } from "../../node/docker/real/connection.ts";
 import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
 import { dockerVolumes } from "../../node/image_volumes/docker_volumes.ts";
@@ -46,7 +48,7 @@ import { realRestoreFiles } from "../../volumes/restore/real/files.ts";
 import { linkWithFallbackAddresses } from "../members/fallback_addresses.ts";
 import type { Server } from "../running_server.ts";
 import { podsLimitsOf } from "./capacity_flags.ts";
-import { type Config, readConfig, upCommand } from "./config.ts";
+import { type Config, type ConfigSources, readConfig, upCommand } from "./config.ts";
 import {
   DataDirectoryInUse,
   hostAddress,
@@ -54,10 +56,12 @@ import {
   lockDataDirectory,
   lockNetwork,
   NetworkInUse,
+  resolvePath,
   waitForAddress,
   waitForAddressChange,
 } from "./host.ts";
 import { recordStart } from "./installation.ts";
+import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
 import { readRestoredSettings } from "./restore_flags.ts";
 import { ConfigError, givenSettings, serverHelp } from "./settings.ts";
 import { whyNoUpgrade } from "./upgrade_flags.ts";
@@ -73,7 +77,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     return 0;
   }
   delayJitDuringStartup(realClock);
-  const sources = {
+  const ownSources = {
     argv,
     environment: process.env,
     readYaml: (path: string) => parseYaml(readFileSync(path, "utf8")),
@@ -81,12 +85,23 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     hostAddress,
   };
   let config: Config;
+  let setup: NodeSetup;
+  let sources: ConfigSources;
   try {
+    const host = { disk: realDisk, executable: process.execPath, resolve: resolvePath };
+    setup = await readNodeSetup({ ...host, kind: nodeService, command: upCommand, sources: ownSources });
+    sources = { ...ownSources, inherited: setup.inherited };
     config = await waitForAddress(() => readConfig(sources), realClock, say);
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     say(`error: ${error.message}`);
     return 2;
+  }
+  const obstacle = await setup.whyNotStart(config);
+  if (obstacle !== undefined) {
+    say(`error: ${obstacle}`);
+    // Not 2, so that systemd tries again: the disk may be mounted late.
+    return 1;
   }
 
   const installation = installationOfProcess({
@@ -134,6 +149,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
     return codeOf(error);
   }
 
+  await setup.beforeStart(config, env.log);
   await recordStart(
     {
       dataDir: config.dataDir,
@@ -269,6 +285,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       const first = await Promise.race([starting, ended.promise]);
       if (typeof first === "number") return first;
       server = first;
+      await setup.afterStart(config, env.log);
       first.ready.then(
         () => {
           installation.markReady();

@@ -10,6 +10,7 @@ import { realClock } from "../../env/real/clock.ts";
 import { realEnv } from "../../env/real/env.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
 import { releaseMemoryWhenIdle } from "../../env/real/host/idle_memory.ts";
+import { type Settings, witnessService } from "../../installation/service.ts";
 import type { MemberSlot } from "../../store/cluster.ts";
 import { containsWitness, startWitness, type Witness, WitnessRemoved } from "../../store/witness/witness.ts";
 import { installationOfProcess } from "../../upgrade/real/this_process.ts";
@@ -19,8 +20,10 @@ import { JoinError, membershipOf, requestJoin } from "../members/join.ts";
 import { memberCloned, untilRemoved, witnessRemoved } from "../members/removal.ts";
 import { checkLaterStart, rememberCluster } from "../members/token_flag.ts";
 import { serveWitnessCall } from "../rpc/witness_link.ts";
-import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, waitForAddress } from "./host.ts";
-import { ConfigError, serverHelp } from "./settings.ts";
+import { DataDirectoryInUse, hostAddress, hostName, lockDataDirectory, resolvePath, waitForAddress } from "./host.ts";
+import { recordStart } from "./installation.ts";
+import { type NodeSetup, readNodeSetup } from "./node_setup.ts";
+import { ConfigError, givenSettings, serverHelp } from "./settings.ts";
 import { whyNoUpgrade } from "./upgrade_flags.ts";
 import { readWitnessConfig, type WitnessConfig, witnessCommand } from "./witness_config.ts";
 
@@ -32,14 +35,20 @@ export async function witness(argv: readonly string[], version: string): Promise
     return 0;
   }
   let config: WitnessConfig;
+  let setup: NodeSetup;
+  let settings: Settings;
   try {
-    const sources = {
+    const ownSources = {
       argv,
       environment: process.env,
       readYaml: (path: string) => parseYaml(readFileSync(path, "utf8")),
       hostName,
       hostAddress,
     };
+    const host = { disk: realDisk, executable: process.execPath, resolve: resolvePath };
+    setup = await readNodeSetup({ ...host, kind: witnessService, command: witnessCommand, sources: ownSources });
+    const sources = { ...ownSources, inherited: setup.inherited };
+    settings = givenSettings(witnessCommand, sources);
     config = await waitForAddress(() => readWitnessConfig(sources), realClock, say);
     await rejectAgentDirectory(realDisk, config.dataDir, "witness");
     const isMember = await containsWitness(realDisk, `${config.dataDir}/witness`);
@@ -69,6 +78,8 @@ export async function witness(argv: readonly string[], version: string): Promise
   }
 
   const env = realEnv({ logLevel: config.logLevel, logFormat: config.logFormat });
+  await setup.beforeStart(config, env.log);
+  await recordStart({ dataDir: config.dataDir, role: "witness", executable: process.execPath, version, settings }, env);
   releaseMemoryWhenIdle(env.clock);
   const ending = new AbortController();
   const ended = Promise.withResolvers<number>();
@@ -131,6 +142,7 @@ export async function witness(argv: readonly string[], version: string): Promise
     const first = await Promise.race([starting, ended.promise]);
     if (typeof first === "number") return first;
     running = first;
+    await setup.afterStart(config, env.log);
     installation.markReady();
     void untilRemoved(running, env, ending.signal).then((isOver) => isOver && leave());
     process.stdout.write(`ready witness=${config.name} port=${running.port}\n`);
@@ -156,5 +168,7 @@ async function join(
       "this witness has not joined a cluster yet: start it with --server https://ADDRESS:6443 and --token TOKEN. " +
         'To get a token, run "wherry token create --role witness" on that server',
     );
-  return membershipOf(await requestJoin({ server, token, applicant, answer: MemberGrant }, env, signal));
+  return membershipOf(
+    await requestJoin({ server, token, role: "witness", applicant, answer: MemberGrant }, env, signal),
+  );
 }

@@ -18,7 +18,10 @@ export function define(cli: Cli) {
       ).choices(joinRoles),
     )
     .addOption(new Option("--description <text>", "Note on what the token is for").default("", "none"))
-    .addHelpText("after", "\nExamples:\n  wherry token create --ttl 1h\n  wherry token create --role agent")
+    .addHelpText(
+      "after",
+      "\nExamples:\n  wherry token create --role server --ttl 1h\n  wherry token create --role agent",
+    )
     .action(async ({ ttl, description, role }) => {
       const [, count, unit] = /^(\d+)([smhd])$/.exec(ttl) ?? [];
       const ttlSeconds = Number(count) * (units[unit ?? ""] ?? Number.NaN);

@@ -1,5 +1,6 @@
 import { Command } from "@commander-js/extra-typings";
 import { readLines } from "../../../client/rest/watch.ts";
+import { findLocalNode } from "../../../installation/local_node.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { absolutePath } from "../../path.ts";
@@ -12,23 +13,26 @@ export function define(cli: Cli) {
     .option("--keep-program", "Remove the node but keep the binary, for example to join another cluster")
     .option(
       "--data-dir <dir>",
-      "Remove only the node with this data directory, and keep the binary (default: $WHERRY_DATA_DIR, or /var/lib/wherry)",
+      "Remove only the node with this data directory, and keep the binary (default: $WHERRY_DATA_DIR, the service's directory, or /var/lib/wherry)",
     )
     .option(
       "--docker-host <url>",
-      "Docker daemon of the node (default: $WHERRY_DOCKER_HOST, $DOCKER_HOST, or the local socket)",
+      "Docker daemon of the node (default: $WHERRY_DOCKER_HOST, the node's setting, $DOCKER_HOST, or the local socket)",
     )
     .option("-y, --yes", "Do not ask for confirmation")
     .addHelpText("after", "\nExample:\n  wherry uninstall --yes")
     .action(async ({ dataDir, dockerHost, yes, keepProgram }) => {
-      const { uninstall, environment, terminal, workingDirectory } = cli.env;
-      const directory = absolutePath(workingDirectory, dataDir ?? (environment.WHERRY_DATA_DIR || "/var/lib/wherry"));
-      const node = {
-        dataDir: directory,
-        dockerHost: dockerHost ?? (environment.WHERRY_DOCKER_HOST || environment.DOCKER_HOST || undefined),
-        // Who names a node means that one; there may be others.
-        program: keepProgram !== true && dataDir === undefined && !environment.WHERRY_DATA_DIR,
-      };
+      const { uninstall, environment, terminal, workingDirectory, disk } = cli.env;
+      const named = dataDir ?? (environment.WHERRY_DATA_DIR || undefined);
+      // A node that runs in the foreground is not considered, because it may be a different one.
+      const local = await findLocalNode(
+        { disk, environment },
+        { dataDir: named && absolutePath(workingDirectory, named), dockerHost },
+      );
+      if (named === "") throw new UsageError("--data-dir is empty: specify the node's data directory");
+      const directory = local.dataDir;
+      const isNamed = named !== undefined;
+      const node = { dataDir: directory, dockerHost: local.dockerHost, isNamed, program: !keepProgram && !isNamed };
       const found = await uninstall.survey(node);
       if (found.length === 0) return cli.print(`There is no node in ${directory}: nothing to remove.`);
       if (yes !== true) {

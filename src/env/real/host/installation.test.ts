@@ -24,7 +24,15 @@ beforeAll(() => {
   directory = mkdtempSync(join(tmpdir(), "wherry-install-"));
   root = join(directory, "root");
   const tree = join(directory, "wherry-1-linux-amd64");
-  for (const name of ["wherry.service", "wherry.1", "completion/bash", "completion/zsh", "completion/fish"]) {
+  for (const name of [
+    "wherry.service",
+    "wherry-witness.service",
+    "first-start",
+    "wherry.1",
+    "completion/bash",
+    "completion/zsh",
+    "completion/fish",
+  ]) {
     mkdirSync(dirname(join(tree, name)), { recursive: true });
     writeFileSync(join(tree, name), name);
   }
@@ -55,7 +63,7 @@ test("install.sh says what it will change, asks, and puts all of an archive in i
   writeFileSync(join(root, "usr/local/share/man/man1/other.1"), "");
   expect(install(["--yes", "--root", root, archive]).status).toBe(0);
   expect(readFileSync(join(root, "etc/systemd/system/wherry.service"), "utf8")).toBe("wherry.service");
-  expect((await installedFiles(root)).length).toBe(6);
+  expect((await installedFiles(root)).length).toBe(9);
   expect(install(["--dry-run", "--root", root, archive]).out).toContain(`  unchanged  ${root}/usr/local/bin/wherry\n`);
 
   await removeInstallation(root);
@@ -80,4 +88,27 @@ test("install.sh stops at what would keep Wherry from running, and at words that
     err: expect.stringContaining("unknown flag --rooot"),
   });
   expect(install([join(directory, "none.tar.xz")]).err).toContain("file not found");
+});
+
+test("install.sh replaces the unit that it installed, and keeps one that was edited", () => {
+  const host = join(directory, "edited");
+  const run = () => install(["--yes", "--root", host, join(directory, "wherry.tar.xz")]);
+  const unit = join(host, "etc/systemd/system/wherry.service");
+  run();
+  for (const path of [unit, join(host, "usr/local/share/wherry/wherry.service")]) writeFileSync(path, "older");
+  run();
+  expect(readFileSync(unit, "utf8")).toBe("wherry.service");
+  writeFileSync(unit, "edited");
+  expect(run().out).toContain(`  kept       ${unit}\n`);
+  expect(readFileSync(unit, "utf8")).toBe("edited");
+});
+
+test("install.sh does not override the Debian package", () => {
+  const host = join(directory, "packaged");
+  for (const path of ["var/lib/dpkg/info/wherry.list", "usr/bin/wherry"]) {
+    mkdirSync(dirname(join(host, path)), { recursive: true });
+    writeFileSync(join(host, path), "");
+  }
+  expect(install(["--yes", "--root", host, join(directory, "wherry.tar.xz")]).err).toContain("Debian package");
+  expect(existsSync(join(host, "usr/local"))).toBe(false);
 });

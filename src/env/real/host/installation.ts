@@ -5,19 +5,37 @@ import { run } from "./run_tool.ts";
 
 /** The list of files that packaging/install.sh installed on this host, one path per line. */
 const record = "/usr/local/share/wherry/installed";
-/** Where `wherry doctor --fix` raises limits of the kernel. */
-const kernelLimits = "/etc/sysctl.d/60-wherry.conf";
+/** The files that `wherry doctor --fix` creates. */
+const hostSettings = [
+  "/etc/sysctl.d/60-wherry.conf",
+  "/etc/tmpfiles.d/wherry-huge-pages.conf",
+  "/etc/systemd/system/docker.service.d/wherry-memory.conf",
+  "/etc/systemd/system/containerd.service.d/wherry-memory.conf",
+];
 
 /** Files of the installation that are there; none when Wherry came in another way. `root`: the directory that stands for "/". */
 export async function installedFiles(root = "/"): Promise<string[]> {
   const listed = (await readFile(join(root, record), "utf8").catch(() => "")).split("\n").filter((path) => path !== "");
-  return listed.length === 0 ? [] : [...listed, kernelLimits].filter((path) => existsSync(join(root, path)));
+  return listed.length === 0 && !isPackaged(root)
+    ? []
+    : [...listed, ...hostSettings].filter((path) => existsSync(join(root, path)));
 }
 
-/** Ends the service, for good; pods go on until somebody removes them. */
-export async function stopService(): Promise<void> {
-  if (existsSync("/run/systemd/system")) await run("systemctl", ["disable", "--now", "wherry"]);
+/** Whether the Debian package is installed. Its files are dpkg's to remove. */
+export function isPackaged(root = "/"): boolean {
+  return ["/var/lib/dpkg/info/wherry.list", "/usr/bin/wherry"].every((path) => existsSync(join(root, path)));
 }
+
+/** Stops and disables a unit; pods keep running. Rejects if the unit could still start at the next boot. */
+export async function stopService(unit: string): Promise<void> {
+  if (!existsSync("/run/systemd/system")) return;
+  const { code, stderr } = await run("systemctl", ["disable", "--now", unit], "", stopTimeoutMs);
+  if (code !== 0 && (await run("systemctl", ["is-enabled", unit])).code === 0)
+    throw new Error(`cannot disable ${unit}, so its node was not removed: ${stderr.trim()}`);
+}
+
+/** Longer than systemd's default for stopping a service. */
+const stopTimeoutMs = 120_000;
 
 /** Removes the files, and the directories that were made for them alone. A program that runs goes on: only its name is gone. */
 export async function removeInstallation(root = "/"): Promise<void> {

@@ -23,7 +23,7 @@ export function clusterService(store: ClusterStore): Handler[] {
     unaryHandler(store, methods.memberAdd, () => {
       throw new GrpcError(
         grpcCodes.failedPrecondition,
-        "wherry: members are identified by key, not by URL. To add a server, create a token (wherry token create) and start the new server with it (wherry up --server URL --token TOKEN)",
+        "wherry: members are identified by key, not by URL. To add a server, create a token (wherry token create --role server) and start the new server with it (wherry up --server URL --token TOKEN)",
       );
     }),
     unaryHandler(store, methods.memberRemove, async ({ id }) => {

@@ -97,19 +97,17 @@ interface JoiningProps extends Invitation {
 
 function Joining({ role, token, known, server, hosts }: JoiningProps) {
   const arrivals = [...hosts].filter(([name]) => !known.has(name));
-  const setting = role === "agent" ? "echo WHERRY_AGENT=true >>/etc/default/wherry && " : "";
+  const unit = role === "witness" ? "wherry-witness" : "wherry";
   return (
     <Card title={text.run}>
       <p>{text.runText}</p>
       <p>
         <Command line={joinCommand(role, server, token)} />
       </p>
-      {role !== "witness" && (
-        <p>
-          {text.systemd}
-          <Command line={`${setting}systemctl enable --now wherry`} />
-        </p>
-      )}
+      <p>
+        {text.systemd}
+        <Command line={`systemctl enable --now ${unit}`} />
+      </p>
       {arrivals.length === 0 && <Notice tone="info">{text.waiting}</Notice>}
       {arrivals.map(([name, isReady]) => (
         <Notice key={name} tone={isReady ? "good" : "info"}>

@@ -1,0 +1,102 @@
+import { expect, test } from "bun:test";
+import type { Disk } from "../../env/disk.ts";
+import type { Log } from "../../env/log.ts";
+import { diskWith, unit, unitPath } from "../../installation/disk.test_support.ts";
+import { readText } from "../../installation/files.ts";
+import { nodeService } from "../../installation/service.ts";
+import { readConfig, upCommand } from "./config.ts";
+import { recordStart } from "./installation.ts";
+import { readNodeSetup } from "./node_setup.ts";
+import { releaseService, servicesOf } from "./uninstall_services.ts";
+
+const { environmentFile: defaults, pointer } = nodeService;
+const joining = ["--server", "https://192.0.2.1:6443", "--token", "0123456789abcdef"];
+const inService = { "/proc/self/cgroup": "0::/system.slice/wherry.service\n" };
+
+function recordingLog(lines: string[] = []): Log {
+  const write = (message: string) => void lines.push(message);
+  const log: Log = { debug: write, info: write, warn: write, error: write, with: () => log };
+  return log;
+}
+
+async function start(disk: Disk, argv: string[], { executable = "/usr/local/bin/wherry", fails = false } = {}) {
+  const sources = { argv, environment: {}, readYaml: () => ({}), hostName: () => "a", hostAddress: () => "192.0.2.2" };
+  const options = { disk, kind: nodeService, command: upCommand, sources, executable };
+  const setup = await readNodeSetup({ ...options, resolve: (path) => path });
+  const config = readConfig({ ...sources, inherited: setup.inherited });
+  const obstacle = await setup.whyNotStart(config);
+  if (obstacle !== undefined) return { config, obstacle };
+  await setup.beforeStart(config, recordingLog());
+  if (fails) return { config, obstacle };
+  await disk.makeDirectory(`${config.dataDir}/store`);
+  await setup.afterStart(config, recordingLog());
+  return { config, obstacle };
+}
+
+test("the first start saves its flags for the service, without the token, and later starts save nothing", async () => {
+  const disk = await diskWith({ [unitPath]: unit(), [defaults]: "A=b" });
+  await start(disk, ["--agent", "--data-dir", "/srv/w", "--pod-network", "wireguard", ...joining]);
+  const saved = await readText(disk, defaults);
+  expect(saved).toMatch(/^A=b\n#.*\nWHERRY_AGENT=true\nWHERRY_DATA_DIR=\/srv\/w\nWHERRY_POD_NETWORK=wireguard\n$/);
+  expect((await start(disk, ["--log-level", "debug"])).config).toMatchObject({ agent: true, dataDir: "/srv/w" });
+  expect(await readText(disk, defaults)).toBe(saved);
+});
+
+test.each<[string, Record<string, string>, string?]>([
+  ["has a node", { "/var/lib/wherry/cluster-uid": "" }],
+  ["has a node on a disk that is not mounted", { [pointer]: "/mnt/w" }],
+  ["runs another executable", {}, "/home/me/wherry"],
+])("another node does not take over a service that %s", async (_, files, executable = "/usr/local/bin/wherry") => {
+  const disk = await diskWith({ [unitPath]: unit(), ...files });
+  await start(disk, ["--data-dir", "/tmp/other", ...joining], { executable });
+  expect([await readText(disk, defaults), await readText(disk, pointer)]).toEqual([undefined, files[pointer]]);
+});
+
+test("a recovery from a shell uses the service's directory, but not its join settings", async () => {
+  const disk = await diskWith({
+    [unitPath]: unit(`up --data-dir /srv/w ${joining.join(" ")}`),
+    "/srv/w/cluster-uid": "",
+  });
+  const { config } = await start(disk, ["--recover", "majority"]);
+  expect(config).toMatchObject({ dataDir: "/srv/w", server: undefined, token: undefined });
+});
+
+test.each<[Record<string, string>, string[], string]>([
+  [{ [pointer]: "/var/lib/wherry" }, [], "mount it"],
+  [{ [pointer]: "/srv/w" }, [], "Set WHERRY_DATA_DIR=/srv/w"],
+  [{ "/var/lib/wherry/cluster-uid": "" }, ["--data-dir", "/srv/typo"], "node is in /var/lib/wherry"],
+  [{ "/etc/wherry/witness": "/srv/witness" }, [], "is a witness"],
+  [{ "/var/lib/wherry-witness/witness/members": "" }, [], "is a witness"],
+])("the service creates no cluster on a host with %j", async (files, argv, advice) => {
+  const disk = await diskWith({ [unitPath]: unit(), ...inService, ...files });
+  expect((await start(disk, argv)).obstacle).toContain(advice);
+  expect((await start(disk, [...argv, ...joining])).obstacle).toBeUndefined();
+});
+
+test("the service creates a cluster on a new host, but not after a failed join", async () => {
+  const files = { [unitPath]: unit(), ...inService };
+  expect((await start(await diskWith(files), [])).obstacle).toBeUndefined();
+  const disk = await diskWith({ [unitPath]: unit() });
+  await start(disk, joining, { fails: true });
+  const after = await diskWith({ ...files, [pointer]: (await readText(disk, pointer)) ?? "" });
+  expect((await start(after, [])).obstacle).toContain("has tried to join");
+});
+
+test("a setting that the previous start had is logged when it is missing", async () => {
+  const lines: string[] = [];
+  const env = { disk: await diskWith({ "/data/cluster-uid": "" }), log: recordingLog(lines) };
+  await recordStart({ dataDir: "/data", settings: { "disable-upgrade": "true", token: "secret" } }, env);
+  expect(await readText(env.disk, "/data/installation.json")).not.toContain("secret");
+  await recordStart({ dataDir: "/data", settings: {} }, env);
+  expect(lines).toEqual([expect.stringContaining("--disable-upgrade was set at the previous start")]);
+});
+
+test("uninstall retires the node's role and token, and keeps the host's settings", async () => {
+  const text = "HTTPS_PROXY=x\nWHERRY_AGENT=true\nWHERRY_TOKEN=secret\nWHERRY_DATA_DIR=/srv/w\n";
+  const disk = await diskWith({ [unitPath]: unit("up --node-name a"), [defaults]: text, [pointer]: "/srv/w" });
+  expect(await servicesOf(disk, "/srv/other")).toEqual([]);
+  expect(await servicesOf(disk, "/srv/w/")).toEqual([nodeService]);
+  expect((await releaseService(disk, nodeService, true)).at(-1)).toContain("still sets node-name.");
+  expect(await readText(disk, defaults)).toBe("HTTPS_PROXY=x\n#WHERRY_AGENT=true\nWHERRY_DATA_DIR=/srv/w\n");
+  expect(await disk.exists(pointer)).toBe(false);
+});

@@ -1,0 +1,116 @@
+/** Connects `wherry up` and `wherry witness` to the host's service. See installation/DESIGN.md. */
+import type { Disk } from "../../env/disk.ts";
+import { describeError, type Log } from "../../env/log.ts";
+import { readText } from "../../installation/files.ts";
+import { isSamePath } from "../../installation/local_node.ts";
+import { updateRecord } from "../../installation/record.ts";
+import { readPointer, readService, type Service, type ServiceKind, type Settings } from "../../installation/service.ts";
+import {
+  containsNode,
+  isInService,
+  saveSettings,
+  whyNoNewCluster,
+  writePointer,
+} from "../../installation/service_setup.ts";
+import { isTransient } from "./installation.ts";
+import { commandLineSettings, givenSettings, type ServerCommand, type SettingSources } from "./settings.ts";
+
+export interface SetupOptions {
+  readonly disk: Disk;
+  readonly kind: ServiceKind;
+  readonly command: ServerCommand;
+  readonly sources: SettingSources;
+  readonly executable: string;
+  /** Makes a path absolute, and follows symbolic links if it exists. */
+  readonly resolve: (path: string) => string;
+}
+
+interface Start {
+  readonly dataDir: string;
+  readonly server: string | undefined;
+}
+
+export interface NodeSetup {
+  /** The service's settings, for a start from a shell. */
+  readonly inherited: SettingSources["inherited"];
+  /** Resolves to the reason why this start must not go ahead. It creates nothing. */
+  whyNotStart(start: Start & { readonly agent?: boolean; readonly restore?: unknown }): Promise<string | undefined>;
+  /** Call this with the data directory locked, before the node joins or creates a cluster. Never rejects. */
+  beforeStart(start: Start, log: Log): Promise<void>;
+  /** Call this once the node belongs to a cluster. Never rejects. */
+  afterStart(start: Start, log: Log): Promise<void>;
+}
+
+const without = (settings: Settings, isExcluded: (name: string) => boolean): Settings =>
+  Object.fromEntries(Object.entries(settings).filter(([name]) => !isExcluded(name)));
+
+function inheritedFrom(service: Service, dataDir: string, own: Settings): Settings {
+  // These settings only make sense together, so a command line that has one of them replaces them all.
+  const replacesTransient = Object.keys(own).some(isTransient);
+  return { ...without(service.given, (name) => replacesTransient && isTransient(name)), "data-dir": dataDir };
+}
+
+/** Throws ConfigError. */
+export async function readNodeSetup(options: SetupOptions): Promise<NodeSetup> {
+  const { disk, kind, command, sources, executable, resolve } = options;
+  const own = givenSettings(command, sources);
+  const isService = isInService((await readText(disk, "/proc/self/cgroup")) ?? "", kind);
+  const service = await readService(disk, kind);
+  const assignedDir = service?.settings["data-dir"] ?? (await readPointer(disk, kind));
+  const serviceDir = assignedDir ?? kind.defaultDataDir;
+  const dataDir = own["data-dir"] ?? serviceDir;
+  const isServiceNode = service !== undefined && isSamePath(dataDir, serviceDir);
+  const hasNode = (directory: string) => containsNode(disk, directory).catch(() => true);
+  // The first start from a shell sets up the service, unless the service has another node or another executable.
+  const isSetup =
+    !isService &&
+    service !== undefined &&
+    (isServiceNode || assignedDir === undefined) &&
+    resolve(service.executable) === executable &&
+    !(await hasNode(serviceDir)) &&
+    !(await hasNode(dataDir));
+  let isFinished = false;
+
+  const save = async ({ settings, environmentFiles }: Service, log: Log) => {
+    const { DOCKER_HOST: dockerHost } = sources.environment;
+    const flags: Record<string, string> = { ...commandLineSettings(command, sources) };
+    if (flags.config !== undefined) flags.config = resolve(flags.config);
+    if (dockerHost && kind.command === "up" && !own["docker-host"] && !settings["docker-host"])
+      flags["docker-host"] = dockerHost;
+    const missing = without(flags, (name) => isTransient(name) || settings[name] === flags[name]);
+    const names = Object.keys(missing).join(",");
+    if (names === "") return;
+    if (!environmentFiles.includes(kind.environmentFile))
+      return log.warn(`add these settings to ${kind.unit}, which does not read ${kind.environmentFile}`, { names });
+    await saveSettings(disk, kind, missing);
+    log.info(`saved this start's settings for ${kind.unit}`, { names, file: kind.environmentFile });
+  };
+  const attempt = (log: Log, work: () => Promise<unknown>) =>
+    work().then(
+      () => undefined,
+      (error: unknown) => log.warn(`cannot set up ${kind.unit} for this node`, { error: describeError(error) }),
+    );
+
+  return {
+    inherited:
+      isServiceNode && !isService ? { source: kind.unit, values: inheritedFrom(service, dataDir, own) } : undefined,
+    whyNotStart: async (start) =>
+      isService && !start.agent && start.server === undefined && start.restore === undefined
+        ? whyNoNewCluster(disk, start.dataDir)
+        : undefined,
+    // If the join fails, the service must not create a cluster instead.
+    beforeStart: async (start, log) => {
+      if ((isService || isSetup) && start.server !== undefined && !(await hasNode(serviceDir)))
+        await attempt(log, async () => (await disk.exists(kind.pointer)) || writePointer(disk, kind, start.dataDir));
+    },
+    afterStart: (start, log) =>
+      attempt(log, async () => {
+        if (isFinished || !(isService || isSetup)) return;
+        isFinished = true;
+        await writePointer(disk, kind, start.dataDir);
+        if (isSetup) await save(service, log);
+        const files = [...((await readService(disk, kind))?.files ?? []), kind.pointer];
+        await updateRecord(disk, start.dataDir, (record) => ({ ...record, files }));
+      }),
+  };
+}

@@ -1,0 +1,34 @@
+/** The part of `wherry uninstall` that concerns a node's systemd service. */
+import type { Disk } from "../../env/disk.ts";
+import { findLocalNode, isSamePath } from "../../installation/local_node.ts";
+import { nodeService, readPointer, readService, type ServiceKind, witnessService } from "../../installation/service.ts";
+import { retireSettings } from "../../installation/service_setup.ts";
+
+/** They describe the host rather than the node, so they stay if Wherry stays installed. */
+const hostSettings = ["data-dir", "docker-host", "default-local-storage-path", "volume-pool-path"];
+
+/** The services that run the node in `dataDir`, or last ran it. */
+export async function servicesOf(disk: Disk, dataDir: string): Promise<ServiceKind[]> {
+  const kinds: ServiceKind[] = [];
+  for (const kind of [nodeService, witnessService]) {
+    const node = await findLocalNode({ disk, environment: {} }, {}, kind);
+    const exists = node.isService || (await readPointer(disk, kind)) !== undefined;
+    if (exists && isSamePath(node.dataDir, dataDir)) kinds.push(kind);
+  }
+  return kinds;
+}
+
+/** Call this once the service is disabled and its node is removed. Resolves to lines for the user. */
+export async function releaseService(disk: Disk, kind: ServiceKind, keepsProgram: boolean): Promise<string[]> {
+  const lines: string[] = [];
+  const keep = keepsProgram ? hostSettings : [];
+  const result = await retireSettings(disk, kind, keep);
+  if (result === "deleted") lines.push(`Removed ${kind.environmentFile}.`);
+  if (result === "commented") lines.push(`Commented out the node's settings in ${kind.environmentFile}.`);
+  await disk.remove(kind.pointer);
+  const service = await readService(disk, kind);
+  const left = Object.keys(service?.settings ?? {}).filter((name) => !keep.includes(name));
+  if (left.length > 0)
+    lines.push(`${kind.unit} still sets ${left.join(", ")}. Check "systemctl cat ${kind.unit}" before you reuse it.`);
+  return lines;
+}
