@@ -251,6 +251,7 @@ class NodeKubelet implements Kubelet {
     this.images = new ImageExchange({
       runtime,
       clock,
+      architecture: options.hostInfo.architecture,
       origins: new ImageOrigins(options.files, `${options.dataDir}/public-images.json`),
       peers: options.imagePeers ?? noImagePeers,
       brought: (id) => ownImages.add(id),

@@ -252,6 +252,8 @@ export interface ObservedImage {
   readonly hasRegistryDigest: boolean;
   /** Its references of the form REPOSITORY@DIGEST. */
   readonly digests?: readonly string[];
+  /** In Go's terms, such as "arm64". `listImages` does not report it. */
+  readonly architecture?: string;
   /** The image's USER: a number, a name, or "". */
   readonly user: string;
   /** The TCP ports of the image's EXPOSE, in ascending order. */

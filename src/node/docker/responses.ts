@@ -95,6 +95,7 @@ export const InspectedImage = z.object({
     .nullish()
     .transform((value) => value ?? []),
   Size: z.number(),
+  Architecture: z.string().optional(),
   Config: z
     .object({
       User: z.string().default(""),
@@ -204,6 +205,7 @@ export function observedImage(inspected: z.infer<typeof InspectedImage>, reports
     hasRegistryDigest: reportsOrigins && isOfContainerd ? pulled.length > 0 : inspected.RepoDigests.length > 0,
     ...(inspected.RepoDigests.length === 0 ? {} : { digests: inspected.RepoDigests }),
     user: inspected.Config?.User ?? "",
+    ...(inspected.Architecture ? { architecture: inspected.Architecture } : {}),
     ...(exposedPorts.length === 0 ? {} : { exposedPorts }),
     ...healthCheckOf(inspected.Config),
   };

@@ -13,7 +13,12 @@ const login: RegistryCredentials = { username: "me", password: "mine", serverAdd
 type Change = (offer: PeerOffer) => PeerOffer;
 
 /** An Engine with what a kubelet has around it; it asks `others`, whose offers `change` may spoil. */
-function node(name: string, others: readonly { offers(image: string): Promise<PeerOffer[]> }[] = [], change?: Change) {
+function node(
+  name: string,
+  others: readonly { offers(image: string): Promise<PeerOffer[]> }[] = [],
+  change?: Change,
+  architecture = "amd64",
+) {
   const engine = new SimDocker({ clock, random: new SeededRandom(1) });
   const runtime = engine.forCluster("c");
   const disk = new Map<string, Uint8Array>();
@@ -28,6 +33,7 @@ function node(name: string, others: readonly { offers(image: string): Promise<Pe
     new ImageExchange({
       runtime,
       clock,
+      architecture,
       origins: new ImageOrigins(files, "origins"),
       peers: { offers },
       brought: async (id) => void brought.push(id),
@@ -114,3 +120,32 @@ for (const [why, change] of Object.entries(spoiled))
     expect(third.engine.image("shop:1")?.hasRegistryDigest).toBe(true);
     expect(third.events).toContainEqual(expect.stringContaining(why));
   });
+
+test.each([
+  ["amd64", "arm64", false],
+  ["arm64", "amd64", false],
+  [undefined, "arm64", false],
+  ["386", "arm64", false],
+  ["arm64", "arm64", true],
+  [undefined, "amd64", true],
+  ["386", "amd64", true],
+])("an image for %p is sent to an %s node: %p", async (architecture, own, isSent) => {
+  const first = node("n1");
+  first.engine.addImage("built:1");
+  const second = node("n2", [first], (offer) => ({ ...offer, architecture }), own);
+  expect(await second.has("built:1")).toBe(isSent);
+  expect(first.given).toEqual(isSent ? ["built:1"] : []);
+  expect(second.events.some((event) => event.includes(`Build it with --platform linux/${own}`))).toBe(!isSent);
+});
+
+test("in a mixed cluster, an image comes from a node of the same architecture, or else from the registry", async () => {
+  const [amd64, arm64] = [node("n1"), node("n2", [], undefined, "arm64")];
+  for (const { engine } of [amd64, arm64]) engine.addImage("built:1");
+  arm64.engine.moveTag("built:1");
+  const third = node("n3", [amd64, arm64], undefined, "arm64");
+  for (const { engine } of [amd64, third]) engine.addRegistryImage("open:1");
+  await amd64.has("open:1");
+  expect([await third.has("built:1"), await third.has("open:1")]).toEqual([true, true]);
+  expect([amd64.given, arm64.given]).toEqual([[], ["built:1"]]);
+  expect(third.events.filter((event) => event.includes("instead of another node"))).toEqual([]);
+});

@@ -1,6 +1,7 @@
 /** Serves this node's images to other nodes, and fetches images from them. The rules are in DESIGN.md. */
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
+import { canRun, type Platform } from "../../lib/images/platform.ts";
 import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
 import type { ImageOrigins } from "./origins.ts";
 import type { ImageOffer, ImagePeers, PeerOffer } from "./peers.ts";
@@ -12,6 +13,8 @@ export interface ExchangeOptions {
   readonly origins: ImageOrigins;
   readonly peers: ImagePeers;
   readonly clock: Clock;
+  /** This node's, in Go's terms. */
+  readonly architecture: string;
   /** Told of an image that was not here before, and that a registry would give again. */
   readonly brought: (id: string) => Promise<void>;
 }
@@ -30,6 +33,8 @@ export function wholeName(image: string): string | undefined {
   return `${repositoryOf(image)}:${/:([^/:]+)$/.exec(image)?.[1] ?? "latest"}`;
 }
 
+const platformOf = ({ architecture = "amd64" }: ImageOffer): Platform => ({ os: "linux", architecture });
+
 export class ImageExchange {
   readonly #options: ExchangeOptions;
   /** By name: pods that want the same image wait for one archive. */
@@ -47,7 +52,8 @@ export class ImageExchange {
     const tag = found?.tags.find((one) => wholeName(one) === name);
     if (found === undefined || tag === undefined) return undefined;
     const isPublic = await this.#options.origins.isPublic(name, found.id);
-    return isPublic || !found.hasRegistryDigest ? { id: found.id, isPublic, tag } : undefined;
+    const { id, architecture = this.#options.architecture } = found;
+    return isPublic || !found.hasRegistryDigest ? { id, isPublic, architecture, tag } : undefined;
   }
 
   /** Of what `offer` gives, while the name stands for that id. */
@@ -82,7 +88,15 @@ export class ImageExchange {
   }
 
   async #takeFromAny(image: string, name: string, signal: AbortSignal, failed: (why: string) => void) {
-    const offers = await this.#options.peers.offers(image);
+    const { peers, architecture } = this.#options;
+    const all = await peers.offers(image);
+    const offers = all.filter((offer) => canRun(architecture, platformOf(offer)));
+    // A registry usually has a public image for every architecture, so only the other images deserve a warning.
+    const foreign = offers.length === 0 ? all.find(({ isPublic }) => !isPublic) : undefined;
+    if (foreign !== undefined)
+      failed(
+        `the node ${foreign.node} has it only for ${platformOf(foreign).architecture}, but this node is ${architecture}. Build it with --platform linux/${architecture}, or select nodes by the label kubernetes.io/arch`,
+      );
     if (new Set(offers.map(({ id }) => id)).size > 1) {
       failed(`the nodes ${offers.map(({ node }) => node).join(" and ")} have different images with that name`);
       return undefined;

@@ -8,6 +8,8 @@ export interface ImageOffer {
   readonly id: string;
   /** A registry gave it to who had no login; else it came from none. */
   readonly isPublic: boolean;
+  /** The image's. Releases that ran only on amd64 do not send it. */
+  readonly architecture?: string | undefined;
 }
 
 export interface PeerOffer extends ImageOffer {
