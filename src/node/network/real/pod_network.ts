@@ -11,6 +11,8 @@ import { realKernelFiles } from "../../../env/real/host/kernel_files.ts";
 import { batch, run, runOrThrow } from "../../../env/real/host/run_tool.ts";
 import { hasLegacyTables } from "../../../env/real/net/iptables.ts";
 import { readKernelRoutes } from "../../../env/real/net/kernel_routes.ts";
+import { openNetlink } from "../../../env/real/net/netlink.ts";
+import { RulesGeneration } from "../../../env/real/net/rules_generation.ts";
 import { RulesMonitor } from "../../../env/real/net/rules_monitor.ts";
 import { gatewayOf, macOf } from "../ip_pool.ts";
 import type {
@@ -61,7 +63,7 @@ class LinuxPodNetwork implements PodNetwork {
   readonly #pods = new Map<string, WiredPod>();
   /** Settings that this machine does not let us make: nobody has removed them. */
   readonly #refused = new Set<string>();
-  readonly #rules = new RulesMonitor();
+  #rules: Promise<RulesGeneration | RulesMonitor> | undefined;
   #round = 0;
   #opening: Promise<string[]> = Promise.resolve([]);
   #firewallProblems: readonly string[] = [];
@@ -140,7 +142,9 @@ class LinuxPodNetwork implements PodNetwork {
     const config = this.#node;
     if (config === undefined) return { restored: [], problems: [] };
     const round = this.#round++;
-    const askRules = this.#rules.haveChanged() || round % everyRuleRounds === 0;
+    // The monitor is a process of 7 MB, so it is only the fallback.
+    this.#rules ??= openNetlink().then((netlink) => (netlink ? new RulesGeneration(netlink) : new RulesMonitor()));
+    const askRules = (await this.#rules).haveChanged() || round % everyRuleRounds === 0;
     const askFirewalls = askRules || (round % legacyRounds === 0 && (await hasLegacyTables()));
     const kernelRoutes = readKernelRoutes();
     const missingRoutes = this.#routes.missing(kernelRoutes);

@@ -10,7 +10,7 @@ import { type ElementChange, tableName } from "./table.ts";
 const ipv4 = 2;
 const nfTables = 10;
 const [batchBegin, batchEnd] = [0x10, 0x11];
-const [newElements, deleteElements, getGeneration] = [12, 14, 16].map((message) => nfTables * 256 + message);
+const [newElements, deleteElements] = [12, 14].map((message) => nfTables * 256 + message);
 const verdicts: Readonly<Record<string, number>> = { drop: 0, jump: -3, goto: -4 };
 const protocols: Readonly<Record<string, number>> = { tcp: 6, udp: 17 };
 /** An attribute holds 64 KiB. */
@@ -119,6 +119,3 @@ function joined(messages: readonly Uint8Array[]): Uint8Array {
   }
   return bytes;
 }
-
-/** Asks for a number that grows with every transaction, whoever makes it. */
-export const generationRequest = netlinkMessage({ type: getGeneration ?? 0, flags: 0, family: 0 });

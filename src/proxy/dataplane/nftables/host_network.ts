@@ -2,6 +2,7 @@ import { runOrThrow } from "../../../env/real/host/run_tool.ts";
 import { hasLegacyTables } from "../../../env/real/net/iptables.ts";
 import { readKernelRoutes } from "../../../env/real/net/kernel_routes.ts";
 import { errorOf, type Netlink, openNetlink } from "../../../env/real/net/netlink.ts";
+import { RulesGeneration } from "../../../env/real/net/rules_generation.ts";
 import { RulesMonitor } from "../../../env/real/net/rules_monitor.ts";
 import { deleteFlows, deleteStaleFlowsAtStartup, UnrepliedConnections } from "../conntrack/cleanup.ts";
 import { removedTcpEndpoints, type StaleEntry, staleAffinities, staleFlows } from "../conntrack/stale_entries.ts";
@@ -9,7 +10,6 @@ import { canBeAddedLater, chainsWithSpares } from "./chains.ts";
 import { elementBatch, maxBatchElements } from "./element_messages.ts";
 import { addAcceptRules, removeAcceptRules } from "./firewall.ts";
 import { hasIpv6Ports, publishIpv6Ports } from "./ipv6_ports.ts";
-import { RulesGeneration } from "./rules_generation.ts";
 import {
   addChains,
   chainsOf,

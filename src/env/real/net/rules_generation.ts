@@ -1,6 +1,8 @@
-import type { Netlink } from "../../../env/real/net/netlink.ts";
-import { attributesIn } from "../../../env/real/net/netlink_message.ts";
-import { generationRequest } from "./element_messages.ts";
+import type { Netlink } from "./netlink.ts";
+import { attributesIn, netlinkMessage } from "./netlink_message.ts";
+
+/** NFT_MSG_GETGEN in the subsystem NFNL_SUBSYS_NFTABLES. */
+const generationRequest = netlinkMessage({ type: 10 * 256 + 16, flags: 0, family: 0 });
 
 /**
  * Detects changes to nftables by other processes, from the kernel's count of all transactions. A query takes
