@@ -36,8 +36,8 @@ export interface ContainerRuntime {
    */
   updateContainer(containerId: string, resources: ContainerResources): Promise<void>;
 
-  /** Sandboxes and containers of this cluster on this engine, running or not. */
-  list(): Promise<{
+  /** Sandboxes and containers of this cluster on this engine, running or not. With `podUids`, only of those pods. */
+  list(podUids?: readonly string[]): Promise<{
     readonly sandboxes: readonly ObservedSandbox[];
     readonly containers: readonly ObservedContainer[];
   }>;

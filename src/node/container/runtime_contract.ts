@@ -138,6 +138,20 @@ export function containerRuntimeContract(name: string, make: () => Promise<Runti
       throw new Error("the events ended");
     }
 
+    test("a list of some pods has their containers and no others", async () => {
+      const sandboxId = await under.runtime.createPodSandbox(sandboxConfig());
+      const id = await under.runtime.createContainer(sandboxId, containerConfig());
+      const other = { ...pod, name: "other", uid: under.newUid() };
+      const otherId = await under.runtime.createPodSandbox(sandboxConfig({ pod: other }));
+      const ids = async (...podUids: string[]) => {
+        const { sandboxes, containers } = await under.runtime.list(podUids);
+        return [...sandboxes, ...containers].map((one) => one.id).sort();
+      };
+      expect(await ids(pod.uid)).toEqual([sandboxId, id].sort());
+      expect(await ids(other.uid, pod.uid)).toEqual([sandboxId, id, otherId].sort());
+      expect(await ids(under.newUid())).toEqual([]);
+    });
+
     test("a ping is answered", async () => {
       expect(await under.runtime.ping()).toBeUndefined();
     });

@@ -109,3 +109,30 @@ test("the events of a start share the worker's list, and cause one if no worker 
     expect(lists).toBe(3);
   });
 });
+
+test("pods that refresh together share one list of only themselves, and all pods are listed after a failure", async () => {
+  await simulate(1, async ({ clock, log }) => {
+    const scopes: unknown[] = [];
+    const changed: string[] = [];
+    let [running, isDown] = [["a", "b", "c", "d"], false];
+    const list = async (podUids?: readonly string[]) => {
+      scopes.push(podUids);
+      if (isDown) throw new Error("unreachable");
+      const uids = running.filter((uid) => podUids?.includes(uid) ?? true);
+      return { sandboxes: [], containers: uids.map((uid) => ({ ...container("running"), pod: { ...pod, uid } })) };
+    };
+    const runtime = { list, async *events() {}, ping: async () => undefined };
+    const observed = new RuntimeCache({ runtime, clock, log, changed: (uid) => changed.push(uid), availability() {} });
+    await observed.refresh("a");
+    [running, changed.length] = [["a"], 0];
+    await Promise.all(["a", "b", "c"].map((uid) => observed.refresh(uid)));
+    expect(changed).toEqual(["b", "c"]);
+    expect(observed.pods().map(({ uid }) => uid)).toEqual(["a", "d"]);
+    isDown = true;
+    await expect(observed.refresh("a")).rejects.toThrow("unreachable");
+    isDown = false;
+    await observed.refresh("a");
+    expect(observed.pods().map(({ uid }) => uid)).toEqual(["a"]);
+    expect(scopes).toEqual([undefined, ["a"], ["b", "c"], ["a"], undefined]);
+  });
+});

@@ -1,6 +1,6 @@
 /**
- * One cached list of the runtime's containers, shared by all pod workers. It is refreshed after runtime events, which
- * are coalesced, and periodically.
+ * One cached list of the runtime's containers, shared by all pod workers. A pod's part is refreshed after its runtime
+ * events, which are coalesced, and all of it periodically. One list runs at a time, so the cache never goes back in time.
  */
 import { type Clock, nextAlignedTick, sleep, type Timer } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
@@ -25,6 +25,9 @@ interface Entry {
   readonly observation: { readonly sandboxes: ObservedSandbox[]; readonly containers: ObservedContainer[] };
 }
 
+/** The UIDs of the pods that a list covers. */
+type Scope = Set<string> | "all";
+
 const nothing: PodObservation = { sandboxes: [], containers: [] };
 const pollMs = 30_000;
 /** A list of a full node is half a megabyte. While lists tell nothing new, the polls between them only ask whether the engine is there. */
@@ -35,11 +38,12 @@ const ownEventMs = 500;
 
 export class RuntimeCache {
   readonly #options: RuntimeCacheOptions;
-  #entries = new Map<string, Entry>();
+  readonly #entries = new Map<string, Entry>();
   #listing: Promise<void> | undefined;
   #next: Promise<void> | undefined;
-  /** Pending while an event has arrived and no list has begun since. */
-  #deferred: Timer | undefined;
+  #nextScope: Scope = new Set();
+  /** By pod UID: pending while an event has arrived and no list of that pod has begun since. */
+  readonly #deferred = new Map<string, Timer>();
   #reachable: boolean | undefined;
   /** When the last list came, if it had nothing new. */
   #unchangedMs: number | undefined;
@@ -78,45 +82,47 @@ export class RuntimeCache {
     return held;
   }
 
-  /** Resolves when a list that began after this call is in. Rejects with RuntimeError. */
-  refresh(): Promise<void> {
-    if (this.#listing === undefined) {
-      this.#listing = this.#list().finally(() => {
-        this.#listing = undefined;
-      });
-      return this.#listing;
-    }
-    // One that runs may have missed what the caller did: the next one is for all who ask meanwhile.
-    const running = this.#listing;
-    this.#next ??= running
-      .catch(() => undefined)
-      .then(() => {
-        this.#next = undefined;
-        return this.refresh();
-      });
+  /** Resolves when a list of that pod, or of all pods, that began after this call is in. Rejects with RuntimeError. */
+  refresh(podUid?: string): Promise<void> {
+    if (!podUid) this.#nextScope = "all";
+    else if (this.#nextScope !== "all") this.#nextScope.add(podUid);
+    if (this.#next === undefined && this.#listing === undefined) return this.#listNext();
+    // The list in flight may have missed what the caller did, so all callers share the next one.
+    this.#next ??= Promise.allSettled([this.#listing]).then(() => this.#listNext());
     return this.#next;
   }
 
-  async #list(): Promise<void> {
+  #listNext(): Promise<void> {
+    // Anything may have changed while the runtime was unreachable.
+    const scope = this.#reachable === true ? this.#nextScope : "all";
+    this.#nextScope = new Set();
+    this.#next = undefined;
+    this.#listing = this.#list(scope).finally(() => {
+      this.#listing = undefined;
+    });
+    return this.#listing;
+  }
+
+  async #list(scope: Scope): Promise<void> {
     const { runtime, changed, clock } = this.#options;
     this.#unchangedMs = undefined;
-    this.#cancelDeferred();
-    let listed: Listed;
+    this.#cancelDeferred(scope);
+    let listed: Map<string, Entry>;
     try {
-      listed = await runtime.list();
+      listed = byPod(await runtime.list(scope === "all" ? undefined : [...scope]));
     } catch (error) {
       this.#tell(false, describeError(error));
       throw error;
     }
-    const before = this.#entries;
-    const entries = byPod(listed);
-    this.#entries = entries;
-    this.#tell(true, "");
     const others: string[] = [];
-    for (const [uid, { observation }] of before)
-      if (!isSame(observation, entries.get(uid)?.observation ?? nothing)) others.push(uid);
-    for (const uid of entries.keys()) if (!before.has(uid)) others.push(uid);
-    if (others.length === 0) this.#unchangedMs = clock.monotonicMs();
+    for (const uid of scope === "all" ? new Set([...this.#entries.keys(), ...listed.keys()]) : scope) {
+      const entry = listed.get(uid);
+      if (!isSame(this.of(uid), entry?.observation ?? nothing)) others.push(uid);
+      if (entry === undefined) this.#entries.delete(uid);
+      else this.#entries.set(uid, entry);
+    }
+    this.#tell(true, "");
+    if (scope === "all" && others.length === 0) this.#unchangedMs = clock.monotonicMs();
     for (const uid of others) changed(uid);
   }
 
@@ -129,22 +135,27 @@ export class RuntimeCache {
   /** Follows the engine until `signal` is aborted. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     await Promise.all([this.#followEvents(signal), this.#poll(signal)]);
-    this.#cancelDeferred();
+    this.#cancelDeferred("all");
   }
 
-  #cancelDeferred(): void {
-    this.#deferred?.cancel();
-    this.#deferred = undefined;
+  #cancelDeferred(scope: Scope): void {
+    for (const uid of scope === "all" ? this.#deferred.keys() : scope) {
+      this.#deferred.get(uid)?.cancel();
+      this.#deferred.delete(uid);
+    }
   }
 
   async #followEvents(signal: AbortSignal): Promise<void> {
     const { runtime, clock, log } = this.#options;
-    const refresh = () => void this.refresh().catch(() => undefined);
     try {
-      for await (const { type, containerId } of runtime.events(signal)) {
-        if (type === "died" && containerId !== undefined) this.#afterDeath(containerId, signal);
-        else if (type === "started" || type === "removed") this.#deferred ??= clock.schedule(ownEventMs, refresh);
-        else refresh();
+      for await (const { type, podUid, containerId } of runtime.events(signal)) {
+        const refresh = () => {
+          this.#deferred.delete(podUid);
+          this.refresh(podUid).catch(() => undefined);
+        };
+        if (type === "died" && containerId !== undefined) this.#afterDeath(podUid, containerId, signal);
+        else if (type !== "started" && type !== "removed") this.refresh(podUid).catch(() => undefined);
+        else if (!this.#deferred.has(podUid)) this.#deferred.set(podUid, clock.schedule(ownEventMs, refresh));
       }
     } catch (error) {
       if (!signal.aborted)
@@ -155,10 +166,10 @@ export class RuntimeCache {
   }
 
   /** Docker tells of a death before its own list knows (seen on 20.10): asks again until the list agrees, or gives up. */
-  async #afterDeath(id: string, signal: AbortSignal): Promise<void> {
+  async #afterDeath(podUid: string, id: string, signal: AbortSignal): Promise<void> {
     for (let pauseMs = 10; pauseMs <= 5000 && !signal.aborted; pauseMs *= 2) {
       try {
-        await this.refresh();
+        await this.refresh(podUid);
       } catch {
         // The engine is away: whoever asks next, or the poll, lists again.
         return;

@@ -201,7 +201,7 @@ export class PodWorker {
       } catch (error) {
         if (signal.aborted) break;
         // The pass did not list what it had started or removed before it failed.
-        this.#context.observed.refresh().catch(() => undefined);
+        this.#relist().catch(() => undefined);
         againMs = backoffDelayMs(failures++, firstPauseMs, longestPauseMs);
         this.#podContext.log.warn("cannot sync a pod; retrying", {
           error: describeError(error),
@@ -338,8 +338,7 @@ export class PodWorker {
 
   /** Lists again where something was done, reads what ended containers left, probes what runs, writes the status. */
   async #look(signal: AbortSignal, changed = true): Promise<void> {
-    const { observed } = this.#context;
-    if (changed) await observed.refresh();
+    if (changed) await this.#relist();
     const pod = this.pod;
     if (pod === undefined) return;
     const observation = this.#podContext.observation();
@@ -358,6 +357,10 @@ export class PodWorker {
     for (const { spec } of running) this.#starts.waitsNoMore(spec.name);
     this.#prober.sync(running, this.#podContext.podIp(pod) ?? "");
     this.#publish(signal);
+  }
+
+  #relist(): Promise<void> {
+    return this.#context.observed.refresh(this.#podContext.identity.uid);
   }
 
   #probeState(container: ObservedContainer): ProbeState {
@@ -495,22 +498,22 @@ export class PodWorker {
     this.#prober.stop();
     await this.#context.devices.release((uid) => uid === this.#podContext.identity.uid);
     if (sandboxes.length === 0) return;
-    await this.#context.observed.refresh();
+    await this.#relist();
     if (pod) {
       await this.#messages.read(pod);
       this.#publish(signal);
     }
     await this.#sandboxes.stop(sandboxes.map(({ id }) => id));
-    await this.#context.observed.refresh();
+    await this.#relist();
   }
 
   async #end(signal: AbortSignal): Promise<void> {
-    const { runtime, addresses, puller, observed } = this.#context;
+    const { runtime, addresses, puller } = this.#context;
     const { uid } = this.#podContext.identity;
     const pod = this.pod;
     this.#podContext.giveUpStarting();
     // What was made since the last list that came through must be ended too.
-    await observed.refresh();
+    await this.#relist();
     const address = pod && !pod.spec.hostNetwork ? this.#podContext.podIp(pod) : undefined;
     const graceOf = (now = this.pod) =>
       now?.metadata.deletionGracePeriodSeconds ?? now?.spec.terminationGracePeriodSeconds;
@@ -533,7 +536,7 @@ export class PodWorker {
     addresses.free(uid);
     this.#context.allocations.free(uid);
     puller.forget(uid);
-    await observed.refresh();
+    await this.#relist();
     this.#done = true;
   }
 }

@@ -475,10 +475,16 @@ class SimRuntime implements ContainerRuntime {
     container.resources = { ...container.resources, ...resources };
   }
 
-  async list(): Promise<{ sandboxes: readonly ObservedSandbox[]; containers: readonly ObservedContainer[] }> {
+  async list(
+    podUids?: readonly string[],
+  ): Promise<{ sandboxes: readonly ObservedSandbox[]; containers: readonly ObservedContainer[] }> {
     await this.#engine.begin("list", 1, 5);
-    const ours = <T extends { readonly cluster: string }>(all: Iterable<T>) =>
-      [...all].filter(({ cluster }) => cluster === this.#cluster);
+    const ours = <T extends Pick<SimContainer, "cluster"> & { config: Pick<ContainerConfig, "pod"> }>(
+      all: Iterable<T>,
+    ) =>
+      [...all].filter(
+        ({ cluster, config }) => cluster === this.#cluster && (podUids?.includes(config.pod.uid) ?? true),
+      );
     return {
       sandboxes: ours(this.#engine.sandboxes.values()).map(({ id, config, state, pid, createdAtMs }) => ({
         id,

@@ -460,28 +460,45 @@ class DockerRuntime implements ContainerRuntime {
     }
   }
 
-  async list(): Promise<{ sandboxes: readonly ObservedSandbox[]; containers: readonly ObservedContainer[] }> {
-    const summaries = await this.#accounts.withoutReaders(await this.#summaries([]));
+  /**
+   * Docker looks up the image of every container that it lists. With the containerd image store that takes milliseconds
+   * each, so a pod's start or exit must not cost a list of the whole node.
+   */
+  async #summariesOf(podUids: readonly string[] | undefined): Promise<Summary[]> {
+    if (podUids === undefined) return this.#accounts.withoutReaders(await this.#summaries([]));
+    return (await Promise.all(podUids.map((uid) => this.#summaries([`${labels.podUid}=${uid}`])))).flat();
+  }
+
+  async list(
+    podUids?: readonly string[],
+  ): Promise<{ sandboxes: readonly ObservedSandbox[]; containers: readonly ObservedContainer[] }> {
+    const summaries = await this.#summariesOf(podUids);
     const inspected = await Promise.all(
       summaries.map(async (summary) => {
         const { Id: id, State: state } = summary;
         const known = this.#inspected.get(`${id} ${state}`);
         if (known) return known;
-        if (this.#unstarted.has(id)) return inspectedFrom(summary);
+        if (state === "created" && this.#unstarted.has(id)) return inspectedFrom(summary);
         if (state === "created") return this.#inspectCreated(summary);
         const fresh = await this.#inspect(id);
         if (fresh && fresh.State.Status === state) this.#inspected.set(`${id} ${state}`, fresh);
         return fresh;
       }),
     );
-    const living = new Set(summaries.map(({ Id: id, State: state }) => `${id} ${state}`));
-    for (const key of this.#inspected.keys()) if (!living.has(key)) this.#inspected.delete(key);
-    for (const id of this.#unstarted) if (!living.has(`${id} created`)) this.#unstarted.delete(id);
+    this.#forgetOtherStates(summaries, podUids === undefined);
     const present = inspected.filter((one) => one !== undefined);
     return {
       sandboxes: present.filter(isSandbox).map(observedSandbox),
       containers: present.filter((one) => !isSandbox(one)).map(observedContainer),
     };
+  }
+
+  /** A list that is not complete says nothing about the containers that it lacks. */
+  #forgetOtherStates(summaries: readonly Summary[], isComplete: boolean): void {
+    const states = new Map(summaries.map(({ Id: id, State: state }) => [id, state]));
+    const hasLeft = (id = "", state = "") => (isComplete || states.has(id)) && states.get(id) !== state;
+    for (const key of this.#inspected.keys()) if (hasLeft(...key.split(" "))) this.#inspected.delete(key);
+    for (const id of this.#unstarted) if (hasLeft(id, "created")) this.#unstarted.delete(id);
   }
 
   /**
