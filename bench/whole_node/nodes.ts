@@ -4,6 +4,7 @@
  */
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
+import { dockerGogc } from "../../src/diagnosis/docker_heap.ts";
 import { must } from "../../test/e2e/support/command.ts";
 import { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
 import {
@@ -38,8 +39,11 @@ export async function withWherryNode(
     await installPrograms(host, ["dockerd"], dockerFrom);
     const [dockerd, wherry] = [join(host.directory, "bin", "dockerd"), wherryPath(host)];
     copyFileSync(executable, wherry);
+    // The daemons inherit the setting that the installer offers.
+    process.env.GOGC = String(dockerGogc);
     containerd = await startContainerd(host);
     await host.startEngine([dockerd, "--containerd", containerd.socket]);
+    delete process.env.GOGC;
     await host.importImage(image);
     await host.startNode({ program: [wherry] });
     await work({ title: `Wherry on Docker ${await versionOf(dockerd)}`, host });

@@ -20,6 +20,8 @@ export interface HostDiagnostics {
   readonly docker: DockerDiagnostics | { readonly problem: string };
   /** The text of /etc/docker/daemon.json; "" when there is none. */
   readonly dockerSettings: string;
+  /** Whether Docker's systemd unit sets GOGC. Absent without systemd. */
+  readonly dockerSetsGogc?: boolean | undefined;
   readonly inotify: { readonly used: number; readonly limit: number } | undefined;
   /** Systemd units that are there but do not start with the machine, and those that do; undefined: no systemd. */
   readonly units: Readonly<Record<"wherry" | "docker", "enabled" | "disabled" | "absent">> | undefined;

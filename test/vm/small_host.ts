@@ -106,6 +106,8 @@ try {
   await loadDatabaseImages(new Docker({ socketPath: await vm.forward("/var/run/docker.sock") }));
   await installNode(vm, {}, { appliesFixes: true });
   match(await vm.run("cat /sys/kernel/mm/transparent_hugepage/enabled"), /\[madvise\]/);
+  for (const daemon of ["dockerd", "containerd"])
+    match(await vm.run(`cat /proc/$(pgrep -x ${daemon})/environ`), /GOGC=/, daemon);
   await vm.run(`sed -n 's/.*token: "\\?\\([^"]*\\).*/\\1/p' /var/lib/wherry/kubeconfig.yaml >/root/token`);
   await report("the node is ready");
   await deployDatabase();

@@ -319,3 +319,21 @@ test("doctor --before-install --fix applies the host's fixes, and judges the hos
   expect(await fix({})).toEqual({ code: 0, ran: ["apt-get install -y nftables", expect.stringContaining("madvise")] });
   expect((await fix({ missingPrograms: ["nft"] })).code).toBe(1);
 });
+
+test("doctor --before-install offers a smaller heap for Docker, and restarts it only if no container runs", async () => {
+  const fixes = async (runningContainers: number, dockerSetsGogc: boolean | undefined) => {
+    const ran: string[] = [];
+    const machine = {
+      inspect: async () => ({ ...well, dockerSetsGogc, docker: { ...well.docker, runningContainers } }),
+      run: async (line: string) => {
+        ran.push(line);
+        return 0;
+      },
+    };
+    await wherry(["doctor", "--before-install", "--fix", "--yes"], situation({}, { machine }));
+    return ran;
+  };
+  expect(await fixes(0, false)).toEqual([expect.stringMatching(/GOGC=25.*try-restart/)]);
+  expect(await fixes(1, false)).toEqual([expect.not.stringContaining("try-restart")]);
+  expect([await fixes(0, true), await fixes(0, undefined)]).toEqual([[], []]);
+});

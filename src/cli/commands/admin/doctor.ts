@@ -1,6 +1,7 @@
 import { Command, Option } from "@commander-js/extra-typings";
 import { closedRouteFindings } from "../../../diagnosis/closed_routes.ts";
 import { type ClusterSnapshot, clusterFindings, sharedPorts } from "../../../diagnosis/cluster_findings.ts";
+import { dockerHeapFindings } from "../../../diagnosis/docker_heap.ts";
 import { type Finding, severities } from "../../../diagnosis/finding.ts";
 import { isPodFinding } from "../../../diagnosis/health_findings.ts";
 import { beforeInstallFindings, hostFindings } from "../../../diagnosis/host_findings.ts";
@@ -93,7 +94,11 @@ async function checkBeforeInstall(
   const check = async () => {
     const hostInfo = await inspect(cli, dataDir, dockerHost);
     const isThere = await cli.env.disk.exists(dataDir);
-    return bySeverity([...hostFindings(hostInfo), ...(isThere ? [] : beforeInstallFindings(hostInfo))]);
+    return bySeverity([
+      ...hostFindings(hostInfo),
+      ...dockerHeapFindings(hostInfo),
+      ...(isThere ? [] : beforeInstallFindings(hostInfo)),
+    ]);
   };
   let found = await check();
   for (const finding of found) await cli.print(`\n${findingText(finding, textWidth(cli.env.terminal))}`);

@@ -36,6 +36,7 @@ export const realHostInspector: HostInspector = {
       clockSynchronised,
       docker,
       dockerSettings: settings,
+      dockerSetsGogc: await dockerSetsGogc(),
       ...sockets,
       units: inspectUnits(),
       routes: parseRoutes(routes),
@@ -127,6 +128,12 @@ async function synchronised(): Promise<boolean | undefined> {
     stdout: "",
   }));
   return code === 0 && stdout.trim() !== "" ? stdout.trim() === "yes" : undefined;
+}
+
+async function dockerSetsGogc(): Promise<boolean | undefined> {
+  if (!existsSync("/run/systemd/system")) return undefined;
+  const shown = await run("systemctl", ["show", "-p", "Environment", "docker"]).catch(() => undefined);
+  return shown?.code === 0 ? /\bGOGC=/.test(shown.stdout) : undefined;
 }
 
 function inspectUnits(): HostDiagnostics["units"] {
