@@ -179,3 +179,17 @@ test("no example is of a kind that is not served", () => {
       .filter((file) => !served.has(file)),
   ).toEqual([]);
 });
+
+test.each([
+  ["devicetaintrules", { taint: { key: "a", effect: "NoExecute" } }, "this rule has no effect"],
+  ["csidrivers", { nodeAllocatableUpdatePeriodSeconds: 60 }, "nodeAllocatableUpdatePeriodSeconds has no effect"],
+])("a setting of %s that Wherry does not implement returns a warning", async (plural, spec, text) => {
+  const cluster = await TestCluster.started();
+  const { warnings } = await cluster.send(
+    "create",
+    plural,
+    { namespace: undefined },
+    { metadata: { name: "a" }, spec },
+  );
+  expect(warnings?.join()).toContain(text);
+});

@@ -9,7 +9,14 @@ export interface RestorableObject {
 }
 
 /** Resources that the cluster generates itself, or that were valid only when they were written. */
-const passing = new Set(["events", "endpointslices", "leases", "controllerrevisions", "podmetrics"]);
+const passing = new Set([
+  "events",
+  "endpointslices",
+  "leases",
+  "controllerrevisions",
+  "podmetrics",
+  "podcertificaterequests",
+]);
 const defaultObjects: Readonly<Record<string, string>> = { serviceaccounts: "default", configmaps: "kube-root-ca.crt" };
 /** Dependencies are created first, and objects that restrict others last. */
 const first = ["namespaces", "serviceaccounts", "secrets", "configmaps", "persistentvolumeclaims", "services"];

@@ -8,8 +8,10 @@ import { allKinds } from "../kinds/all.ts";
 import { KindRegistry } from "../kinds/registry.ts";
 import { type CertificateAuthority, runCertificateSigning } from "./access/certificate_signing.ts";
 import { runClusterRoleAggregation } from "./access/cluster_role_aggregation.ts";
+import { runPodCertificateCleaner } from "./access/pod_certificate_cleaner.ts";
 import { runServiceAccountController } from "./access/service_account.ts";
 import { type IssueSecretToken, runTokenSecrets } from "./access/token_secrets.ts";
+import { runTrustBundlePublisher } from "./access/trust_bundle_publisher.ts";
 import { runAutoscalerController } from "./autoscaling/horizontal_pod_autoscaler.ts";
 import type { ReadExtension } from "./autoscaling/metrics.ts";
 import type { ControlContext, DeletionHooks } from "./context.ts";
@@ -18,6 +20,7 @@ import { runStaleDisruptionController } from "./disruption/stale_disruption.ts";
 import { type ApiServiceContext, runApiServiceController } from "./extensions/api_service.ts";
 import { runCustomResourceDefinitions } from "./extensions/custom_resource_definitions.ts";
 import { runFlowControlController } from "./extensions/flow_control.ts";
+import { runStorageMigrations } from "./extensions/storage_migration.ts";
 import { type CertificateOptions, runCertificates } from "./ingress/certificates.ts";
 import { HttpPorts } from "./ingress/http_ports.ts";
 import { runIngressController } from "./ingress/ingress_controller.ts";
@@ -166,6 +169,9 @@ function startAllOthers(
     runClusterRoleAggregation(context, signal),
     runTokenSecrets(context, signal),
     runCertificateSigning(context, signal),
+    runTrustBundlePublisher(context, signal),
+    runPodCertificateCleaner(context, signal),
+    runStorageMigrations(context, signal),
     ...(context.localStorage
       ? [runLocalPathController(context, signal), runReplicatedClassController(context, signal)]
       : []),

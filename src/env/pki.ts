@@ -43,6 +43,12 @@ export interface RequestedNames {
   readonly otherNames: readonly string[];
 }
 
+/** A new private key (PKCS#8), and a DER-encoded PKCS#10 request that contains only its public key. */
+export interface StubRequest {
+  readonly privateKeyPem: string;
+  readonly requestBase64: string;
+}
+
 export interface SigningOptions {
   readonly usages: readonly ("server" | "client")[];
   /** For keys of RSA, besides signatures. */
@@ -66,6 +72,8 @@ export interface Pki {
   inspect(certificatePem: string): Promise<CertificateInfo>;
   /** A new key, and a request for a certificate of these names by which another authority can be asked. Both PEM. */
   createRequest(dnsNames: readonly string[]): Promise<{ readonly requestPem: string; readonly privateKeyPem: string }>;
+  /** For a PodCertificateRequest. `keyType` is that of a `podCertificate` projection, such as "ED25519". */
+  createStubRequest(keyType: string): Promise<StubRequest>;
   /** Rejects when the request cannot be read, or is not signed by the key that it is for. */
   readRequest(requestPem: string): Promise<RequestedNames>;
   /** A certificate for the subject, the names and the key of a request that was read before. PEM. */

@@ -1,4 +1,5 @@
 /** Runs a kubelet on a simulated host with a small in-memory API, in virtual time. */
+
 import { Client } from "../client/client.ts";
 import { Informer } from "../client/informer.ts";
 import type { HttpClient } from "../env/http.ts";
@@ -14,6 +15,7 @@ import type { DeepReadonly } from "../kinds/schema.ts";
 import { VirtualClock } from "../sim/clock.ts";
 import { SimDialer, SimPodFiles, SimPower, simHostInfo } from "../sim/devices/host.ts";
 import { SimDiskStats, SimKernelFiles } from "../sim/devices/kernel_files.ts";
+import { SimulatedPki } from "../sim/devices/pki.ts";
 import { SimPlugins } from "../sim/devices/plugins.ts";
 import { SimPodNetwork } from "../sim/devices/pod_network.ts";
 import { SimDocker } from "../sim/devices/runtime.ts";
@@ -34,6 +36,7 @@ export class NodeInTest {
   /** The machine's own. */
   resolvConf = simHostInfo.resolvConf;
   readonly plugins = new SimPlugins(this.clock);
+  readonly pki = new SimulatedPki(this.clock);
   readonly dialer = new SimDialer();
   readonly kernelFiles: SimKernelFiles;
   readonly diskStats = new SimDiskStats();
@@ -93,6 +96,7 @@ export class NodeInTest {
       http: { fetch: (url, options) => this.fetch(url, options) },
       dialer: this.dialer,
       files: this.files,
+      pki: this.pki,
       plugins: this.plugins,
       hostInfo: simHostInfo,
       resolvConf: async () => this.resolvConf,

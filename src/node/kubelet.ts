@@ -9,6 +9,7 @@ import type { Informer } from "../client/informer.ts";
 import { type Clock, sleep } from "../env/clock.ts";
 import type { HttpClient } from "../env/http.ts";
 import { describeError, type Log } from "../env/log.ts";
+import type { Pki } from "../env/pki.ts";
 import type { Random } from "../env/random.ts";
 import { isMirrorPod } from "../kinds/core/pod/admission.ts";
 import type { Pod } from "../kinds/core/pod.ts";
@@ -85,6 +86,7 @@ export interface KubeletOptions {
   readonly http: HttpClient;
   readonly dialer: Dialer;
   readonly files: PodFiles;
+  readonly pki: Pick<Pki, "createStubRequest">;
   readonly plugins: PluginLink;
   /** Built-in CSI drivers. */
   readonly storagePlugins?: readonly StoragePlugin[];
@@ -272,6 +274,7 @@ class NodeKubelet implements Kubelet {
       addresses: new IpAllocator(options.podCidr, () => this.#observed.addresses()),
       puller: new ImagePuller(ownImages.follow(runtime), clock, this.images),
       files: options.files,
+      pki: options.pki,
       storage,
       unpackedImages: new UnpackedImages(options.files, runtime, this.#directory.images),
       devices,

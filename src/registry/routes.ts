@@ -154,7 +154,7 @@ export const routes: readonly Route[] = [
   ]),
   ...group("kubelet", "Kubernetes", [
     ["GET /healthz", "servers", "`get` on `nodes/healthz`", "Health"],
-    ["GET /configz", "servers", nodeProxy, "The kubelet's settings"],
+    ["GET /configz", "servers", "`get` on `nodes/configz`", "The kubelet's settings"],
     ["GET /pods", "servers", "`get` on `nodes/pods`", "The node's pods"],
     ["GET /stats/summary", "servers", "`get` on `nodes/stats`", "Usage"],
     ["GET /metrics", "servers", "`get` on `nodes/metrics`", "Metrics"],

@@ -1,8 +1,9 @@
 import { builtInSigners } from "../../kinds/certificates/certificate_signing_request.ts";
+import { forbiddenValue, invalid } from "../../kinds/meta/status_error.ts";
 import { isRecord } from "../../lib/record.ts";
 import { type Authorizer, forbiddenObject } from "../authorization.ts";
 import type { Identity } from "../core.ts";
-import { equalJson, type Fields } from "../registry/object.ts";
+import { type ApiObject, equalJson, type Fields, type StoredObject } from "../registry/object.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 
 const group = "certificates.k8s.io";
@@ -34,8 +35,41 @@ export class CertificateRequests implements AdmissionPlugin {
       else spec[field] = value;
   }
 
-  validate({ kind, operation, subresource, name, identity, object, old }: AdmissionRequest): void {
-    if (kind.group !== group || kind.plural !== "certificatesigningrequests") return;
+  validate(request: AdmissionRequest): void {
+    const { group: requested, plural } = request.kind;
+    if (requested !== group) return;
+    if (plural === "certificatesigningrequests") this.#validateSigningRequest(request);
+    else if (plural === "clustertrustbundles") this.#validateBundle(request);
+    else if (plural === "podcertificaterequests") this.#validatePodRequest(request);
+  }
+
+  /** Writing a signer's bundle needs the verb `attest` on that signer. The garbage collector's changes are exempt. */
+  #validateBundle({ kind, name, identity, object, old }: AdmissionRequest): void {
+    const signer = signerOf(object);
+    if (object === undefined || signer === "" || this.#may(identity, "attest", signer)) return;
+    const content = ({ spec, metadata }: ApiObject | StoredObject) => [
+      spec,
+      metadata.labels ?? {},
+      metadata.annotations ?? {},
+    ];
+    if (old !== undefined && equalJson(content(object), content(old))) return;
+    throw forbiddenObject(
+      { group, resource: kind.plural },
+      name,
+      `user not permitted to attest for signerName ${JSON.stringify(signer)}`,
+    );
+  }
+
+  /** Deciding a request needs the verb `sign`. Kubernetes reports this as a validation error, not as 403. */
+  #validatePodRequest({ kind, name, subresource, identity, object, old }: AdmissionRequest): void {
+    const signer = signerOf(old);
+    if (subresource !== "status" || equalJson(object?.status, old?.status) || this.#may(identity, "sign", signer))
+      return;
+    const why = `User ${JSON.stringify(identity.name)} is not permitted to "sign" for signer ${JSON.stringify(signer)}`;
+    throw invalid(kind, name, [forbiddenValue("spec.signerName", why)]);
+  }
+
+  #validateSigningRequest({ kind, operation, subresource, name, identity, object, old }: AdmissionRequest): void {
     if (operation === "CREATE" && signerOf(object) === builtInSigners.client && asksForMasters(object))
       throw forbiddenObject(
         { group, resource: kind.plural },

@@ -120,6 +120,11 @@ function newPodProblem(quoted: string, node: string, pod: DeepReadonly<Pod>): st
   if (spec.serviceAccountName) return `node ${quoted} can not create pods that reference a service account`;
   if (secrets.size > 0) return `node ${quoted} can not create pods that reference secrets`;
   if (configMaps.size > 0) return `node ${quoted} can not create pods that reference configmaps`;
+  const sources = (spec.volumes ?? []).flatMap(({ projected }) => projected?.sources ?? []);
+  if (sources.some((source) => source.clusterTrustBundle))
+    return `node ${quoted} can not create pods that reference clustertrustbundles`;
+  if (sources.some((source) => source.podCertificate))
+    return `node ${quoted} can not create pods that reference podcertificates`;
   return claims.size > 0 ? `node ${quoted} can not create pods that reference persistentvolumeclaims` : undefined;
 }
 

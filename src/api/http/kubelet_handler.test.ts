@@ -37,6 +37,8 @@ test("each path wants its right to the node, and who is nobody is not let in", a
   expect(await ask("/metrics/cadvisor?a=b", "get-nodes/metrics")).toBe("200 GET /metrics/cadvisor?a=b");
   expect(await ask("/stats/summary", "get-nodes/stats")).toBe("200 GET /stats/summary");
   expect(await ask("/healthz", "get-nodes/healthz")).toBe("200 GET /healthz");
+  expect(await ask("/configz", "get-nodes/configz")).toBe("200 GET /configz");
+  expect(await ask("/configz", "get-nodes/proxy")).toBe("200 GET /configz");
   expect(await ask("/pods", "get-nodes/proxy")).toBe("200 GET /pods");
   expect(await ask("/metrics")).toBe("401 Unauthorized");
   expect(await ask("/metrics", "wrong")).toBe("401 Unauthorized");

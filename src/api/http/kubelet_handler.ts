@@ -22,6 +22,7 @@ const subresources: readonly (readonly [path: RegExp, subresources: readonly str
   [/^\/metrics(\/|$)/, ["metrics"]],
   [/^\/stats(\/|$)/, ["stats"]],
   [/^\/healthz(\/|$)/, ["healthz", "proxy"]],
+  [/^\/configz$/, ["configz", "proxy"]],
   [/^\/pods\/?$/, ["pods", "proxy"]],
 ];
 

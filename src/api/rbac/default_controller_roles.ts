@@ -219,6 +219,12 @@ const rules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on("update", "", "pods/finalizers"),
     eventsRule,
   ],
+  podcertificaterequestcleaner: [on(`${read} delete`, "certificates.k8s.io", "podcertificaterequests")],
+  "kube-apiserver-serving-clustertrustbundle-publisher": [
+    onNamed("attest", "certificates.k8s.io", "signers", "kubernetes.io/kube-apiserver-serving"),
+    on("create update delete list watch", "certificates.k8s.io", "clustertrustbundles"),
+    eventsRule,
+  ],
   "ttl-after-finished-controller": [on(`${read} delete`, "batch", "jobs"), eventsRule],
   "ttl-controller": [on("update patch list watch", "", "nodes"), eventsRule],
   "validatingadmissionpolicy-status-controller": [

@@ -148,6 +148,7 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
     onNamed("approve", signers, "signers", kubeletSigner),
   ],
   "system:service-account-issuer-discovery": [paths("get", issuerPaths)],
+  "system:cluster-trust-bundle-discovery": [on(read, "certificates.k8s.io", "clustertrustbundles")],
   "system:kubelet-api-admin": [
     on(read, "", "nodes"),
     on("proxy", "", "nodes"),
@@ -182,6 +183,7 @@ const clusterRules: Readonly<Record<string, readonly RuleSpec[]>> = {
     on(readWrite, "*", "*"),
     on("escalate", rbacGroup, "clusterroles"),
     on("approve sign", signers, "signers"),
+    onNamed("attest", signers, "signers", "kubernetes.io/kube-apiserver-serving"),
   ],
 };
 
@@ -252,6 +254,7 @@ export function defaultClusterRoleBindings(): ClusterRoleBinding[] {
     // What nodes may do is decided by node_authorizer.ts.
     ["system:node", []],
     ["system:service-account-issuer-discovery", [group("system:serviceaccounts")]],
+    ["system:cluster-trust-bundle-discovery", [group("system:serviceaccounts")]],
     ["wherry:servers", [group("system:wherry:servers")]],
     ["wherry:local-path", [user("system:wherry:local-path")]],
     ["wherry:controllers", [user("system:kube-controller-manager")]],

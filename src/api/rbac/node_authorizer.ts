@@ -82,6 +82,16 @@ export class NodeAuthorizer implements Authorizer {
       case "storage.k8s.io/volumeattachments":
         // The kubelet polls for an attachment that does not exist yet, and expects 404.
         return (this.#index.nodeOfAttachment(name) ?? node) === node ? allowed : unrelated(node);
+      case "certificates.k8s.io/podcertificaterequests":
+        // PodCertificateRestriction checks a new request.
+        if (verb === "create") return allowed;
+        if (verb === "get")
+          return this.#index.nodeOfCertificateRequest(attributes.namespace ?? "", name) === node
+            ? allowed
+            : unrelated(node);
+        return selectsNode(attributes.fieldSelector ?? "", node)
+          ? allowed
+          : refuse("can only list/watch podcertificaterequests with nodeName field selector");
       case "resource.k8s.io/resourceclaims":
         // Wherry's kubelet does not prepare ResourceClaims.
         return unrelated(node);

@@ -61,6 +61,8 @@ export class NodeIndex implements Follower {
   readonly #audiences = new Map<string, ReadonlySet<string>>();
   /** The node of each VolumeAttachment. */
   readonly #attachments = new Map<string, string>();
+  /** The node of each PodCertificateRequest, by "NAMESPACE/NAME". */
+  readonly #certificateRequests = new Map<string, string>();
 
   set(object: StoredObject): void {
     const { kind, metadata, spec } = object as StoredObject & Readonly<Fields>;
@@ -80,6 +82,10 @@ export class NodeIndex implements Follower {
     }
     const key = `${namespace}/${name}`;
     const node = text(spec, "nodeName");
+    if (kind === "PodCertificateRequest") {
+      this.#certificateRequests.set(key, node);
+      return;
+    }
     const known = this.#pods.get(key);
     // Nearly every change is one of the status.
     if (known?.uid === uid && known.generation === generation && known.node === node) return;
@@ -110,6 +116,8 @@ export class NodeIndex implements Follower {
     if (kind === "PersistentVolume") this.#volumes.delete(metadata.name);
     else if (kind === "CSIDriver") this.#audiences.delete(metadata.name);
     else if (kind === "VolumeAttachment") this.#attachments.delete(metadata.name);
+    else if (kind === "PodCertificateRequest")
+      this.#certificateRequests.delete(`${metadata.namespace}/${metadata.name}`);
     else this.#forget(`${metadata.namespace ?? ""}/${metadata.name}`);
   }
 
@@ -124,6 +132,10 @@ export class NodeIndex implements Follower {
 
   nodeOf(namespace: string, pod: string): string | undefined {
     return this.#pods.get(`${namespace}/${pod}`)?.node;
+  }
+
+  nodeOfCertificateRequest(namespace: string, name: string): string | undefined {
+    return this.#certificateRequests.get(`${namespace}/${name}`);
   }
 
   nodeOfAttachment(name: string): string | undefined {
@@ -188,6 +200,7 @@ export function watchNodes(options: FollowOptions): WatchedNodes {
     { group: "", plural: "persistentvolumes" },
     { group: "storage.k8s.io", plural: "csidrivers" },
     { group: "storage.k8s.io", plural: "volumeattachments" },
+    { group: "certificates.k8s.io", plural: "podcertificaterequests" },
   ];
   const followed = new ObjectFollower(options, resources, index);
   return { index, loaded: followed.loaded, stop: () => followed.stop() };

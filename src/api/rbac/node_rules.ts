@@ -27,4 +27,6 @@ export const nodeRules: readonly RuleSpec[] = [
   on("get", "resource.k8s.io", "resourceclaims"),
   on("deletecollection", "resource.k8s.io", "resourceslices"),
   on("get", "", "serviceaccounts"),
+  on(read, "certificates.k8s.io", "clustertrustbundles"),
+  on(`create ${read}`, "certificates.k8s.io", "podcertificaterequests"),
 ];

@@ -13,6 +13,7 @@ import type { AdmissionPlugin } from "../admission/admission.ts";
 import { CertificateRequests } from "../admission/certificate_requests.ts";
 import { NodeRestriction } from "../admission/node_restriction.ts";
 import { standardPlugins } from "../admission/plugins.ts";
+import { PodCertificateRestriction } from "../admission/pod_certificate_restriction.ts";
 import {
   type Authentication,
   type AuthenticationOptions,
@@ -127,6 +128,7 @@ export function createApiCore(options: ApiCoreOptions): RunningApiCore {
       new RoleEscalation(authorizer, roles.index),
       new CertificateRequests(authorizer),
       new NodeRestriction(nodes.index, authorizer),
+      new PodCertificateRestriction(storage, authorizer),
       ...(nodeRules ? [nodeRules.admission] : []),
     ]),
     hub,

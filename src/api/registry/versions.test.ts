@@ -4,7 +4,7 @@ import { ObjectMeta } from "../../kinds/meta/meta.ts";
 import { StatusError } from "../../kinds/meta/status_error.ts";
 import { KindRegistry } from "../../kinds/registry.ts";
 import { type Infer, message, optional, string } from "../../kinds/schema.ts";
-import { rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
+import { admin, rejectionOf, TestCluster, valueAt } from "./cluster.test_support.ts";
 
 const core = { resource: { group: "", version: "v1", plural: "events" } };
 const newer = { resource: { group: "events.k8s.io", version: "v1", plural: "events" } };
@@ -276,4 +276,31 @@ describe("a kind whose conversion takes time", () => {
     await after.update("events", "a", await after.get("events", "a", at("v1")), at("v1"));
     expect(before.store.writes).toBe(writes + 1);
   });
+});
+
+test("a mutating policy that is written as v1 is stored as v1beta1, which earlier releases read", async () => {
+  const cluster = await TestCluster.started();
+  const [group, plural] = ["admissionregistration.k8s.io", "mutatingadmissionpolicies"];
+  const create = (expression: string) => {
+    const resourceRules = [{ operations: ["CREATE"], apiGroups: [""], apiVersions: ["v1"], resources: ["configmaps"] }];
+    const mutations = [{ patchType: "ApplyConfiguration", applyConfiguration: { expression } }];
+    const spec = { matchConstraints: { resourceRules }, reinvocationPolicy: "Never", mutations };
+    const body = { metadata: { name: "p" }, spec };
+    return cluster.core.call({
+      identity: admin,
+      verb: "create",
+      resource: { group, version: "v1", plural },
+      query: {},
+      body,
+    });
+  };
+  await expect(create("Object{")).rejects.toMatchObject({ code: 422 });
+  const { object } = await create("Object{data: {'a': 'b'}}");
+  expect(object).toMatchObject({ apiVersion: `${group}/v1` });
+  const { kvs } = await cluster.store.range({ key: new TextEncoder().encode(`/registry/${group}/${plural}/p`) });
+  expect(JSON.parse(new TextDecoder().decode(kvs[0]?.value.subarray(1))).apiVersion).toBe(`${group}/v1beta1`);
+  const body = { metadata: { name: "p" }, spec: { policyName: "p" } };
+  const resource = { group, version: "v1", plural: "mutatingadmissionpolicybindings" };
+  await cluster.core.call({ identity: admin, verb: "create", resource, query: {}, body });
+  expect(await cluster.create("configmaps", { metadata: { name: "c" } })).toMatchObject({ data: { a: "b" } });
 });

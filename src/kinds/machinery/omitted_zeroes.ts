@@ -91,6 +91,7 @@ const plain: Readonly<Record<string, string>> = {
 /** Optional strings that are pointers, or that JSON always has. */
 const pointers: Readonly<Record<string, string>> = {
   "io.k8s.api.admissionregistration.v1.MatchResources": "matchPolicy",
+  "io.k8s.api.admissionregistration.v1.MutatingAdmissionPolicySpec": "failurePolicy",
   "io.k8s.api.admissionregistration.v1.MutatingWebhook": "failurePolicy matchPolicy reinvocationPolicy",
   "io.k8s.api.admissionregistration.v1.NamedRuleWithOperations": "scope",
   "io.k8s.api.admissionregistration.v1.ParamRef": "parameterNotFoundAction",
@@ -179,6 +180,7 @@ const pointers: Readonly<Record<string, string>> = {
   "io.k8s.api.resource.v1.ResourceSliceSpec": "nodeName partitionTypeAttribute",
   "io.k8s.api.scheduling.v1.PriorityClass": "preemptionPolicy",
   "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupResourceClaim": "resourceClaimName resourceClaimTemplateName",
+  "io.k8s.api.resource.v1.DeviceTaintSelector": "device driver pool",
   "io.k8s.api.storage.v1.CSIDriverSpec": "fsGroupPolicy",
   "io.k8s.api.storage.v1.StorageClass": "reclaimPolicy volumeBindingMode",
   "io.k8s.api.storage.v1.StorageHealthCondition": "accessMode volumeMode",

@@ -155,4 +155,11 @@ export const csiDriverKind = defineKind<typeof CSIDriver>({
     );
     return errors;
   },
+  warnings: ({ spec }) =>
+    spec.nodeAllocatableUpdatePeriodSeconds === undefined
+      ? []
+      : [
+          "spec.nodeAllocatableUpdatePeriodSeconds has no effect, because Wherry reads a driver's volume limit only " +
+            "when the driver registers. Restart the driver to update the limit",
+        ],
 });

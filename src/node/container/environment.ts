@@ -20,6 +20,11 @@ export class ConfigError extends Error {
   override readonly name = "ConfigError";
 }
 
+/** The files of a `clusterTrustBundle` or `podCertificate` projection, or why it has none. */
+export type CertificateFiles =
+  | { readonly files: readonly { readonly path: string; readonly text: string }[] }
+  | { readonly problem: string };
+
 export interface EnvironmentSources {
   readonly pod: Observed<Pod>;
   /** Undefined where the cluster has none of that name in the pod's namespace. */
@@ -27,6 +32,8 @@ export interface EnvironmentSources {
   secret(name: string): Observed<Secret> | undefined;
   /** Of the pod's ServiceAccount, for a volume. */
   token(projection: TokenProjection): string;
+  /** By `sourceKey`. */
+  readonly certificates?: ReadonlyMap<string, CertificateFiles>;
   /** `kubernetes` of the namespace default, and those of the pod's own if it wants to know of them. */
   readonly services: readonly Observed<Service>[];
   readonly podIp: string;

@@ -12,6 +12,7 @@ import type { DeepReadonly } from "../../kinds/schema.ts";
 import { type AnyContainer, ConfigError, type EnvironmentSources } from "../container/environment.ts";
 import type { Mount } from "../container/runtime.ts";
 import { terminationFile } from "../container/termination_messages.ts";
+import { CertificateSources } from "../volumes/certificate_sources.ts";
 import { refuseHeldPaths } from "../volumes/path_holds.ts";
 import type { MountedStorage } from "../volumes/pod_storage.ts";
 import {
@@ -50,18 +51,19 @@ function makings(
   { metadata, spec }: Observed<Pod>,
   podIp: string,
   volumes: readonly AnyVolume[],
-  { configMap, secret, token }: EnvironmentSources,
+  { configMap, secret, token, certificates = new Map() }: EnvironmentSources,
 ): readonly unknown[] {
   const { configMaps, secrets } = volumeReferences(volumes);
   const objects = [...configMaps.map(configMap), ...secrets.map(secret)];
   const versions = objects.map((object) => [object?.metadata.uid, object?.metadata.resourceVersion]);
   const tokens = tokenProjections(volumes).map(token);
-  return [podIp, metadata.labels, metadata.annotations, spec, versions, tokens];
+  return [podIp, metadata.labels, metadata.annotations, spec, versions, tokens, [...certificates.values()]];
 }
 
 export class PodDirectory {
   readonly #podContext: PodContext;
   readonly #tokens: PodTokens;
+  readonly #certificates: CertificateSources;
   #prepared: Promise<PreparedVolumes> | undefined;
   #reloading: Promise<EnvironmentSources> | undefined;
   /** True once the API has shown that none of the pod's host paths is held. */
@@ -78,6 +80,7 @@ export class PodDirectory {
   constructor(podContext: PodContext) {
     this.#podContext = podContext;
     this.#tokens = new PodTokens(podContext);
+    this.#certificates = new CertificateSources(podContext);
   }
 
   /** A new sandbox is a new address, and sees what the objects say then. */
@@ -107,7 +110,8 @@ export class PodDirectory {
     // This comes before the volumes, because a host path that is missing would be created empty.
     await (this.#hasCheckedPaths ? this.checkHolds(pod) : refuseHeldPaths(context.client, files, pod));
     this.#hasCheckedPaths = true;
-    const sources = await readSources(context, pod, podIp, (of) => this.#tokens.fetch(of));
+    const certificates = await this.#certificates.prepare(pod);
+    const sources = { ...(await readSources(context, pod, podIp, (of) => this.#tokens.fetch(of))), certificates };
     const readAtMs = context.clock.monotonicMs();
     const volumeStorage = new Map<string, MountedStorage>();
     const resolver = resolvConf(pod, dns, await context.nodeResolvConf());
@@ -165,8 +169,9 @@ export class PodDirectory {
   }
 
   /** Writes the volumes that show API objects, if those changed. A volume whose source is gone keeps its files. */
-  async #update(pod: Observed<Pod>, podIp: string, sources: EnvironmentSources): Promise<void> {
+  async #update(pod: Observed<Pod>, podIp: string, objects: EnvironmentSources): Promise<void> {
     const { context, root } = this.#podContext;
+    const sources = { ...objects, certificates: await this.#certificates.sync(pod) };
     const shown = mountedVolumes(pod).filter(isFromApi);
     const madeOf = makings(pod, podIp, shown, sources);
     if (sameValue(madeOf, this.#madeOf)) return;

@@ -7,6 +7,7 @@ import type { Client } from "../../client/client.ts";
 import type { EventRecorder } from "../../client/events.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Log } from "../../env/log.ts";
+import type { Pki } from "../../env/pki.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { AttachGate } from "../container/attach_gate.ts";
@@ -47,6 +48,7 @@ export interface WorkerContext extends SourcesOptions {
   readonly addresses: IpAllocator;
   readonly puller: ImagePuller;
   readonly files: PodFiles;
+  readonly pki: Pick<Pki, "createStubRequest">;
   readonly storage: PodStorage;
   readonly unpackedImages: UnpackedImages;
   readonly devices: NodeDevices;

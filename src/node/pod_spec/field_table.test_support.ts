@@ -269,7 +269,7 @@ const volumes: Handling[] = [
     mounted,
   ),
   ...["clusterTrustBundle", "podCertificate"].map((name) =>
-    stops(`${projected}.${name}`, {}, /is not supported/, mounted),
+    elsewhere(`${projected}.${name}`, "node/volumes", "kinds/meta/label_selector.ts"),
   ),
   ...each("volumes.emptyDir", {}, { medium: "Memory" }, mounted),
   ...each("volumes.emptyDir", { medium: "Memory" }, { sizeLimit: "1Mi" }, mounted),

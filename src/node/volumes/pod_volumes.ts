@@ -60,6 +60,9 @@ export function volumeReferences(volumes: readonly AnyVolume[]): { configMaps: s
   return { configMaps: [...configMaps], secrets: [...secrets] };
 }
 
+/** Identifies one source of a projected volume within its pod. */
+export const sourceKey = (volume: string, index: number): string => `${volume}/${index}`;
+
 const noConfigKey = "configmap references non-existent config key";
 const noSecretKey = "references non-existent secret key";
 
@@ -127,12 +130,12 @@ function downwardFiles(
 function gathered<Source>(
   volume: string,
   sources: readonly Source[],
-  filesOf: (source: Source) => PodFile[],
+  filesOf: (source: Source, index: number) => PodFile[],
 ): PodFile[] {
   const problems: string[] = [];
-  const files = sources.flatMap((source) => {
+  const files = sources.flatMap((source, index) => {
     try {
-      return filesOf(source);
+      return filesOf(source, index);
     } catch (error) {
       if (!(error instanceof VolumeError)) throw error;
       problems.push(error.problem);
@@ -175,7 +178,7 @@ function contentOf(volume: AnyVolume, sources: EnvironmentSources): PodFile[] | 
     return downwardFiles(volume.downwardAPI.items, volume.downwardAPI.defaultMode ?? 0o644, sources, volume.name);
   if (volume.projected) {
     const mode = volume.projected.defaultMode ?? 0o644;
-    return gathered(volume.name, volume.projected.sources ?? [], (source) => {
+    return gathered(volume.name, volume.projected.sources ?? [], (source, index) => {
       const { configMap, secret, downwardAPI, serviceAccountToken } = source;
       if (configMap)
         return pick(
@@ -196,19 +199,30 @@ function contentOf(volume: AnyVolume, sources: EnvironmentSources): PodFile[] | 
           volume.name,
         );
       if (downwardAPI) return downwardFiles(downwardAPI.items, mode, sources, volume.name);
-      if (serviceAccountToken) {
-        const { path } = serviceAccountToken;
-        const content = encoder.encode(sources.token(serviceAccountToken));
-        const owner = onlyUserOf(sources.pod);
-        // Where it is known who must read it, nobody else may.
-        const isKnown = owner !== undefined || fsGroupOf(sources.pod) !== undefined;
-        return [{ path, content, mode: isKnown ? 0o600 : mode, ...(owner === undefined ? {} : { owner }) }];
+      if (serviceAccountToken)
+        return [credentialFile(sources.pod, serviceAccountToken.path, sources.token(serviceAccountToken), mode)];
+      const certificates = sources.certificates?.get(sourceKey(volume.name, index));
+      if (certificates !== undefined) {
+        if ("problem" in certificates) throw new VolumeError(volume.name, certificates.problem);
+        return certificates.files.map(({ path, text }) => credentialFile(sources.pod, path, text, mode));
       }
       const kind = Object.keys(source)[0] ?? "empty";
       throw new VolumeError(volume.name, `projected source ${kind} is not supported yet (namespace ${namespace})`);
     });
   }
   return undefined;
+}
+
+/** If the pod's user or group is known, no other user may read the file. */
+function credentialFile(pod: Observed<Pod>, path: string, text: string, mode: number): PodFile {
+  const owner = onlyUserOf(pod);
+  const isKnown = owner !== undefined || fsGroupOf(pod) !== undefined;
+  return {
+    path,
+    content: encoder.encode(text),
+    mode: isKnown ? 0o600 : mode,
+    ...(owner === undefined ? {} : { owner }),
+  };
 }
 
 /** As whom all containers run; undefined if they differ, or if an image says it. */

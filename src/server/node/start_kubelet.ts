@@ -87,6 +87,7 @@ export async function startKubelet(
     policies: followPolicies(access, podCidr, proxy, config, env, lifecycle),
     power: env.shutdownInhibitor,
     files: env.podFiles,
+    pki: env.pki,
     plugins: env.plugins,
     storagePlugins,
     dialer: env.dialer,

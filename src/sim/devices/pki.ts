@@ -9,6 +9,7 @@ import type {
   Pki,
   RequestedNames,
   SigningOptions,
+  StubRequest,
 } from "../../env/pki.ts";
 
 const dayMs = 86_400_000;
@@ -63,6 +64,11 @@ export class SimulatedPki implements Pki {
   async inspect(certificatePem: string): Promise<CertificateInfo> {
     const facts: CertificateInfo = JSON.parse(certificatePem);
     return facts;
+  }
+
+  async createStubRequest(keyType: string): Promise<StubRequest> {
+    const key = `${keyType} ${await this.createKey()}\n`;
+    return { privateKeyPem: key, requestBase64: btoa(key) };
   }
 
   async createRequest(dnsNames: readonly string[]): Promise<{ requestPem: string; privateKeyPem: string }> {

@@ -32,7 +32,7 @@ const maxDeletions = 200;
 /** After failing for this long, the next try lets the deletion go on. */
 const retryForMs = 30_000;
 const expireEveryMs = 3_600_000;
-const neverKept = new Set(["events", "endpointslices", "leases", "controllerrevisions"]);
+const neverKept = new Set(["events", "endpointslices", "leases", "controllerrevisions", "podcertificaterequests"]);
 
 const idOf = (uid: string) => createHash("sha256").update(uid).digest("hex").slice(0, 10);
 const hasCode = (error: unknown, ...codes: number[]) => error instanceof StatusError && codes.includes(error.code);

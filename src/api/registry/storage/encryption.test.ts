@@ -40,3 +40,15 @@ test("Secrets that lie in the clear are sealed by reseal, and once only; other k
   const later = new TestCluster({ store, cipher });
   expect(valueAt(await later.get("secrets", "old"), "data.word")).toBe(btoa("sesame"));
 });
+
+test("an empty patch, as a StorageVersionMigration sends it, rewrites a Secret only if its key is outdated", async () => {
+  const cipher = new ValueCipher(new CountingRandom(), [one], [prefix]);
+  const cluster = await TestCluster.started({ cipher });
+  const created = await cluster.create("secrets", { metadata: { name: "a" }, stringData: { word: "sesame" } });
+  const patch = () => cluster.patch("secrets", "a", "application/merge-patch+json", {});
+  expect(await patch()).toEqual(created);
+  cipher.setKeys([two, one]);
+  const rewritten = await patch();
+  expect(await patch()).toEqual(rewritten);
+  expect(await cluster.core.reseal()).toBe(0);
+});

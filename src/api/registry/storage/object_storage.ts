@@ -242,6 +242,13 @@ export class ObjectStorage {
     return entry;
   }
 
+  /** Whether the value should be encrypted, but is stored in plain text or under an earlier key. */
+  async needsNewKey(key: string): Promise<boolean> {
+    if (!this.#cipher?.covers(key)) return false;
+    const [kv] = (await this.store.range({ key: keyBytes(key), serializable: true })).kvs;
+    return kv !== undefined && !this.#cipher.isCurrent(kv.value);
+  }
+
   /** Seals anew what is not sealed by the newest key, and what lay there in the clear. Resolves with how many values that were. */
   async reseal(): Promise<number> {
     let changed = 0;

@@ -81,7 +81,8 @@ export async function updateObject(registry: Registry, subject: Subject, change:
     const desired = change.part === "status" ? withStatusOf(kind, object, old) : object;
     if (change.manager === "wish") desired.metadata.managedFields = object.metadata.managedFields;
     const conditions = await prepare(registry, subject, change, desired, old, attempt === 1);
-    if (isUnchanged(desired, old) && !stored.outdated) return { object: old, removed: false };
+    if (isUnchanged(desired, old) && !stored.outdated && !(await registry.storage.needsNewKey(key)))
+      return { object: old, removed: false };
 
     const removed = completesDeletion(kind, desired);
     // Identity was put back from the stored object.

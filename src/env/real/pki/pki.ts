@@ -2,6 +2,7 @@ import { createHash, createPublicKey, generateKeyPairSync, X509Certificate } fro
 import type { Clock } from "../../clock.ts";
 import type { CertificateInfo, KeyPair, Pki } from "../../pki.ts";
 import type { Random } from "../../random.ts";
+import { createStubRequest } from "./stub_request.ts";
 
 /**
  * ECDSA P-256 certificates. The library that creates them is loaded on first use, because it takes 10 MB of memory and
@@ -27,6 +28,7 @@ export function realPki(clock: Clock, random: Random): Pki {
       return { ...pair, publicKeySha256: publicKeySha256(new X509Certificate(pair.certificatePem)) };
     },
     createRequest: async (dnsNames) => (await maker()).createRequest(dnsNames),
+    createStubRequest,
     readRequest: async (requestPem) => (await maker()).readRequest(requestPem),
     certify: async (authority, requestPem, certification) =>
       (await maker()).certify(authority, requestPem, certification),

@@ -1,0 +1,249 @@
+/** ClusterTrustBundles and PodCertificateRequests through the API, with real keys and certificates. */
+import "reflect-metadata";
+import { beforeAll, describe, expect, test } from "bun:test";
+import * as x509 from "@peculiar/x509";
+import { createStubRequest } from "../../env/real/pki/stub_request.ts";
+import { podKeyTypes } from "../../kinds/core/pod/certificate_projections.ts";
+import type { Identity } from "../core.ts";
+import { rejectionOf, TestCluster, valueAt } from "../registry/cluster.test_support.ts";
+import type { Fields } from "../registry/object.ts";
+
+const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
+const keys = await crypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
+const selfSigned = async (name: string, isCa: boolean) => {
+  const extensions = [new x509.BasicConstraintsExtension(isCa, undefined, true)];
+  const options = { name, keys, signingAlgorithm: algorithm, extensions };
+  return `${(await x509.X509CertificateGenerator.createSelfSigned(options)).toString("pem")}\n`;
+};
+const [ca, leaf] = [await selfSigned("CN=ca", true), await selfSigned("CN=leaf", false)];
+
+const signerName = "example.com/signer";
+const nowhere = { namespace: undefined };
+const user = (name: string): Identity => ({ name, groups: ["system:authenticated"] });
+const boat: Identity = { name: "system:node:boat", groups: ["system:nodes", "system:authenticated"] };
+const messageOf = async (work: Promise<unknown>) => (await rejectionOf(work)).message;
+
+let cluster: TestCluster;
+
+async function grant(name: string, signerVerb?: string): Promise<void> {
+  const apiGroups = ["certificates.k8s.io"];
+  const rules = [
+    { apiGroups, verbs: ["*"], resources: ["clustertrustbundles", "podcertificaterequests/status"] },
+    ...(signerVerb
+      ? [{ apiGroups, verbs: [signerVerb], resources: ["signers"], resourceNames: ["example.com/*"] }]
+      : []),
+  ];
+  await cluster.create("clusterroles", { metadata: { name }, rules }, nowhere);
+  const roleRef = { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name };
+  await cluster.create(
+    "clusterrolebindings",
+    { metadata: { name }, roleRef, subjects: [{ kind: "User", name }] },
+    nowhere,
+  );
+}
+
+beforeAll(async () => {
+  cluster = await TestCluster.started();
+  await grant("writer");
+  await grant("attester", "attest");
+  await grant("signer", "sign");
+  await cluster.create("nodes", { metadata: { name: "boat" } }, nowhere);
+  for (const [name, nodeName] of [
+    ["mine", "boat"],
+    ["theirs", "ship"],
+  ]) {
+    await cluster.create("serviceaccounts", { metadata: { name } });
+    const sources = [{ podCertificate: { signerName, keyType: "ED25519", keyPath: "key" } }];
+    const volumes = [{ name: "tls", projected: { sources } }];
+    const spec = { nodeName, serviceAccountName: name, containers: [{ name: "a", image: "x" }], volumes };
+    await cluster.create("pods", { metadata: { name }, spec });
+  }
+});
+
+describe("a ClusterTrustBundle", () => {
+  const create = (name: string, spec: Fields, identity = user("attester")) =>
+    cluster.create("clustertrustbundles", { metadata: { name }, spec }, { ...nowhere, identity });
+
+  test.each([
+    ["at least one trust anchor", "text"],
+    ["entry 1 does not have the CA bit set", ca + leaf],
+    ["duplicate trust anchor (indices [0 1])", `${ca}a comment\n${ca}`],
+    ["entry 0 has bad block type: PRIVATE KEY", ca.replaceAll("CERTIFICATE", "PRIVATE KEY")],
+    ["entry 0 has PEM block headers", ca.replace("\n", "\nA: b\n\n")],
+    ["entry 0 does not parse as X.509", "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----"],
+  ])("is rejected with: %s", async (message, trustBundle) => {
+    expect(await messageOf(create("bad", { trustBundle }))).toContain(message);
+  });
+
+  test("may have CRLF line endings, and is named after its signer, which cannot change", async () => {
+    const plain = await create("plain", { trustBundle: ca.replaceAll("\n", "\r\n") }, user("writer"));
+    expect(await messageOf(create("a:b", { trustBundle: ca }))).toContain('must not have ":"');
+    expect(await messageOf(create("other", { signerName, trustBundle: ca }))).toContain("prefix example.com:signer:");
+    const changed = { ...plain, spec: { signerName, trustBundle: ca } };
+    expect(await messageOf(cluster.update("clustertrustbundles", "plain", changed, nowhere))).toContain("immutable");
+  });
+
+  test("of a signer needs the right to attest, also for the labels that pods select it by", async () => {
+    const [name, spec] = ["example.com:signer:a", { signerName, trustBundle: ca }];
+    expect(await messageOf(create(name, spec, user("writer")))).toContain("not permitted to attest");
+    await create(name, spec);
+    const patch = (metadata: Fields) =>
+      cluster.patch(
+        "clustertrustbundles",
+        name,
+        "application/merge-patch+json",
+        { metadata },
+        { ...nowhere, identity: user("writer") },
+      );
+    expect(await messageOf(patch({ labels: { live: "yes" } }))).toContain("not permitted to attest");
+    await patch({ finalizers: ["example.com/hold"] });
+    const selector = { fieldSelector: `spec.signerName=${signerName}` };
+    expect(await cluster.list("clustertrustbundles", selector, { ...nowhere, identity: boat })).toHaveLength(1);
+  });
+});
+
+describe("a PodCertificateRequest", () => {
+  const plural = "podcertificaterequests";
+  const as = { identity: boat };
+
+  async function request(more: Fields = {}, pod = "mine", keyType = "ECDSAP256"): Promise<Fields> {
+    const uid = async (of: string, name: string, where = {}) =>
+      valueAt(await cluster.get(of, name, where), "metadata.uid");
+    const spec = {
+      signerName,
+      podName: pod,
+      podUID: await uid("pods", pod),
+      serviceAccountName: pod,
+      serviceAccountUID: await uid("serviceaccounts", pod),
+      nodeName: "boat",
+      nodeUID: await uid("nodes", "boat", nowhere),
+      stubPKCS10Request: (await createStubRequest(keyType)).requestBase64,
+      ...more,
+    };
+    return cluster.create(plural, { metadata: { generateName: "req-" }, spec }, as);
+  }
+
+  const condition = (type: string) => ({
+    type,
+    status: "True",
+    reason: "Test",
+    message: "",
+    lastTransitionTime: "2026-01-01T00:00:00Z",
+  });
+  const decide = (object: Fields, status: Fields, identity = user("signer")) =>
+    cluster.update(
+      plural,
+      String(valueAt(object, "metadata.name")),
+      { ...object, status },
+      { subresource: "status", identity },
+    );
+
+  async function issued(object: Fields, { fromMinutes = 0, minutes = 60, refreshMinutes = 30 } = {}): Promise<Fields> {
+    const at = (offset: number) =>
+      new Date(Math.floor(cluster.clock.now() / 1000) * 1000 + (fromMinutes + offset) * 60_000);
+    const { publicKey } = new x509.Pkcs10CertificateRequest(String(valueAt(object, "spec.stubPKCS10Request")));
+    const validity = { notBefore: at(0), notAfter: at(minutes) };
+    const options = {
+      issuer: "CN=ca",
+      subject: "CN=pod",
+      publicKey,
+      signingKey: keys.privateKey,
+      signingAlgorithm: algorithm,
+    };
+    const certificate = await x509.X509CertificateGenerator.create({ ...options, ...validity });
+    return {
+      conditions: [condition("Issued")],
+      certificateChain: `${certificate.toString("pem")}\n${ca}`,
+      notBefore: at(0).toISOString(),
+      notAfter: at(minutes).toISOString(),
+      beginRefreshAt: at(refreshMinutes).toISOString(),
+    };
+  }
+
+  test.each([...podKeyTypes])(
+    "for a %s key is accepted and issued",
+    async (keyType) => {
+      const created = await request({}, "mine", keyType);
+      expect(valueAt(created, "spec.maxExpirationSeconds")).toBe(86_400);
+      expect(valueAt(await decide(created, await issued(created)), "status.conditions.0.type")).toBe("Issued");
+    },
+    60_000,
+  );
+
+  test("must be signed by its own key, and be complete", async () => {
+    const der = Buffer.from((await createStubRequest("ED25519")).requestBase64, "base64");
+    const send = (bytes: Buffer) => messageOf(request({ stubPKCS10Request: bytes.toString("base64") }));
+    expect(await send(Buffer.concat([der.subarray(0, -8), Buffer.alloc(8)]))).toContain("invalid signature");
+    for (const length of [1, 2, 3, 40, der.length - 1])
+      expect(await send(der.subarray(0, length))).toContain("valid PKCS#10");
+    expect(await messageOf(request({ maxExpirationSeconds: 60 }))).toContain("range [3600, 7862400]");
+    expect(await messageOf(request({ unverifiedUserAnnotations: { plain: "" } }))).toContain("domain-prefixed");
+  });
+
+  test("from a node must match that node's pod in every field", async () => {
+    expect(await messageOf(request({}, "theirs"))).toContain('is not running on node "boat"');
+    expect(await messageOf(request({ nodeName: "ship" }, "theirs"))).toContain("not the requesting node");
+    expect(await messageOf(request({ serviceAccountName: "theirs" }))).toContain("differs from running pod");
+    expect(await messageOf(request({ signerName: "example.com/other" }))).toContain("does not mount");
+    for (const field of ["podUID", "nodeUID", "serviceAccountUID"])
+      expect(await messageOf(request({ [field]: "stale" }))).toContain('UID "stale"');
+  });
+
+  test("is readable by its own node only, which cannot decide it", async () => {
+    const own = await request();
+    const name = String(valueAt(own, "metadata.name"));
+    const fieldSelector = `spec.nodeName=boat,metadata.name=${name}`;
+    expect(await cluster.list(plural, { fieldSelector }, as)).toHaveLength(1);
+    await cluster.get(plural, name, as);
+    const ship = { identity: { ...boat, name: "system:node:ship" } };
+    const denied = [
+      () => cluster.get(plural, name, ship),
+      () => cluster.list(plural, { fieldSelector }, ship),
+      () => cluster.list(plural, {}, as),
+      () => decide(own, { conditions: [condition("Denied")] }, boat),
+    ];
+    for (const send of denied) expect((await rejectionOf(send())).code).toBe(403);
+  });
+
+  test("is decided once, by a user who may sign, with a certificate that fits it", async () => {
+    const [own, other] = [await request(), await request()];
+    const good = await issued(own);
+    expect(await messageOf(decide(own, good, user("writer")))).toContain('is not permitted to "sign"');
+    const cases: [string, Fields][] = [
+      ["not issued to the requested public key", await issued(other)],
+      ["within 5 minutes", await issued(own, { fromMinutes: -6 })],
+      ["must be >= 1 hour", await issued(own, { minutes: 59 })],
+      ["<= spec.maxExpirationSeconds", await issued(own, { minutes: 1441 })],
+      ["10 minutes before status.notAfter", await issued(own, { refreshMinutes: 55 })],
+      ["NotAfter time encoded", { ...good, notAfter: "2099-01-01T00:00:00Z" }],
+      ["must be empty when denying", { ...good, conditions: [condition("Denied")] }],
+      ["at most one condition", { conditions: [condition("Denied"), condition("Failed")] }],
+      ["immutable unless transitioning", { ...good, conditions: [] }],
+    ];
+    for (const [message, status] of cases) expect(await messageOf(decide(own, status))).toContain(message);
+    const denied = await decide(own, { conditions: [condition("Denied")] });
+    expect(await messageOf(decide(denied, good))).toContain("immutable after");
+  });
+});
+
+test.each([
+  ["either name or signerName", [{ clusterTrustBundle: { path: "a" } }]],
+  ["labelSelector must be unset", [{ clusterTrustBundle: { path: "a", name: "a", labelSelector: {} } }]],
+  ["must not contain '..'", [{ clusterTrustBundle: { path: "../a", name: "a" } }]],
+  ['Unsupported value: "RSA1024"', [{ podCertificate: { signerName, keyType: "RSA1024", keyPath: "a" } }]],
+  ["specify at least one of", [{ podCertificate: { signerName, keyType: "ED25519" } }]],
+  [
+    "conflicting duplicate paths",
+    [
+      { podCertificate: { signerName, keyType: "ED25519", keyPath: "a" } },
+      { clusterTrustBundle: { path: "a", name: "a" } },
+    ],
+  ],
+])("a pod's projection is rejected with: %s", async (message, sources) => {
+  const spec = {
+    serviceAccountName: "mine",
+    containers: [{ name: "a", image: "x" }],
+    volumes: [{ name: "v", projected: { sources } }],
+  };
+  expect(await messageOf(cluster.create("pods", { metadata: { name: "bad" }, spec }))).toContain(message);
+});

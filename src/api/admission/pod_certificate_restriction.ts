@@ -1,0 +1,73 @@
+import { podCertificateRequestKind } from "../../kinds/certificates/pod_certificate_request.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { isMirrorPod } from "../../kinds/core/pod/admission.ts";
+import { podKind } from "../../kinds/core/pod.ts";
+import { serviceAccountKind } from "../../kinds/core/service_account.ts";
+import type { AnyKind } from "../../kinds/kind.ts";
+import { checkObject } from "../../kinds/machinery/check.ts";
+import type { Authorizer } from "../authorization.ts";
+import { nodeNameOf } from "../rbac/node_authorizer.ts";
+import { objectKey } from "../registry/storage/keys.ts";
+import type { ObjectStorage } from "../registry/storage/object_storage.ts";
+import { type AdmissionPlugin, type AdmissionRequest, admissionForbidden } from "./admission.ts";
+
+/**
+ * The part of NodeRestriction that signers rely on: a node's PodCertificateRequest names that node, one of its pods,
+ * that pod's service account, and a signer that the pod mounts. Each UID is compared with the stored object's.
+ */
+export class PodCertificateRestriction implements AdmissionPlugin {
+  readonly name = "PodCertificateRestriction";
+  readonly #storage: ObjectStorage;
+  readonly #authorizer: Authorizer;
+
+  constructor(storage: ObjectStorage, authorizer: Authorizer) {
+    this.#storage = storage;
+    this.#authorizer = authorizer;
+  }
+
+  validate(request: AdmissionRequest): void | Promise<void> {
+    const node = request.kind === podCertificateRequestKind ? nodeNameOf(request.identity) : undefined;
+    if (node === undefined) return;
+    return this.#problem(node, request).then((problem) => {
+      if (problem !== undefined) throw admissionForbidden(request, problem);
+    });
+  }
+
+  async #problem(
+    node: string,
+    { operation, namespace = "", object, identity }: AdmissionRequest,
+  ): Promise<string | undefined> {
+    if (operation !== "CREATE") return `unexpected operation ${operation}`;
+    const { spec } = checkObject(podCertificateRequestKind, object).object;
+    if (spec.nodeName !== node)
+      return `PodCertificateRequest.Spec.NodeName="${spec.nodeName}", which is not the requesting node "${node}"`;
+    const find = async (kind: AnyKind, name: string) =>
+      (await this.#storage.get(objectKey(kind, kind.namespaced ? namespace : undefined, name)))?.object;
+    const podName = `"${namespace}/${spec.podName}"`;
+    const stored = await find(podKind, spec.podName);
+    const pod = stored && checkObject(podKind, stored).object;
+    // One message for both cases, so that a node cannot find out which pods exist on other nodes.
+    if (pod?.spec?.nodeName !== node)
+      return `pod ${podName} is not running on node "${node}" named in the PodCertificateRequest`;
+    if (isMirrorPod(pod)) return `pod ${podName} is a mirror pod`;
+    const account = pod.spec.serviceAccountName || "default";
+    if (spec.serviceAccountName !== account)
+      return `PodCertificateRequest for pod ${podName} contains serviceAccountName ("${spec.serviceAccountName}") that differs from running pod ("${account}")`;
+    const uids = [
+      ["pod", spec.podUID, stored],
+      ["node", spec.nodeUID, await find(nodeKind, node)],
+      ["service account", spec.serviceAccountUID, await find(serviceAccountKind, account)],
+    ] as const;
+    for (const [what, uid, actual] of uids)
+      if (uid !== actual?.metadata.uid)
+        return `PodCertificateRequest for pod ${podName} names ${what} UID "${uid}", which is not the UID of the current ${what}`;
+    const sources = (pod.spec.volumes ?? []).flatMap(({ projected }) => projected?.sources ?? []);
+    if (sources.some(({ podCertificate }) => podCertificate?.signerName === spec.signerName)) return undefined;
+    const verb = "request-serviceaccounts-podcertificate-signer";
+    const resource = spec.signerName.replaceAll("/", ":");
+    const { group } = podCertificateRequestKind;
+    return this.#authorizer.decide({ identity, verb, group, resource, namespace, name: account }).allowed
+      ? undefined
+      : `pod ${podName} does not mount a podCertificate projected volume for signer "${spec.signerName}"`;
+  }
+}

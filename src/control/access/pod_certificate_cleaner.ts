@@ -1,0 +1,31 @@
+import { type ControllerOptions, runController } from "../../client/controller.ts";
+import { keyOf } from "../../client/object.ts";
+import { WorkQueue } from "../../client/workqueue.ts";
+import { podCertificateRequestKind } from "../../kinds/certificates/pod_certificate_request.ts";
+import type { ControlContext } from "../context.ts";
+
+/** Longer than a kubelet waits for a signer. */
+const retentionMs = 15 * 60_000;
+
+/** Deletes old PodCertificateRequests, whatever their state. The kubelet keeps its own copy of a certificate. */
+export function runPodCertificateCleaner(context: ControlContext, signal: AbortSignal): Promise<void> {
+  const { client, informers, clock } = context;
+  const requests = informers.of(podCertificateRequestKind);
+  const queue = new WorkQueue(clock);
+  requests.on({ add: (request) => queue.add(keyOf(request)) });
+
+  const reconcile: ControllerOptions["reconcile"] = async (key) => {
+    const [namespace, name = ""] = key.split("/");
+    const request = requests.get(namespace, name);
+    if (request === undefined || request.metadata.deletionTimestamp) return;
+    const leftMs = Date.parse(request.metadata.creationTimestamp) + retentionMs - clock.now();
+    if (leftMs > 0) return { requeueAfterMs: leftMs };
+    return client.delete(
+      podCertificateRequestKind,
+      { namespace, name },
+      { preconditions: { uid: request.metadata.uid } },
+    );
+  };
+  const options = { name: "podcertificaterequestcleaner", queue, synced: [requests.synced], reconcile };
+  return runController({ ...context, ...options }, signal);
+}

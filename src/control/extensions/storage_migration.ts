@@ -1,0 +1,216 @@
+/**
+ * Runs StorageVersionMigrations, one at a time. Each object gets an empty patch, which the API server writes only if
+ * the object is stored in another version or under another encryption key. A pass is therefore safe to repeat, and a
+ * new leader starts an unfinished migration from the beginning.
+ */
+
+import { type ControllerOptions, runController } from "../../client/controller.ts";
+import { WorkQueue } from "../../client/workqueue.ts";
+import { rfc3339, sleep } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import {
+  customResourceDefinitionKind,
+  isConditionTrue,
+  setCondition,
+} from "../../kinds/apiextensions/custom_resource_definition.ts";
+import type { CustomResourceDefinition } from "../../kinds/apiextensions/definition_messages.ts";
+import { type AnyKind, apiVersionOf, editable, isStoredVersion, type Observed } from "../../kinds/kind.ts";
+import { isNotFound, StatusError } from "../../kinds/meta/status_error.ts";
+import type { KindRegistry } from "../../kinds/registry.ts";
+import {
+  groupResourceText,
+  isInState,
+  type MigrationState,
+  type StorageVersionMigration,
+  storageVersionMigrationKind,
+} from "../../kinds/storagemigration/storage_version_migration.ts";
+import type { ControlContext } from "../context.ts";
+import { same } from "../same.ts";
+
+type Context = ControlContext & { readonly kinds: KindRegistry };
+type Migration = Observed<StorageVersionMigration>;
+type Definition = Observed<CustomResourceDefinition>;
+
+/** A migration may be applied together with its CRD, which is served a moment later. */
+const discoveryTimeoutMs = 60_000;
+/** Gives the other servers time to see a new storage version, so that they no longer write the old one. */
+const settleMs = 5_000;
+const retryMs = 10_000;
+const retryTimeoutMs = 10 * 60_000;
+/** The queue's key for CRDs whose migration was deleted. No object has this name. */
+const abandonedKey = "/abandoned";
+const migrating = "StorageMigrating";
+
+const reasons: Readonly<Record<MigrationState, string>> = {
+  Running: "MigrationRunning",
+  Succeeded: "StorageVersionMigrationSucceeded",
+  Failed: "StorageVersionMigrationFailed",
+};
+
+const isFinished = ({ status }: Migration): boolean => isInState(status, "Succeeded") || isInState(status, "Failed");
+const isTemporary = (error: unknown): boolean =>
+  !(error instanceof StatusError) || error.code >= 500 || [409, 410, 429].includes(error.code);
+
+export function runStorageMigrations(context: Context, signal: AbortSignal): Promise<void> {
+  const { informers, clock } = context;
+  const migrations = informers.of(storageVersionMigrationKind);
+  const definitions = informers.of(customResourceDefinitionKind);
+  const queue = new WorkQueue(clock);
+  /** By UID: the monotonic time of the first failed pass. */
+  const failingSinceMs = new Map<string, number>();
+  migrations.on({
+    add: ({ metadata }) => queue.add(metadata.name),
+    delete: ({ metadata }) => {
+      failingSinceMs.delete(metadata.uid);
+      queue.add(abandonedKey);
+    },
+  });
+  queue.add(abandonedKey);
+
+  const clearAbandoned = async () => {
+    const active = migrations.list().filter((each) => !isFinished(each));
+    const names = new Set(active.map(({ spec }) => groupResourceText(spec.resource)));
+    for (const definition of definitions.list())
+      if (isConditionTrue(definition, migrating) && !names.has(definition.metadata.name))
+        await markDefinition(context, definition, "Failed", "the migration was deleted before it finished");
+  };
+
+  const reconcile: ControllerOptions["reconcile"] = async (name) => {
+    if (name === abandonedKey) return clearAbandoned();
+    const migration = migrations.get(undefined, name);
+    if (migration === undefined || isFinished(migration)) return;
+    const { uid } = migration.metadata;
+    const isCancelled = () => signal.aborted || migrations.get(undefined, name)?.metadata.uid !== uid;
+    try {
+      if (await migrate(context, migration, signal, isCancelled)) return;
+    } catch (error) {
+      if (isCancelled()) return;
+      const sinceMs = failingSinceMs.get(uid) ?? clock.monotonicMs();
+      failingSinceMs.set(uid, sinceMs);
+      const why = describeError(error);
+      if (!isTemporary(error) || clock.monotonicMs() - sinceMs >= retryTimeoutMs) return fail(context, migration, why);
+      await report(context, migration, "Running", `retrying: ${why}`);
+    }
+    return { requeueAfterMs: retryMs };
+  };
+  const synced = [migrations.synced, definitions.synced];
+  return runController({ ...context, name: "storage-version-migrator", queue, synced, workers: 1, reconcile }, signal);
+}
+
+/** One pass. Resolves with false if another pass is needed. */
+async function migrate(
+  context: Context,
+  migration: Migration,
+  signal: AbortSignal,
+  isCancelled: () => boolean,
+): Promise<boolean> {
+  const { client, clock } = context;
+  const resource = groupResourceText(migration.spec.resource);
+  const kind = kindOf(context, migration);
+  if (kind === undefined) {
+    if (clock.now() - Date.parse(migration.metadata.creationTimestamp) < discoveryTimeoutMs) return false;
+    throw new StatusError(
+      404,
+      "NotFound",
+      `this cluster does not store the resource ${resource}. Use a plural name from "kubectl api-resources"`,
+    );
+  }
+  if (kind.verbs?.includes("patch") === false)
+    throw new StatusError(405, "MethodNotAllowed", `the resource ${resource} is not stored, so it needs no migration`);
+  const before = await findDefinition(context, migration);
+  if (!isInState(migration.status, "Running")) await report(context, migration, "Running", `rewriting ${resource}`);
+  if (before !== undefined) {
+    await markDefinition(context, before, "Running", `migration ${migration.metadata.name} is running`);
+    await sleep(clock, settleMs, signal);
+    if (kindOf(context, migration)?.versions?.storedVersion !== apiVersionOf(kind.group, storageVersionOf(before)))
+      return false;
+  }
+  const { items, resourceVersion } = await client.listAll(kind);
+  for (const { metadata } of items) {
+    if (isCancelled()) return false;
+    await rewrite(context, kind, metadata);
+  }
+  if (before !== undefined) {
+    const after = await client.get(customResourceDefinitionKind, { name: resource });
+    // The storage version may have changed during the pass.
+    if (after.metadata.uid !== before.metadata.uid || after.metadata.generation !== before.metadata.generation)
+      return false;
+    await markDefinition(context, after, "Succeeded", `all objects are stored as ${storageVersionOf(after)}`);
+  }
+  await report(
+    context,
+    migration,
+    "Succeeded",
+    `checked ${items.length} ${resource}, and rewrote the outdated ones`,
+    resourceVersion,
+  );
+  return true;
+}
+
+async function rewrite({ client }: Context, kind: AnyKind, { namespace, name }: Migration["metadata"]): Promise<void> {
+  try {
+    await client.patch(kind, { namespace, name }, "application/merge-patch+json", {});
+  } catch (error) {
+    if (!(error instanceof StatusError)) throw error;
+    // A 404 about something else, such as a version that is no longer served, does not mean that the object is gone.
+    if (isNotFound(error) && error.details?.name === name) return;
+    const object = namespace ? `${namespace}/${name}` : name;
+    throw new StatusError(error.code, error.reason, `cannot rewrite ${object}: ${error.message}`);
+  }
+}
+
+function kindOf({ kinds }: Context, { spec: { resource } }: Migration): AnyKind | undefined {
+  const versions = kinds.kinds.filter(({ group, plural }) => group === resource.group && plural === resource.resource);
+  return versions.find(isStoredVersion) ?? versions[0];
+}
+
+const storageVersionOf = ({ spec }: Definition): string => spec.versions.find(({ storage }) => storage)?.name ?? "";
+
+async function findDefinition(context: Context, migration: Migration): Promise<Definition | undefined> {
+  const { custom } = kindOf(context, migration) ?? {};
+  if (custom === undefined || custom.builtIn !== undefined) return undefined;
+  return context.client.get(customResourceDefinitionKind, { name: custom.definition });
+}
+
+/** After a success, the other versions are removed from `storedVersions`, so that they can be removed from the CRD. */
+async function markDefinition(
+  { client, clock }: Context,
+  definition: Definition,
+  state: MigrationState,
+  message: string,
+): Promise<void> {
+  const next = editable(definition);
+  const status = state === "Running" ? "True" : "False";
+  setCondition(next, { type: migrating, status, reason: `Migration${state}`, message }, clock.now());
+  if (state === "Succeeded") next.status.storedVersions = [storageVersionOf(definition)];
+  if (!same(next.status, definition.status)) await client.updateStatus(customResourceDefinitionKind, next);
+}
+
+async function fail(context: Context, migration: Migration, why: string): Promise<void> {
+  const definition = await findDefinition(context, migration);
+  if (definition !== undefined) await markDefinition(context, definition, "Failed", why);
+  await report(context, migration, "Failed", `${why}. To try again, create a new migration`);
+}
+
+async function report(
+  { client, clock }: Context,
+  { metadata }: Migration,
+  state: MigrationState,
+  text: string,
+  resourceVersion?: string,
+): Promise<void> {
+  const current = await client.get(storageVersionMigrationKind, { name: metadata.name });
+  if (current.metadata.uid !== metadata.uid || isFinished(current)) return;
+  const next = editable(current);
+  const [reason, message] = [reasons[state], text.slice(0, 4096)];
+  const types = state === "Running" ? [state] : ["Running", state];
+  const others = (next.status.conditions ?? []).filter(({ type }) => !types.includes(type));
+  const own = types.map((type) => {
+    const status = type === state ? "True" : "False";
+    const old = current.status.conditions?.find((each) => each.type === type && each.status === status);
+    return { type, status, reason, message, lastTransitionTime: old?.lastTransitionTime ?? rfc3339(clock.now()) };
+  });
+  next.status.conditions = [...others, ...own];
+  if (resourceVersion !== undefined) next.status.resourceVersion ||= resourceVersion;
+  if (!same(next.status, current.status)) await client.updateStatus(storageVersionMigrationKind, next);
+}

@@ -1,0 +1,137 @@
+/** The `clusterTrustBundle` and `podCertificate` sources of one pod's volumes. See "Certificates" in ../DESIGN.md. */
+import { z } from "zod";
+import { sleep } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
+import type { ClusterTrustBundleProjection, PodCertificateProjection } from "../../kinds/core/pod/volume.ts";
+import type { Pod } from "../../kinds/core/pod.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import type { CertificateFiles } from "../container/environment.ts";
+import type { PodContext } from "../pod/worker_context.ts";
+import { advanceCertificate, CertificateState, lateRenewal, waitingProblem } from "./pod_certificate.ts";
+import { mountedVolumes, sourceKey } from "./pod_volumes.ts";
+import { missingBundleProblem, readTrustAnchors } from "./trust_bundles.ts";
+
+/** Both records are keyed by `sourceKey`. */
+const State = z.object({
+  anchors: z.record(z.string(), z.string()),
+  certificates: z.record(z.string(), CertificateState),
+});
+type State = z.infer<typeof State>;
+export type AllCertificateFiles = ReadonlyMap<string, CertificateFiles>;
+
+const maxStateBytes = 64 * 1024 * 1024;
+/** A starting pod polls its signer after these pauses, before it reports that it is waiting. */
+const pollPausesMs = [100, 200, 400, 800, 1500, 2000];
+
+export class CertificateSources {
+  readonly #podContext: PodContext;
+  #state: State | undefined;
+  #savedText = "";
+  #syncing: Promise<AllCertificateFiles> | undefined;
+  /** The last event about a late renewal of each certificate. */
+  readonly #reported = new Map<string, string | undefined>();
+
+  constructor(podContext: PodContext) {
+    this.#podContext = podContext;
+  }
+
+  /** Like `sync`, but waits a few seconds for the first certificates. */
+  async prepare(pod: Observed<Pod>): Promise<AllCertificateFiles> {
+    const { context, starting } = this.#podContext;
+    let files = await this.sync(pod);
+    for (const pauseMs of pollPausesMs) {
+      const states = Object.values(this.#state?.certificates ?? {});
+      if (starting.aborted || !states.some(({ issued, pending }) => pending && !issued)) break;
+      await sleep(context.clock, pauseMs, starting);
+      files = await this.sync(pod);
+    }
+    return files;
+  }
+
+  /** Reads the bundles, and requests the certificates that are due. If the API fails, the last content is used. */
+  sync(pod: Observed<Pod>): Promise<AllCertificateFiles> {
+    this.#syncing ??= this.#sync(pod).finally(() => {
+      this.#syncing = undefined;
+    });
+    return this.#syncing;
+  }
+
+  async #sync(pod: Observed<Pod>): Promise<AllCertificateFiles> {
+    const files = new Map<string, CertificateFiles>();
+    for (const { name, projected } of mountedVolumes(pod))
+      for (const [index, { clusterTrustBundle, podCertificate }] of (projected?.sources ?? []).entries()) {
+        const key = sourceKey(name, index);
+        if (clusterTrustBundle) files.set(key, await this.#bundle(key, clusterTrustBundle));
+        if (podCertificate) files.set(key, await this.#certificate(key, pod, podCertificate));
+      }
+    if (files.size > 0) await this.#save();
+    return files;
+  }
+
+  async #bundle(key: string, projection: DeepReadonly<ClusterTrustBundleProjection>): Promise<CertificateFiles> {
+    const { anchors } = await this.#load();
+    try {
+      anchors[key] = await readTrustAnchors(this.#podContext.context.client, projection);
+    } catch (error) {
+      if (anchors[key] === undefined) return { problem: `cannot read ClusterTrustBundles: ${describeError(error)}` };
+      this.#podContext.log.warn("cannot update the pod's trust bundle; retrying", { error: describeError(error) });
+    }
+    const text = anchors[key];
+    if (text === "" && !projection.optional) return { problem: missingBundleProblem(projection) };
+    return { files: [{ path: projection.path, text }] };
+  }
+
+  async #certificate(
+    key: string,
+    pod: Observed<Pod>,
+    projection: DeepReadonly<PodCertificateProjection>,
+  ): Promise<CertificateFiles> {
+    const { certificates } = await this.#load();
+    let state = certificates[key] ?? {};
+    try {
+      state = await advanceCertificate(this.#podContext, pod, projection, state);
+      certificates[key] = state;
+    } catch (error) {
+      if (state.issued === undefined) return { problem: `cannot request a certificate: ${describeError(error)}` };
+      this.#podContext.log.warn("cannot renew the pod's certificate; retrying", { error: describeError(error) });
+    }
+    if (state.issued === undefined) return { problem: waitingProblem(projection, state) };
+    const late = lateRenewal(projection, state, this.#podContext.context.clock.now());
+    if (late && late.reason !== this.#reported.get(key)) this.#podContext.event("Warning", late.reason, late.message);
+    this.#reported.set(key, late?.reason);
+    const { keyPem, chainPem } = state.issued;
+    const all = [
+      { path: projection.credentialBundlePath ?? "", text: keyPem + chainPem },
+      { path: projection.keyPath ?? "", text: keyPem },
+      { path: projection.certificateChainPath ?? "", text: chainPem },
+    ];
+    return { files: all.filter(({ path }) => path !== "") };
+  }
+
+  /** In memory beside the pod's volumes, whose names cannot begin with a dot. */
+  get #path(): string {
+    const { context, identity } = this.#podContext;
+    return `${context.directory.memoryOf(identity.uid)}/.certificates.json`;
+  }
+
+  async #load(): Promise<State> {
+    if (this.#state !== undefined) return this.#state;
+    const bytes = await this.#podContext.context.files.readFile(this.#path, maxStateBytes);
+    this.#state = { anchors: {}, certificates: {} };
+    try {
+      if (bytes !== undefined) this.#state = State.parse(JSON.parse(new TextDecoder().decode(bytes)));
+    } catch {
+      // The parser's error is not logged, because it may quote a private key.
+      this.#podContext.log.warn("cannot read the pod's saved certificates; requesting new ones", { path: this.#path });
+    }
+    return this.#state;
+  }
+
+  async #save(): Promise<void> {
+    const text = JSON.stringify(this.#state);
+    if (text === this.#savedText) return;
+    await this.#podContext.context.files.writeFile(this.#path, new TextEncoder().encode(text), 0o600);
+    this.#savedText = text;
+  }
+}

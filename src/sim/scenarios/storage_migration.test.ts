@@ -1,0 +1,165 @@
+import { expect, test } from "bun:test";
+import { silentLog } from "../../api/registry/cluster.test_support.ts";
+import { keyBytes, prefixEnd } from "../../api/registry/storage/keys.ts";
+import { Client } from "../../client/client.ts";
+import { Informers } from "../../client/informers.ts";
+import type { ApiCall, Transport } from "../../client/transport.ts";
+import { runStorageMigrations } from "../../control/extensions/storage_migration.ts";
+import { customResourceDefinitionKind } from "../../kinds/apiextensions/custom_resource_definition.ts";
+import { StatusError } from "../../kinds/meta/status_error.ts";
+import {
+  isInState,
+  type MigrationState,
+  storageVersionMigrationKind,
+} from "../../kinds/storagemigration/storage_version_migration.ts";
+import { componentIdentity, inProcessTransport } from "../../server/api/in_process_transport.ts";
+import { type Simulation, simulate } from "../simulation.ts";
+import { startControlPlane } from "./control_plane.test_support.ts";
+
+const name = "boats.example.com";
+const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } };
+const versionsWith = (stored: string) =>
+  ["v1", "v2", "v3"].map((version) => ({ name: version, served: true, storage: version === stored, schema }));
+
+/** Three boats that are stored as v1, of a CRD whose storage version is now v2. Only the API's own controllers run. */
+async function outdatedBoats(sim: Simulation) {
+  const plane = await startControlPlane(sim, { onlyApi: true });
+  const { client, clock, kinds, now, store, informers } = plane;
+  const migrations = informers.of(storageVersionMigrationKind);
+  const spec = { group: "example.com", scope: "Namespaced", names: { plural: "boats", kind: "Boat" } };
+  await now(
+    client.create(customResourceDefinitionKind, {
+      metadata: { name },
+      spec: { ...spec, versions: versionsWith("v1") },
+    }),
+  );
+  await clock.runUntil(() => kinds.byResource("example.com", "v1", "boats") !== undefined, 10_000, "the CRD");
+  const boats = kinds.byResource("example.com", "v1", "boats");
+  if (boats === undefined) throw new Error("boats are not served");
+  for (const boat of ["a", "b", "c"])
+    await now(client.create(boats, { metadata: { namespace: "default", name: boat } }));
+  const storeAs = (version: string) =>
+    now(
+      client.patch(customResourceDefinitionKind, { name }, "application/merge-patch+json", {
+        spec: { versions: versionsWith(version) },
+      }),
+    );
+  await storeAs("v2");
+  const prefix = "/registry/example.com/boats/";
+  return {
+    ...plane,
+    storeAs,
+    definition: () => now(client.get(customResourceDefinitionKind, { name })),
+    migrate: (resource = "boats") =>
+      now(
+        client.create(storageVersionMigrationKind, {
+          metadata: { name: "m" },
+          spec: { resource: { group: "example.com", resource } },
+        }),
+      ),
+    status: () => migrations.get(undefined, "m")?.status ?? {},
+    reach: (state: MigrationState) =>
+      clock.runUntil(() => isInState(migrations.get(undefined, "m")?.status ?? {}, state), 15 * 60_000, state),
+    async storedVersions() {
+      const { kvs } = await now(store.range({ key: keyBytes(prefix), end: prefixEnd(prefix) }));
+      return kvs.map(
+        ({ value }) =>
+          /"example\.com\/(v\d)"/.exec(new TextDecoder().decode(value).replace(/"managedFields":\[.*?\}\]/, ""))?.[1],
+      );
+    },
+    /** Runs the controller as a leader does, until the returned function is called. `before` may fail a request. */
+    lead(before: (call: ApiCall) => void = () => undefined) {
+      const term = new AbortController();
+      const signal = AbortSignal.any([term.signal, sim.signal]);
+      const inner = inProcessTransport(plane.core, componentIdentity("leader", "system:masters"), "leader");
+      const send: Transport["send"] = async (call) => {
+        before(call);
+        signal.throwIfAborted();
+        return inner.send(call);
+      };
+      const own = {
+        client: new Client({ send, watch: (call, until) => inner.watch(call, until) }),
+        clock,
+        random: sim.random.fork(),
+        log: silentLog,
+      };
+      const ownInformers = new Informers(own);
+      runStorageMigrations({ ...own, informers: ownInformers, kinds }, signal);
+      ownInformers.start(signal);
+      return () => term.abort();
+    },
+  };
+}
+
+const patches = ({ verb, name: patched }: ApiCall, boat: string) => verb === "patch" && patched === boat;
+
+test("a migration that one leader began is finished by the next, which then trims the CRD's stored versions", () =>
+  simulate(1, async (sim) => {
+    const { migrate, lead, reach, status, storedVersions, definition, clock } = await outdatedBoats(sim);
+    expect(await storedVersions()).toEqual(["v1", "v1", "v1"]);
+    const stop: () => void = lead((call) => {
+      if (patches(call, "b")) stop();
+    });
+    await migrate();
+    await clock.advance(60_000);
+    expect([await storedVersions(), isInState(status(), "Running")]).toEqual([["v2", "v1", "v1"], true]);
+    expect((await definition()).status.storedVersions).toEqual(["v1", "v2"]);
+    lead();
+    await reach("Succeeded");
+    expect([await storedVersions(), isInState(status(), "Running")]).toEqual([["v2", "v2", "v2"], false]);
+    expect((await definition()).status.storedVersions).toEqual(["v2"]);
+  }));
+
+test("a storage version that changes during a migration causes another pass", () =>
+  simulate(1, async (sim) => {
+    const { migrate, lead, reach, storeAs, storedVersions, definition } = await outdatedBoats(sim);
+    lead();
+    await migrate();
+    await reach("Running");
+    await sim.clock.advance(1000);
+    await storeAs("v3");
+    await reach("Succeeded");
+    expect([await storedVersions(), (await definition()).status.storedVersions]).toEqual([["v3", "v3", "v3"], ["v3"]]);
+  }));
+
+test.each([403, 503])("an object that is rejected with %i fails the migration, and the stored versions stay", (code) =>
+  simulate(1, async (sim) => {
+    const { migrate, lead, reach, status, definition } = await outdatedBoats(sim);
+    lead((call) => {
+      if (patches(call, "b")) throw new StatusError(code, "Test", "the webhook objects");
+    });
+    await migrate();
+    await reach("Failed");
+    expect(status().conditions?.at(-1)?.message).toContain("cannot rewrite default/b: the webhook objects");
+    const { storedVersions, conditions } = (await definition()).status;
+    expect(storedVersions).toEqual(["v1", "v2"]);
+    expect(conditions?.find(({ type }) => type === "StorageMigrating")).toMatchObject({
+      status: "False",
+      reason: "MigrationFailed",
+    });
+  }),
+);
+
+test("a migration of an unknown resource fails", () =>
+  simulate(1, async (sim) => {
+    const { migrate, lead, reach, status } = await outdatedBoats(sim);
+    lead();
+    await migrate("ships");
+    await reach("Failed");
+    expect(status().conditions?.at(-1)?.message).toContain("does not store the resource ships.example.com");
+  }));
+
+test("the CRD of a migration that is deleted is no longer marked as migrating", () =>
+  simulate(1, async (sim) => {
+    const { migrate, lead, reach, definition, client, now, clock } = await outdatedBoats(sim);
+    lead();
+    await migrate();
+    await reach("Running");
+    await now(client.delete(storageVersionMigrationKind, { name: "m" }));
+    await clock.advance(30_000);
+    const { storedVersions, conditions } = (await definition()).status;
+    expect([storedVersions, conditions?.find(({ type }) => type === "StorageMigrating")?.status]).toEqual([
+      ["v1", "v2"],
+      "False",
+    ]);
+  }));
