@@ -159,6 +159,10 @@ async function commandLine(): Promise<number> {
       resolve: async (path) => (await import("./volumes/restore/real/files.ts")).realRestoreFiles.resolve(path),
       freeBytes: async (path) => (await import("./volumes/restore/real/files.ts")).realRestoreFiles.freeBytes(path),
     },
+    rollBackLocally: async (dataDir) => {
+      const { lockDataDirectory } = await import("./server/process/host.ts");
+      return (await import("./upgrade/real/rollback.ts")).rollBackLocally(dataDir, lockDataDirectory);
+    },
     uninstall: {
       survey: async (node) => (await import("./server/process/uninstall.ts")).surveyHost(node),
       remove: async (node, say) => (await import("./server/process/uninstall.ts")).cleanHost(node, say),

@@ -49,6 +49,10 @@ export interface CliEnv {
   listeningPorts?(): Promise<readonly { readonly port: number; readonly protocol: string }[]>;
   /** Calls `callback` on these signals instead of exiting, until the returned function is called. */
   onSignal?(signals: readonly ("SIGINT" | "SIGTERM" | "SIGHUP")[], callback: () => void): () => void;
+  /** Replaces the executable of the node in `dataDir` with its previous one. */
+  rollBackLocally?(
+    dataDir: string,
+  ): Promise<{ readonly executable: string; readonly from: string; readonly to: string }>;
   /** Removes a node from this host. main.ts supplies it, because the CLI may not import the server. */
   readonly uninstall: Uninstall;
 }

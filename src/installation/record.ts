@@ -5,6 +5,17 @@ import { type DiskReader, readText } from "./files.ts";
 
 export const recordFile = "installation.json";
 
+const EarlierVersion = z.looseObject({
+  version: z.string(),
+  /** Absent if an earlier release did not record it. */
+  replacedBy: z.string().optional(),
+  /** The saved executable. Only the newest entry has one, until the node is rolled back. */
+  executable: z.string().optional(),
+  /** The cluster's backup from before the upgrade. The node that took it retains the last three. */
+  backup: z.object({ node: z.string(), path: z.string(), passphraseFile: z.string() }).optional(),
+});
+export type EarlierVersion = z.infer<typeof EarlierVersion>;
+
 /** Loose, so that a release keeps the fields of a later one when it rewrites the record after a rollback. */
 const InstallationRecord = z.looseObject({
   role: z.enum(["server", "agent", "witness"]).optional(),
@@ -15,6 +26,8 @@ const InstallationRecord = z.looseObject({
   settings: z.record(z.string(), z.string()).default({}),
   /** The files outside the data directory that start and configure this node. */
   files: z.array(z.string()).default([]),
+  /** The versions that `wherry upgrade` replaced, newest first. See upgrade/DESIGN.md. */
+  earlierVersions: z.array(EarlierVersion).optional(),
 });
 export type InstallationRecord = z.infer<typeof InstallationRecord>;
 

@@ -1,14 +1,12 @@
 /** Accepts an archive, checks every node and records the upgrade, which the leader then performs. */
-import { checkVersion } from "../client/stored_formats.ts";
-import { rfc3339 } from "../env/clock.ts";
-import { describeError } from "../env/log.ts";
+import { rfc3339, sleep } from "../env/clock.ts";
 import { type Random, uuid } from "../env/random.ts";
-import { StatusError } from "../kinds/meta/status_error.ts";
-import type { UpgradeCluster, UpgradeNode } from "./cluster.ts";
-import type { NodeStatus } from "./node_protocol.ts";
-import { isRunning, type NodeProgress, type Upgrade, type UpgradeRequest, type UpgradeService } from "./status.ts";
+import type { UpgradeCluster } from "./cluster.ts";
+import { planRollback, planUpgrade, rejected } from "./plan.ts";
+import { defaultSoakSeconds, isRunning, type NodeProgress, type Upgrade, type UpgradeService } from "./status.ts";
 
-const rejected = (message: string) => new StatusError(409, "Conflict", message);
+/** Keeps a node that is down from delaying the overview. */
+const statusTimeoutMs = 1500;
 
 export function upgradeService(cluster: UpgradeCluster, random: Random): UpgradeService {
   const loadIdle = async () => {
@@ -19,7 +17,7 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
   return {
     async overview() {
       const { upgrade } = await cluster.load();
-      return upgrade === undefined ? {} : { upgrade };
+      return upgrade === undefined ? {} : { upgrade: await withLaterRollbacks(cluster, upgrade) };
     },
 
     async upload({ node = cluster.nodeName, ...chunk }) {
@@ -30,15 +28,16 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
 
     async start(request, user) {
       const { upgrade: last, revision } = await loadIdle();
-      const { archive, timeoutSeconds, skipBackup } = request;
+      const { archive, otherArchives, timeoutSeconds, soakSeconds = defaultSoakSeconds, skipBackup } = request;
       try {
         if (!skipBackup && cluster.backUp === undefined)
           throw rejected("Wherry cannot back up an external etcd: run etcdctl snapshot save, then pass --skip-backup");
         const upgrade: Upgrade = {
           id: uuid(random),
           clusterId: cluster.clusterId(),
-          ...(await plan(cluster, request, last)),
-          ...(archive === undefined ? {} : { archive }),
+          ...(archive === undefined
+            ? await planRollback(cluster, last)
+            : { ...(await planUpgrade(cluster, archive.node, [archive, ...otherArchives], last)), soakSeconds }),
           phase: skipBackup ? "staging" : "backup",
           timeoutSeconds,
           startedBy: user,
@@ -58,39 +57,21 @@ export function upgradeService(cluster: UpgradeCluster, random: Random): Upgrade
   };
 }
 
-async function plan(cluster: UpgradeCluster, { archive }: UpgradeRequest, last: Upgrade | undefined) {
-  const version =
-    archive === undefined
-      ? last?.version
-      : (await cluster.call({ name: archive.node, role: "server" }, { type: "stage", archive })).staged;
-  if (version === undefined)
-    throw rejected("there is nothing to roll back: wherry upgrade has not run in this cluster");
-  const problems: string[] = [];
-  const planNode = async (node: UpgradeNode): Promise<NodeProgress[]> => {
-    let status: NodeStatus;
-    try {
-      status = await cluster.call(node, { type: "status" });
-    } catch (error) {
-      problems.push(`${node.name}: ${whyNoStatus(error)}`);
-      return [];
-    }
-    const from = status.version;
-    const to = archive !== undefined ? version : from === version ? (status.previous ?? from) : from;
-    if (to !== from && status.blocker !== undefined) problems.push(`${node.name}: ${status.blocker}`);
-    return [{ ...node, from, to, state: to === from ? "unchanged" : "pending" }];
+/** A node can roll itself back after the upgrade has ended, which the stored state does not show. */
+async function withLaterRollbacks(cluster: UpgradeCluster, upgrade: Upgrade): Promise<Upgrade> {
+  if (isRunning(upgrade) || upgrade.archive === undefined) return upgrade;
+  const finished = new AbortController();
+  const late = sleep(cluster.clock, statusTimeoutMs, finished.signal).then(() => undefined);
+  const errors: string[] = [];
+  const check = async (node: NodeProgress): Promise<NodeProgress> => {
+    if (node.state !== "done") return node;
+    const status = await Promise.race([cluster.call(node, { type: "status" }), late]).catch(() => undefined);
+    if (status?.attempt?.id !== upgrade.id || status.attempt.phase !== "failed") return node;
+    errors.push(`node "${node.name}": rolled back to ${node.from}: ${status.attempt.error}`);
+    return { ...node, state: "failed" };
   };
-  const nodes = (await Promise.all((await cluster.nodes()).map(planNode))).flat();
-  if (problems.length > 0)
-    throw rejected(`nothing was changed, because these nodes cannot be upgraded:\n  ${problems.sort().join("\n  ")}`);
-  const targets = new Set(nodes.filter(({ state }) => state === "pending").map(({ to }) => to));
-  if (archive === undefined && targets.size === 0)
-    throw rejected(`there is nothing to roll back: no node runs ${version} and has its previous executable`);
-  for (const target of targets) await checkVersion(cluster.client, target);
-  return { version, nodes };
-}
-
-function whyNoStatus(error: unknown): string {
-  if (error instanceof StatusError && error.code === 501)
-    return "its release does not support wherry upgrade; upgrade it manually once, as the upgrade guide describes";
-  return `${describeError(error)}; start the node, or remove it from the cluster`;
+  const nodes = await Promise.all(upgrade.nodes.map(check));
+  finished.abort();
+  if (errors.length === 0) return upgrade;
+  return { ...upgrade, nodes, phase: "failed", error: [upgrade.error ?? [], errors.sort()].flat().join("; ") };
 }

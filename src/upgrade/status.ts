@@ -19,20 +19,38 @@ export const ArchiveChunk = ArchiveInfo.extend({
   data: z.string(),
   /** From the response to the first chunk, so that the other chunks may be sent to any server. */
   node: z.string().optional(),
+  /** The archives that were uploaded for the same upgrade. The first chunk deletes all others. */
+  keep: z.array(Sha256).max(8).optional(),
 });
 export type ArchiveChunk = z.infer<typeof ArchiveChunk>;
 
 const UploadedArchive = ArchiveInfo.extend({ node: z.string() });
 
+export const defaultSoakSeconds = 20;
+
+/** The soak in an upgrade that an earlier release started. Such a trial has no extra time for it. */
+export const soakWithinMs = (timeoutMs: number): number => Math.min(defaultSoakSeconds * 1000, timeoutMs / 3);
+
+export const UpgradeBackup = z.object({ node: z.string(), path: z.string(), passphraseFile: z.string() });
+
 export const UpgradeRequest = z
   .strictObject({
     archive: UploadedArchive.optional(),
+    /** The same version for other architectures, on the same node as `archive`. */
+    otherArchives: z.array(ArchiveInfo).max(8).default([]),
     rollback: z.boolean().default(false),
     skipBackup: z.boolean().default(false),
     /** The time that each node has to become ready. */
     timeoutSeconds: z.int().min(10).max(3600).default(180),
+    /** The time that a node must stay ready with the new version. */
+    soakSeconds: z.int().min(0).max(3600).optional(),
   })
-  .refine(({ archive, rollback }) => rollback === (archive === undefined), "specify either archive or rollback");
+  .refine(({ archive, rollback }) => rollback === (archive === undefined), "specify either archive or rollback")
+  .refine(
+    ({ rollback, otherArchives, soakSeconds }) =>
+      !rollback || (otherArchives.length === 0 && soakSeconds === undefined),
+    "otherArchives and soakSeconds do not apply to a rollback",
+  );
 export type UpgradeRequest = z.infer<typeof UpgradeRequest>;
 
 const NodeProgress = z.looseObject({
@@ -41,6 +59,13 @@ const NodeProgress = z.looseObject({
   from: z.string(),
   to: z.string(),
   state: z.enum(["pending", "staged", "restarting", "done", "unchanged", "failed"]),
+  architecture: z.string().optional(),
+  /** This node's archive, if it is not the upgrade's. */
+  archive: ArchiveInfo.optional(),
+  /** The version that a rollback returns this node to, or null if no upgrade changed it. Earlier releases omit it. */
+  origin: z.string().nullable().optional(),
+  /** Why a rollback left this node out. Its state is "unchanged", because earlier releases reject a new state. */
+  skipped: z.string().optional(),
 });
 export type NodeProgress = z.infer<typeof NodeProgress>;
 
@@ -54,9 +79,10 @@ export const Upgrade = z.looseObject({
   archive: UploadedArchive.optional(),
   phase: z.enum(["backup", "staging", "restarting", "succeeded", "failed"]),
   error: z.string().optional(),
-  backup: z.object({ node: z.string(), path: z.string(), passphraseFile: z.string() }).optional(),
+  backup: UpgradeBackup.optional(),
   nodes: z.array(NodeProgress),
   timeoutSeconds: z.number(),
+  soakSeconds: z.number().optional(),
   startedBy: z.string(),
   startedAt: z.string(),
   finishedAt: z.string().optional(),

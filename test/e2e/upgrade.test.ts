@@ -255,7 +255,7 @@ describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git h
   test("wherry upgrade takes a backup and replaces every node, the leader last, without a failed request", async () => {
     const { members } = JSON.parse(await wherry("get", "--raw", "/wherry/v1/members"));
     const leader = members.find(({ isLeader }: { isLeader: boolean }) => isLeader).name;
-    const output = await wherry("upgrade", laterArchive);
+    const output = await wherry("upgrade", laterArchive, "--soak", "2s");
     console.log(output);
     expect(output).toEndWith(`${leader} (server): runs ${later}\nThe upgrade is complete.\n`);
     await expectVersion(later);
@@ -282,6 +282,19 @@ describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git h
     for (const host of servers) await rm(record(host));
   });
 
+  test("a node that keeps crashing after the upgrade returns to its previous version", async () => {
+    const host = hostOf(third);
+    for (let crashes = 0; crashes < 3; crashes++) {
+      await host.stopNode("SIGKILL");
+      await start(host);
+    }
+    await until("the rollback", async () => (await lastUpgrade()).phase === "failed");
+    expect((await lastUpgrade()).error).toContain(`rolled back to ${current}: version ${later} crashed 3 times`);
+    expect(await versionOf(installed(host))).toBe(current);
+    await until("all members", hasAllMembers);
+    await expectUndisturbed();
+  });
+
   describe.skipIf(!isFull)("the slower cases (needs UPGRADE_TEST=full)", () => {
     test("a rollback restores every node without a failed request", async () => {
       expect(await wherry("upgrade", "--rollback")).toEndWith("The rollback is complete.\n");
@@ -305,12 +318,12 @@ describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git h
       await expectUndisturbed();
     });
 
-    test("an agent and a witness are upgraded too, even if the command is killed", async () => {
+    test("an agent and a witness that share an executable are upgraded too, even if the command is killed", async () => {
       const agent = await DockerInNamespace.create("wherry-up4", { address: "192.0.2.14", wharf: network });
       const witness = await DockerInNamespace.create("wherry-up5", { address: "192.0.2.15", wharf: network });
       others.push(agent, witness);
       await agent.startEngine();
-      for (const host of others) await install(host, executable);
+      await install(agent, executable);
       const joining = ["--server", serverUrl, "--token", (await wherry("token", "create")).trim()];
       await agent.startNode({ program: [installed(agent)], flags: ["--agent", ...joining] });
       const inside = (host: DockerInNamespace, ...command: string[]) => {
@@ -320,19 +333,20 @@ describe.skipIf(!hasHistory)("three servers of earlier releases (needs the git h
         return child;
       };
       const own = ["--name", witness.name, "--data-dir", join(witness.directory, "witness")];
-      inside(witness, installed(witness), "witness", ...own, ...joining);
+      inside(witness, installed(agent), "witness", ...own, ...joining);
       await until("the witness", async () => {
         const { members } = JSON.parse(await wherry("get", "--raw", "/wherry/v1/members"));
         return members.filter(({ connected }: { connected: boolean }) => connected).length === 4;
       });
 
-      const command = inside(hostOf(first), executable, "upgrade", laterArchive);
+      const command = inside(hostOf(first), executable, "upgrade", laterArchive, "--soak", "2s");
       const exited = once(command, "exit");
       await until("the upgrade to start", async () => (await lastUpgrade()).version === later);
       command.kill("SIGKILL");
       await exited;
       console.log(await wherry("upgrade", "--wait"));
-      await expectVersion(later, [...servers, ...others]);
+      await expectVersion(later, [...servers, agent]);
+      expect((await lastUpgrade()).nodes.map(({ state }) => state)).toEqual(Array(5).fill("done"));
       await expectUndisturbed();
     });
   });

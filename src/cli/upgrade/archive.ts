@@ -1,4 +1,4 @@
-/** Verifies a release archive on this host, and uploads it. */
+/** Finds and verifies release archives on this host, and uploads them. */
 import { createHash } from "node:crypto";
 import { z } from "zod";
 import { concatBytes } from "../../lib/bytes.ts";
@@ -17,6 +17,27 @@ async function* read(cli: Cli, path: string): AsyncGenerator<Uint8Array> {
   const directory = path.slice(0, path.lastIndexOf("/")) || "/";
   for await (const entry of cli.env.files.walk(path))
     yield* entry.type === "symlink" ? read(cli, absolutePath(directory, entry.target ?? "")) : entry.read();
+}
+
+/** Replaces each directory with the release archives in it. */
+export async function findArchives(cli: Cli, given: readonly string[]): Promise<string[]> {
+  const { files, disk, workingDirectory } = cli.env;
+  const found: string[] = [];
+  for (const file of given) {
+    const path = absolutePath(workingDirectory, file);
+    if ((await files.kindOf(path)) !== "directory") {
+      found.push(file);
+      continue;
+    }
+    const matches = (await disk.list(path)).map((name) => /^wherry-(.+)-linux-\w+\.tar\.[gx]z$/.exec(name));
+    const archives = matches.filter((match) => match !== null);
+    const versions = [...new Set(archives.map(([, version]) => version))];
+    if (versions.length === 0) throw new UsageError(`${file} contains no wherry-VERSION-linux-ARCH.tar.xz`);
+    if (versions.length > 1)
+      throw new UsageError(`${file} contains several versions (${versions.join(", ")}): specify the archives of one`);
+    found.push(...archives.map(([name]) => `${path}/${name}`));
+  }
+  return found;
 }
 
 /** Compares the file with `expected`, or else with its line in the SHA256SUMS file beside it. */
@@ -49,13 +70,21 @@ async function listedChecksum({ env }: Cli, path: string): Promise<string> {
   );
 }
 
-/** Resolves to the node that stores the archive. */
-export async function uploadArchive(cli: Cli, { path, sha256, size }: LocalArchive): Promise<string> {
-  const { api } = await cli.session();
+/** Uploads the archives in order, and resolves to the node that stores them. */
+export async function uploadArchives(cli: Cli, archives: readonly LocalArchive[]): Promise<string> {
   let node: string | undefined;
+  for (const [at, archive] of archives.entries()) node = await upload(cli, archive, node, archives.slice(0, at));
+  return node ?? "";
+}
+
+async function upload(cli: Cli, archive: LocalArchive, holder: string | undefined, earlier: readonly LocalArchive[]) {
+  const { api } = await cli.session();
+  const { path, sha256, size } = archive;
+  const keep = earlier.map((one) => one.sha256);
+  let node = holder;
   let offset = 0;
   const send = async (bytes: Uint8Array) => {
-    const body = { sha256, size, offset, node, data: Buffer.from(bytes).toString("base64") };
+    const body = { sha256, size, offset, node, keep, data: Buffer.from(bytes).toString("base64") };
     ({ node } = z.object({ node: z.string() }).parse(await api.json({ method: "PUT", path: archivePath, body })));
     offset += bytes.length;
   };
@@ -64,5 +93,5 @@ export async function uploadArchive(cli: Cli, { path, sha256, size }: LocalArchi
     for (rest = concatBytes([rest, chunk]); rest.length >= chunkBytes; rest = rest.subarray(chunkBytes))
       await send(rest.subarray(0, chunkBytes));
   if (rest.length > 0) await send(rest);
-  return node ?? "";
+  return node;
 }

@@ -22,7 +22,8 @@ export async function readUpgrade(cli: Cli): Promise<Upgrade | undefined> {
   }
 }
 
-function nodeLine({ name, role, from, to, state }: NodeProgress): string {
+function nodeLine({ name, role, from, to, state, skipped }: NodeProgress): string {
+  if (skipped !== undefined) return `${name} (${role}): not rolled back: ${skipped}`;
   const text = {
     pending: `waiting for ${to}`,
     staged: `has received ${to}`,
@@ -48,7 +49,7 @@ export function upgradeLines({ archive, version, backup, nodes, startedAt, start
 export async function followUpgrade(cli: Cli, started: Upgrade): Promise<void> {
   const { clock } = cli.env;
   const printed = new Set<string>();
-  const limitMs = (2 * started.timeoutSeconds + 60) * 1000;
+  const limitMs = (2 * started.timeoutSeconds + (started.soakSeconds ?? 0) + 60) * 1000;
   let [upgrade, heardMs] = [started, clock.monotonicMs()];
   for (;;) {
     for (const line of upgradeLines(upgrade)) {
@@ -69,6 +70,12 @@ export async function followUpgrade(cli: Cli, started: Upgrade): Promise<void> {
     }
   }
   const what = upgrade.archive === undefined ? "rollback" : "upgrade";
+  const skipped = upgrade.nodes.filter((node) => node.skipped !== undefined).map(({ name }) => name);
+  if (upgrade.phase === "succeeded" && skipped.length > 0)
+    return cli.print(
+      `The other nodes are rolled back, but not ${skipped.join(", ")}. A node that returns may still run ${upgrade.version}, and works with the others.\n` +
+        'Run "wherry upgrade --rollback" again then, or "wherry upgrade --rollback --local" on its host.',
+    );
   if (upgrade.phase === "succeeded") return cli.print(`The ${what} is complete.`);
   const canGoBack = what === "upgrade" && upgrade.nodes.some(({ state }) => state === "done");
   throw new Error(

@@ -288,7 +288,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
       await setup.afterStart(config, env.log);
       first.ready.then(
         () => {
-          installation.markReady();
+          void installation.markReady();
           process.stdout.write(`ready ${first.url} node=${present.nodeName}\n`);
         },
         (error) => env.log.debug("the node did not become ready", { error: describeError(error) }),

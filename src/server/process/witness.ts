@@ -143,7 +143,7 @@ export async function witness(argv: readonly string[], version: string): Promise
     if (typeof first === "number") return first;
     running = first;
     await setup.afterStart(config, env.log);
-    installation.markReady();
+    void installation.markReady();
     void untilRemoved(running, env, ending.signal).then((isOver) => isOver && leave());
     process.stdout.write(`ready witness=${config.name} port=${running.port}\n`);
     return await ended.promise;

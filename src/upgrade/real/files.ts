@@ -1,56 +1,66 @@
-/** The files of an upgrade in `DATA-DIR/upgrade`: the archive, the staged and previous executables, and the attempt. */
-import { execFile, spawn } from "node:child_process";
+/** The files of an upgrade in `DATA-DIR/upgrade`: the archives, the staged and previous executables, and the attempt. */
 import { createHash } from "node:crypto";
-import { once } from "node:events";
-import { createReadStream } from "node:fs";
-import { copyFile, link, mkdir, open, readFile, rename, rm, statfs } from "node:fs/promises";
+import { createReadStream, existsSync } from "node:fs";
+import { mkdir, readdir, readFile, rename, rm, statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { promisify } from "node:util";
 import { z } from "zod";
-import { describeError } from "../../env/log.ts";
 import { realDisk } from "../../env/real/fs/disk.ts";
+import { type EarlierVersion, readRecord, updateRecord } from "../../installation/record.ts";
 import { formatBytes } from "../../lib/byte_size.ts";
-import { isOlderRelease, releaseOf } from "../../lib/version.ts";
-import { firstUpgradableRelease, NodeStatus } from "../node_protocol.ts";
-import { type ArchiveChunk, type ArchiveInfo, chunkBytes } from "../status.ts";
+import { NodeStatus } from "../node_protocol.ts";
+import { type ArchiveChunk, type ArchiveInfo, chunkBytes, UpgradeBackup } from "../status.ts";
+import {
+  architectureIn,
+  copyAttributes,
+  isSameFile,
+  keepCopy,
+  replace,
+  sync,
+  unpack,
+  versionOf,
+} from "./executable.ts";
 
-const Attempt = NodeStatus.shape.attempt.unwrap().extend({ version: z.string(), timeoutMs: z.number() });
+const Attempt = NodeStatus.shape.attempt
+  .unwrap()
+  .extend({ version: z.string(), timeoutMs: z.number(), backup: UpgradeBackup.optional() });
 export type Attempt = z.infer<typeof Attempt>;
 
 /** `source` is the archive's checksum, or "previous". */
 const Executable = z.object({ version: z.string(), source: z.string().optional() });
 type Executable = z.infer<typeof Executable>;
 
-const VersionOutput = z.object({ clientVersion: z.object({ version: z.string() }) });
-
 /** For the new and the previous executable, and so that an upgrade does not take the store's last free space. */
 const reserveBytes = 512 * 1024 * 1024;
-const programTimeoutMs = 100_000;
+const retainedVersions = 10;
 
 export class UpgradeFiles {
   readonly directory: string;
   /** The staged executable. It is named "wherry", because that name appears in process lists. */
   readonly next: string;
   readonly #previous: string;
+  /** The running executable, which another node on this host may replace before this node's trial. */
+  readonly #outgoing: string;
   readonly #archives: string;
+  readonly #dataDir: string;
 
   constructor(dataDir: string) {
     this.directory = join(dataDir, "upgrade");
     this.next = join(this.directory, "next", "wherry");
     this.#previous = join(this.directory, "previous", "wherry");
+    this.#outgoing = join(this.directory, "outgoing", "wherry");
+    this.#dataDir = dataDir;
     this.#archives = join(this.directory, "archive");
   }
 
   attempt = () => readJson(join(this.directory, "attempt.json"), Attempt);
   saveAttempt = (attempt: Attempt) => writeJson(join(this.directory, "attempt.json"), attempt);
   staged = () => readJson(`${this.next}.json`, Executable);
-  previous = () => readJson(`${this.#previous}.json`, Executable);
 
-  async writeChunk({ sha256, size, offset, data }: ArchiveChunk): Promise<void> {
+  async writeChunk({ sha256, size, offset, data, keep }: ArchiveChunk): Promise<void> {
     const bytes = Buffer.from(data, "base64");
     if (offset + bytes.length > size) throw new Error(`the chunk at ${offset} ends after the archive's ${size} bytes`);
     if (offset === 0) {
-      await this.discard();
+      await this.discard(keep);
       await mkdir(this.#archives, { recursive: true, mode: 0o700 });
       const { bavail, bsize } = await statfs(this.#archives);
       const [free, needed] = [bavail * bsize, size + reserveBytes];
@@ -68,6 +78,8 @@ export class UpgradeFiles {
     return Buffer.from(await file.read(offset, chunkBytes).finally(() => file.close())).toString("base64");
   }
 
+  architectureOf = (sha256: string) => architectureIn(join(this.#archives, sha256));
+
   /** The record is written last, so an executable that has one is complete and has run on this host. */
   async stage(archive: ArchiveInfo | undefined): Promise<Executable> {
     const source = archive?.sha256 ?? "previous";
@@ -75,7 +87,7 @@ export class UpgradeFiles {
     if (staged?.source === source) return staged;
     await rm(dirname(this.next), { recursive: true, force: true });
     await mkdir(dirname(this.next), { recursive: true, mode: 0o700 });
-    if (archive === undefined) await place(this.#previous, this.next);
+    if (archive === undefined) await keepCopy(this.#previous, this.next);
     else await this.#unpack(archive);
     const executable = { version: await versionOf(this.next), source };
     await writeJson(`${this.next}.json`, executable);
@@ -93,86 +105,106 @@ export class UpgradeFiles {
     // Other nodes are sent this file, also after a power cut.
     await sync(archive);
     await realDisk.syncDirectory(this.#archives);
-    const output = await open(this.next, "wx", 0o755);
-    try {
-      // Extracting to standard output means that the archive cannot choose a path, an owner or a mode.
-      const args = ["-xOf", archive, "--wildcards", "--no-wildcards-match-slash", "wherry-*/wherry"];
-      const tar = spawn("tar", args, { stdio: ["ignore", output.fd, "pipe"], timeout: programTimeoutMs });
-      let errors = "";
-      tar.stderr?.on("data", (chunk: Buffer) => {
-        errors = (errors + chunk.toString()).slice(0, 500);
-      });
-      const [code] = await once(tar, "close");
-      if (code !== 0)
-        throw new Error(
-          `cannot unpack the executable (${errors.trim().split("\n")[0] || "tar was stopped"}); check that the file is wherry-VERSION-linux-amd64.tar.xz, and that xz is installed`,
-        );
-      await output.chmod(0o755);
-      await output.sync();
-    } finally {
-      await output.close();
-    }
+    await unpack(archive, this.next);
+  }
+
+  /** Saves the running executable, so that a rollback is possible even if `install` never runs on this node. */
+  async keepOutgoing(running: string, version: string): Promise<void> {
+    if ((await readJson(`${this.#outgoing}.json`, Executable))?.version !== version)
+      await this.#keep(running, version, this.#outgoing);
+  }
+
+  async #keep(executable: string, version: string, path: string): Promise<void> {
+    await rm(dirname(path), { recursive: true, force: true });
+    await mkdir(dirname(path), { mode: 0o700 });
+    await keepCopy(executable, path);
+    await writeJson(`${path}.json`, { version });
+    await realDisk.syncDirectory(this.directory);
   }
 
   /** Replaces `executable` atomically with the staged one. It can be repeated until the rename has happened. */
   async install(executable: string, version: string): Promise<void> {
-    if ((await this.staged())?.source !== "previous") {
-      await rm(dirname(this.#previous), { recursive: true, force: true });
-      await mkdir(dirname(this.#previous), { mode: 0o700 });
-      await place(executable, this.#previous);
-      await writeJson(`${this.#previous}.json`, { version });
-      await realDisk.syncDirectory(this.directory);
+    if ((await this.staged())?.source === "previous") {
+      await replace(executable, this.next);
+      // The rollback has happened, and the next start discards the file too.
+      return this.discardPrevious().catch(() => undefined);
     }
-    await place(this.next, executable);
+    await replace(executable, this.next, () => this.#keep(executable, version, this.#previous));
+  }
+
+  /** Run by the new version at its first start. */
+  async completeInstallation(executable: string, version: string, isUntried: boolean): Promise<void> {
+    // Earlier releases install a hard link, which has the data directory's SELinux label.
+    if ((await isSameFile(executable, this.next)) && (await this.staged())?.source !== "previous")
+      await copyAttributes(this.#previous, executable);
+    const outgoing = await readJson(`${this.#outgoing}.json`, Executable);
+    if (!isUntried || outgoing === undefined || outgoing.version === version) return;
+    await rm(dirname(this.#previous), { recursive: true, force: true });
+    await rename(dirname(this.#outgoing), dirname(this.#previous));
+    await realDisk.syncDirectory(this.directory);
+  }
+
+  /**
+   * The version that `version` replaced, if its executable is still here. After a manual installation there is none,
+   * because the executable that is here belongs to an earlier upgrade.
+   */
+  async previous(version: string): Promise<EarlierVersion | undefined> {
+    const latest = (await this.#unrecorded()) ?? (await readRecord(realDisk, this.#dataDir))?.earlierVersions?.[0];
+    return latest?.replacedBy === version && latest.executable !== undefined && existsSync(this.#previous)
+      ? latest
+      : undefined;
+  }
+
+  /** Every release leaves a note beside the executable that it has replaced. Earlier releases have no other record. */
+  async #unrecorded(): Promise<EarlierVersion | undefined> {
+    const note = await readJson(`${this.#previous}.json`, Executable);
+    if (note === undefined) return undefined;
+    const attempt = await this.attempt();
+    const installed = attempt?.phase === "failed" ? undefined : attempt;
+    const { version } = note;
+    return { version, executable: this.#previous, replacedBy: installed?.version, backup: installed?.backup };
+  }
+
+  /** Moves the note into the installation record, and deletes a previous executable that is the running version. */
+  async recordPrevious(executable: string, version: string): Promise<void> {
+    const added = await this.#unrecorded();
+    if (added !== undefined && added.version !== version) {
+      await updateRecord(realDisk, this.#dataDir, (record) => {
+        const others = (record.earlierVersions ?? []).filter((earlier) => earlier.version !== added.version);
+        const earlierVersions = [added, ...others.map(withoutExecutable)].slice(0, retainedVersions);
+        return { ...record, executable, version, earlierVersions };
+      });
+      await rm(`${this.#previous}.json`);
+      await realDisk.syncDirectory(dirname(this.#previous));
+    }
+    const latest = added ?? (await readRecord(realDisk, this.#dataDir))?.earlierVersions?.[0];
+    if (latest?.version === version && latest.executable !== undefined) await this.discardPrevious();
   }
 
   async discardPrevious(): Promise<void> {
     await rm(dirname(this.#previous), { recursive: true, force: true });
+    await updateRecord(realDisk, this.#dataDir, (record) => ({
+      ...record,
+      earlierVersions: record.earlierVersions?.map(withoutExecutable),
+    }));
   }
 
-  async discard(): Promise<void> {
-    await rm(`${this.next}.json`, { force: true });
-    for (const path of [this.#archives, dirname(this.next)]) await rm(path, { recursive: true, force: true });
-  }
-}
-
-async function versionOf(executable: string): Promise<string> {
-  let version: string;
-  try {
-    const args = ["version", "--client", "-o", "json"];
-    const { stdout } = await promisify(execFile)(executable, args, { timeout: programTimeoutMs, cwd: "/" });
-    version = VersionOutput.parse(JSON.parse(stdout)).clientVersion.version;
-  } catch (error) {
-    throw new Error(
-      `the new executable is not Wherry, or does not run on this host (${describeError(error).split("\n")[0]}); check that it was built for this CPU, and that the data directory is not mounted noexec`,
-    );
-  }
-  if (releaseOf(version) === undefined || isOlderRelease(version, firstUpgradableRelease))
-    throw new Error(`version ${version} does not support wherry upgrade; use ${firstUpgradableRelease} or later`);
-  return version;
-}
-
-/** Links the file, or copies it to another file system, and then renames it durably to `to`. */
-async function place(from: string, to: string): Promise<void> {
-  const temporary = `${to}.new`;
-  try {
-    await rm(temporary, { force: true });
-    await link(from, temporary).catch(() => copyFile(from, temporary));
-    await sync(temporary);
-    await rename(temporary, to);
-    await realDisk.syncDirectory(dirname(to));
-  } finally {
-    await rm(temporary, { force: true });
+  /** Deletes what was staged, and every archive whose checksum is not in `keep`. */
+  async discard(keep: readonly string[] = []): Promise<void> {
+    for (const path of [this.next, this.#outgoing]) {
+      await rm(`${path}.json`, { force: true });
+      await rm(dirname(path), { recursive: true, force: true });
+    }
+    if (keep.length === 0) return rm(this.#archives, { recursive: true, force: true });
+    for (const name of await readdir(this.#archives).catch(() => []))
+      if (!keep.includes(name)) await rm(join(this.#archives, name));
   }
 }
 
-async function sync(path: string): Promise<void> {
-  const file = await open(path, "r");
-  await file.sync().finally(() => file.close());
-}
+const withoutExecutable = ({ executable: _, ...rest }: EarlierVersion): EarlierVersion => rest;
 
 /** A missing or damaged record must never keep a node from starting. */
-async function readJson<T>(path: string, schema: z.ZodType<T>): Promise<T | undefined> {
+export async function readJson<T>(path: string, schema: z.ZodType<T>): Promise<T | undefined> {
   try {
     return schema.parse(JSON.parse(await readFile(path, "utf8")));
   } catch {
@@ -180,5 +212,5 @@ async function readJson<T>(path: string, schema: z.ZodType<T>): Promise<T | unde
   }
 }
 
-const writeJson = (path: string, value: unknown) =>
+export const writeJson = (path: string, value: unknown) =>
   realDisk.writeFileAtomic(path, new TextEncoder().encode(`${JSON.stringify(value)}\n`));

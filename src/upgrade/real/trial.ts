@@ -1,5 +1,6 @@
-/** Runs the new executable as a child of the old one, until it exits or its time is up. */
+/** Runs another version as a child of the installed one, until it exits or its time is up. */
 import { spawn } from "node:child_process";
+import { createInterface } from "node:readline";
 import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 
@@ -11,6 +12,8 @@ export interface TrialResult {
   readonly outcome: string;
   /** True if this process was told to stop. */
   readonly isInterrupted: boolean;
+  /** True if the child became ready, and ran for `provingMs`. */
+  readonly isProven: boolean;
 }
 
 export async function runTrial(
@@ -18,10 +21,13 @@ export async function runTrial(
   args: readonly string[],
   timeoutMs: number,
   clock: Clock,
+  /** Given if no leader confirms the trial: the time from its start for which the child must run to pass. */
+  provingMs?: number,
 ): Promise<TrialResult> {
   const ended = Promise.withResolvers<string>();
-  let [isInterrupted, isLate] = [false, false];
-  const child = spawn(executable, args, { stdio: ["ignore", "inherit", "inherit"] });
+  let [isInterrupted, isLate, isProven] = [false, false, false];
+  const startedMs = clock.monotonicMs();
+  const child = spawn(executable, args, { stdio: ["ignore", provingMs === undefined ? "inherit" : "pipe", "inherit"] });
   child.on("error", (error) => ended.resolve(`could not be started (${describeError(error)})`));
   child.on("exit", (code, signal) => ended.resolve(signal ? `was killed by ${signal}` : `exited with code ${code}`));
   const stop = () => {
@@ -34,6 +40,18 @@ export async function runTrial(
       stop();
     }),
   ];
+  // Every release prints this line, so it also works for one that knows nothing of this trial.
+  if (provingMs !== undefined && child.stdout !== null)
+    createInterface({ input: child.stdout }).on("line", (line) => {
+      console.log(line);
+      if (!line.startsWith("ready ") || isLate) return;
+      timers[0]?.cancel();
+      const pass = () => {
+        isProven = true;
+        stop();
+      };
+      timers.push(clock.schedule(Math.max(0, startedMs + provingMs - clock.monotonicMs()), pass));
+    });
   const interrupt = () => {
     isInterrupted = true;
     stop();
@@ -42,7 +60,8 @@ export async function runTrial(
   process.on("SIGTERM", interrupt).on("SIGINT", interrupt).on("SIGHUP", ignore);
   const outcome = await ended.promise;
   process.off("SIGTERM", interrupt).off("SIGINT", interrupt).off("SIGHUP", ignore);
+  child.stdout?.destroy();
   for (const timer of timers) timer.cancel();
-  if (isInterrupted) return { outcome: "was stopped before it was confirmed", isInterrupted };
-  return { outcome: isLate ? `was not healthy within ${timeoutMs / 1000} s` : outcome, isInterrupted };
+  if (isInterrupted) return { outcome: "was stopped before it was confirmed", isInterrupted, isProven: false };
+  return { outcome: isLate ? `was not healthy within ${timeoutMs / 1000} s` : outcome, isInterrupted, isProven };
 }

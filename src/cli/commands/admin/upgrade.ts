@@ -1,22 +1,42 @@
 import { Command, Option } from "@commander-js/extra-typings";
+import { describeError } from "../../../env/log.ts";
+import { findLocalNode } from "../../../installation/local_node.ts";
+import { nodeService, witnessService } from "../../../installation/service.ts";
+import { StatusError } from "../../../kinds/meta/status_error.ts";
 import { goJson } from "../../../lib/json/go_json.ts";
 import { isRunning, Upgrade, upgradePath } from "../../../upgrade/status.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { durationMs } from "../../flags.ts";
-import { uploadArchive, verifyArchive } from "../../upgrade/archive.ts";
+import { absolutePath } from "../../path.ts";
+import { findArchives, type LocalArchive, uploadArchives, verifyArchive } from "../../upgrade/archive.ts";
 import { followUpgrade, readUpgrade, upgradeLines } from "../../upgrade/progress.ts";
 
 export function define(cli: Cli) {
-  const startFlags = ["sha256", "rollback", "timeout", "skipBackup"];
+  const startFlags = ["sha256", "rollback", "timeout", "soak", "skipBackup"];
   return new Command()
     .description("Upgrade every node from a release archive, one node at a time. Pods keep running")
-    .argument("[archive]", "Path of wherry-VERSION-linux-amd64.tar.xz")
+    .argument(
+      "[archive...]",
+      "wherry-VERSION-linux-ARCH.tar.xz or an executable for each architecture, or a directory of archives",
+    )
     .option("--sha256 <checksum>", "Expected checksum of the archive (default: from SHA256SUMS in its directory)")
-    .addOption(new Option("--rollback", "Return to the version before the last upgrade").conflicts("sha256"))
+    .addOption(new Option("--rollback", "Return to the version before the last upgrade").conflicts(["sha256", "soak"]))
+    .addOption(
+      new Option("--local", "With --rollback: replace only this host's executable, without the API").conflicts([
+        "timeout",
+        "skipBackup",
+      ]),
+    )
+    .option("--data-dir <dir>", "With --local: data directory of the node (default: that of this host's node)")
     .option(
       "--timeout <duration>",
       "Time that each node has to become healthy before it is rolled back (default: 3m)",
+      durationMs,
+    )
+    .option(
+      "--soak <duration>",
+      "Time that a node must stay healthy before the next one is upgraded (default: 20s)",
       durationMs,
     )
     .option("--skip-backup", "Do not take a backup first")
@@ -25,15 +45,26 @@ export function define(cli: Cli) {
     .addOption(new Option("-o, --output <format>", "Output format of --status").choices(["json"] as const))
     .addHelpText(
       "after",
-      "\nThe cluster performs the upgrade, so it continues if you interrupt this command. If a node does not become healthy, that node is rolled back and the upgrade stops.\n\nExamples:\n  wherry upgrade wherry-0.2.1-linux-amd64.tar.xz\n  wherry upgrade --status\n  wherry upgrade --rollback",
+      "\nThe cluster performs the upgrade, so it continues if you interrupt this command. If a node does not become healthy, that node is rolled back and the upgrade stops.\n\nExamples:\n  wherry upgrade wherry-0.2.1-linux-amd64.tar.xz\n  wherry upgrade wherry-0.2.1-linux-amd64.tar.xz wherry-0.2.1-linux-arm64.tar.xz\n  wherry upgrade --status\n  wherry upgrade --rollback\n  wherry upgrade --rollback --local",
     )
-    .action(async (file, { sha256, rollback, timeout = 180_000, skipBackup, status, wait, output }) => {
-      if ([file, rollback, status, wait].filter((given) => given !== undefined).length !== 1)
+    .action(async (files, options) => {
+      const { sha256, rollback, local, dataDir, timeout = 180_000, soak, skipBackup, status, wait, output } = options;
+      if ([files[0], rollback, status, wait].filter((given) => given !== undefined).length !== 1)
         throw new UsageError("specify an archive, or one of --rollback, --status and --wait");
       if (output !== undefined && status !== true) throw new UsageError("--output requires --status");
       if (timeout < 10_000 || timeout > 3_600_000) throw new UsageError("--timeout must be between 10s and 1h");
-      const local = file === undefined ? undefined : await verifyArchive(cli, file, sha256);
-      const last = await readUpgrade(cli);
+      if (soak !== undefined && (soak < 0 || soak > 3_600_000))
+        throw new UsageError("--soak must be between 0s and 1h");
+      if (local === true && rollback !== true) throw new UsageError("--local requires --rollback");
+      if (dataDir !== undefined && local !== true) throw new UsageError("--data-dir requires --rollback --local");
+      if (local === true) return rollBackHost(cli, dataDir);
+      const archives = await verifiedArchives(cli, files, sha256);
+      const last = await readUpgrade(cli).catch((error: unknown) => {
+        if (rollback !== true || (error instanceof StatusError && error.code < 500)) throw error;
+        throw new Error(
+          `${describeError(error)}\nTo roll back without the API, run "wherry upgrade --rollback --local" on each host`,
+        );
+      });
       if (output === "json") return cli.print(goJson({ ...(last && { upgrade: last }) }, "  "));
       if (status === true || wait === true) {
         if (last === undefined) return cli.print("No upgrade has run in this cluster.");
@@ -41,11 +72,52 @@ export function define(cli: Cli) {
         const state = `State: ${last.phase}${last.error === undefined ? "" : `: ${last.error}`}`;
         return cli.print([...upgradeLines(last), state].join("\n"));
       }
-      if (last !== undefined && isRunning(last) && last.archive?.sha256 === local?.sha256)
-        return followUpgrade(cli, last);
-      const archive = local && { sha256: local.sha256, size: local.size, node: await uploadArchive(cli, local) };
-      const body = { archive, rollback, skipBackup, timeoutSeconds: Math.round(timeout / 1000) };
-      const { api } = await cli.session();
-      await followUpgrade(cli, Upgrade.parse(await api.json({ method: "POST", path: upgradePath, body })));
+      const isSame = rollback ? last?.archive === undefined : archives.some((a) => a.sha256 === last?.archive?.sha256);
+      if (last !== undefined && isRunning(last) && isSame) return followUpgrade(cli, last);
+      const [timeoutSeconds, soakSeconds] = [timeout, soak].map((ms) => ms && Math.ceil(ms / 1000));
+      await followUpgrade(cli, await start(cli, archives, { rollback, skipBackup, timeoutSeconds, soakSeconds }));
     });
+}
+
+async function verifiedArchives(cli: Cli, given: readonly string[], sha256: string | undefined) {
+  const files = await findArchives(cli, given);
+  if (sha256 !== undefined && files.length > 1)
+    throw new UsageError("--sha256 applies to one archive: list several in a SHA256SUMS file beside them");
+  const archives: LocalArchive[] = [];
+  for (const file of files) archives.push(await verifyArchive(cli, file, sha256));
+  // A server of an earlier release is amd64, and keeps only the last upload.
+  const isAmd64 = ({ path }: LocalArchive) => Number(/amd64[^/]*$/.test(path));
+  return archives.sort((a, b) => isAmd64(a) - isAmd64(b));
+}
+
+async function start(cli: Cli, archives: readonly LocalArchive[], settings: object): Promise<Upgrade> {
+  const { api } = await cli.session();
+  const node = await uploadArchives(cli, archives);
+  const [main, ...others] = archives.map(({ sha256, size }) => ({ sha256, size })).reverse();
+  const post = async (otherArchives: object[] | undefined): Promise<Upgrade> => {
+    const body = { ...settings, archive: main && { ...main, node }, otherArchives };
+    try {
+      return Upgrade.parse(await api.json({ method: "POST", path: upgradePath, body }));
+    } catch (error) {
+      const unknown = error instanceof StatusError ? /Unrecognized key.*/.exec(error.message)?.[0] : undefined;
+      if (unknown?.includes("soakSeconds"))
+        throw new UsageError(`${api.server} runs a release without --soak: omit the flag`);
+      if (unknown !== undefined && otherArchives !== undefined) return post(undefined);
+      throw error;
+    }
+  };
+  return post(others.length === 0 ? undefined : others);
+}
+
+async function rollBackHost(cli: Cli, given: string | undefined): Promise<void> {
+  const { env } = cli;
+  if (env.rollBackLocally === undefined) throw new Error("--local is not available in this build");
+  const flags = { dataDir: given === undefined ? undefined : absolutePath(env.workingDirectory, given) };
+  const found = [];
+  for (const kind of [nodeService, witnessService]) found.push({ kind, ...(await findLocalNode(env, flags, kind)) });
+  const node = found.find(({ record }) => record !== undefined) ?? found[0];
+  const { executable, from, to } = await env.rollBackLocally(node?.dataDir ?? nodeService.defaultDataDir);
+  const units = found.filter(({ isService, record }) => isService && record?.executable === executable);
+  const how = units.length === 0 ? "" : `:\n  systemctl restart ${units.map(({ kind }) => kind.unit).join(" ")}`;
+  await cli.print(`Replaced ${executable}: ${from} with ${to}. Restart Wherry to use it (pods keep running)${how}`);
 }

@@ -1,4 +1,4 @@
-/** Bindings to the C library for packet sockets and raw sockets, which neither Bun nor Deno provides. */
+/** Bindings to the C library for packet sockets, raw sockets and extended attributes, which neither Bun nor Deno provides. */
 
 /** As C declares them: numbers, and bytes where it wants a pointer. Below 0: it failed. */
 export interface Libc {
@@ -8,6 +8,8 @@ export interface Libc {
   recvfrom(fd: number, bytes: Uint8Array, length: number, flags: number, from: Uint8Array, room: Uint8Array): number;
   if_nametoindex(name: Uint8Array): number;
   close(fd: number): number;
+  getxattr(path: Uint8Array, name: Uint8Array, value: Uint8Array, length: number): number;
+  setxattr(path: Uint8Array, name: Uint8Array, value: Uint8Array, length: number, flags: number): number;
 }
 
 /** "p": bytes. "n": as wide as a pointer. "i": an int. */
@@ -18,6 +20,8 @@ const signatures: Readonly<Record<keyof Libc, string>> = {
   recvfrom: "ipnipp",
   if_nametoindex: "p",
   close: "i",
+  getxattr: "pppn",
+  setxattr: "pppni",
 };
 export const libcNames = ["libc.so.6", "libc.musl-x86_64.so.1", "libc.musl-aarch64.so.1"];
 

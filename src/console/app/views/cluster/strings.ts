@@ -45,7 +45,7 @@ export const strings = {
     subtitle: (versions: readonly string[]) => `The nodes run Wherry ${versions.join(", ")}.`,
     form: "Upgrade from a release archive",
     archive: "Release archive",
-    archiveHint: "wherry-VERSION-linux-amd64.tar.xz",
+    archiveHint: "wherry-VERSION-linux-ARCH.tar.xz, one for each architecture in the cluster",
     sums: "SHA256SUMS file",
     checksum: "Or paste the archive's SHA-256 checksum",
     checksumHint: "The checksum detects a damaged download. It does not prove who built the archive.",
@@ -86,6 +86,8 @@ export const strings = {
     saved: (path: string, node: string, passphraseFile: string) =>
       `The backup is ${path} on ${node}, and its passphrase is in ${passphraseFile}.`,
     retry: "Fix the cause, and start it again to continue.",
+    skipped: (node: string, reason: string, version: string) =>
+      `${node} was not rolled back: ${reason}. It stays on ${version} until you roll back again.`,
     reload: "Reload the console",
     inProgress: "An upgrade is in progress.",
     follow: "Show its progress",

@@ -10,7 +10,7 @@ import type { ViewProps } from "../../view_props.ts";
 import { Choice } from "../data/choice.tsx";
 import { useNodes, versionsOf } from "./nodes.ts";
 import { strings } from "./strings.ts";
-import { uploadArchive, verifyArchive } from "./upload.ts";
+import { uploadArchives, verifyArchive } from "./upload.ts";
 
 const text = strings.upgrade;
 const stateTones = {
@@ -39,7 +39,8 @@ export function UpgradePage({ nowMs }: ViewProps) {
     if (await confirmAction({ title: text.rollbackTitle(version), text: text.rollbackText, verb: text.rollback }))
       await rollback.run(() => begin({ rollback: true, skipBackup: upgrade?.backup === undefined }));
   };
-  const canRollBack = upgrade?.archive !== undefined || upgrade?.phase === "failed";
+  const canRollBack =
+    upgrade?.archive !== undefined || upgrade?.phase === "failed" || upgrade?.nodes.some(({ skipped }) => skipped);
   const hasChanged = upgrade?.nodes.some(({ state }) => state === "done" || upgrade.archive === undefined);
   return (
     <>
@@ -82,6 +83,14 @@ function Progress({ upgrade, nowMs }: { readonly upgrade: Upgrade; readonly nowM
         {isRunning(upgrade) && text.continues} {backup && text.saved(backup.path, backup.node, backup.passphraseFile)}
       </p>
       {error !== undefined && <p class="failure">{`${error}\n${text.retry}`}</p>}
+      {nodes.map(
+        ({ name, skipped }) =>
+          skipped !== undefined && (
+            <p key={name} class="failure">
+              {text.skipped(name, skipped, version)}
+            </p>
+          ),
+      )}
       <table>
         <TableHead names={text.columns} />
         <tbody>
@@ -105,31 +114,41 @@ function Progress({ upgrade, nowMs }: { readonly upgrade: Upgrade; readonly nowM
 }
 
 function UpgradeForm({ begin }: { readonly begin: (request: object) => Promise<void> }) {
-  const [archive, setArchive] = useState<File>();
+  const [files, setFiles] = useState<readonly File[]>([]);
   const [sums, setSums] = useState<File>();
   const [checksum, setChecksum] = useState("");
   const [backUp, setBackUp] = useState(true);
   const [step, setStep] = useState<{ readonly title: string; readonly fraction?: number }>();
   const { run, isBusy, failure } = useAction();
-  const upgrade = async (file: File) => {
+  const upgrade = async () => {
     setStep({ title: text.verifying });
-    const sha256 = await verifyArchive(file, sums, checksum);
+    const archives = [];
+    for (const file of files) archives.push({ file, sha256: await verifyArchive(file, sums, checksum) });
     setStep(undefined);
-    const question = { title: text.confirmTitle, text: text.confirmText(file.name), verb: text.title };
+    const question = {
+      title: text.confirmTitle,
+      text: text.confirmText(files.map(({ name }) => name).join(" and ")),
+      verb: text.title,
+    };
     if (!(await confirmAction({ ...question, button: "primary" }))) return;
-    const uploaded = await uploadArchive(file, sha256, (fraction) => setStep({ title: text.uploading, fraction }));
+    const uploaded = await uploadArchives(archives, (fraction) => setStep({ title: text.uploading, fraction }));
     setStep({ title: text.checking });
-    await begin({ archive: uploaded, skipBackup: !backUp });
+    await begin({ ...uploaded, skipBackup: !backUp });
   };
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
-    if (archive !== undefined) void run(() => upgrade(archive));
+    if (files.length > 0) void run(upgrade);
   };
   return (
     <Card title={text.form}>
       <form onSubmit={submit}>
         <Field label={text.archive} hint={text.archiveHint}>
-          <input type="file" required onChange={({ currentTarget }) => setArchive(currentTarget.files?.[0])} />
+          <input
+            type="file"
+            required
+            multiple
+            onChange={({ currentTarget }) => setFiles(Array.from(currentTarget.files ?? []))}
+          />
         </Field>
         <Field label={text.sums}>
           <input type="file" onChange={({ currentTarget }) => setSums(currentTarget.files?.[0])} />

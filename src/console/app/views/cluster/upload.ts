@@ -31,14 +31,23 @@ function base64Of(blob: Blob): Promise<string> {
   });
 }
 
-export async function uploadArchive(archive: File, sha256: string, onProgress: (fraction: number) => void) {
-  const { size } = archive;
+/** Resolves to the fields of the request that starts the upgrade. */
+export async function uploadArchives(
+  archives: readonly { readonly file: File; readonly sha256: string }[],
+  onProgress: (fraction: number) => void,
+) {
+  const uploaded: { readonly sha256: string; readonly size: number }[] = [];
   let node: string | undefined;
-  for (let offset = 0; offset < size; offset += chunkBytes) {
-    onProgress(offset / size);
-    const data = await base64Of(archive.slice(offset, offset + chunkBytes));
-    const body = JSON.stringify({ sha256, size, offset, node, data });
-    ({ node } = await read<{ readonly node: string }>(archivePath, { method: "PUT", body }));
+  for (const { file, sha256 } of archives) {
+    const [size, keep] = [file.size, uploaded.map((one) => one.sha256)];
+    for (let offset = 0; offset < size; offset += chunkBytes) {
+      onProgress((uploaded.length + offset / size) / archives.length);
+      const data = await base64Of(file.slice(offset, offset + chunkBytes));
+      const body = JSON.stringify({ sha256, size, offset, node, keep, data });
+      ({ node } = await read<{ readonly node: string }>(archivePath, { method: "PUT", body }));
+    }
+    uploaded.push({ sha256, size });
   }
-  return { sha256, size, node };
+  const [first, ...otherArchives] = uploaded;
+  return { archive: { ...first, node }, ...(otherArchives.length > 0 && { otherArchives }) };
 }
