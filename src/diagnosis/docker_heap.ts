@@ -14,7 +14,7 @@ export function dockerHeapFindings({ docker, dockerSetsGogc, units }: HostDiagno
       id: "DockerHeapDefault",
       severity: "low",
       finding: "dockerd and containerd run with Go's default garbage collection",
-      risk: "they use about 30 MB more than they need with 100 pods",
+      risk: "they use up to 30 MB more than they need with 100 pods",
       // Without live-restore, a restart would stop the containers.
       command:
         docker.runningContainers === 0
