@@ -34,7 +34,9 @@ export function isDockerRunning(): Promise<boolean> {
   });
 }
 
+/** `program` is a name, or the absolute path of any file. */
 function installed(program: string): boolean {
+  if (program.startsWith("/")) return existsSync(program);
   return ["/usr/bin", "/usr/sbin", "/bin", "/sbin", "/usr/local/bin", "/usr/local/sbin"].some((folder) =>
     existsSync(`${folder}/${program}`),
   );

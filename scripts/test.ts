@@ -89,7 +89,7 @@ function batchTasks(kind: TestKind, size: number, options: { idle?: boolean; qui
 
 const checkTasks = [
   () => step("types", [join(root, "node_modules/.bin/tsc"), "--noEmit"]),
-  () => step("format and lint", [join(root, "node_modules/@biomejs/cli-linux-x64/biome"), "check", "."]),
+  () => step("format and lint", [join(root, `node_modules/@biomejs/cli-linux-${process.arch}/biome`), "check", "."]),
   () => step("import and style rules", [bun, "scripts/tidy.ts"]),
 ];
 
@@ -173,11 +173,14 @@ async function endToEnd(): Promise<void> {
 
 const testPrograms = {
   ...nodeDependencies,
+  "/usr/include/fcntl.h": "libc6-dev",
+  "/usr/aarch64-linux-gnu/include/fcntl.h": "libc6-dev-arm64-cross",
   btrfs: "btrfs-progs",
   conntrack: "conntrack",
   curl: "curl",
   etcd: "etcd-server",
   etcdctl: "etcd-client",
+  gcc: "gcc",
   git: "git",
   h2load: "nghttp2-client",
   nginx: "nginx",

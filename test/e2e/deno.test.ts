@@ -14,7 +14,7 @@ import { root, stockKubectl } from "./support/node_under_test.ts";
 
 setDefaultTimeout(120_000);
 
-const deno = join(root, "node_modules", "@deno", "linux-x64-glibc", "deno");
+const deno = join(root, "node_modules", "@deno", `linux-${process.arch}-glibc`, "deno");
 let directory: string;
 let port: number;
 let etcdPort: number;

@@ -12,7 +12,9 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { type Architecture, processArchitecture } from "../../src/env/architecture.ts";
 import { must } from "../e2e/support/command.ts";
+import { installForeignRoot } from "./foreign_root.ts";
 
 const mirror = "http://deb.debian.org/debian";
 const always = [
@@ -34,6 +36,8 @@ const buildTimeoutMs = 3_600_000;
 export interface DiskImageOptions {
   /** Of Debian: bullseye, bookworm, trixie, forky, sid. */
   readonly release: string;
+  /** Default: the host's. Another architecture requires trixie or later. */
+  readonly architecture?: Architecture;
   /** Beside what every machine has. */
   readonly packages?: readonly string[];
   /** Units of those packages that do not start with the machine. */
@@ -59,7 +63,8 @@ function filesOf(folder: string): DiskImage {
 }
 
 export async function ensureDiskImage(options: DiskImageOptions): Promise<DiskImage> {
-  const { release, packages = [], disabled = [], kernel = "linux-image-cloud-amd64" } = options;
+  const { release, architecture = processArchitecture(), packages = [], disabled = [] } = options;
+  const { kernel = `linux-image-cloud-${architecture}` } = options;
   // From Debian 13 on docker.io only recommends the command.
   const command = ["bullseye", "bookworm"].includes(release) ? [] : ["docker-cli"];
   const included = [...new Set([...always, ...command, kernel, ...packages])].sort();
@@ -73,7 +78,7 @@ export async function ensureDiskImage(options: DiskImageOptions): Promise<DiskIm
   mkdirSync(parent, { recursive: true, mode: 0o700 });
   const scratch = mkdtempSync(join(parent, `${release}-new-`));
   try {
-    await install(scratch, release, included, disabled);
+    await install(scratch, release, architecture, included, disabled);
     // Somebody else may have been faster: theirs is as good.
     if (!existsSync(folder)) renameSync(scratch, folder);
   } finally {
@@ -85,6 +90,7 @@ export async function ensureDiskImage(options: DiskImageOptions): Promise<DiskIm
 async function install(
   folder: string,
   release: string,
+  architecture: Architecture,
   packages: readonly string[],
   disabled: readonly string[],
 ): Promise<void> {
@@ -99,8 +105,10 @@ async function install(
   const bootstrap = ["--variant=minbase", `--include=${packages.join(",")}`, release, root, mirror];
   // How a release is installed changes slowly: this debootstrap may be older than it.
   if (!existsSync(`/usr/share/debootstrap/scripts/${release}`)) bootstrap.push("sid");
-  await must("debootstrap", bootstrap, { timeoutMs: buildTimeoutMs });
-  for (const unit of disabled) await must("chroot", [root, "systemctl", "disable", unit]);
+  if (architecture === processArchitecture()) {
+    await must("debootstrap", bootstrap, { timeoutMs: buildTimeoutMs });
+    for (const unit of disabled) await must("chroot", [root, "systemctl", "disable", unit]);
+  } else await installForeignRoot(root, { release, architecture, mirror, packages });
   const files = filesOf(folder);
   await must("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", files.key]);
   write("root/.ssh/authorized_keys", readFileSync(`${files.key}.pub`, "utf8"));
@@ -112,7 +120,7 @@ async function install(
   };
   await must("cp", [newest("vmlinuz-"), files.kernel]);
   await must("cp", [newest("initrd.img-"), files.initrd]);
-  rmSync(join(root, "var/cache/apt"), { recursive: true });
+  rmSync(join(root, "var/cache/apt"), { recursive: true, force: true });
   await must("mke2fs", ["-q", "-t", "ext4", "-d", root, files.disk, "6G"], { timeoutMs: buildTimeoutMs });
   rmSync(root, { recursive: true });
 }

@@ -7,6 +7,7 @@ import { once } from "node:events";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { type Architecture, architectureNames, processArchitecture } from "../../src/env/architecture.ts";
 import { freePort } from "../../src/env/real/real.test_support.ts";
 import { capture, eventually, must } from "../e2e/support/command.ts";
 import { type DiskImage, type DiskImageOptions, ensureDiskImage } from "./disk_image.ts";
@@ -33,7 +34,13 @@ const bootMs = 1_800_000;
 /** Hosts that are virtual machines themselves may have a KVM for kernels that are made for it alone: any other hangs there. */
 const hasKvm = existsSync("/dev/kvm") && !existsSync("/sys/module/kvm_pvm");
 /** Of two emulated processors one may run code that the other has just patched, which ends the kernel now and then. */
-const processors = hasKvm ? ["-accel", "kvm", "-smp", "2"] : ["-accel", "tcg,tb-size=512", "-smp", "1"];
+const emulated = ["-accel", "tcg,tb-size=512", "-smp", "1"];
+
+/** The emulated arm64 CPU is the Raspberry Pi 5's. "max" is much slower, because of its pointer authentication. */
+const boards: Readonly<Record<Architecture, { options: readonly string[]; emulatedCpu: string; console: string }>> = {
+  amd64: { options: ["-bios", "qboot.rom"], emulatedCpu: "max", console: "ttyS0" },
+  arm64: { options: ["-machine", "virt,gic-version=max"], emulatedCpu: "cortex-a76", console: "ttyAMA0" },
+};
 
 export class VirtualMachine {
   readonly #system: DiskImage;
@@ -93,9 +100,14 @@ export class VirtualMachine {
   /** Resolves when somebody can sign in. Nothing that it sends leaves this machine. */
   async boot(): Promise<void> {
     const { memoryMb = 1024, disks = [], lan, kernelParameters = "" } = this.#options;
+    const { architecture = processArchitecture() } = this.#options;
+    const board = boards[architecture];
+    const program = `qemu-system-${architectureNames[architecture].machine}`;
+    const isNative = hasKvm && architecture === processArchitecture();
     const emulator = [
-      ...[...processors, "-cpu", "max", "-m", String(memoryMb)],
-      ...["-nodefaults", "-vga", "none", "-display", "none", "-bios", "qboot.rom", "-no-reboot"],
+      ...(isNative ? ["-accel", "kvm", "-smp", "2", "-cpu", "max"] : [...emulated, "-cpu", board.emulatedCpu]),
+      ...[...board.options, "-m", String(memoryMb)],
+      ...["-nodefaults", "-vga", "none", "-display", "none", "-no-reboot"],
       ...[
         "-kernel",
         this.#system.kernel,
@@ -106,27 +118,26 @@ export class VirtualMachine {
       ],
       ...[
         "-append",
-        `root=/dev/vda rw console=ttyS0 panic=1 net.ifnames=0 mitigations=off systemd.getty_auto=no ${kernelParameters}`,
+        `root=/dev/vda rw console=${board.console} panic=1 net.ifnames=0 mitigations=off systemd.getty_auto=no ${kernelParameters}`,
       ],
       ...[0, ...disks].flatMap((_, index) => ["-drive", `file=${this.#disk(index)},format=qcow2,if=virtio`]),
       ...["-netdev", `user,id=net,restrict=on,hostfwd=tcp:127.0.0.1:${this.#port}-:22`],
-      ...["-device", "virtio-net-pci,netdev=net"],
+      ...["-device", "virtio-net-pci,netdev=net,romfile="],
     ];
     if (lan !== undefined) {
       const last = [this.#port >> 8, this.#port & 255].map((byte) => byte.toString(16).padStart(2, "0")).join(":");
       emulator.push("-netdev", `socket,id=lan,mcast=230.0.0.1:${lan.port},localaddr=127.0.0.1`);
-      emulator.push("-device", `virtio-net-pci,netdev=lan,mac=52:54:00:77:${last}`);
+      emulator.push("-device", `virtio-net-pci,netdev=lan,romfile=,mac=52:54:00:77:${last}`);
     }
     // Ended with this program, however that ends.
-    const command = ["--pdeathsig", "KILL", "qemu-system-x86_64", ...emulator];
+    const command = ["--pdeathsig", "KILL", program, ...emulator];
     const child = spawn("setpriv", command, { stdio: ["ignore", "inherit", "inherit"] });
     this.#process = child;
     const signedIn = async () => {
       if (child.exitCode !== null) return "ended";
       return (await capture("ssh", this.#ssh("true"))).code === 0 && "booted";
     };
-    if ((await eventually("the machine to boot", signedIn, bootMs)) === "ended")
-      throw new Error("qemu-system-x86_64 ended");
+    if ((await eventually("the machine to boot", signedIn, bootMs)) === "ended") throw new Error(`${program} exited`);
   }
 
   #ssh(command: string): string[] {

@@ -7,7 +7,7 @@ import { connectionFailure } from "./connection_errors.ts";
 
 const root = join(import.meta.dirname, "..", "..", "..");
 const program = join(import.meta.dirname, "testdata", "connection_outcomes.ts");
-const deno = join(root, "node_modules", "@deno", "linux-x64-glibc", "deno");
+const deno = join(root, "node_modules", "@deno", `linux-${process.arch}-glibc`, "deno");
 const expected = {
   serverName: /reached$/,
   wrongName: /certificate is not valid for "127.0.0.1".*--tls-san 127.0.0.1/,

@@ -10,7 +10,7 @@ import { realClock } from "../clock.ts";
 import { realPki } from "../pki/pki.ts";
 import { realRandom } from "../random.ts";
 
-const deno = join(import.meta.dirname, "../../../../node_modules/@deno/linux-x64-glibc/deno");
+const deno = join(import.meta.dirname, `../../../../node_modules/@deno/linux-${process.arch}-glibc/deno`);
 
 async function portOf(server: Server): Promise<number> {
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));

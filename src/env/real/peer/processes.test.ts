@@ -12,7 +12,7 @@ setDefaultTimeout(60_000);
 
 const testdata = join(import.meta.dirname, "testdata");
 const root = join(import.meta.dirname, "..", "..", "..", "..");
-const deno = join(root, "node_modules", "@deno", "linux-x64-glibc", "deno");
+const deno = join(root, "node_modules", "@deno", `linux-${process.arch}-glibc`, "deno");
 const canCut = spawnSync("unshare", ["-n", "nft", "list", "tables"]).status === 0;
 const cut = z.object({ cut: z.string() });
 
