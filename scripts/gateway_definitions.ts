@@ -3,12 +3,11 @@
  * scripts/gateway_definitions.ts DIR` reads config/crd/standard of sigs.k8s.io/gateway-api, and writes the CRDs without
  * their descriptions to src/kinds/gateway/.
  */
-import { readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { brotliCompressSync } from "node:zlib";
 import { parse } from "yaml";
 
-const plurals = ["gatewayclasses", "gateways", "grpcroutes", "httproutes", "referencegrants"];
 const target = join(import.meta.dirname, "../src/kinds/gateway/definitions.json");
 
 /** Below `properties` a name is a field's, also where it is "description". */
@@ -23,9 +22,18 @@ function withoutDescriptions(value: unknown, isNames = false): unknown {
 
 const [folder] = process.argv.slice(2);
 if (folder === undefined) throw new Error("Pass the path of the Gateway API's config/crd/standard directory");
-const definitions = plurals.map((plural) => {
-  const { metadata, spec } = parse(readFileSync(join(folder, `gateway.networking.k8s.io_${plural}.yaml`), "utf8"));
-  const { versions, ...rest } = spec;
+const published = readdirSync(folder)
+  .sort()
+  .filter((file) => !file.includes("_vap_"))
+  .map((file) => parse(readFileSync(join(folder, file), "utf8")));
+const bundleVersion = published[0].metadata.annotations["gateway.networking.k8s.io/bundle-version"];
+const definitions = published.map(({ metadata, spec }) => {
+  const { versions: all, ...rest } = spec;
+  const versions = all.filter(({ served }: { served: boolean }) => served);
+  const schemas = new Set(
+    versions.map(({ schema }: { schema: unknown }) => JSON.stringify(withoutDescriptions(schema))),
+  );
+  if (schemas.size > 1) throw new Error(`The served versions of ${metadata.name} have different schemas`);
   return {
     metadata: { name: metadata.name },
     spec: {
@@ -38,7 +46,6 @@ const definitions = plurals.map((plural) => {
     },
   };
 });
-const notice =
-  "Definitions of the Gateway API (standard channel, v1.6), less their descriptions. Copyright The Kubernetes Authors. Licensed under the Apache License, Version 2.0 (see LICENSE).";
+const notice = `Definitions of the Gateway API (standard channel, ${bundleVersion}), less their descriptions. Copyright The Kubernetes Authors. Licensed under the Apache License, Version 2.0 (see LICENSE).`;
 const brotli = brotliCompressSync(JSON.stringify(definitions)).toString("base64");
 writeFileSync(target, `${JSON.stringify({ notice, brotli }, undefined, 2)}\n`);

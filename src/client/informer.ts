@@ -28,6 +28,7 @@ export class Informer<T extends KubeObject> {
   readonly synced: Promise<void>;
   #markSynced: () => void = () => {};
   #isSynced = false;
+  #isOptional = false;
   #version = "";
 
   constructor(kind: Kind<T>, options: InformerOptions) {
@@ -47,6 +48,15 @@ export class Informer<T extends KubeObject> {
   /** The server's version that the cache stands at, "" before the first list. */
   get resourceVersion(): string {
     return this.#version;
+  }
+
+  /**
+   * For a kind that a server of an earlier release, or a user's CRD, may not serve. If the server responds with 403 or
+   * 404, the informer counts as synced, keeps its cache, and lists again later.
+   */
+  makeOptional(): this {
+    this.#isOptional = true;
+    return this;
   }
 
   /** Called for what is in the cache at once (as add), and for each change from then on. */
@@ -111,7 +121,9 @@ export class Informer<T extends KubeObject> {
         await this.#listAndWatch(signal);
       } catch (error) {
         if (signal.aborted) return;
-        this.#log.warn("list or watch failed; listing again", { error: describeError(error) });
+        const isAbsent = this.#isOptional && error instanceof StatusError && [403, 404].includes(error.code);
+        if (isAbsent) this.#noteSynced();
+        this.#log[isAbsent ? "debug" : "warn"]("list or watch failed; listing again", { error: describeError(error) });
       }
       failures = clock.monotonicMs() - startedMs > healthyAfterMs ? 0 : failures + 1;
       const pauseMs = backoffDelayMs(Math.min(failures, 20), firstPauseMs, longestPauseMs);
@@ -168,10 +180,12 @@ export class Informer<T extends KubeObject> {
       } else if (oldMetadata.resourceVersion !== metadata.resourceVersion) this.#put(key, item, old);
     }
     for (const [key, gone] of before) this.#remove(key, gone);
-    if (!this.#isSynced) {
-      this.#isSynced = true;
-      this.#markSynced();
-    }
+    this.#noteSynced();
+  }
+
+  #noteSynced(): void {
+    this.#isSynced = true;
+    this.#markSynced();
   }
 
   #apply(type: "ADDED" | "MODIFIED" | "DELETED", object: Observed<T>): void {

@@ -114,7 +114,10 @@ export interface ClientCertificate {
   readonly ca: string;
   /** PEM. */
   readonly crl?: string;
-  readonly verify: "on" | "optional" | "optional_no_ca";
+  /** "any" admits every client, and only reports the result to the backend. */
+  readonly verify: "on" | "optional" | "optional_no_ca" | "any";
+  /** If every route of the host has this, a client without a valid certificate is disconnected in the handshake. */
+  readonly inHandshake?: true;
   /** The maximum number of intermediate CAs. */
   readonly depth: number;
   /** A regular expression that must match part of the subject (RFC 2253). */

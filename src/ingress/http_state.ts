@@ -13,6 +13,8 @@ export interface HttpState {
   readonly certificates: readonly HttpCertificate[];
   /** If a setting is absent, its default applies. */
   readonly settings?: Partial<HttpSettings>;
+  /** A Gateway has a TCP or UDP listener. The node then reports IngressReady even without a port for HTTP. */
+  readonly hasForwardedPorts?: true;
   /** The proxy never connects to these. */
   readonly restrictedFrontends?: RestrictedFrontends;
 }
@@ -36,9 +38,24 @@ export interface HttpListener {
   readonly tls: boolean;
   /** Each host once; the most exact fitting one is asked, and no other: "shop.example.com", then "*.example.com", then "". */
   readonly hosts: readonly HttpHost[];
+  /** The TLSRoutes of a port with `tls`. The most exact name that matches the client's SNI applies. */
+  readonly tlsRoutes?: readonly TlsRoute[];
+  /** The port belongs to another process, so the proxy must not open it even while it is free. Reported as its problem. */
+  readonly unavailable?: string;
+}
+
+export interface TlsRoute {
+  /** In lower case. "*.example.com" matches one label or more. */
+  readonly name: string;
+  /** "https" exempts the name from a wildcard's route: `hosts` serves it. */
+  readonly mode: "passthrough" | "terminate" | "https";
+  /** By weight. The connection is reset if the chosen backend has no endpoint. Their only filters are "sources". */
+  readonly backends: readonly HttpBackend[];
 }
 
 export interface HttpCertificate {
+  /** Set if the proxy presents the certificate to backends. It then has no hosts. */
+  readonly id?: string;
   /** In lower case; "*.example.com" fits one label. */
   readonly hosts: readonly string[];
   /** PEM, the whole chain. */
@@ -75,6 +92,8 @@ export interface HttpRoute {
   readonly sendTimeoutMs?: number;
   /** When another endpoint is tried. A non-idempotent request is never resent once a byte of it was written. */
   readonly retries?: { readonly maxAttempts?: number; readonly timeoutMs?: number };
+  /** The Gateway API's retries, which replace `retries`. `attempts` does not count the first. */
+  readonly retryPolicy?: { readonly attempts: number; readonly codes: readonly number[]; readonly backoffMs: number };
   /** From the start of an attempt until the response headers: 504. */
   readonly responseTimeoutMs?: number;
   /** For the whole exchange. */
@@ -109,8 +128,9 @@ export interface HttpBackend {
   readonly tls?: {
     /** Sent as SNI. */
     readonly serverName?: string;
-    /** The certificate must be valid for `name`, and signed by `ca` (PEM) or else by a public CA. */
-    readonly verify?: { readonly name: string; readonly ca?: string };
+    readonly verify?: BackendVerification;
+    /** The `id` of the certificate to present. */
+    readonly clientCertificate?: string;
   };
   /** What its pods speak; "h2c" for gRPC. */
   readonly protocol: "http" | "https" | "h2c" | "h2";
@@ -120,6 +140,14 @@ export interface HttpBackend {
   readonly hashBy?: HttpTemplate;
   /** It takes these requests from the route's first backend. Its weight is 0. */
   readonly canary?: HttpCanary;
+}
+
+/** The certificate must be valid for `name`, and signed by `ca` (PEM) or else by a public CA. */
+export interface BackendVerification {
+  readonly name: string;
+  readonly ca?: string;
+  /** If present, one of these must match instead of `name`. */
+  readonly altNames?: readonly { readonly type: "DNS" | "URI"; readonly value: string }[];
 }
 
 export interface HttpHeaderChange {

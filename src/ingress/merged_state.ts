@@ -11,7 +11,8 @@ import { ownedCertificates } from "./owners/owned_certificates.ts";
  */
 export function mergedState(
   { plain, secure, certificates, reservedHosts, owners }: IngressRoutes,
-  gateways: Pick<GatewayRoutes, "listeners" | "certificates">,
+  gateways: Pick<GatewayRoutes, "listeners" | "certificates"> &
+    Partial<Pick<GatewayRoutes, "clientCertificates" | "forwardedPorts">>,
   hasIngresses: boolean,
 ): HttpState {
   const listeners = new Map<number, HttpListener>();
@@ -25,12 +26,17 @@ export function mergedState(
     // On every port, because a browser sends the console's cookie to all ports of its host.
     listeners.set(listener.port, {
       ...(before ?? listener),
+      ...(listener.tlsRoutes && { tlsRoutes: listener.tlsRoutes }),
       hosts: withConsoleHosts(hosts, reservedHosts, before?.hosts ?? []),
     });
   }
   return {
+    ...(gateways.forwardedPorts?.length ? { hasForwardedPorts: true } : {}),
     listeners: [...listeners.values()].sort((a, b) => a.port - b.port),
-    certificates: ownedCertificates([...certificates, ...gateways.certificates], owners),
+    certificates: [
+      ...ownedCertificates([...certificates, ...gateways.certificates], owners),
+      ...(gateways.clientCertificates ?? []),
+    ],
   };
 }
 

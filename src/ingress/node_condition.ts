@@ -11,3 +11,19 @@ export function portProblem({ metadata, status }: Observed<Node>): string | unde
   const condition = status.conditions?.find(({ type }) => type === ingressReady);
   return condition?.reason === "PortTaken" ? `on node ${metadata.name} ${condition.message}` : undefined;
 }
+
+/** Follows the problems in the condition's message. */
+export const portAdvice = ": stop that process, or start this node with --disable ingress";
+
+/** The ports that the node could not open, each with the cause. Every release has written the message in this form. */
+export function unavailablePorts({ status }: Observed<Node>): Map<number, string> {
+  const condition = status.conditions?.find(({ type }) => type === ingressReady);
+  const problems =
+    condition?.reason === "PortTaken" ? (condition.message ?? "").replace(portAdvice, "").split("; ") : [];
+  return new Map(
+    problems.flatMap((problem) => {
+      const [, port] = /^(?:port |cannot listen on [\d.]+:)(\d+)/.exec(problem) ?? [];
+      return port === undefined ? [] : [[Number(port), problem] as const];
+    }),
+  );
+}

@@ -5,9 +5,11 @@ import type { Secret } from "../kinds/core/secret.ts";
 import type { Service } from "../kinds/core/service.ts";
 import type { EndpointSlice } from "../kinds/discovery/endpoint_slice.ts";
 import type { Observed } from "../kinds/kind.ts";
-import { type GatewayRoutes, gatewayRoutes } from "./gateway/gateway_routes.ts";
+import type { GatewayObjects } from "./gateway/gateway_objects.ts";
+import { type ForwardedPort, type GatewayRoutes, gatewayRoutes } from "./gateway/gateway_routes.ts";
 import type { HttpState } from "./http_state.ts";
 import { type IngressRoutes, ingressRoutes } from "./ingress_routes.ts";
+import { tlsOf } from "./managed_tls.ts";
 import { mergedState } from "./merged_state.ts";
 import { NamedObjects, NamedSecrets, type WatchOptions } from "./named_secrets.ts";
 import { ObservedHosts } from "./owners/observed_hosts.ts";
@@ -29,6 +31,7 @@ export interface RoutesOptions extends RouteSources {
   readonly services: Informer<Service>;
   /** Absent: nobody asks which pods answer. */
   readonly slices?: Informer<EndpointSlice>;
+  readonly portProblem?: NonNullable<GatewayObjects["portProblem"]>;
 }
 
 /** Ingresses, Gateways and all that they name, as they are now. */
@@ -61,7 +64,7 @@ export class ObservedRoutes {
   }
 
   routes(): { readonly ingresses: IngressRoutes; readonly gateways: GatewayRoutes } {
-    const { services, slices, clock, clusterDomain } = this.#options;
+    const { services, slices, clock, clusterDomain, portProblem } = this.#options;
     this.#secretUses.clear();
     const named = {
       clusterDomain,
@@ -78,7 +81,14 @@ export class ObservedRoutes {
     const { hosts } = this;
     const ofIngresses = { ingresses: hosts.ingresses.list(), classes: hosts.classes.list() };
     const ingresses = ingressRoutes({ ...named, ...ofIngresses }, clock.now(), hosts.owners());
-    const gateways = gatewayRoutes({ ...named, ...hosts.gateways.objects() }, hosts.owners());
+    const { ofRules, withTls } = hostsOf(ingresses);
+    const objects = {
+      ...named,
+      ...hosts.gateways.objects(),
+      ingressTlsHosts: withTls,
+      ...(portProblem && { portProblem }),
+    };
+    const gateways = gatewayRoutes(objects, hosts.owners(), ofRules);
     this.#secrets.forgetOthers();
     this.#configMaps.forgetOthers();
     return { ingresses, gateways };
@@ -102,9 +112,22 @@ export class ObservedRoutes {
     return { secret, data: Object.fromEntries([...uses].flatMap((use) => Object.entries(dataFor(use, secret)))) };
   }
 
-  current(): HttpState {
+  current(): { readonly http: HttpState; readonly forwardedPorts: readonly ForwardedPort[] } {
     const { ingresses, gateways } = this.routes();
     this.#hasServed ||= ingresses.served.length > 0;
-    return mergedState(ingresses, gateways, this.#hasServed);
+    return { http: mergedState(ingresses, gateways, this.#hasServed), forwardedPorts: gateways.forwardedPorts };
   }
+}
+
+/** The hosts of Ingresses that TLSRoutes must leave alone. An Ingress counts only for the hosts that it may use. */
+function hostsOf({ served, owners, reservedHosts }: IngressRoutes) {
+  const usable = (namesOf: (ingress: IngressRoutes["served"][number]) => readonly string[]) =>
+    served.flatMap((ingress) =>
+      namesOf(ingress)
+        .map((host) => host.toLowerCase())
+        .filter((host) => owners.allows(ingress.metadata.namespace ?? "", host)),
+    );
+  const ofRules = usable(({ spec }) => (spec.rules ?? []).flatMap(({ host }) => host || []));
+  const withTls = new Set(usable((ingress) => tlsOf(ingress).flatMap(({ hosts = [] }) => hosts)));
+  return { ofRules: [...ofRules, ...reservedHosts], withTls: withTls.union(new Set(reservedHosts)) };
 }

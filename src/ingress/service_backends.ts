@@ -42,12 +42,13 @@ export function findServicePort(
   namespace: string,
   name: string,
   wanted: string | number,
+  protocol = "TCP",
 ): FoundPort {
   const service = objects.service(namespace, name);
   if (service === undefined) return { problem: noSuchService(namespace, name) };
-  const listed = listedPort(service, wanted);
+  const listed = listedPort(service, wanted, protocol);
   if (service.spec.type !== "ExternalName") {
-    if (listed === undefined) return { problem: noSuchPort(service, wanted) };
+    if (listed === undefined) return { problem: noSuchPort(service, wanted, protocol) };
     return { service, port: listed, target: { endpoints: endpointsOfPort(objects, service, listed) } };
   }
   // As in ingress-nginx, an ExternalName need not list a numeric port, and its targetPort applies if it does.
@@ -120,24 +121,30 @@ function resolveService(
   return { target: { endpoints: endpointsOfPort(objects, service, listed) } };
 }
 
-const tcpPorts = ({ spec }: Observed<Service>) =>
-  (spec.ports ?? []).filter(({ protocol = "TCP" }) => protocol === "TCP");
+const portsOf = ({ spec }: Observed<Service>, wanted: string) =>
+  (spec.ports ?? []).filter(({ protocol = "TCP" }) => protocol === wanted);
 
-function listedPort(service: Observed<Service>, wanted: string | number): Port | undefined {
-  return tcpPorts(service).find(({ port, name }) => (typeof wanted === "number" ? port === wanted : name === wanted));
+function listedPort(service: Observed<Service>, wanted: string | number, protocol = "TCP"): Port | undefined {
+  return portsOf(service, protocol).find(({ port, name }) =>
+    typeof wanted === "number" ? port === wanted : name === wanted,
+  );
 }
 
 const noSuchService = (namespace: string, name: string) => `there is no Service "${name}" in namespace "${namespace}"`;
 
-function noSuchPort(service: Observed<Service>, wanted: string | number): string {
-  const ports = tcpPorts(service).map(({ port, name }) => (name ? `${port} (${name})` : `${port}`));
-  return `Service "${service.metadata.name}" has no TCP port ${wanted}: it has ${ports.join(", ") || "none"}`;
+function noSuchPort(service: Observed<Service>, wanted: string | number, protocol = "TCP"): string {
+  const ports = portsOf(service, protocol).map(({ port, name }) => (name ? `${port} (${name})` : `${port}`));
+  return `Service "${service.metadata.name}" has no ${protocol} port ${wanted}: it has ${ports.join(", ") || "none"}`;
 }
 
-function endpointsOfPort(objects: ServiceObjects, { metadata }: Observed<Service>, { name = "" }: Port): Endpoint[] {
+function endpointsOfPort(
+  objects: ServiceObjects,
+  { metadata }: Observed<Service>,
+  { name = "", protocol = "TCP" }: Port,
+): Endpoint[] {
   return usableEndpoints(
     objects.slices(metadata.namespace ?? "", metadata.name),
-    ({ ports }) => ports?.find((one) => (one.name ?? "") === name && (one.protocol ?? "TCP") === "TCP")?.port,
+    ({ ports }) => ports?.find((one) => (one.name ?? "") === name && (one.protocol ?? "TCP") === protocol)?.port,
   );
 }
 

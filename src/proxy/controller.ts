@@ -14,6 +14,7 @@ import { type EndpointSlice, endpointSliceKind } from "../kinds/discovery/endpoi
 import type { Observed } from "../kinds/kind.ts";
 import { backoffDelayMs } from "../lib/backoff.ts";
 import { cidrsOverlap, parseIpv4 } from "../lib/ipv4.ts";
+import { portsOfHostProcesses, type RoutedEndpoints, routedEndpoints, withUnavailablePorts } from "./gateway_ports.ts";
 import { type HostPorts, hasHostPorts, hostPorts, type RejectedHostPort } from "./host_ports.ts";
 import { type DnsOptions, ObservedDns } from "./observed_dns.ts";
 import { ObservedServices, type ServiceProblem, type ServicesView } from "./observed_services.ts";
@@ -119,6 +120,7 @@ class Controller implements ProxyController {
   /** Host ports that do not lead to their pods, as they were told. */
   #refused: ReadonlySet<string> = new Set();
   #reportedProblems: readonly ServiceProblem[] = [];
+  #routed: RoutedEndpoints = new Map();
   #restricted: ReadonlySet<string> = new Set();
   #admitted: AdmittedClients = () => undefined;
   readonly #policiesKnown = Promise.withResolvers<void>();
@@ -154,6 +156,7 @@ class Controller implements ProxyController {
       ...options,
       dnsAddress: options.dns?.address,
       restricts: (address) => this.#restricted.has(address),
+      routedEndpoints: (service, port) => this.#routed.get(service)?.get(port),
       get recordedServerPorts() {
         return recordedServerPorts;
       },
@@ -175,6 +178,12 @@ class Controller implements ProxyController {
       add: addressesChanged,
       update: (node, old) => nodeAddresses(node).join() !== nodeAddresses(old).join() && addressesChanged(),
       delete: addressesChanged,
+    });
+    this.#nodes.on({
+      update: (node, old) => {
+        const [now, before] = [node, old].map((one) => String([...portsOfHostProcesses(one)]));
+        if (node.metadata.name === options.nodeName && now !== before) changed();
+      },
     });
     nodes?.on({
       update: (node, old) => {
@@ -296,12 +305,14 @@ class Controller implements ProxyController {
   async #applyState(): Promise<void> {
     const { link, log, serviceCidr, clusterCidr, nodePortRange } = this.#options;
     const observed = this.#observed;
+    const routes = this.#routes?.current();
+    this.#setRouted(routedEndpoints(routes?.forwardedPorts ?? [], serviceCidr));
     const services = this.#observedServices.current();
     const ofPods = await this.#hostPorts(services.everywhere);
     const keptPorts = ofPods.kept;
     this.#reportServiceProblems(services.problems);
     const names = this.#names?.current(services.named, this.#ownDnsAddresses());
-    const http = this.#httpState(services.listeners, ofPods.listeners);
+    const http = routes && this.#httpState(routes.http, services.listeners, ofPods.listeners);
     const otherClusterIps = [...this.#otherClusterIps.values()].sort();
     const rest = JSON.stringify([ofPods.listeners, keptPorts, http, otherClusterIps]);
     const { listeners, ownEndpoints, healthChecks } = services;
@@ -334,9 +345,19 @@ class Controller implements ProxyController {
     for (const waiter of this.#waiters) this.#check(waiter);
   }
 
-  #httpState(ofServices: readonly Listener[], ofHost: readonly Listener[]): HttpState | undefined {
-    const routes = this.#routes?.current();
-    if (routes === undefined || routes.listeners.length === 0 || this.#restricted.size === 0) return routes;
+  #setRouted(routed: RoutedEndpoints): void {
+    for (const key of [...this.#routed.keys(), ...routed.keys()]) this.#observedServices.recompute(key);
+    this.#routed = routed;
+  }
+
+  #httpState(translated: HttpState, ofServices: readonly Listener[], ofHost: readonly Listener[]): HttpState {
+    const { nodeName = "", serverPorts } = this.#options;
+    const { recordedServerPorts } = this.#observedServices;
+    const routes = withUnavailablePorts(translated, this.#nodes.get(undefined, nodeName), {
+      serverPorts,
+      recordedServerPorts,
+    });
+    if (routes.listeners.length === 0 || this.#restricted.size === 0) return routes;
     const addresses = this.#nodes.list().flatMap(nodeAddresses);
     const frontends = new Frontends([...ofServices, ...ofHost], addresses, this.#restricted);
     return applyRoutePolicies(routes, this.#admitted, frontends);

@@ -2,7 +2,7 @@ import type { Client } from "../client/client.ts";
 import type { EventRecorder } from "../client/events.ts";
 import { type Clock, rfc3339, sleep } from "../env/clock.ts";
 import { describeError, type Log } from "../env/log.ts";
-import { ingressReady } from "../ingress/node_condition.ts";
+import { ingressReady, portAdvice } from "../ingress/node_condition.ts";
 import { nodeKind } from "../kinds/core/node.ts";
 import { editable } from "../kinds/kind.ts";
 import { isConflict } from "../kinds/meta/status_error.ts";
@@ -58,10 +58,12 @@ export function withHttpPortStatus(link: ProxyLink, options: HttpPortsOptions, s
   return {
     async apply(state: ProxyState) {
       await link.apply(state);
-      const now = (state.http?.listeners ?? []).map(({ port }) => port).join();
+      const { listeners = [], hasForwardedPorts } = state.http ?? {};
+      const now = [...listeners.map(({ port }) => port), ...(hasForwardedPorts ? ["forwarded"] : [])].join();
       if (now === ports) return;
       ports = now;
-      tryToLook();
+      // A check that is in flight may have read the status before this state.
+      void (looking?.then(tryToLook) ?? tryToLook());
     },
   };
 }
@@ -87,9 +89,7 @@ async function tell(
   isServing: boolean,
 ): Promise<void> {
   const message =
-    problems.length === 0
-      ? "the ports for Ingresses and Gateways are open"
-      : `${problems.join("; ")}: stop that process, or start this node with --disable ingress`;
+    problems.length === 0 ? "the ports for Ingresses and Gateways are open" : problems.join("; ") + portAdvice;
   const reason = problems.length === 0 ? "PortsOpen" : "PortTaken";
   for (;;) {
     const node = await client.get(nodeKind, { name: nodeName });

@@ -88,6 +88,11 @@ export class ObservedServices {
     for (const { metadata } of this.#services.list()) this.#changed.add(`${metadata.namespace}/${metadata.name}`);
   }
 
+  /** For when the routes behind a Gateway's Service have changed. */
+  recompute(key: string): void {
+    this.#changed.add(key);
+  }
+
   /** For when other pods are restricted: that matters to Services with private sockets. */
   workOutRelayed(): void {
     for (const service of this.#services.list())

@@ -35,6 +35,9 @@ export function applyRoutePolicies(state: HttpState, admitted: AdmittedClients, 
   const listeners = state.listeners.map((listener) => ({
     ...listener,
     hosts: listener.hosts.map((host) => ({ ...host, routes: host.routes.map(policedRoute) })),
+    ...(listener.tlsRoutes && {
+      tlsRoutes: listener.tlsRoutes.map((route) => ({ ...route, backends: route.backends.map(policedBackend) })),
+    }),
   }));
   return { ...state, listeners, ...(frontends && { restrictedFrontends: frontends.forProxy }) };
 }

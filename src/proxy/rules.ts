@@ -31,6 +31,8 @@ export interface RuleOptions extends NodeTopology {
   readonly nodeIp?: string | undefined;
   /** Whether NetworkPolicies choose who calls the pod at `address`. */
   readonly restricts?: ((address: string) => boolean) | undefined;
+  /** The backends of a TCPRoute or UDPRoute, if the Service holds this port ("53/UDP") for a Gateway's listener. */
+  readonly routedEndpoints?: ((service: string, port: string) => readonly EndpointAddress[] | undefined) | undefined;
 }
 
 /** Services and EndpointSlices to listeners, sorted by key. Headless and ExternalName Services have none; a Service without endpoints has one that refuses. */
@@ -140,6 +142,8 @@ function portListeners(
   let { cluster, local } = usableEndpoints(candidatesFor(slices, port, options), options);
   if (cluster.length === 0 && id === "default/kubernetes" && options.apiServer !== undefined && port.port === 443)
     cluster = local = [options.apiServer];
+  const routed = options.routedEndpoints?.(id, portName(port));
+  if (routed !== undefined) [cluster, local] = [[...routed], []];
   const affinitySeconds = affinityOf(service);
   const key = `${id}:${port.name ?? ""}/${protocol}`;
   const shared = { protocol, ...(affinitySeconds === undefined ? {} : { affinitySeconds }) } as const;
@@ -149,7 +153,7 @@ function portListeners(
   // Replies then pass this node anyway, so the client's address can be preserved, as Docker does.
   const isAllLocal = cluster.every(({ address }) => local.some((own) => own.address === address));
   const fromOutside =
-    spec.externalTrafficPolicy === "Local"
+    spec.externalTrafficPolicy === "Local" && routed === undefined
       ? ({ exposure: "local", ...onlyHere, inside: cluster } as const)
       : ({ exposure: hasAllAddresses(service) && isAllLocal ? "host" : "outside", endpoints: cluster } as const);
   const listeners: Listener[] = [

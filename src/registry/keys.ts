@@ -39,11 +39,12 @@ export const keys: readonly Key[] = [
     ["wherry.io/addresses", "object", "Selects the node addresses in the Ingress's status", "one", "all"],
     ["wherry.io/serve-without", "object", "Serves the Ingress without the listed access controls", "server-snippet,auth-tls-secret"],
   ]),
-  ...group("annotation", "Ingress, Gateway, HTTPRoute, GRPCRoute", "editor", [
+  ...group("annotation", "Ingress, Gateway, ListenerSet, HTTPRoute, GRPCRoute, TLSRoute", "editor", [
     ["wherry.io/share-hosts-with", "shared", "Lets other namespaces use the object's hosts, if its namespace owns them", "*", "{namespace}"],
   ]),
   ...group("annotation", "Service", "editor", [
     ["wherry.io/all-addresses", "shared", "Also serves a load balancer's ports on the node's other addresses, such as localhost", "true"],
+    ["wherry.io/gateway-metadata", "object", "Lists the labels and annotations that a Gateway's Service got from the Gateway", "team"],
     ["wherry.io/all-ports", "object", "Forwards every port of the cluster IP to the pods", "true"],
     ["wherry.io/serve-unready", "object", "Sends traffic to unready pods while none is ready", "true"],
     ["wherry.io/dns-aliases", "namespace", "Adds DNS names in the Service's namespace", "{name}", "{name}.{namespace}", "{name}.{namespace}.svc.cluster.local", "{host}"],

@@ -3,11 +3,14 @@ import type { ApiCall, ResourceRef, Transport, TransportEvent, WatchCall } from 
 import { type Clock, rfc3339 } from "../env/clock.ts";
 import { nameSuffix, type Random, uuid } from "../env/random.ts";
 import { allKinds, fallbackKinds } from "../kinds/all.ts";
+import { backendTlsPolicyKind } from "../kinds/gateway/backend_tls_policy.ts";
 import { gatewayKind } from "../kinds/gateway/gateway.ts";
 import { gatewayClassKind } from "../kinds/gateway/gateway_class.ts";
 import { grpcRouteKind } from "../kinds/gateway/grpc_route.ts";
 import { httpRouteKind } from "../kinds/gateway/http_route.ts";
+import { listenerSetKind } from "../kinds/gateway/listener_set.ts";
 import { referenceGrantKind } from "../kinds/gateway/reference_grant.ts";
+import { tcpRouteKind, tlsRouteKind, udpRouteKind } from "../kinds/gateway/stream_routes.ts";
 import type { AnyKind, Kind, KubeObject, Observed } from "../kinds/kind.ts";
 import type { ObjectMeta } from "../kinds/meta/meta.ts";
 import { alreadyExists, badRequest, conflict, invalid, notFound, StatusError } from "../kinds/meta/status_error.ts";
@@ -19,7 +22,12 @@ const gatewayKinds: readonly AnyKind[] = [
   httpRouteKind,
   grpcRouteKind,
   referenceGrantKind,
-];
+  tlsRouteKind,
+  tcpRouteKind,
+  udpRouteKind,
+  listenerSetKind,
+  backendTlsPolicyKind,
+].map((kind: AnyKind) => ({ ...kind, generation: true }));
 
 /** A stored object, its kind forgotten. */
 interface Stored {

@@ -1,4 +1,5 @@
 /** The default roles and bindings of a Kubernetes 1.35 cluster. */
+import { gatewayGroup } from "../../kinds/gateway/gateway_kind.ts";
 import type { ClusterRole } from "../../kinds/rbac/cluster_role.ts";
 import type { ClusterRoleBinding } from "../../kinds/rbac/cluster_role_binding.ts";
 import type { Role } from "../../kinds/rbac/role.ts";
@@ -211,10 +212,24 @@ function metadataOf(name: string, labels: Record<string, string> = {}, namespace
   };
 }
 
+const gatewayRoutes = "httproutes grpcroutes tlsroutes tcproutes udproutes backendtlspolicies";
+const gatewayParents = "gateways listenersets referencegrants";
+
+/** Not in Kubernetes. Only `admin` can open a port, or let other namespaces refer to Services and Secrets. */
+const gatewayRules: Readonly<Record<string, RuleSpec>> = {
+  view: on(read, gatewayGroup, `${gatewayRoutes} ${gatewayParents}`),
+  edit: on(write, gatewayGroup, gatewayRoutes),
+  admin: on(write, gatewayGroup, gatewayParents),
+};
+
 export function defaultClusterRoles(): ClusterRole[] {
   const plain = Object.entries({ ...clusterRules, ...controllerRules() });
   return [
     ...plain.map(([name, rules]) => ({ metadata: metadataOf(name), rules: rules.map((rule) => rule()) })),
+    ...Object.entries(gatewayRules).map(([role, rule]) => ({
+      metadata: metadataOf(`wherry:gateway-api:aggregate-to-${role}`, { [label(role)]: "true" }),
+      rules: [rule()],
+    })),
     ...aggregated.flatMap(({ name, into, rules }): ClusterRole[] => [
       {
         metadata: metadataOf(name, into === undefined ? {} : { [label(into)]: "true" }),

@@ -67,13 +67,13 @@ export class CertificateCluster implements Disposable {
   }
 
   responseTo(host: string, path: string): string | undefined {
-    const plain = this.#routes.current().listeners.find(({ port }) => port === 80);
+    const plain = this.#routes.current().http.listeners.find(({ port }) => port === 80);
     const filter = routeFor(plain?.hosts ?? [], host, path)?.filters?.[0];
     return filter?.type === "answer" ? filter.body : undefined;
   }
 
   get served(): string | undefined {
-    return this.#routes.current().certificates[0]?.certificate;
+    return this.#routes.current().http.certificates[0]?.certificate;
   }
 
   async addNode(): Promise<void> {

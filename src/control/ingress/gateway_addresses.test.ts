@@ -47,5 +47,5 @@ test("with a pool each Gateway has an address of its own, which leads to a port 
     const { addresses } = (await clock.complete(client.get(gatewayKind, gateway), 100)).status;
     expect(addresses).toEqual([{ type: "IPAddress", value: "192.0.2.100" }]);
     expect(slices.list()[0]).toMatchObject({ ports: [{ port: 30_080 }], endpoints: [{ addresses: ["192.0.2.1"] }] });
-    expect(routes.current().listeners).toMatchObject([{ port: 30_080, publicPort: 80 }]);
+    expect(routes.current().http.listeners).toMatchObject([{ port: 30_080, publicPort: 80 }]);
   }));

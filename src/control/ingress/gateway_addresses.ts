@@ -1,6 +1,10 @@
 import type { Client } from "../../client/client.ts";
-import { gatewayServiceName } from "../../ingress/gateway/gateway_service.ts";
+import type { GatewayPort } from "../../ingress/gateway/gateway_objects.ts";
+import { gatewayServiceName, portServiceName } from "../../ingress/gateway/gateway_service.ts";
+import type { GatewayReport } from "../../ingress/gateway/reports.ts";
 import type { Node } from "../../kinds/core/node.ts";
+import { allAddressesAnnotation } from "../../kinds/core/service/annotations.ts";
+import { portName } from "../../kinds/core/service/held_ports.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
 import { type EndpointSlice, endpointSliceKind } from "../../kinds/discovery/endpoint_slice.ts";
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
@@ -12,30 +16,79 @@ import { same } from "../same.ts";
 /** MetalLB's annotation for requesting an address, which the load balancer pool also honours. */
 const wantedAddress = "metallb.io/loadBalancerIPs";
 
-/** From the pool to the nodes, where the proxy listens on the Service's node ports. */
-export function gatewayService(gateway: Observed<Gateway>): Service {
-  const { namespace } = gateway.metadata;
-  const asked = gateway.spec.addresses?.find(({ type = "IPAddress", value }) => type === "IPAddress" && value)?.value;
-  const ports = [...new Set(gateway.spec.listeners.map(({ port }) => port))].sort((a, b) => a - b);
+/** Marks the Services of TCP and UDP listeners, which are deleted with their listener. */
+const managedBy = { key: "app.kubernetes.io/managed-by", value: "wherry-gateways" };
+/** Lists the labels and annotations that came from the Gateway, so that they can be removed again. */
+const copiedKeys = "wherry.io/gateway-metadata";
+
+function serviceMetadata(
+  gateway: Observed<Gateway>,
+  name: string,
+  own: Readonly<Record<string, string>>,
+  ownLabels: Readonly<Record<string, string>> = {},
+) {
+  const { labels = {}, annotations = {} } = gateway.spec.infrastructure ?? {};
+  const keys = [...new Set(Object.keys({ ...labels, ...annotations, ...own }))].sort().join();
   return {
-    metadata: {
-      namespace,
-      name: gatewayServiceName(gateway),
-      labels: { "gateway.networking.k8s.io/gateway-name": gateway.metadata.name },
-      ...(asked ? { annotations: { [wantedAddress]: asked } } : {}),
-      ownerReferences: [controllerReference(gateway)],
-    },
+    namespace: gateway.metadata.namespace,
+    name,
+    labels: { ...labels, ...ownLabels, "gateway.networking.k8s.io/gateway-name": labelValue(gateway.metadata.name) },
+    annotations: { ...annotations, ...own, ...(keys === "" ? {} : { [copiedKeys]: keys }) },
+    ownerReferences: [controllerReference(gateway)],
+  };
+}
+
+/** A name can be longer than a label's value. */
+const labelValue = (name: string) => name.slice(0, 63).replace(/[^a-z0-9]+$/, "");
+
+function servicePort({ port, transport }: Pick<GatewayPort, "port" | "transport">) {
+  return { name: `${transport === "UDP" ? "udp" : "port"}-${port}`, port, protocol: transport, targetPort: port };
+}
+
+/** From the pool to the nodes. The proxy listens on the Service's node ports, or forwards them to a route's backends. */
+function gatewayService({ gateway, ports }: GatewayReport): Service {
+  const asked = gateway.spec.addresses?.find(({ type = "IPAddress", value }) => type === "IPAddress" && value)?.value;
+  // A Service needs a port, even if no listener is accepted.
+  const declared = gateway.spec.listeners.map(
+    ({ port, protocol }) => ({ port, transport: protocol === "UDP" ? protocol : "TCP" }) as const,
+  );
+  const unique = new Map([...declared, ...ports].map(servicePort).map((port) => [port.name, port]));
+  return {
+    metadata: serviceMetadata(gateway, gatewayServiceName(gateway), asked ? { [wantedAddress]: asked } : {}),
     spec: {
       type: "LoadBalancer",
       // The node that has the address serves its callers itself, and sees who they are.
       externalTrafficPolicy: "Local",
-      ports: ports.map((port) => ({ name: `port-${port}`, port, protocol: "TCP", targetPort: port })),
+      // TCP comes first, because nodes of earlier releases take the first port with a listener's number.
+      ports: [...unique.values()].sort((a, b) => a.port - b.port || (a.protocol < b.protocol ? -1 : 1)),
     },
   };
 }
 
-/** Every ready node is behind it. */
-export function gatewaySlice(service: Observed<Service>, nodes: readonly Observed<Node>[]): EndpointSlice {
+/**
+ * Without a pool, a TCP or UDP listener competes for the nodes' port like any load balancer. Each has its own Service,
+ * so that a refused port does not take the others with it.
+ */
+function portService(port: GatewayPort): Service {
+  const name = portServiceName(port.gateway, port.port, port.transport);
+  return {
+    metadata: serviceMetadata(
+      port.gateway,
+      name,
+      { [allAddressesAnnotation]: "true" },
+      { [managedBy.key]: managedBy.value },
+    ),
+    spec: { type: "LoadBalancer", allocateLoadBalancerNodePorts: false, ports: [servicePort(port)] },
+  };
+}
+
+/** Every ready node is behind the ports of the ingress proxy. */
+function gatewaySlice(
+  service: Observed<Service>,
+  ports: readonly GatewayPort[],
+  nodes: readonly Observed<Node>[],
+): EndpointSlice {
+  const ofProxy = new Set(ports.flatMap(({ port, nodePort }) => (nodePort === undefined ? [] : portName({ port }))));
   const { namespace, name } = service.metadata;
   const endpoints = nodes.flatMap(({ metadata, status }) => {
     const isReady = status.conditions?.some((one) => one.type === "Ready" && one.status === "True") === true;
@@ -53,44 +106,71 @@ export function gatewaySlice(service: Observed<Service>, nodes: readonly Observe
     },
     addressType: "IPv4",
     endpoints: endpoints.sort((a, b) => (a.nodeName < b.nodeName ? -1 : 1)),
-    ports: (service.spec.ports ?? []).map((one) => ({
-      ...(one.name ? { name: one.name } : {}),
-      protocol: "TCP",
-      port: one.nodePort ?? one.port,
-    })),
+    ports: (service.spec.ports ?? [])
+      .filter((one) => ofProxy.has(portName(one)))
+      .map((one) => ({
+        ...(one.name ? { name: one.name } : {}),
+        protocol: "TCP",
+        port: one.nodePort ?? one.port,
+      })),
   };
 }
 
-/** Keeps the Service and resolves to its addresses; none until the pool has given one. */
-export async function reconcileGatewayAddress(
+/** With an address pool: creates or updates the Gateway's Service and its EndpointSlice. */
+export async function reconcileGatewayService(
   client: Client,
-  gateway: Observed<Gateway>,
+  report: GatewayReport,
   nodes: readonly Observed<Node>[],
-): Promise<string[]> {
-  const wanted = gatewayService(gateway);
-  const portsOf = ({ spec }: Observed<Service>) => (spec.ports ?? []).map(({ port }) => port);
-  const service = await keep(client, serviceKind, wanted, (present) =>
-    same(
-      portsOf(present),
-      wanted.spec?.ports?.map(({ port }) => port),
-    )
-      ? undefined
-      : {
-          ...present,
-          spec: {
-            ...present.spec,
-            // Ports that stay keep their node ports.
-            ports: wanted.spec?.ports?.map((one) => present.spec.ports?.find(({ port }) => port === one.port) ?? one),
-          },
-        },
-  );
-  const slice = gatewaySlice(service, nodes);
+): Promise<void> {
+  const service = await keepService(client, gatewayService(report));
+  const slice = gatewaySlice(service, report.ports, nodes);
   await keep(client, endpointSliceKind, slice, (present) =>
-    same([present.endpoints, present.ports], [slice.endpoints, slice.ports])
+    same([present.endpoints, present.ports ?? []], [slice.endpoints, slice.ports])
       ? undefined
       : { ...present, endpoints: slice.endpoints, ports: slice.ports },
   );
-  return (service.status.loadBalancer?.ingress ?? []).flatMap(({ ip }) => ip ?? []);
+}
+
+export async function reconcilePortService(client: Client, port: GatewayPort): Promise<void> {
+  await keepService(client, portService(port));
+}
+
+/** The Services that were created for TCP and UDP listeners other than `ports`. */
+export function unusedPortServices(
+  services: readonly Observed<Service>[],
+  ports: readonly GatewayPort[],
+): Observed<Service>[] {
+  const used = new Set(
+    ports.map(
+      ({ gateway, port, transport }) => `${gateway.metadata.namespace}/${portServiceName(gateway, port, transport)}`,
+    ),
+  );
+  return services.filter(
+    ({ metadata: { namespace, name, labels, ownerReferences } }) =>
+      labels?.[managedBy.key] === managedBy.value &&
+      ownerReferences?.some(({ kind, controller }) => kind === "Gateway" && controller) &&
+      !used.has(`${namespace}/${name}`),
+  );
+}
+
+/** Labels and annotations that others have added are kept. */
+function keepService(client: Client, wanted: Service): Promise<Observed<Service>> {
+  return keep(client, serviceKind, wanted, (present) => {
+    const { labels = {}, annotations = {} } = present.metadata;
+    const copied = new Set([copiedKeys, ...(annotations[copiedKeys]?.split(",") ?? [])]);
+    const foreign = (map: Readonly<Record<string, string>>) =>
+      Object.fromEntries(Object.entries(map).filter(([key]) => !copied.has(key)));
+    const metadata = {
+      labels: { ...foreign(labels), ...wanted.metadata?.labels },
+      annotations: { ...foreign(annotations), ...wanted.metadata?.annotations },
+    };
+    // Ports that stay keep their node ports.
+    const ports = wanted.spec?.ports?.map(
+      (one) => present.spec.ports?.find((old) => portName(old) === portName(one)) ?? one,
+    );
+    if (same([metadata, ports], [{ labels, annotations }, present.spec.ports])) return undefined;
+    return { ...present, metadata: { ...present.metadata, ...metadata }, spec: { ...present.spec, ports } };
+  });
 }
 
 /** `changed`: the object as it should be; undefined: it is. */

@@ -1,10 +1,14 @@
 import { rfc3339 } from "../../env/clock.ts";
-import { type Finding, gatewayController, holds } from "../../ingress/gateway/gateway_objects.ts";
-import type { GatewayReport, RouteReport } from "../../ingress/gateway/gateway_routes.ts";
-import type { Gateway } from "../../kinds/gateway/gateway.ts";
+import type { PolicyReport } from "../../ingress/gateway/backend_tls.ts";
+import { type Finding, fails, gatewayController, holds, withRemark } from "../../ingress/gateway/gateway_objects.ts";
+import type { RouteReport } from "../../ingress/gateway/placement.ts";
+import { type GatewayReport, insecureValidation, isTrue, type ListenerReport } from "../../ingress/gateway/reports.ts";
+import type { BackendTLSPolicy } from "../../kinds/gateway/backend_tls_policy.ts";
+import type { Gateway, GatewayListenerStatus } from "../../kinds/gateway/gateway.ts";
 import type { GatewayClass } from "../../kinds/gateway/gateway_class.ts";
 import { type Condition, gatewayGroup } from "../../kinds/gateway/gateway_kind.ts";
-import type { ParentRef, Route, RouteParentStatus } from "../../kinds/gateway/route.ts";
+import type { ListenerSet } from "../../kinds/gateway/listener_set.ts";
+import type { ParentRef, Route } from "../../kinds/gateway/route.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 
@@ -27,13 +31,23 @@ function conditionsOf(
   return [...ours, ...before.filter(({ type }) => !findings.some((finding) => finding.type === type))];
 }
 
-/** Of the published suite's names for what an implementation can do; its core is implied by Gateway, HTTPRoute and GRPCRoute. */
+/** Sorted, as the Gateway API requires. `bun run gateway-conformance` tests exactly these. */
 const features = [
+  "BackendTLSPolicy",
+  "BackendTLSPolicySANValidation",
   "GRPCRoute",
   "GRPCRouteNamedRouteRule",
+  "GRPCRouteRequestHeaderModifier",
   "Gateway",
+  "GatewayAddressEmpty",
+  "GatewayBackendClientCertificate",
+  "GatewayFrontendClientCertificateValidation",
+  "GatewayFrontendClientCertificateValidationInsecureFallback",
   "GatewayHTTPListenerIsolation",
+  "GatewayInfrastructure",
   "GatewayPort8080",
+  "GatewayRouteHostnameIntersectionPrecedence",
+  "GatewayStaticAddresses",
   "HTTPRoute",
   "HTTPRoute303RedirectStatusCode",
   "HTTPRoute307RedirectStatusCode",
@@ -42,6 +56,7 @@ const features = [
   "HTTPRouteBackendProtocolWebSocket",
   "HTTPRouteBackendRequestHeaderModification",
   "HTTPRouteBackendTimeout",
+  "HTTPRouteBackendURLRewrite",
   "HTTPRouteCORS",
   "HTTPRouteDestinationPortMatching",
   "HTTPRouteHostRewrite",
@@ -57,15 +72,24 @@ const features = [
   "HTTPRouteRequestPercentageMirror",
   "HTTPRouteRequestTimeout",
   "HTTPRouteResponseHeaderModification",
+  "HTTPRouteRetryCodes",
+  "HTTPRouteRetryConnectionError",
   "HTTPRouteSchemeRedirect",
+  "ListenerSet",
   "ReferenceGrant",
+  "TCPRoute",
+  "TLSRoute",
+  "TLSRouteModeMixed",
+  "TLSRouteModeTerminate",
+  "UDPRoute",
 ];
 
 export function classStatus(
-  { metadata, status }: Observed<GatewayClass>,
+  { metadata, spec, status }: Observed<GatewayClass>,
   nowMs: number,
 ): DeepReadonly<GatewayClass["status"]> {
-  const findings = [holds("Accepted", "Accepted", "Wherry serves Gateways of this class")];
+  const remark = spec.parametersRef && "parametersRef is not supported and has no effect";
+  const findings = [withRemark(holds("Accepted", "Accepted", "Wherry serves Gateways of this class"), remark)];
   return {
     ...status,
     conditions: conditionsOf(findings, status?.conditions ?? [], metadata.generation ?? 0, nowMs),
@@ -73,43 +97,76 @@ export function classStatus(
   };
 }
 
-/** `addresses`: where the nodes are reached. */
+/** Why the Gateway is not reachable at the addresses that it should have. */
+function addressProblem({ spec }: Observed<Gateway>, addresses: readonly string[]): Finding | undefined {
+  const missing = spec.addresses?.find(({ value }) => value && !addresses.includes(value))?.value;
+  if (missing !== undefined)
+    return fails(
+      "Programmed",
+      "AddressNotUsable",
+      `${missing} is not assigned: a Gateway has one free address of --load-balancer-pool, or else the nodes' addresses`,
+    );
+  return addresses.length === 0
+    ? fails("Programmed", "AddressNotAssigned", "no node is ready, or no address is free")
+    : undefined;
+}
+
+function listenerStatuses(
+  listeners: readonly ListenerReport[],
+  before: readonly DeepReadonly<GatewayListenerStatus>[] | undefined,
+  generation: number | bigint,
+  nowMs: number,
+) {
+  return listeners.map(({ findings, ...listener }) => {
+    const old = before?.find(({ name }) => name === listener.name);
+    return { ...listener, conditions: conditionsOf(findings, old?.conditions ?? [], generation, nowMs) };
+  });
+}
+
 export function gatewayStatus(
-  { gateway, findings, listeners }: GatewayReport,
+  { gateway, findings, listeners, sets }: GatewayReport,
   addresses: readonly string[],
   nowMs: number,
 ): DeepReadonly<Gateway["status"]> {
   const { metadata, status } = gateway;
   const generation = metadata.generation ?? 0;
-  const all = findings.map(
-    (finding): Finding =>
-      finding.type === "Programmed" && finding.status === "True" && addresses.length === 0
-        ? {
-            ...finding,
-            status: "False",
-            reason: "AddressNotAssigned",
-            message: "no node is ready, or no address is free",
-          }
-        : finding,
-  );
+  const problem = addressProblem(gateway, addresses);
+  const all = findings.map((one) => (one.type === "Programmed" && one.reason !== "Invalid" ? (problem ?? one) : one));
+  const isCurrent = ({ type }: DeepReadonly<Condition>) => type !== insecureValidation || isTrue({ findings }, type);
   return {
     ...status,
-    addresses: addresses.map((value) => ({ type: "IPAddress", value })),
-    conditions: conditionsOf(all, status?.conditions ?? [], generation, nowMs),
-    listeners: listeners.map(({ findings: found, ...listener }) => {
-      const before = status?.listeners?.find(({ name }) => name === listener.name);
-      return { ...listener, conditions: conditionsOf(found, before?.conditions ?? [], generation, nowMs) };
+    // The most that the CRD allows.
+    addresses: addresses.slice(0, 16).map((value) => ({ type: "IPAddress", value })),
+    conditions: conditionsOf(all, status?.conditions?.filter(isCurrent) ?? [], generation, nowMs),
+    listeners: listenerStatuses(listeners, status?.listeners, generation, nowMs),
+    // Omitted where it can be, because an older CRD would prune it and the status would be written again and again.
+    ...((sets.length > 0 || gateway.spec.allowedListeners || status?.attachedListenerSets) && {
+      attachedListenerSets: sets.filter((set) => isTrue(set, "Accepted")).length,
     }),
   };
 }
 
-/** Undefined: nothing is to be said of it, nor was anything said. */
+export function listenerSetStatus(
+  { set, findings, listeners }: GatewayReport["sets"][number],
+  nowMs: number,
+): DeepReadonly<ListenerSet["status"]> {
+  const { metadata, status } = set;
+  const generation = metadata.generation ?? 0;
+  return {
+    ...status,
+    conditions: conditionsOf(findings, status?.conditions ?? [], generation, nowMs),
+    listeners: listenerStatuses(listeners, status?.listeners, generation, nowMs),
+  };
+}
+
+const isOurs = ({ controllerName }: { readonly controllerName: string }) => controllerName === gatewayController;
+
+/** Undefined if Wherry has nothing to report, and has reported nothing before. */
 export function routeStatus(
   { route, parents }: RouteReport,
   nowMs: number,
 ): DeepReadonly<Route<unknown>["status"]> | undefined {
   const before = route.status?.parents ?? [];
-  const isOurs = ({ controllerName }: DeepReadonly<RouteParentStatus>) => controllerName === gatewayController;
   if (parents.length === 0 && !before.some(isOurs)) return undefined;
   const ours = parents.map(({ parentRef, findings }) => {
     const key = keyOf(parentRef);
@@ -118,6 +175,27 @@ export function routeStatus(
     return { parentRef, controllerName: gatewayController, conditions };
   });
   return { ...route.status, parents: [...before.filter((one) => !isOurs(one)), ...ours] };
+}
+
+/** Undefined as for a route. */
+export function policyStatus(
+  { policy, ancestors }: PolicyReport,
+  nowMs: number,
+): DeepReadonly<BackendTLSPolicy["status"]> | undefined {
+  const before = policy.status?.ancestors ?? [];
+  if (ancestors.length === 0 && !before.some(isOurs)) return undefined;
+  const ours = ancestors.map(({ gateway: { metadata }, findings }) => {
+    const ancestorRef = {
+      group: gatewayGroup,
+      kind: "Gateway",
+      namespace: metadata.namespace ?? "",
+      name: metadata.name,
+    };
+    const old = before.find((one) => isOurs(one) && keyOf(one.ancestorRef) === keyOf(ancestorRef));
+    const conditions = conditionsOf(findings, old?.conditions ?? [], policy.metadata.generation ?? 0, nowMs);
+    return { ancestorRef, controllerName: gatewayController, conditions };
+  });
+  return { ...policy.status, ancestors: [...before.filter((one) => !isOurs(one)), ...ours] };
 }
 
 function keyOf({

@@ -1,19 +1,31 @@
 import type { GatewayRoutes } from "../../ingress/gateway/gateway_routes.ts";
-import { type Gateway, gatewayKind } from "../../kinds/gateway/gateway.ts";
+import type { GatewayReport } from "../../ingress/gateway/reports.ts";
+import { backendTlsPolicyKind } from "../../kinds/gateway/backend_tls_policy.ts";
+import { gatewayKind } from "../../kinds/gateway/gateway.ts";
 import { gatewayClassKind } from "../../kinds/gateway/gateway_class.ts";
 import { grpcRouteKind } from "../../kinds/gateway/grpc_route.ts";
 import { httpRouteKind } from "../../kinds/gateway/http_route.ts";
+import { listenerSetKind } from "../../kinds/gateway/listener_set.ts";
+import { tcpRouteKind, tlsRouteKind, udpRouteKind } from "../../kinds/gateway/stream_routes.ts";
 import { editable, type Kind, type KubeObject, type Observed } from "../../kinds/kind.ts";
 import type { ControlContext } from "../context.ts";
 import type { Failures } from "../failures.ts";
 import { same } from "../same.ts";
-import { classStatus, gatewayStatus, routeStatus } from "./gateway_status.ts";
+import { classStatus, gatewayStatus, listenerSetStatus, policyStatus, routeStatus } from "./gateway_status.ts";
+
+const routeKinds = {
+  HTTPRoute: httpRouteKind,
+  GRPCRoute: grpcRouteKind,
+  TLSRoute: tlsRouteKind,
+  TCPRoute: tcpRouteKind,
+  UDPRoute: udpRouteKind,
+};
 
 /** Writes the status of each Gateway API object. */
 export async function writeGatewayStatuses(
   { client, clock }: Pick<ControlContext, "client" | "clock">,
-  { classes, gateways, routes }: GatewayRoutes,
-  addressesOf: (gateway: Observed<Gateway>) => Promise<readonly string[]>,
+  { classes, gateways, routes, policies }: GatewayRoutes,
+  addressesOf: (report: GatewayReport) => readonly string[],
   failures: Failures,
 ): Promise<void> {
   const write = async <T extends KubeObject>(kind: Kind<T>, object: Observed<T>, status: unknown) => {
@@ -24,14 +36,10 @@ export async function writeGatewayStatuses(
   };
   const nowMs = clock.now();
   for (const one of classes) await write(gatewayClassKind, one, classStatus(one, nowMs));
-  for (const one of gateways)
-    await failures.attempt(async () =>
-      write(gatewayKind, one.gateway, gatewayStatus(one, await addressesOf(one.gateway), nowMs)),
-    );
-  for (const one of routes)
-    await write<KubeObject>(
-      one.kind === "HTTPRoute" ? httpRouteKind : grpcRouteKind,
-      one.route,
-      routeStatus(one, nowMs),
-    );
+  for (const one of gateways) {
+    await write(gatewayKind, one.gateway, gatewayStatus(one, addressesOf(one), nowMs));
+    for (const set of one.sets) await write(listenerSetKind, set.set, listenerSetStatus(set, nowMs));
+  }
+  for (const one of routes) await write<KubeObject>(routeKinds[one.kind], one.route, routeStatus(one, nowMs));
+  for (const one of policies) await write(backendTlsPolicyKind, one.policy, policyStatus(one, nowMs));
 }

@@ -1,18 +1,24 @@
 import { type ControllerOptions, runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
-import { portProblem } from "../../ingress/node_condition.ts";
+import { describeError } from "../../env/log.ts";
+import type { GatewayPort } from "../../ingress/gateway/gateway_objects.ts";
+import type { GatewayReport } from "../../ingress/gateway/reports.ts";
+import { ingressReady, portProblem } from "../../ingress/node_condition.ts";
 import { ObservedRoutes } from "../../ingress/observed_routes.ts";
 import { type Node, nodeKind } from "../../kinds/core/node.ts";
+import { podKind } from "../../kinds/core/pod.ts";
 import { type Service, serviceKind } from "../../kinds/core/service.ts";
-import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { ingressKind } from "../../kinds/networking/ingress.ts";
 import { ingressClassKind } from "../../kinds/networking/ingress_class.ts";
 import { type ControlContext, eventRecorder } from "../context.ts";
 import { Failures } from "../failures.ts";
+import type { ObservedPod } from "../pod_state.ts";
 import { same } from "../same.ts";
+import { hostPortsOf } from "../services/load_balancer_plan.ts";
 import { ensureClasses } from "./built_in_classes.ts";
-import { reconcileGatewayAddress } from "./gateway_addresses.ts";
+import { reconcileGatewayService, reconcilePortService, unusedPortServices } from "./gateway_addresses.ts";
+import { GatewayPorts, serviceKeyOf } from "./gateway_ports.ts";
 import { writeGatewayStatuses } from "./gateway_status_writer.ts";
 import { HostReleases, writeHostRecords } from "./host_records.ts";
 import type { HttpPorts } from "./http_ports.ts";
@@ -34,11 +40,12 @@ interface IngressContext extends ControlContext {
 
 /** Keeps the classes that Wherry serves, and tells in the objects of the way in what became of them. */
 export async function runIngressController(context: IngressContext, signal: AbortSignal): Promise<void> {
-  const { informers, clock } = context;
+  const { client, informers, clock, hasAddressPool = false } = context;
   const ingresses = informers.of(ingressKind);
   const classes = informers.of(ingressClassKind);
   const services = informers.of(serviceKind);
   const nodes = informers.of(nodeKind);
+  const pods = informers.of(podKind);
   const queue = new WorkQueue(clock);
   const look = () => queue.addAfter(everything, coalesceMs);
   // A separate queue, so that a status that cannot be written does not delay the records.
@@ -47,7 +54,13 @@ export async function runIngressController(context: IngressContext, signal: Abor
     recordQueue.addAfter(everything, coalesceMs);
     look();
   };
-  const routes = new ObservedRoutes({ ...context, services }, changed, signal);
+  let ports: GatewayPorts | undefined;
+  const routes = new ObservedRoutes(
+    { ...context, services, portProblem: (port) => ports?.problem(port) },
+    changed,
+    signal,
+  );
+  let serviceErrors = new Map<string, string>();
   const statuses = new IngressStatusWriter(context, eventRecorder(context, "ingress-controller"));
   let areClassesThere = false;
   queue.add(everything);
@@ -64,9 +77,42 @@ export async function runIngressController(context: IngressContext, signal: Abor
     delete: look,
   });
 
+  const hasHostPorts = (pod: ObservedPod) => hostPortsOf(pod).length > 0;
+  const lookIfOnHost = (pod: ObservedPod) => hasHostPorts(pod) && look();
+  pods.on({ add: lookIfOnHost, update: lookIfOnHost, delete: lookIfOnHost });
+
+  const reconcileServices = async (gateways: readonly GatewayReport[], failures: Failures) => {
+    const errors = new Map<string, string>();
+    const write = (port: GatewayPort | undefined, work: () => Promise<void>) =>
+      failures.attempt(() =>
+        work().catch((error: unknown) => {
+          errors.set((port && serviceKeyOf(port, hasAddressPool)) ?? "", describeError(error));
+          throw error;
+        }),
+      );
+    const forwarded = hasAddressPool
+      ? []
+      : gateways.flatMap((one) => one.ports).filter(({ nodePort }) => nodePort === undefined);
+    for (const { metadata } of unusedPortServices(services.list(), forwarded))
+      await failures.attempt(() => client.delete(serviceKind, metadata));
+    for (const port of forwarded) await write(port, () => reconcilePortService(client, port));
+    for (const report of hasAddressPool ? gateways : [])
+      await write(report.ports[0], () => reconcileGatewayService(client, report, nodes.list()));
+    serviceErrors = errors;
+  };
+
   const reconcile: ControllerOptions["reconcile"] = async () => {
     if (!areClassesThere) await ensureClasses(context, classes.list());
     areClassesThere = true;
+    const hostPods = pods.list().filter(hasHostPorts);
+    const gatewayPorts = new GatewayPorts({
+      hasAddressPool,
+      services: services.list(),
+      nodes: nodes.list(),
+      hostPods,
+      serviceErrors,
+    });
+    ports = gatewayPorts;
     const found = routes.routes();
     const ofIngresses = found.ingresses.served.length > 0 ? [80, 443] : [];
     context.httpPorts?.set([...ofIngresses, ...found.gateways.listeners.map(({ port }) => port)]);
@@ -78,9 +124,8 @@ export async function runIngressController(context: IngressContext, signal: Abor
     const failures = new Failures();
     const nodeState = { addresses, portProblems };
     const againAfterMs = await statuses.tell(found.ingresses, ingresses.list(), nodeState, failures);
-    const addressesOf = async (gateway: Observed<Gateway>) =>
-      context.hasAddressPool ? reconcileGatewayAddress(context.client, gateway, nodes.list()) : addresses;
-    await writeGatewayStatuses(context, found.gateways, addressesOf, failures);
+    await reconcileServices(found.gateways.gateways, failures);
+    await writeGatewayStatuses(context, found.gateways, (report) => gatewayPorts.addresses(report), failures);
     failures.throwFirst();
     return { requeueAfterMs: againAfterMs ?? lookAgainMs };
   };
@@ -94,7 +139,10 @@ export async function runIngressController(context: IngressContext, signal: Abor
   };
 
   await Promise.all([
-    runController({ ...context, name: "ingress", queue, synced: [routes.synced, nodes.synced], reconcile }, signal),
+    runController(
+      { ...context, name: "ingress", queue, synced: [routes.synced, nodes.synced, pods.synced], reconcile },
+      signal,
+    ),
     runController(
       { ...context, name: "host-owners", queue: recordQueue, synced: [routes.hosts.synced], reconcile: record },
       signal,
@@ -102,7 +150,11 @@ export async function runIngressController(context: IngressContext, signal: Abor
   ]);
 }
 
-const servingOf = (node: Observed<Node>) => [servingAddresses([node]), portProblem(node)];
+const servingOf = (node: Observed<Node>) => [
+  servingAddresses([node]),
+  portProblem(node),
+  node.status.conditions?.filter(({ type }) => type === "Ready" || type === ingressReady).map(({ status }) => status),
+];
 const routingFields = ({ metadata, spec, status }: Observed<Service>) => [
   metadata.annotations,
   spec.ports,
@@ -110,4 +162,5 @@ const routingFields = ({ metadata, spec, status }: Observed<Service>) => [
   spec.externalName,
   spec.clusterIP,
   status.loadBalancer,
+  status.conditions,
 ];

@@ -151,7 +151,7 @@ export function usesHostAddress(pod: ObservedPod): boolean {
   return pod.spec.hostNetwork === true || hostPortsOf(pod).length > 0;
 }
 
-function hostPortsOf({ spec }: ObservedPod): string[] {
+export function hostPortsOf({ spec }: ObservedPod): string[] {
   if (spec.hostNetwork) return [];
   return [...spec.containers, ...(spec.initContainers ?? [])].flatMap(({ ports = [] }) =>
     ports.flatMap(({ hostPort, protocol = "TCP" }) => (hostPort ? [`${hostPort}/${protocol}`] : [])),

@@ -138,7 +138,10 @@ const ingressNginx: readonly CatalogRow[] = [
   harmless("disable-proxy-intercept-errors", { noop: always, note: notes.errors }),
   harmless("mirror-target mirror-host mirror-request-body mirror-uri", { note: "use an HTTPRoute to mirror requests" }),
   harmless("add-base-url base-url-scheme", { note: "response bodies are not changed" }),
-  harmless("ssl-passthrough", { noop: off, note: "Wherry terminates TLS; set backend-protocol to HTTPS" }),
+  harmless("ssl-passthrough", {
+    noop: off,
+    note: "Wherry terminates TLS; set backend-protocol to HTTPS, or use a TLSRoute",
+  }),
   harmless("ssl-ciphers ssl-prefer-server-ciphers", { note: notes.ciphers }),
 
   // Backends

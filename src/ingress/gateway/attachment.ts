@@ -1,8 +1,10 @@
-import type { Gateway } from "../../kinds/gateway/gateway.ts";
+import type { AllowedNamespaces, Gateway } from "../../kinds/gateway/gateway.ts";
 import { gatewayGroup } from "../../kinds/gateway/gateway_kind.ts";
 import type { GRPCRoute } from "../../kinds/gateway/grpc_route.ts";
 import type { HTTPRoute } from "../../kinds/gateway/http_route.ts";
+import type { ListenerSet } from "../../kinds/gateway/listener_set.ts";
 import type { ParentRef } from "../../kinds/gateway/route.ts";
+import type { StreamRoute } from "../../kinds/gateway/stream_routes.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import { matchesSelector } from "../../kinds/meta/label_selector.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
@@ -17,20 +19,51 @@ export interface Attachment {
   readonly accepted: Finding;
 }
 
-/** The classes and Gateways that Wherry serves, the oldest first, and their listeners by "namespace/name". */
+/** The classes and Gateways that Wherry serves, the oldest first, with their ListenerSets and listeners. */
 export function servedGateways(objects: GatewayObjects, owners?: HostOwners) {
   const classes = objects.gatewayClasses.filter(({ spec }) => spec.controllerName === gatewayController);
   const classNames = new Set(classes.map(({ metadata }) => metadata.name));
-  const gateways = objects.gateways.filter(({ spec }) => classNames.has(spec.gatewayClassName)).sort(olderFirst);
-  const listeners = new Map(gateways.map((gateway) => [nameOf(gateway), listenersOf(gateway, objects, owners)]));
+  const setsByParent = Map.groupBy((objects.listenerSets ?? []).toSorted(olderFirst), ({ metadata, spec }) =>
+    referredKey(spec.parentRef, metadata.namespace),
+  );
+  /** By the key of the Gateway or ListenerSet that declares them. */
+  const listeners = new Map<string, readonly LiveListener[]>();
+  const served = objects.gateways.filter(({ spec }) => classNames.has(spec.gatewayClassName)).sort(olderFirst);
+  const gateways = served.map((gateway): ServedGateway => {
+    const { metadata, spec } = gateway;
+    const sets = setsByParent.get(parentKey("Gateway", metadata)) ?? [];
+    const policy = { from: "None", ...spec.allowedListeners?.namespaces };
+    const allowed = sets.filter((set) => allowsNamespace(policy, metadata.namespace, set.metadata.namespace, objects));
+    const all = listenersOf(gateway, allowed, objects, owners);
+    const byParent = Map.groupBy(all, ({ parent }) => parent);
+    listeners.set(parentKey("Gateway", metadata), byParent.get(gateway) ?? []);
+    for (const set of sets) listeners.set(parentKey("ListenerSet", set.metadata), byParent.get(set) ?? []);
+    return { gateway, sets, listeners: all };
+  });
   return { classes, gateways, listeners };
 }
 
-export const nameOf = ({ metadata }: Observed<Gateway>) => `${metadata.namespace}/${metadata.name}`;
+export interface ServedGateway {
+  readonly gateway: Observed<Gateway>;
+  /** All that name the Gateway as their parent. One that the Gateway does not allow has no listeners. */
+  readonly sets: readonly Observed<ListenerSet>[];
+  readonly listeners: readonly LiveListener[];
+}
+
+const parentKey = (
+  kind: string,
+  { namespace, name }: { readonly namespace?: string | undefined; readonly name: string },
+) => `${gatewayGroup}/${kind}/${namespace}/${name}`;
+
+function referredKey(ref: DeepReadonly<ParentRef>, ownNamespace: string | undefined): string {
+  const { group = gatewayGroup, kind = "Gateway", namespace = ownNamespace, name } = ref;
+  return `${group}/${kind}/${namespace}/${name}`;
+}
 
 type KindOfRoute =
   | { readonly kind: "HTTPRoute"; readonly route: Observed<HTTPRoute> }
-  | { readonly kind: "GRPCRoute"; readonly route: Observed<GRPCRoute> };
+  | { readonly kind: "GRPCRoute"; readonly route: Observed<GRPCRoute> }
+  | { readonly kind: "TLSRoute" | "TCPRoute" | "UDPRoute"; readonly route: Observed<StreamRoute> };
 
 export type AttachedRoute = KindOfRoute & {
   /** Only the Gateways that Wherry serves. */
@@ -45,17 +78,22 @@ export function attachments(
   const all: KindOfRoute[] = [
     ...objects.httpRoutes.toSorted(olderFirst).map((route) => ({ kind: "HTTPRoute", route }) as const),
     ...objects.grpcRoutes.toSorted(olderFirst).map((route) => ({ kind: "GRPCRoute", route }) as const),
+    ...(objects.tlsRoutes ?? []).toSorted(olderFirst).map((route) => ({ kind: "TLSRoute", route }) as const),
+    ...(objects.tcpRoutes ?? []).toSorted(olderFirst).map((route) => ({ kind: "TCPRoute", route }) as const),
+    ...(objects.udpRoutes ?? []).toSorted(olderFirst).map((route) => ({ kind: "UDPRoute", route }) as const),
   ];
   const counts = new Map<string | undefined, RouteCount>();
   return all.map((one) => {
     const { metadata, spec } = one.route;
     const parents = (spec.parentRefs ?? []).flatMap((parentRef) => {
-      const { group = gatewayGroup, kind = "Gateway", name, namespace = metadata.namespace } = parentRef;
-      const there = listeners.get(`${namespace}/${name}`);
-      if (group !== gatewayGroup || kind !== "Gateway" || there === undefined) return [];
+      const there = listeners.get(referredKey(parentRef, metadata.namespace));
+      if (there === undefined) return [];
       return { parentRef, ...attach(one, parentRef, there, objects) };
     });
-    const routes = (spec.rules ?? []).map(({ matches }) => matches?.length || 1).reduce((a, b) => a + b, 0) || 1;
+    const routes =
+      (spec.rules ?? [])
+        .map((rule) => ("matches" in rule && Array.isArray(rule.matches) && rule.matches.length) || 1)
+        .reduce((a, b) => a + b, 0) || 1;
     const hosts = parents.flatMap((parent) => parent.listeners.flatMap((listener) => listener.hosts));
     const count = counts.get(metadata.namespace) ?? new RouteCount();
     counts.set(metadata.namespace, count);
@@ -92,12 +130,17 @@ function attach(
       (parent.sectionName === undefined || spec.name === parent.sectionName) &&
       (parent.port === undefined || spec.port === parent.port),
   );
-  if (named.length === 0) return none("NoMatchingParent", "the Gateway has no listener with that sectionName and port");
+  if (named.length === 0) return none("NoMatchingParent", "the parent has no listener with that sectionName and port");
   const open = named.filter(
     (listener) =>
       listener.isAccepted &&
       listener.kinds.some((one) => one.kind === kind && (one.group ?? gatewayGroup) === gatewayGroup) &&
-      allowsNamespace(listener, route.metadata.namespace ?? "", objects),
+      allowsNamespace(
+        listener.spec.allowedRoutes?.namespaces,
+        listener.parent.metadata.namespace,
+        route.metadata.namespace,
+        objects,
+      ),
   );
   if (open.length === 0)
     return none(
@@ -114,12 +157,17 @@ function attach(
   return { listeners: fitting, accepted: holds("Accepted") };
 }
 
-function allowsNamespace({ gateway, spec }: LiveListener, namespace: string, objects: GatewayObjects): boolean {
-  const { from = "Same", selector } = spec.allowedRoutes?.namespaces ?? {};
-  if (from === "All") return true;
-  if (from === "Same") return namespace === gateway.metadata.namespace;
+function allowsNamespace(
+  allowed: DeepReadonly<AllowedNamespaces> | undefined,
+  ownNamespace: string | undefined,
+  namespace: string | undefined,
+  objects: GatewayObjects,
+): boolean {
+  const { from = "Same", selector } = allowed ?? {};
+  if (from === "Same") return namespace === ownNamespace;
+  if (from !== "Selector") return from === "All";
   try {
-    return matchesSelector(selector, objects.namespaceLabels(namespace));
+    return matchesSelector(selector, objects.namespaceLabels(namespace ?? ""));
   } catch {
     // An operator that nobody knows: the definitions let it pass.
     return false;

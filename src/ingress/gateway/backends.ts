@@ -3,6 +3,7 @@ import type { BackendRef, ServiceRef } from "../../kinds/gateway/route.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
 import type { HttpBackend, HttpFilter } from "../http_state.ts";
 import { findServicePort } from "../service_backends.ts";
+import type { PolicyTarget } from "./backend_tls.ts";
 import { type Finding, fails, type GatewayObjects } from "./gateway_objects.ts";
 import { isGranted } from "./grants.ts";
 
@@ -11,18 +12,20 @@ export interface Referring {
   readonly kind: string;
   readonly namespace: string;
   readonly protocol: HttpBackend["protocol"];
+  /** The result of the BackendTLSPolicies for a Service's port. */
+  tlsFor(target: PolicyTarget): HttpBackend["tls"] | "invalid";
   /** Told of each reference that leads nowhere. */
   report(problem: Finding): void;
 }
 
-const protocols: Readonly<Record<string, HttpBackend["protocol"]>> = {
-  "kubernetes.io/h2c": "h2c",
-  "kubernetes.io/ws": "http",
-  "kubernetes.io/wss": "https",
-  http: "http",
-  https: "https",
-  h2c: "h2c",
-};
+const protocols: ReadonlyMap<string, HttpBackend["protocol"]> = new Map([
+  ["kubernetes.io/h2c", "h2c"],
+  ["kubernetes.io/ws", "http"],
+  ["kubernetes.io/wss", "https"],
+  ["http", "http"],
+  ["https", "https"],
+  ["h2c", "h2c"],
+]);
 
 /** The share of requests that go to a reference which leads nowhere. */
 const lost: HttpFilter = { type: "answer", status: 500, body: "Internal Server Error\n", contentType: "text/plain" };
@@ -47,7 +50,7 @@ export function backendOf(
       "RefNotPermitted",
       `no ReferenceGrant in ${inNamespace} allows this route to refer to Service "${name}"`,
     );
-  const found = findServicePort(objects, inNamespace, name, port ?? 0);
+  const found = findServicePort(objects, inNamespace, name, port ?? 0, by.kind === "UDPRoute" ? "UDP" : "TCP");
   if ("problem" in found) return invalid("BackendNotFound", found.problem);
   // An ExternalName could reach another namespace without a ReferenceGrant, so the Gateway API advises against it.
   if (found.service.spec.type === "ExternalName")
@@ -55,12 +58,19 @@ export function backendOf(
       "BackendNotFound",
       `Service "${name}" is an ExternalName, which only an Ingress can use: refer to the target Service with a ReferenceGrant, or create a Service without a selector and an EndpointSlice`,
     );
+  const tls = by.tlsFor({ namespace: inNamespace, name, portName: found.port.name });
+  if (tls === "invalid")
+    return invalid("BackendNotFound", `the BackendTLSPolicy of Service "${name}" is invalid: see its status`);
   const { appProtocol = "" } = found.port;
+  const isHttp = by.kind === "HTTPRoute" || by.kind === "GRPCRoute";
+  const protocol = (isHttp ? protocols.get(appProtocol) : undefined) ?? by.protocol;
   return {
     key: `${inNamespace}/${name}:${port}`,
     weight,
     endpoints: found.target.endpoints,
-    protocol: protocols[appProtocol] ?? by.protocol,
+    ...(tls === undefined
+      ? { protocol }
+      : { protocol: protocol === "h2c" || by.kind === "GRPCRoute" ? "h2" : "https", tls }),
   };
 }
 

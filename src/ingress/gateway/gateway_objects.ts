@@ -1,9 +1,13 @@
+import type { ConfigMap } from "../../kinds/core/config_map.ts";
 import type { Secret } from "../../kinds/core/secret.ts";
+import type { BackendTLSPolicy } from "../../kinds/gateway/backend_tls_policy.ts";
 import type { Gateway } from "../../kinds/gateway/gateway.ts";
 import type { GatewayClass } from "../../kinds/gateway/gateway_class.ts";
 import type { GRPCRoute } from "../../kinds/gateway/grpc_route.ts";
 import type { HTTPRoute } from "../../kinds/gateway/http_route.ts";
+import type { ListenerSet } from "../../kinds/gateway/listener_set.ts";
 import type { ReferenceGrant } from "../../kinds/gateway/reference_grant.ts";
+import type { StreamRoute } from "../../kinds/gateway/stream_routes.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { SecretUse } from "../secret_uses.ts";
 import type { ServiceObjects } from "../service_backends.ts";
@@ -21,9 +25,34 @@ export interface GatewayObjects extends ServiceObjects {
   readonly gateways: readonly Observed<Gateway>[];
   readonly httpRoutes: readonly Observed<HTTPRoute>[];
   readonly grpcRoutes: readonly Observed<GRPCRoute>[];
+  readonly tlsRoutes?: readonly Observed<StreamRoute>[];
+  readonly tcpRoutes?: readonly Observed<StreamRoute>[];
+  readonly udpRoutes?: readonly Observed<StreamRoute>[];
+  readonly listenerSets?: readonly Observed<ListenerSet>[];
+  readonly backendTlsPolicies?: readonly Observed<BackendTLSPolicy>[];
+  /** The hosts for which Ingresses terminate TLS on port 443. */
+  readonly ingressTlsHosts?: ReadonlySet<string>;
+  /** Why clients cannot reach the port. Only the leader knows this, and it affects only statuses. */
+  portProblem?(port: GatewayPort): PortProblem | undefined;
+  configMap?(namespace: string, name: string): Observed<ConfigMap> | undefined;
   readonly grants: readonly Observed<ReferenceGrant>[];
   namespaceLabels(name: string): Readonly<Record<string, string>> | undefined;
   secret(namespace: string, name: string, use: SecretUse): Observed<Secret> | undefined;
+}
+
+/** A port of a Gateway. Several listeners can share it. */
+export interface GatewayPort {
+  readonly gateway: Observed<Gateway>;
+  readonly port: number;
+  readonly transport: "TCP" | "UDP";
+  /** Where the ingress proxy listens for it. Undefined for a TCP or UDP listener, which the kernel forwards. */
+  readonly nodePort: number | undefined;
+}
+
+export interface PortProblem {
+  /** "partial": some nodes serve the port. */
+  readonly state: "pending" | "unavailable" | "partial";
+  readonly message: string;
 }
 
 /** A condition without its time: whoever writes it knows when it began. */
@@ -46,6 +75,11 @@ export const fails = (type: string, reason: string, message: string): Finding =>
   reason,
   message,
 });
+
+/** Adds a remark about a setting that has no effect, without changing the condition's status. */
+export function withRemark(finding: Finding, remark: string | undefined): Finding {
+  return remark === undefined ? finding : { ...finding, message: [finding.message, remark].filter(Boolean).join("; ") };
+}
 
 /** The oldest first; of equals the first by name, as the Gateway API has it. */
 export function olderFirst(

@@ -150,7 +150,7 @@ test("A listener says what it cannot serve, and the Gateway serves the rest", ()
     "way-in",
     withTls("tls"),
     withTls("none"),
-    { port: 8080, protocol: "TCP" },
+    { port: 8080, protocol: "SCTP" },
     { port: 443 },
     { port: 8080, allowedRoutes: { kinds: [{ kind: "TCPRoute" }] } },
   );
@@ -162,12 +162,13 @@ test("A listener says what it cannot serve, and the Gateway serves the rest", ()
     [],
     ["Invalid", "InvalidCertificateRef"],
     ["UnsupportedProtocol", "Invalid"],
-    ["ProtocolConflict", "Invalid"],
+    ["ProtocolConflict", "ProtocolConflict"],
     ["Invalid", "InvalidRouteKinds"],
   ]);
   expect(said(found.gateways[0]?.findings ?? [])).toEqual([
     "Accepted True ListenersNotValid",
     "Programmed True Programmed",
+    "ResolvedRefs False ListenersNotResolved",
   ]);
   expect(found.listeners.map(({ port, tls }) => [port, tls])).toEqual([[443, true]]);
   expect(found.certificates.map(({ hosts }) => hosts)).toEqual([["tls.example.com"]]);

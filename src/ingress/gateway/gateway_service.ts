@@ -7,11 +7,21 @@ export function gatewayServiceName({ metadata: { name, uid } }: Observed<Gateway
   return `gateway-${name.slice(0, 40).replace(/[^a-z0-9]+/g, "-")}-${uid.slice(0, 8)}`;
 }
 
-/** Where the nodes listen for a port of the Gateway: its Service's node port, else the port itself. */
+/** The LoadBalancer Service that holds a TCP or UDP listener's port on the nodes, if there is no address pool. */
+export function portServiceName(
+  { metadata: { name, uid } }: Observed<Gateway>,
+  port: number,
+  transport: string,
+): string {
+  const stem = name.slice(0, 30).replace(/[^a-z0-9]+/g, "-");
+  return `gateway-${stem}-${uid.slice(0, 8)}-${transport.toLowerCase()}-${port}`;
+}
+
+/** Where the nodes listen for a TCP port of the Gateway: its Service's node port, else the port itself. */
 export function nodePortsOf(
   gateway: Observed<Gateway>,
   { service }: Pick<ServiceObjects, "service">,
 ): (port: number) => number {
   const ports = service(gateway.metadata.namespace ?? "", gatewayServiceName(gateway))?.spec.ports ?? [];
-  return (port) => ports.find((one) => one.port === port)?.nodePort || port;
+  return (port) => ports.find((one) => one.port === port && one.protocol !== "UDP")?.nodePort || port;
 }

@@ -1,112 +1,147 @@
 import type { Gateway, GatewayListener, RouteKind } from "../../kinds/gateway/gateway.ts";
 import { gatewayGroup } from "../../kinds/gateway/gateway_kind.ts";
+import type { ListenerSet } from "../../kinds/gateway/listener_set.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import { certificateIn, type ServedCertificate } from "../certificates.ts";
+import type { ServedCertificate } from "../certificates.ts";
+import type { ClientCertificate } from "../http_access.ts";
 import type { HostOwners } from "../owners/host_owners.ts";
-import { type Finding, fails, type GatewayObjects, holds } from "./gateway_objects.ts";
+import { type Finding, fails, type GatewayObjects, type GatewayPort, holds, withRemark } from "./gateway_objects.ts";
 import { nodePortsOf } from "./gateway_service.ts";
-import { isGranted } from "./grants.ts";
+import { resolveCas, resolveCertificate } from "./tls_references.ts";
 
-/** A listener of a Gateway, with its status. */
-export interface LiveListener {
+type Spec = DeepReadonly<GatewayListener>;
+
+/** A listener of a Gateway or of one of its ListenerSets, with its status. */
+export interface LiveListener extends GatewayPort {
   /** Unique in the cluster. */
   readonly id: string;
-  readonly gateway: Observed<Gateway>;
-  readonly spec: DeepReadonly<GatewayListener>;
+  /** The object that declares it. */
+  readonly parent: Observed<Gateway> | Observed<ListenerSet>;
+  readonly spec: Spec;
   /** In lower case; "" for every host. */
   readonly hostname: string;
-  readonly isSecure: boolean;
-  /** Of the nodes: its own, or the one to which the Gateway's Service leads. */
-  readonly nodePort: number;
+  readonly isPassthrough: boolean;
   /** Kinds of routes that it takes. */
   readonly kinds: readonly RouteKind[];
   readonly certificates: readonly ServedCertificate[];
+  /** Precedes the filters of each of its routes. */
+  readonly clientValidation: ClientCertificate | undefined;
   /** Routes may attach to it. */
   readonly isAccepted: boolean;
-  /** Its port is served. */
+  /** Its configuration is complete. Its port may still be unavailable. */
   readonly isProgrammed: boolean;
   readonly findings: readonly Finding[];
 }
 
-const routeKinds: readonly string[] = ["HTTPRoute", "GRPCRoute"];
+const routeKinds: ReadonlyMap<string, readonly string[]> = new Map([
+  ["HTTP", ["HTTPRoute", "GRPCRoute"]],
+  ["HTTPS", ["HTTPRoute", "GRPCRoute"]],
+  ["TLS", ["TLSRoute"]],
+  ["TCP", ["TCPRoute"]],
+  ["UDP", ["UDPRoute"]],
+]);
 
-/** The listeners of one Gateway, in their order. With `owners`, one for another namespace's host is not accepted. */
-export function listenersOf(gateway: Observed<Gateway>, objects: GatewayObjects, owners?: HostOwners): LiveListener[] {
-  const { namespace = "", uid } = gateway.metadata;
-  const portOf = nodePortsOf(gateway, objects);
-  const seen = new Map<number, { readonly protocol: string; readonly hostnames: Set<string> }>();
-  return gateway.spec.listeners.map((spec) => {
-    const hostname = (spec.hostname ?? "").toLowerCase();
-    const isSecure = spec.protocol === "HTTPS";
-    const isKnown = spec.protocol === "HTTP" || isSecure;
-    const { kinds, problem: kindsProblem } = isKnown ? takenKinds(spec) : { kinds: [], problem: undefined };
-    const { certificates, problem: tlsProblem } = isSecure
-      ? certificatesOf(gateway, spec, objects)
-      : { certificates: [], problem: undefined };
+/** Listeners can share a port if this is the same: HTTPS and TLS are told apart by the client's SNI. */
+export const portProtocol = (protocol: string): string => (protocol === "TLS" ? "HTTPS" : protocol);
+
+/** The listeners of a Gateway, followed by those of `sets`. In a conflict, the earlier listener wins. */
+export function listenersOf(
+  gateway: Observed<Gateway>,
+  sets: readonly Observed<ListenerSet>[],
+  objects: GatewayObjects,
+  owners?: HostOwners,
+): LiveListener[] {
+  const nodePortOf = nodePortsOf(gateway, objects);
+  const acceptedByPort = new Map<string, LiveListener[]>();
+  const declared = [gateway, ...sets].flatMap((parent) => parent.spec.listeners.map((spec) => ({ parent, spec })));
+  return declared.map(({ parent, spec }) => {
+    const { namespace = "", uid } = parent.metadata;
+    const { protocol, port } = spec;
     const id = `${uid}/${spec.name}`;
+    const hostname = (spec.hostname ?? "").toLowerCase();
+    const transport = protocol === "UDP" ? "UDP" : "TCP";
+    const earlier = acceptedByPort.get(`${port}/${transport}`) ?? [];
+    const unsupported = unsupportedSetting(spec);
     const taken =
       owners?.allows(namespace, hostname, id) === false
         ? fails("Accepted", "HostnameConflict", owners.refusal(namespace, hostname))
         : undefined;
-    const conflict = isKnown ? (conflictWith(seen.get(spec.port), spec.protocol, hostname) ?? taken) : undefined;
-    if (isKnown && conflict === undefined) {
-      const before = seen.get(spec.port) ?? { protocol: spec.protocol, hostnames: new Set<string>() };
-      before.hostnames.add(hostname);
-      seen.set(spec.port, before);
-    }
-    const resolved = kindsProblem ?? tlsProblem;
-    const isAccepted = isKnown && conflict === undefined;
-    const isProgrammed = isAccepted && tlsProblem === undefined && kinds.length > 0;
-    const accepted = isKnown
-      ? (conflict ?? holds("Accepted"))
-      : fails("Accepted", "UnsupportedProtocol", `protocol ${spec.protocol} is not supported: use HTTP or HTTPS`);
-    return {
+    const conflict = unsupported ? undefined : (conflictWith(earlier, protocol, hostname) ?? taken);
+    const { kinds, problem: kindsProblem } = takenKinds(spec);
+    const isPassthrough = protocol === "TLS" && spec.tls?.mode === "Passthrough";
+    const { certificates, problem: tlsProblem } =
+      portProtocol(protocol) === "HTTPS" && !isPassthrough
+        ? certificatesOf({ kind: parent === gateway ? "Gateway" : "ListenerSet", namespace }, spec, objects)
+        : { certificates: [], problem: undefined };
+    const { filter, problem: caProblem } = clientValidationOf(gateway, spec, objects);
+    const noCa = filter?.ca === "" ? fails("Accepted", "NoValidCACertificate", caProblem?.message ?? "") : undefined;
+    const resolved = kindsProblem ?? tlsProblem ?? caProblem;
+    const rejection = unsupported ?? conflict ?? noCa;
+    const isProgrammed = rejection === undefined && tlsProblem === undefined && kinds.length > 0;
+    const hasOptions = Object.keys(spec.tls?.options ?? {}).length > 0;
+    const listener: LiveListener = {
       id,
       gateway,
+      parent,
       spec,
+      port,
+      transport,
+      nodePort: protocol === transport ? undefined : nodePortOf(port),
       hostname,
-      isSecure,
-      nodePort: portOf(spec.port),
+      isPassthrough,
       kinds,
       certificates,
-      isAccepted,
+      clientValidation: filter,
+      // A missing CA does not count, because the owners of hosts are computed without reading ConfigMaps.
+      isAccepted: (unsupported ?? conflict) === undefined,
       isProgrammed,
       findings: [
-        accepted,
-        isProgrammed ? holds("Programmed") : fails("Programmed", "Invalid", (resolved ?? accepted).message),
+        rejection ??
+          withRemark(holds("Accepted"), hasOptions ? "tls.options are not supported and have no effect" : undefined),
+        isProgrammed
+          ? holds("Programmed")
+          : fails("Programmed", conflict?.reason ?? "Invalid", (rejection ?? resolved)?.message ?? ""),
         resolved ?? holds("ResolvedRefs"),
         conflict === undefined
           ? fails("Conflicted", "NoConflicts", "")
           : holds("Conflicted", conflict.reason, conflict.message),
       ],
     };
+    if (listener.isAccepted) acceptedByPort.set(`${port}/${transport}`, [...earlier, listener]);
+    return listener;
   });
 }
 
-function conflictWith(
-  before: { readonly protocol: string; readonly hostnames: ReadonlySet<string> } | undefined,
-  protocol: string,
-  hostname: string,
-): Finding | undefined {
-  if (before === undefined) return undefined;
-  if (before.protocol !== protocol)
-    return fails("Accepted", "ProtocolConflict", `an earlier listener uses this port for ${before.protocol}`);
-  if (before.hostnames.has(hostname))
+function unsupportedSetting({ protocol, filters = [] }: Spec): Finding | undefined {
+  if (!routeKinds.has(protocol)) {
+    const known = [...routeKinds.keys()].join(", ");
+    return fails("Accepted", "UnsupportedProtocol", `protocol ${protocol} is not supported: use one of ${known}`);
+  }
+  // A filter can be access control, so the listener must not be served without it.
+  return filters.length > 0 ? fails("Accepted", "UnsupportedValue", "listener filters are not supported") : undefined;
+}
+
+function conflictWith(earlier: readonly LiveListener[], protocol: string, hostname: string): Finding | undefined {
+  const first = earlier[0]?.spec.protocol;
+  if (first !== undefined && portProtocol(first) !== portProtocol(protocol))
+    return fails("Accepted", "ProtocolConflict", `an earlier listener uses this port for ${first}`);
+  if (earlier.some((one) => one.hostname === hostname))
     return fails("Accepted", "HostnameConflict", "an earlier listener has the same port and hostname");
   return undefined;
 }
 
-function takenKinds({ allowedRoutes }: DeepReadonly<GatewayListener>): {
+function takenKinds({ protocol, allowedRoutes }: Spec): {
   readonly kinds: readonly RouteKind[];
   readonly problem: Finding | undefined;
 } {
+  const known = routeKinds.get(protocol) ?? [];
   const asked = allowedRoutes?.kinds ?? [];
-  if (asked.length === 0)
-    return { kinds: routeKinds.map((kind) => ({ group: gatewayGroup, kind })), problem: undefined };
-  const isKnown = ({ group = gatewayGroup, kind }: RouteKind) => group === gatewayGroup && routeKinds.includes(kind);
+  if (asked.length === 0 || known.length === 0)
+    return { kinds: known.map((kind) => ({ group: gatewayGroup, kind })), problem: undefined };
+  const isKnown = ({ group = gatewayGroup, kind }: RouteKind) => group === gatewayGroup && known.includes(kind);
   const others = asked.filter((one) => !isKnown(one)).map(({ kind }) => kind);
-  const message = `${others.join(", ")}: only HTTPRoute and GRPCRoute are supported`;
+  const message = `${others.join(", ")}: protocol ${protocol} supports only ${known.join(" and ")}`;
   return {
     kinds: asked.filter(isKnown).map(({ kind }) => ({ group: gatewayGroup, kind })),
     problem: others.length === 0 ? undefined : fails("ResolvedRefs", "InvalidRouteKinds", message),
@@ -114,32 +149,37 @@ function takenKinds({ allowedRoutes }: DeepReadonly<GatewayListener>): {
 }
 
 function certificatesOf(
-  { metadata: { namespace = "" } }: Observed<Gateway>,
-  { tls }: DeepReadonly<GatewayListener>,
+  from: { readonly kind: string; readonly namespace: string },
+  { tls }: Spec,
   objects: GatewayObjects,
 ): { readonly certificates: readonly ServedCertificate[]; readonly problem: Finding | undefined } {
-  const certificates: ServedCertificate[] = [];
-  let problem: Finding | undefined;
-  const invalid = (message: string, reason = "InvalidCertificateRef") => {
-    problem ??= fails("ResolvedRefs", reason, message);
+  const reason = "InvalidCertificateRef";
+  const invalid = (message: string) => ({ certificates: [], problem: fails("ResolvedRefs", reason, message) });
+  if (tls?.mode === "Passthrough") return invalid("tls.mode Passthrough needs the protocol TLS");
+  const found = (tls?.certificateRefs ?? []).map((ref) => resolveCertificate(from, ref, reason, objects));
+  if (found.length === 0) return invalid("tls.certificateRefs names no Secret");
+  return { certificates: found.filter((one) => "key" in one), problem: found.find((one) => "reason" in one) };
+}
+
+/** The Gateway API sets no limit, so this only bounds the work. */
+const maxIntermediateCas = 8;
+
+/** The Gateway's `tls.frontend`, which applies to its HTTPS listeners and those of its ListenerSets. */
+function clientValidationOf(
+  { metadata: { namespace = "" }, spec: { tls } }: Observed<Gateway>,
+  { protocol, port }: Spec,
+  objects: GatewayObjects,
+): { readonly filter?: ClientCertificate; readonly problem?: Finding | undefined } {
+  const { validation } = tls?.frontend?.perPort?.find((one) => one.port === port)?.tls ?? tls?.frontend?.default ?? {};
+  if (protocol !== "HTTPS" || validation === undefined) return {};
+  const from = { kind: "Gateway", namespace };
+  const { ca, problem } = resolveCas(from, validation.caCertificateRefs, "InvalidCACertificateKind", objects);
+  const mode =
+    validation.mode === "AllowInsecureFallback"
+      ? ({ verify: "any" } as const)
+      : ({ verify: "on", inHandshake: true } as const);
+  return {
+    filter: { type: "clientCertificate", ca, ...mode, depth: maxIntermediateCas, passCertificate: false },
+    problem,
   };
-  if (tls?.mode === "Passthrough") invalid("tls.mode Passthrough is not supported with HTTPS");
-  const refs = tls?.certificateRefs ?? [];
-  if (refs.length === 0) invalid("tls.certificateRefs names no Secret");
-  for (const { group = "", kind = "Secret", name, namespace: inNamespace = namespace } of refs) {
-    const from = { group: gatewayGroup, kind: "Gateway", namespace };
-    if (group !== "" || kind !== "Secret") invalid(`${kind} "${name}" is not a Secret`);
-    else if (!isGranted(objects.grants, from, { group, kind, namespace: inNamespace, name }))
-      invalid(
-        `no ReferenceGrant in ${inNamespace} allows this Gateway to refer to Secret "${name}"`,
-        "RefNotPermitted",
-      );
-    else {
-      const secret = objects.secret(inNamespace, name, "certificate");
-      const found = secret === undefined ? { problem: "does not exist" } : certificateIn(secret);
-      if ("problem" in found) invalid(`Secret "${name}" ${found.problem}`);
-      else certificates.push(found);
-    }
-  }
-  return { certificates, problem };
 }

@@ -1,11 +1,14 @@
 import type { Informer } from "../../client/informer.ts";
 import type { Informers } from "../../client/informers.ts";
 import { type Namespace, namespaceKind } from "../../kinds/core/namespace.ts";
+import { type BackendTLSPolicy, backendTlsPolicyKind } from "../../kinds/gateway/backend_tls_policy.ts";
 import { type Gateway, gatewayKind } from "../../kinds/gateway/gateway.ts";
 import { type GatewayClass, gatewayClassKind } from "../../kinds/gateway/gateway_class.ts";
 import { type GRPCRoute, grpcRouteKind } from "../../kinds/gateway/grpc_route.ts";
 import { type HTTPRoute, httpRouteKind } from "../../kinds/gateway/http_route.ts";
+import { type ListenerSet, listenerSetKind } from "../../kinds/gateway/listener_set.ts";
 import { type ReferenceGrant, referenceGrantKind } from "../../kinds/gateway/reference_grant.ts";
+import { type StreamRoute, tcpRouteKind, tlsRouteKind, udpRouteKind } from "../../kinds/gateway/stream_routes.ts";
 import type { Kind, KubeObject } from "../../kinds/kind.ts";
 import { onSpecChange } from "../spec_changes.ts";
 import type { GatewayObjects } from "./gateway_objects.ts";
@@ -16,14 +19,21 @@ export class ObservedGateways {
   readonly #gateways: Informer<Gateway>;
   readonly #httpRoutes: Informer<HTTPRoute>;
   readonly #grpcRoutes: Informer<GRPCRoute>;
+  readonly #tlsRoutes: Informer<StreamRoute>;
+  readonly #tcpRoutes: Informer<StreamRoute>;
+  readonly #udpRoutes: Informer<StreamRoute>;
+  readonly #listenerSets: Informer<ListenerSet>;
+  readonly #backendTlsPolicies: Informer<BackendTLSPolicy>;
   readonly #grants: Informer<ReferenceGrant>;
   readonly #namespaces: Informer<Namespace>;
   readonly synced: Promise<unknown>;
 
   constructor(informers: Informers, changed: () => void) {
+    const synced: Promise<void>[] = [];
     const follow = <T extends KubeObject>(kind: Kind<T>): Informer<T> => {
       const informer = informers.of(kind);
       onSpecChange(informer, changed);
+      synced.push(informer.synced);
       return informer;
     };
     this.#classes = follow(gatewayClassKind);
@@ -31,14 +41,19 @@ export class ObservedGateways {
     this.#httpRoutes = follow(httpRouteKind);
     this.#grpcRoutes = follow(grpcRouteKind);
     this.#grants = follow(referenceGrantKind);
+    // Earlier releases do not serve these kinds, and older CRDs have no v1. Other routes must not wait for them.
+    this.#tlsRoutes = follow(tlsRouteKind).makeOptional();
+    this.#tcpRoutes = follow(tcpRouteKind).makeOptional();
+    this.#udpRoutes = follow(udpRouteKind).makeOptional();
+    this.#listenerSets = follow(listenerSetKind).makeOptional();
+    this.#backendTlsPolicies = follow(backendTlsPolicyKind).makeOptional();
     this.#namespaces = informers.of(namespaceKind);
     // Listeners may choose namespaces by their labels.
     this.#namespaces.on({
       update: ({ metadata }, { metadata: old }) =>
         JSON.stringify(metadata.labels) !== JSON.stringify(old.labels) && changed(),
     });
-    const caches = [this.#classes, this.#gateways, this.#httpRoutes, this.#grpcRoutes, this.#grants, this.#namespaces];
-    this.synced = Promise.all(caches.map((cache) => cache.synced));
+    this.synced = Promise.all([...synced, this.#namespaces.synced]);
   }
 
   objects(): Omit<GatewayObjects, "service" | "slices" | "secret"> {
@@ -47,6 +62,11 @@ export class ObservedGateways {
       gateways: this.#gateways.list(),
       httpRoutes: this.#httpRoutes.list(),
       grpcRoutes: this.#grpcRoutes.list(),
+      tlsRoutes: this.#tlsRoutes.list(),
+      tcpRoutes: this.#tcpRoutes.list(),
+      udpRoutes: this.#udpRoutes.list(),
+      listenerSets: this.#listenerSets.list(),
+      backendTlsPolicies: this.#backendTlsPolicies.list(),
       grants: this.#grants.list(),
       namespaceLabels: (name) => this.#namespaces.get(undefined, name)?.metadata.labels,
     };

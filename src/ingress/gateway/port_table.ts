@@ -1,18 +1,41 @@
 import { compareRoutes } from "../hosts.ts";
-import type { HttpHost, HttpRoute } from "../http_state.ts";
+import type { HttpBackend, HttpHost, HttpRoute, TlsRoute } from "../http_state.ts";
 import { type HostOwners, namespaceOfRoute } from "../owners/host_owners.ts";
 import { coversHost } from "./attachment.ts";
 import type { LiveListener } from "./listeners.ts";
 
 /** A route at a listener, for one of the hosts that they have in common. */
-export interface ListenerRoute {
+export interface Placement {
   readonly listener: LiveListener;
   readonly host: string;
+  /** The route's own hostname that led to `host`. The more exact one has precedence. */
+  readonly declaredHost: string;
+}
+
+export interface ListenerRoute extends Placement {
   readonly route: HttpRoute;
 }
 
+/** A TLSRoute, TCPRoute or UDPRoute. */
+export interface ListenerStream extends Placement {
+  readonly namespace: string;
+  readonly backends: readonly HttpBackend[];
+}
+
 const width = (host: string) => (host === "" ? 2 : host.startsWith("*.") ? 1 : 0);
-const byExactness = (a: string, b: string) => width(a) - width(b) || b.length - a.length;
+export const byExactness = (a: string, b: string) => width(a) - width(b) || b.length - a.length;
+
+/** Of each Gateway's listeners, the one whose hostname matches `name` best. */
+function bestListeners(listeners: readonly LiveListener[], name: string): Set<LiveListener> {
+  const bestOf = new Map<string, LiveListener>();
+  for (const listener of listeners) {
+    const { uid } = listener.gateway.metadata;
+    const best = bestOf.get(uid);
+    if (!coversHost(listener.hostname, name)) continue;
+    if (best === undefined || byExactness(listener.hostname, best.hostname) < 0) bestOf.set(uid, listener);
+  }
+  return new Set(bestOf.values());
+}
 
 /**
  * The hosts of one port. Of a Gateway's listeners only the one whose hostname fits a host best has a say for it; the Gateways share the node's
@@ -23,7 +46,9 @@ export function gatewayHosts(
   placed: readonly ListenerRoute[],
   owners: HostOwners,
 ): HttpHost[] {
-  const names = new Set([...listeners.map(({ hostname }) => hostname), ...placed.map(({ host }) => host)]);
+  const ofHttp = listeners.filter(({ spec }) => spec.protocol !== "TLS");
+  if (ofHttp.length === 0) return [];
+  const names = new Set([...ofHttp.map(({ hostname }) => hostname), ...placed.map(({ host }) => host)]);
   const isBroad = ({ host }: ListenerRoute) => width(host) > 0;
   const broad = placed.filter(isBroad);
   const exact = Map.groupBy(
@@ -32,14 +57,7 @@ export function gatewayHosts(
   );
   // Hosts without routes here are included, so that a table with another namespace's routes does not serve them.
   return [...new Set([...names, ...owners.hosts()])].sort().flatMap((name) => {
-    const bestOf = new Map<string, LiveListener>();
-    for (const listener of listeners) {
-      const { uid } = listener.gateway.metadata;
-      const best = bestOf.get(uid);
-      if (!coversHost(listener.hostname, name)) continue;
-      if (best === undefined || byExactness(listener.hostname, best.hostname) < 0) bestOf.set(uid, listener);
-    }
-    const asked = new Set(bestOf.values());
+    const asked = bestListeners(ofHttp, name);
     const covering = [...(exact.get(name) ?? []), ...broad].filter(
       ({ listener, host }) => asked.has(listener) && coversHost(host, name),
     );
@@ -47,11 +65,42 @@ export function gatewayHosts(
       owners.reaches(namespaceOfRoute(route) ?? "", name, listener.id),
     );
     if (!names.has(name) && fitting.length === covering.length) return [];
-    fitting.sort((a, b) => byExactness(a.host, b.host) || compareRoutes(a.route, b.route));
+    fitting.sort((a, b) => byPrecedence(a, b) || compareRoutes(a.route, b.route));
     return {
       name,
       ...(name.startsWith("*.") ? { wildcardLabels: "many" } : {}),
       routes: fitting.map(({ route }) => route),
     };
+  });
+}
+
+const byPrecedence = (a: Placement, b: Placement) =>
+  byExactness(a.host, b.host) || byExactness(a.declaredHost, b.declaredHost);
+
+/**
+ * The TLSRoutes of one port. `placed` has the older routes first. The table also lists the names that a wildcard's
+ * route must not get: those of other listeners, and those of other namespaces.
+ */
+export function tlsRoutesOf(
+  listeners: readonly LiveListener[],
+  placed: readonly ListenerStream[],
+  httpsHosts: readonly string[],
+  owners: HostOwners,
+): TlsRoute[] {
+  const byHost = Map.groupBy(placed, ({ host }) => host);
+  const broad = placed.filter(({ host }) => width(host) > 0);
+  const https = new Set(httpsHosts);
+  const others = [...listeners.map(({ hostname }) => hostname), ...https, ...owners.hosts()];
+  const covered = others.filter((name) => broad.some(({ host }) => coversHost(host, name)));
+  return [...new Set([...byHost.keys(), ...covered])].sort().map((name) => {
+    const asked = bestListeners(listeners, name);
+    const [best] = [...(byHost.get(name) ?? []), ...(https.has(name) ? [] : broad)]
+      .filter(
+        ({ listener, host, namespace }) =>
+          asked.has(listener) && coversHost(host, name) && owners.reaches(namespace, name, listener.id),
+      )
+      .sort(byPrecedence);
+    if (best === undefined) return { name, mode: "https", backends: [] };
+    return { name, mode: best.listener.isPassthrough ? "passthrough" : "terminate", backends: best.backends };
   });
 }

@@ -1,38 +1,66 @@
 import type { GRPCRoute, GrpcRouteMatch, GrpcRouteRule } from "../../kinds/gateway/grpc_route.ts";
 import type { HTTPRoute, HttpRouteMatch, HttpRouteRule } from "../../kinds/gateway/http_route.ts";
 import type { ValueMatch } from "../../kinds/gateway/route.ts";
+import type { StreamRoute } from "../../kinds/gateway/stream_routes.ts";
 import type { Observed } from "../../kinds/kind.ts";
 import type { DeepReadonly } from "../../kinds/schema.ts";
-import type { HttpFilter, HttpPathMatch, HttpRoute, HttpValueMatch } from "../http_state.ts";
+import type { HttpBackend, HttpFilter, HttpPathMatch, HttpRoute, HttpValueMatch } from "../http_state.ts";
 import { planRegex } from "../regex/regex_plan.ts";
-import { backendsOf, type Referring } from "./backends.ts";
+import { backendOf, backendsOf, type Referring } from "./backends.ts";
 import { filtersOf } from "./filters.ts";
-import { type Finding, fails, type GatewayObjects } from "./gateway_objects.ts";
+import { type Finding, fails, type GatewayObjects, holds } from "./gateway_objects.ts";
 
 /** A route's rules, independent of the Gateways that it is attached to. */
 export interface ReadRules {
+  /** Of an HTTPRoute or a GRPCRoute. */
   readonly routes: readonly HttpRoute[];
+  /** Of the other kinds. An invalid reference keeps its weight, and has no endpoints. */
+  readonly backends: readonly HttpBackend[];
   /** What is wrong with its references and filters. */
   readonly problems: readonly Finding[];
 }
 
 type Matched = Pick<HttpRoute, "path" | "method" | "headers" | "query">;
-type Rule = DeepReadonly<Pick<HttpRouteRule, "filters" | "backendRefs" | "timeouts">>;
+type Rule = DeepReadonly<Pick<HttpRouteRule, "filters" | "backendRefs" | "timeouts" | "retry" | "sessionPersistence">>;
+type TlsFor = Referring["tlsFor"];
+
+/** Between retries, if the rule specifies none. */
+const defaultBackoffMs = 25;
 
 /** A backend is not served without one of its filters. */
 const unsupported: HttpFilter = { type: "answer", status: 500, body: "Internal Server Error\n" };
 
-export function httpRules(route: Observed<HTTPRoute>, objects: GatewayObjects): ReadRules {
+export function httpRules(route: Observed<HTTPRoute>, tlsFor: TlsFor, objects: GatewayObjects): ReadRules {
   const rules = (route.spec.rules ?? []).map((rule) => ({ rule, matches: (rule.matches ?? [{}]).map(httpMatch) }));
-  return readRules(route.metadata, "HTTPRoute", "http", rules, objects);
+  return readRules(route.metadata, "HTTPRoute", "http", rules, tlsFor, objects);
 }
 
-export function grpcRules(route: Observed<GRPCRoute>, objects: GatewayObjects): ReadRules {
+export function grpcRules(route: Observed<GRPCRoute>, tlsFor: TlsFor, objects: GatewayObjects): ReadRules {
   const rules = (route.spec.rules ?? []).map((rule: DeepReadonly<GrpcRouteRule>) => ({
     rule,
     matches: (rule.matches?.length ? rule.matches : [{}]).map(grpcMatch),
   }));
-  return readRules(route.metadata, "GRPCRoute", "h2c", rules, objects);
+  return readRules(route.metadata, "GRPCRoute", "h2c", rules, tlsFor, objects);
+}
+
+export function streamRules(
+  kind: string,
+  route: Observed<StreamRoute>,
+  tlsFor: TlsFor,
+  objects: GatewayObjects,
+): ReadRules {
+  const { namespace = "" } = route.metadata;
+  const problems: Finding[] = [];
+  const by: Referring = { kind, namespace, protocol: "http", tlsFor, report: (problem) => problems.push(problem) };
+  const backends = (route.spec.rules ?? [])
+    .flatMap(({ backendRefs = [] }) => backendRefs)
+    .map((ref): HttpBackend => {
+      const { weight = 1, name } = ref;
+      return (
+        backendOf(ref, weight, by, objects) ?? { key: `${namespace}/${name}`, weight, endpoints: [], protocol: "http" }
+      );
+    });
+  return { routes: [], backends: backends.filter(({ weight }) => weight > 0), problems };
 }
 
 function readRules(
@@ -40,10 +68,11 @@ function readRules(
   kind: string,
   protocol: Referring["protocol"],
   rules: readonly { readonly rule: Rule; readonly matches: readonly Matched[] }[],
+  tlsFor: TlsFor,
   objects: GatewayObjects,
 ): ReadRules {
   const problems: Finding[] = [];
-  const by: Referring = { kind, namespace, protocol, report: (problem) => problems.push(problem) };
+  const by: Referring = { kind, namespace, protocol, tlsFor, report: (problem) => problems.push(problem) };
   const routes = rules.flatMap(({ rule, matches }, index) => {
     const filters = filtersOf(rule.filters ?? [], by, objects);
     const ofBackend = (ref: { readonly filters?: Rule["filters"] }) =>
@@ -58,11 +87,18 @@ function readRules(
       backends: filters === undefined ? [] : backends,
       ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs }),
       ...(responseTimeoutMs === undefined ? {} : { responseTimeoutMs }),
+      ...(rule.retry === undefined ? {} : { retryPolicy: retryPolicyOf(rule.retry) }),
     };
+    if (rule.sessionPersistence !== undefined)
+      problems.push(holds("Accepted", "Accepted", "sessionPersistence is not supported and has no effect"));
     problems.push(...matches.flatMap(regexProblems));
     return matches.map((match): HttpRoute => ({ ...shared, ...match }));
   });
-  return { routes, problems };
+  return { routes, backends: [], problems };
+}
+
+function retryPolicyOf({ attempts = 1, codes = [], backoff }: NonNullable<Rule["retry"]>) {
+  return { attempts, codes, backoffMs: backoff === undefined ? defaultBackoffMs : (durationMs(backoff) ?? 0) };
 }
 
 /** A regular expression that cannot be used matches no request. */

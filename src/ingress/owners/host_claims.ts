@@ -63,14 +63,16 @@ function claimsOfIngress(ingress: Observed<Ingress>): HostClaim[] {
   return claims;
 }
 
-/** A listener's hostname is claimed by its Gateway. A narrower hostname is claimed by the route that names it. */
+/** A listener's hostname is claimed by its Gateway or ListenerSet. A narrower hostname is claimed by the route that names it. */
 export function gatewayClaims(objects: Omit<GatewayObjects, "service" | "slices" | "secret">): HostClaim[] {
   const unresolved = { ...objects, service: () => undefined, slices: () => [], secret: () => undefined };
   const { listeners } = servedGateways(unresolved);
   const claims: HostClaim[] = [];
-  for (const { gateway, hostname, id, isAccepted } of [...listeners.values()].flat())
-    if (isAccepted) claims.push({ ...claimsBy(gateway.metadata)(hostname, "route"), isDeep: true, listener: id });
-  for (const { route, parents } of attachments(unresolved, listeners)) {
+  for (const { parent, hostname, id, isAccepted, nodePort } of [...listeners.values()].flat())
+    if (isAccepted && nodePort !== undefined)
+      claims.push({ ...claimsBy(parent.metadata)(hostname, "route"), isDeep: true, listener: id });
+  for (const { kind: routeKind, route, parents } of attachments(unresolved, listeners)) {
+    if (routeKind === "TCPRoute" || routeKind === "UDPRoute") continue;
     const claim = claimsBy(route.metadata);
     for (const { listener, hosts } of parents.flatMap((parent) => parent.listeners))
       for (const host of hosts) {

@@ -13,10 +13,18 @@ export interface GatewayListener {
   port: number;
   protocol: string;
   tls?: { mode?: string | undefined; certificateRefs?: ObjectRef[]; options?: Record<string, string> } | undefined;
-  allowedRoutes?: {
-    kinds?: RouteKind[];
-    namespaces?: { from?: string | undefined; selector?: LabelSelector };
-  };
+  allowedRoutes?: { kinds?: RouteKind[]; namespaces?: AllowedNamespaces };
+  /** Only in the experimental channel. */
+  filters?: object[];
+}
+
+export interface AllowedNamespaces {
+  from?: string | undefined;
+  selector?: LabelSelector;
+}
+
+export interface FrontendTls {
+  validation?: { caCertificateRefs: ObjectRef[]; mode?: string | undefined };
 }
 
 export interface GatewayListenerStatus {
@@ -31,12 +39,22 @@ export interface Gateway extends KubeObject {
     gatewayClassName: string;
     listeners: GatewayListener[];
     addresses?: { type?: string | undefined; value?: string | undefined }[];
-    infrastructure?: { parametersRef?: ObjectRef };
+    infrastructure?: {
+      parametersRef?: ObjectRef;
+      labels?: Record<string, string>;
+      annotations?: Record<string, string>;
+    };
+    allowedListeners?: { namespaces?: AllowedNamespaces };
+    tls?: {
+      backend?: { clientCertificateRef?: ObjectRef };
+      frontend?: { default?: FrontendTls; perPort?: { port: number; tls: FrontendTls }[] };
+    };
   };
   status?: {
     addresses?: { type?: string | undefined; value: string }[];
     conditions?: Condition[];
     listeners?: GatewayListenerStatus[];
+    attachedListenerSets?: number;
   };
 }
 

@@ -13,6 +13,9 @@ export interface HttpRouteRule {
   matches?: HttpRouteMatch[];
   filters?: RouteFilter[];
   backendRefs?: BackendRef[];
+  retry?: { codes?: number[]; attempts?: number | undefined; backoff?: string | undefined };
+  /** Only in the experimental channel. */
+  sessionPersistence?: object;
   timeouts?: { request?: string | undefined; backendRequest?: string | undefined };
 }
 

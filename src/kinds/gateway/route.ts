@@ -67,7 +67,7 @@ export interface RouteParentStatus {
   conditions: Condition[];
 }
 
-/** `Rule`: what tells an HTTPRoute from a GRPCRoute. */
+/** The kinds of routes differ only in their rules. */
 export interface Route<Rule> extends KubeObject {
   spec?: { parentRefs?: ParentRef[]; hostnames?: string[]; rules?: Rule[] };
   status?: { parents?: RouteParentStatus[] };

@@ -16,6 +16,7 @@ const rules = [
   on(read, "discovery.k8s.io", "endpointslices"),
   on(read, "networking.k8s.io", "ingresses ingressclasses networkpolicies"),
   on(read, "gateway.networking.k8s.io", "gatewayclasses gateways httproutes grpcroutes referencegrants"),
+  on(read, "gateway.networking.k8s.io", "tlsroutes tcproutes udproutes listenersets backendtlspolicies"),
   on(read, "storage.k8s.io", "storageclasses"),
   eventsRule,
   on("create update patch delete", "", "persistentvolumes"),

@@ -28,7 +28,7 @@ test("Kinds of a built-in definition are there without one in the store, with it
 test("Who installs a definition of that name has its own, over the same objects, until it is deleted", async () => {
   const cluster = await started();
   await cluster.create("gatewayclasses", classOf("mine", "example.com/x"));
-  const [published] = await loadGatewayDefinitions();
+  const published = (await loadGatewayDefinitions()).find(({ spec }) => spec.names.kind === "GatewayClass");
   if (published === undefined) throw new Error("no definitions");
   const { spec, metadata } = published;
   const versions = spec.versions.map((version) => ({ ...version, additionalPrinterColumns: [] }));

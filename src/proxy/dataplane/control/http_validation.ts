@@ -36,6 +36,12 @@ function checkListener(value: unknown, at: string): void {
     text(host.name, `${itemPath}.name`);
     each(host.routes, `${itemPath}.routes`, checkRoute);
   });
+  each(listener.tlsRoutes ?? [], `${at}.tlsRoutes`, (item, itemPath) => {
+    const route = object(item, itemPath);
+    text(route.name, `${itemPath}.name`);
+    oneOf(route.mode, ["passthrough", "terminate", "https"], `${itemPath}.mode`);
+    each(route.backends, `${itemPath}.backends`, checkBackend);
+  });
 }
 
 function checkRoute(value: unknown, at: string): void {

@@ -12,8 +12,8 @@ import { checkListener, protocolOf } from "./listener_validation.ts";
 import type { ListChange, StateChange } from "./state_change.ts";
 import { array, cidr, integer, ipv4, listOf, object, ProtocolError, port, text } from "./validation.ts";
 
-/** 2 knows names, 3 HTTP, 4 exposures and changes, 5 ingress-nginx's filters, 6 other ports. A proxy of another version is replaced. */
-export const protocolVersion = 6;
+/** 2 knows names, 3 HTTP, 4 exposures and changes, 5 ingress-nginx's filters, 6 other ports, 7 TLSRoutes. A proxy of another version is replaced. */
+export const protocolVersion = 7;
 export const maxLineBytes = 16 * 1024 * 1024;
 
 /** What the proxy says first. */

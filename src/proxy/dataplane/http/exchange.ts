@@ -31,7 +31,7 @@ export interface ExchangeTools extends DecisionTools {
   readonly monotonicMs: () => number;
   /** The wall clock. */
   readonly nowMs: () => number;
-  readonly edge: Pick<Edge, "settings" | "warn">;
+  readonly edge: Pick<Edge, "settings" | "warn" | "clock">;
   readonly deadlines: Deadlines;
   readonly accessLog: AccessLog;
 }
@@ -43,6 +43,8 @@ const maxKeptBytes = 64 << 10;
 const defaultMaxAttempts = 8;
 /** A request that crashes its backend takes down this many at most. */
 const maxFailedSends = 3;
+/** The pause between retries doubles, up to this multiple of the route's backoff. */
+const maxBackoffFactor = 10;
 const mirrorTimeoutMs = 60_000;
 const never = Number.POSITIVE_INFINITY;
 
@@ -64,6 +66,9 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   #endpoint: Endpoint | undefined;
   #tried: Set<Endpoint> | undefined;
   #failedSends = 0;
+  /** Under the route's retry policy. */
+  #retries = 0;
+  #backoff: { cancel(): void } | undefined;
   /** The connection was open before. */
   #isReused = false;
   #connecting: { cancel(): void } | undefined;
@@ -190,8 +195,32 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#restartTimeout();
   }
 
+  /** Schedules another attempt, if the route's retry policy has one left and the whole request can be sent again. */
+  #retryByPolicy(): boolean {
+    const policy = this.#route?.retryPolicy;
+    if (policy === undefined || this.#retries >= policy.attempts || this.#kept === undefined) return false;
+    this.#letGo();
+    this.#responseDeadlineMs = never;
+    this.#isReused = false;
+    if (this.#backend?.balancer.endpoints.every((endpoint) => this.#tried?.has(endpoint))) this.#tried?.clear();
+    const { edge, fraction } = this.#tools;
+    const factor = Math.min(maxBackoffFactor, 2 ** this.#retries++ * (1 + fraction() / 2));
+    this.#backoff = edge.clock.schedule(policy.backoffMs * factor, () => {
+      this.#backoff = undefined;
+      this.#attempt();
+    });
+    this.#restartTimeout();
+    return true;
+  }
+
+  /** After an endpoint has failed. */
+  #tryAnother(): void {
+    if (this.#route?.retryPolicy === undefined) this.#attempt();
+    else if (!this.#retryByPolicy()) this.#answerOwn(errorPage(this.#hasConnectTimedOut ? 504 : 502));
+  }
+
   #mayRetry(): boolean {
-    if (this.#tried === undefined) return true;
+    if (this.#tried === undefined || this.#route?.retryPolicy !== undefined) return true;
     const { maxAttempts = defaultMaxAttempts, timeoutMs = never } = this.#route?.retries ?? {};
     const isInTime = this.#tools.monotonicMs() - this.#startedMs < timeoutMs;
     return isInTime && this.#tried.size < maxAttempts && this.#failedSends < maxFailedSends;
@@ -211,8 +240,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     this.#call = call;
     this.#isBackendFull = false;
     for (const part of this.#kept ?? []) this.#isBackendFull = !call.send(part, 0, part.length);
-    // The backend may act on it from now on, whether or not it responds.
-    if (!idempotent.has(this.#request.method)) this.#kept = undefined;
+    // The backend may act on it from now on, whether or not it responds. Only a status to retry on says that it has not.
+    if (!idempotent.has(this.#request.method) && !this.#route?.retryPolicy?.codes.length) this.#kept = undefined;
     this.#restartTimeout();
     if (this.#isRequestComplete) call.finish(undefined);
     else if (!this.#isBackendFull) this.#client.readBody(true);
@@ -221,7 +250,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   refused(_reason: string): void {
     this.#connecting = undefined;
     this.#passOver();
-    this.#attempt();
+    this.#tryAnother();
   }
 
   #passOver(): void {
@@ -245,7 +274,9 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
       this.#failedSends++;
     }
     this.#responseDeadlineMs = never;
-    if (this.#kept !== undefined) this.#attempt();
+    const mayResend = this.#kept !== undefined && idempotent.has(this.#request.method);
+    if (mayResend && this.#isReused) this.#attempt();
+    else if (mayResend) this.#tryAnother();
     else if (!wasSeen && this.#client.decline()) this.#finish();
     else this.#answerOwn(errorPage(502));
   }
@@ -253,6 +284,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   // Timeouts.
 
   get #wait(): Wait {
+    if (this.#backoff !== undefined) return "backoff";
     if (this.#connecting !== undefined) return "connection";
     if (this.#head === undefined) return "decision";
     if (this.#isClientFull) return "clientRead";
@@ -274,6 +306,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
     if (this.#isOver) return;
     const isRouteTimeout = this.deadlineMs === this.#endMs || this.deadlineMs === this.#responseDeadlineMs;
     const wait = this.#wait;
+    const isAttemptTimeout = this.deadlineMs === this.#responseDeadlineMs && this.deadlineMs !== this.#endMs;
+    if (isAttemptTimeout && idempotent.has(this.#request.method) && this.#retryByPolicy()) return;
     if (wait !== "connection" || isRouteTimeout) {
       this.#fail(wait === "requestBody" && !isRouteTimeout ? 408 : 504);
       return;
@@ -337,6 +371,8 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   }
 
   #letGo(): void {
+    this.#backoff?.cancel();
+    this.#backoff = undefined;
     this.#connecting?.cancel();
     this.#connecting = undefined;
     this.#call?.cancel();
@@ -352,6 +388,7 @@ export class Exchange implements ClientEvents, UpstreamEvents, EndpointOutcome, 
   }
 
   answered(status: number, given: Headers, length: number, spellings?: Spellings): void {
+    if (this.#route?.retryPolicy?.codes.includes(status) && this.#retryByPolicy()) return;
     const filtered = this.#changed(given, status);
     const changed = this.#affinity?.withCookie(filtered, this.#endpoint) ?? filtered;
     if (changed !== given && !areValidFields(changed)) {

@@ -6,6 +6,8 @@ import type { HttpRoute } from "../../../ingress/http_state.ts";
 export type Wait =
   /** The access filters, which have shorter timeouts of their own. */
   | "decision"
+  /** The pause before a retry, which has its own timer. */
+  | "backoff"
   | "connection"
   /** More of the request body from the client. */
   | "requestBody"
@@ -40,6 +42,7 @@ export function timeoutOf(
       return route?.readTimeoutMs ?? settings.backendTimeoutMs;
     case "stream":
       return route?.readTimeoutMs ?? settings.streamTimeoutMs;
+    case "backoff":
     case "clientRead":
       return Number.POSITIVE_INFINITY;
   }

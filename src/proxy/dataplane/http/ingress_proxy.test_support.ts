@@ -8,7 +8,7 @@ import type { Log } from "../../../env/log.ts";
 import { realClock } from "../../../env/real/clock.ts";
 import { realRandom } from "../../../env/real/random.ts";
 import type { HttpSettings } from "../../../ingress/http_settings.ts";
-import type { HttpBackend, HttpCertificate, HttpRoute, HttpState } from "../../../ingress/http_state.ts";
+import type { HttpBackend, HttpCertificate, HttpListener, HttpRoute, HttpState } from "../../../ingress/http_state.ts";
 import { IngressProxy } from "./ingress_proxy.ts";
 import type { Wires } from "./transport/wire.ts";
 import { bunWires } from "./transport/wire_bun.ts";
@@ -83,13 +83,14 @@ export class HttpBench {
   async apply(
     hosts: Readonly<Record<string, readonly TestRoute[]>>,
     certificates: readonly HttpCertificate[] = [],
-    more: Pick<HttpState, "restrictedFrontends"> = {},
+    { tlsRoutes, ...more }: Pick<HttpState, "restrictedFrontends"> & Pick<HttpListener, "tlsRoutes"> = {},
   ): Promise<void> {
     const state: HttpState = {
       listeners: [false, true].map((tls) => ({
         port: 0,
         ...(this.isLoopbackOnly ? { address } : {}),
         tls,
+        ...(tls && tlsRoutes && { tlsRoutes }),
         hosts: Object.entries(hosts).map(([name, routes]) => ({ name, routes: routes.map(routeOf(name)) })),
       })),
       certificates,

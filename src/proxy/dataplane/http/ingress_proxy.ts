@@ -56,7 +56,6 @@ export class IngressProxy implements HttpServer {
   readonly #pairs: KeyPairs;
   readonly #edge: Edge;
   #certificates: Certificates;
-  #clientTrusts = new ClientTrusts([]);
   #ownPair: KeyPair | undefined;
   #retrying: Timer | undefined;
 
@@ -98,6 +97,7 @@ export class IngressProxy implements HttpServer {
       wires,
       clock,
       addressesOf: (name) => names.addressesOf(name),
+      clientCertificate: (id) => this.#certificates.byId(id),
       isRestricted: (address, port) => this.#restricted.has(address, port),
     });
     this.#backends = new Backends(this.#endpoints, monotonicMs);
@@ -107,7 +107,7 @@ export class IngressProxy implements HttpServer {
       wires,
       edge,
       tools,
-      tlsHost: (name) => ({ pair: this.#certificates.for(name), clientTrust: this.#clientTrusts.for(name) }),
+      keyPairFor: (name) => this.#certificates.for(name),
       ingressTable: (isSecure) => this.#ingressTable(isSecure),
     };
   }
@@ -138,7 +138,6 @@ export class IngressProxy implements HttpServer {
    */
   apply(state: HttpState): { readonly lastChoiceMs: number; readonly opened: Promise<void> } {
     this.#certificates = this.#certificatesOf(state.certificates);
-    this.#clientTrusts = new ClientTrusts(state.listeners, this.#clientTrusts);
     this.#edge.configure(state.settings);
     this.#restricted.configure(state.restrictedFrontends);
     const hasPreamble = this.#edge.settings.proxyProtocolFrom.length > 0;
@@ -152,13 +151,28 @@ export class IngressProxy implements HttpServer {
       const key = `${keyOf(listener)}${hasPreamble ? "/proxy" : ""}`;
       const live = this.#listeners.get(key) ?? new Listener(listener, table, this.#listenerOptions);
       live.table = table;
+      live.clientTrusts = new ClientTrusts([listener], live.clientTrusts);
+      const { tlsRoutes = [] } = listener;
+      backends.push(...tlsRoutes.flatMap((route) => route.backends));
+      live.tlsRoutes = new Map(
+        tlsRoutes.map(({ name, mode, backends }) => [
+          name,
+          { mode, backends: backends.map((one) => this.#backends.want(one)) },
+        ]),
+      );
+      live.servesHttp = listener.hosts.length > 0;
       wanted.set(key, live);
     }
     const lastChoiceMs = this.#backends.settle(backends);
-    for (const [key, listener] of this.#listeners) if (!wanted.has(key)) this.#retire(key, listener);
+    const replaced = [...this.#listeners].filter(([key]) => !wanted.has(key));
+    for (const [key] of replaced) this.#listeners.delete(key);
     for (const [key, listener] of wanted) this.#listeners.set(key, listener);
     this.#pruneMetrics(state);
-    return { lastChoiceMs, opened: this.#open() };
+    // A port that gets its first TLSRoute has a new socket, and must not refuse clients in between.
+    const opened = this.#open().finally(() => {
+      for (const [, listener] of replaced) this.#retire(listener);
+    });
+    return { lastChoiceMs, opened };
   }
 
   /** A successor has come: it gets the clients, and what is under way here ends by itself. */
@@ -170,7 +184,8 @@ export class IngressProxy implements HttpServer {
   /** Takes no more clients. */
   stop(): void {
     this.#retrying?.cancel();
-    for (const [key, listener] of this.#listeners) this.#retire(key, listener);
+    for (const listener of this.#listeners.values()) this.#retire(listener);
+    this.#listeners.clear();
     this.#endpoints.close();
   }
 
@@ -186,8 +201,7 @@ export class IngressProxy implements HttpServer {
     return undefined;
   }
 
-  #retire(key: string, listener: Listener): void {
-    this.#listeners.delete(key);
+  #retire(listener: Listener): void {
     listener.stop();
     for (const old of this.#draining) if (old.connections === 0) this.#draining.delete(old);
     if (listener.connections > 0) this.#draining.add(listener);
@@ -233,4 +247,6 @@ export class IngressProxy implements HttpServer {
   }
 }
 
-const keyOf = ({ address, port, tls }: HttpListener) => `${address ?? "*"}:${port}${tls ? "/tls" : ""}`;
+/** A listener is replaced if any of these changes. */
+const keyOf = ({ address, port, tls, tlsRoutes, unavailable }: HttpListener) =>
+  JSON.stringify([address, port, tls, tlsRoutes !== undefined, unavailable]);

@@ -9,13 +9,15 @@ import type { Client, ClientConnection, ClientEvents, ClientRequest, PublicListe
 import { countSockets, enableAcceptQueueMigration, everyAddress, holdersOf, type PortHolder } from "./port_holder.ts";
 import type { LiveRoute } from "./routing/live_route.ts";
 import type { RouteTable } from "./routing/route_table.ts";
-import type { AcceptedWire, TlsHost, WireListening, Wires } from "./transport/wire.ts";
+import { ClientTrusts } from "./tls/client_trust.ts";
+import { backendFor, findByServerName, type TlsRouteTable, TlsStream } from "./tls_routes.ts";
+import type { AcceptedWire, KeyPair, WireListening, Wires } from "./transport/wire.ts";
 
 export interface ListenerOptions {
   readonly wires: Wires;
   readonly edge: Edge;
   readonly tools: ExchangeTools;
-  readonly tlsHost: (serverName: string) => TlsHost;
+  readonly keyPairFor: (serverName: string) => KeyPair;
   /** The routes of port 443 or of port 80. */
   readonly ingressTable: (isSecure: boolean) => RouteTable<LiveRoute> | undefined;
 }
@@ -29,6 +31,11 @@ export class Listener implements ClientOwner, LinkOwner {
   readonly entrance: PublicListener;
   isLeaving = false;
   table: RouteTable<LiveRoute>;
+  readonly routesByServerName: boolean;
+  tlsRoutes: TlsRouteTable = new Map();
+  /** False on a port that has only TLSRoutes. */
+  servesHttp = true;
+  clientTrusts = new ClientTrusts([]);
   /** Why the port is not open, as a message for the operator. */
   problem: string | undefined;
   readonly #options: ListenerOptions;
@@ -45,6 +52,7 @@ export class Listener implements ClientOwner, LinkOwner {
     this.#state = state;
     this.table = table;
     this.#options = options;
+    this.routesByServerName = state.tlsRoutes !== undefined;
     this.#hasPreamble = options.edge.settings.proxyProtocolFrom.length > 0;
     const { publicPort = state.port } = state;
     this.entrance = { port: publicPort, portText: String(publicPort), isSecure: state.tls };
@@ -80,7 +88,11 @@ export class Listener implements ClientOwner, LinkOwner {
   }
 
   async #open(): Promise<void> {
-    const { port, address = everyAddress } = this.#state;
+    const { port, address = everyAddress, unavailable } = this.#state;
+    if (unavailable !== undefined) {
+      this.problem = unavailable;
+      return;
+    }
     // Some programs would share the port with us, and each would get half of the clients.
     const others = port === 0 ? [] : holdersOf(address, port).filter((holder) => !isProxy(holder));
     if (others.length > 0) {
@@ -111,8 +123,14 @@ export class Listener implements ClientOwner, LinkOwner {
   }
 
   #listen(address: string, port: number): Promise<WireListening> {
-    const { wires, tlsHost } = this.#options;
-    const options = { address, port, hasPreamble: this.#hasPreamble, ...(this.#state.tls ? { tlsHost } : {}) };
+    const { wires, keyPairFor } = this.#options;
+    const tlsHost = (name: string) => ({ pair: keyPairFor(name), clientTrust: this.clientTrusts.for(name) });
+    const options = {
+      address,
+      port,
+      hasPreamble: this.#hasPreamble || this.routesByServerName,
+      ...(this.#state.tls ? { tlsHost } : {}),
+    };
     return wires.listen(options, (wire) => this.#accept(wire));
   }
 
@@ -120,6 +138,26 @@ export class Listener implements ClientOwner, LinkOwner {
     const link = new ClientLink(wire, this.#options.edge, this);
     this.#links.add(link);
     link.start(this.#hasPreamble);
+  }
+
+  route(link: ClientLink, serverName: string, hello: Uint8Array): void {
+    const { wire } = link;
+    const route = findByServerName(this.tlsRoutes, serverName);
+    if (route === undefined || route.mode === "https") {
+      if (this.servesHttp) wire.startTls(hello, () => this.serve(link));
+      else wire.reset();
+      return;
+    }
+    const backend = backendFor(route, link.peer.address, this.#options.tools.fraction);
+    if (backend === undefined) {
+      wire.reset();
+      return;
+    }
+    const relay = (first: Uint8Array) => {
+      link.connection = new TlsStream(link, backend, first);
+    };
+    if (route.mode === "passthrough") relay(hello);
+    else wire.startTls(hello, () => relay(new Uint8Array()), { offersHttp: false });
   }
 
   serve(link: ClientLink): void {

@@ -49,10 +49,13 @@ export class ClientCertificates {
   #outcome(filter: ClientCertificate, client: Client): Outcome {
     const peer = client.peerCertificate(filter);
     const isRequired = filter.verify === "on";
-    if (peer.status === "notRequested") return isRequired || client.entrance.isSecure ? "misdirected" : anonymous;
+    const admitsAll = filter.verify === "any";
+    if (peer.status === "notRequested")
+      return isRequired || (client.entrance.isSecure && !admitsAll) ? "misdirected" : anonymous;
     if (peer.status === "none") return isRequired ? "rejected" : anonymous;
     const { certificate } = peer;
     if (peer.status === "failed") {
+      if (admitsAll) return described(certificate, `FAILED:${unknownIssuer.get(peer.reason) ?? peer.reason}`, filter);
       const message = filter.verify === "optional_no_ca" ? unknownIssuer.get(peer.reason) : undefined;
       return message === undefined ? "rejected" : described(certificate, `FAILED:${message}`, filter);
     }

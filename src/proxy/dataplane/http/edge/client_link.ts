@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { clientKey } from "../../../../ingress/cidr.ts";
 import type { StreamEvents } from "../../relay/stream.ts";
 import type { Client, ClientConnection, ClientEvents, ClientRequest, PublicListener } from "../interfaces.ts";
+import { parseClientHello } from "../tls/client_hello.ts";
 import type { AcceptedWire } from "../transport/wire.ts";
 import type { BufferHolder, Usage } from "./client_limits.ts";
 import type { Checked, Edge } from "./edge.ts";
@@ -21,6 +22,10 @@ export interface ClientOwner {
 
 export interface LinkOwner {
   readonly entrance: PublicListener;
+  /** The port has TLSRoutes, so the ClientHello must be read before any handshake starts. */
+  readonly routesByServerName: boolean;
+  /** `hello` is all that the client has sent. */
+  route(link: ClientLink, serverName: string, hello: Uint8Array): void;
   /** The PROXY header and the TLS handshake are done. */
   serve(link: ClientLink): void;
   over(link: ClientLink): void;
@@ -35,7 +40,7 @@ const nothing = Buffer.alloc(0);
 export class ClientLink implements StreamEvents, Checked, BufferHolder {
   readonly wire: AcceptedWire;
   readonly edge: Edge;
-  /** Undefined until HTTP starts. */
+  /** Undefined until HTTP or a TLSRoute starts. */
   connection: ClientConnection | undefined;
   bufferedBytes = 0;
   readonly #owner: LinkOwner;
@@ -47,6 +52,8 @@ export class ClientLink implements StreamEvents, Checked, BufferHolder {
   #extraCount = 0;
   /** What has arrived of the PROXY header; undefined if none is expected. */
   #preamble: Buffer | undefined;
+  /** What has arrived of the ClientHello; undefined unless the owner waits for it. */
+  #hello: Buffer | undefined;
   #lastWrittenBytes = 0;
   #progressMs: number;
 
@@ -86,12 +93,23 @@ export class ClientLink implements StreamEvents, Checked, BufferHolder {
   }
 
   #open(first: Uint8Array): void {
+    if (this.#owner.routesByServerName) {
+      this.#readHello(Buffer.from(first));
+      return;
+    }
     if (this.#owner.entrance.isSecure) {
       this.wire.startTls(first, () => this.#owner.serve(this));
       return;
     }
     this.#owner.serve(this);
     if (first.length > 0) this.wire.events.data(first);
+  }
+
+  #readHello(bytes: Buffer): void {
+    const hello = parseClientHello(bytes);
+    this.#hello = hello === "incomplete" ? bytes : undefined;
+    if (hello === "invalid") this.wire.reset();
+    else if (hello !== "incomplete") this.#owner.route(this, hello.serverName, bytes);
   }
 
   #release(): void {
@@ -163,6 +181,7 @@ export class ClientLink implements StreamEvents, Checked, BufferHolder {
   // The wire's events until HTTP starts.
 
   data(chunk: Uint8Array): void {
+    if (this.#hello !== undefined) this.#readHello(Buffer.concat([this.#hello, chunk]));
     if (this.#preamble === undefined) return;
     const bytes = Buffer.concat([this.#preamble, chunk]);
     const header = parseProxyHeader(bytes);

@@ -84,7 +84,7 @@ export function filterBackends({ filters = [], backends }: HttpRoute): HttpBacke
 
 /** Chooses the canary, or a backend by weight. `fraction` returns a random number in [0, 1). */
 export function chooseBackend(
-  { backends, weight, canary }: LiveRoute,
+  { backends, weight, canary }: Pick<LiveRoute, "backends" | "weight" | "canary">,
   headers: Headers,
   fraction: () => number,
 ): LiveBackend | undefined {

@@ -48,6 +48,7 @@ export class KeyPairs {
 export class Certificates {
   readonly #exact = new Map<string, KeyPair>();
   readonly #wildcards = new Map<string, KeyPair>();
+  readonly #byId = new Map<string, KeyPair>();
   readonly #fallback: () => KeyPair;
 
   /** Where two have the same name, the first one counts. `fallback`: for names that none has. */
@@ -56,6 +57,7 @@ export class Certificates {
     for (const certificate of certificates) {
       const pair = pairs.want(certificate);
       if (pair === undefined) continue;
+      if (certificate.id !== undefined) this.#byId.set(certificate.id, pair);
       for (const host of certificate.hosts) {
         const isWildcard = host.startsWith("*.");
         const known = isWildcard ? this.#wildcards : this.#exact;
@@ -64,6 +66,11 @@ export class Certificates {
       }
     }
     pairs.settle();
+  }
+
+  /** A certificate that is presented to backends. */
+  byId(id: string): KeyPair | undefined {
+    return this.#byId.get(id);
   }
 
   for(serverName: string): KeyPair {

@@ -5,32 +5,41 @@ import type { ClientTrust } from "../transport/wire.ts";
 export class ClientTrusts {
   /** By the name of a host's table, also for hosts without a CA, because only the most exact name counts. */
   readonly #hosts = new Map<string, ClientTrust | undefined>();
+  /** The wildcards that match more than one label, as ".example.com". */
+  readonly #deepSuffixes: string[] = [];
   readonly #byContent = new Map<string, ClientTrust>();
 
   /** An unchanged CA remains the same object as in `previous`, so that its TLS context is reused. */
   constructor(listeners: readonly HttpListener[], previous?: ClientTrusts) {
     const before = previous === undefined ? undefined : previous.#byContent;
     for (const host of listeners.flatMap(({ tls, hosts }) => (tls ? hosts : []))) {
+      if (host.wildcardLabels === "many") this.#deepSuffixes.push(host.name.slice(1));
       const wanted = trustOf(host);
       if (wanted === undefined || this.#hosts.get(host.name) !== undefined) {
         this.#hosts.set(host.name, this.#hosts.get(host.name));
         continue;
       }
-      const content = `${wanted.ca}\0${wanted.crl}`;
+      const content = `${wanted.ca}\0${wanted.crl}\0${wanted.isRequired}`;
       const trust = this.#byContent.get(content) ?? before?.get(content) ?? wanted;
       this.#byContent.set(content, trust);
       this.#hosts.set(host.name, trust);
     }
+    this.#deepSuffixes.sort((a, b) => b.length - a.length);
   }
 
   for(serverName: string): ClientTrust | undefined {
     if (this.#byContent.size === 0) return undefined;
     const name = [serverName, serverName.replace(/^[^.]+/, "*")].find((one) => this.#hosts.has(one));
-    return this.#hosts.get(name ?? "");
+    const suffix = this.#deepSuffixes.find((one) => serverName.endsWith(one));
+    return this.#hosts.get(name ?? (suffix === undefined ? "" : `*${suffix}`));
   }
 }
 
 function trustOf({ routes }: HttpHost): ClientTrust | undefined {
   const filter = routes.flatMap(({ filters = [] }) => filters).find((one) => one.type === "clientCertificate");
-  return filter && { ca: filter.ca, crl: filter.crl };
+  if (filter === undefined) return undefined;
+  const isRequired = routes.every(({ filters }) =>
+    filters?.some((one) => one.type === "clientCertificate" && one.inHandshake),
+  );
+  return { ca: filter.ca, crl: filter.crl, ...(isRequired && { isRequired }) };
 }

@@ -1,4 +1,5 @@
 import type { X509Certificate } from "node:crypto";
+import type { BackendVerification } from "../../../../ingress/http_state.ts";
 import type { EndpointAddress } from "../../../state.ts";
 import type { StreamEvents } from "../../relay/stream.ts";
 
@@ -37,9 +38,9 @@ export interface AcceptedWire extends Wire {
   whenClosed: (() => void) | undefined;
   /**
    * `first`: what was already read of the handshake, which only a listener with `hasPreamble` can have. `secured` is not
-   * called if the handshake fails; the wire closes instead.
+   * called if the handshake fails; the wire closes instead. Without `offersHttp`, no protocol is negotiated by ALPN.
    */
-  startTls(first: Uint8Array, secured: () => void): void;
+  startTls(first: Uint8Array, secured: () => void, options?: { readonly offersHttp: boolean }): void;
   /** The client's certificate, if the handshake requested one for this CA. */
   peerCertificate(trust: ClientTrust): PeerCertificate;
 }
@@ -54,6 +55,8 @@ export interface KeyPair {
 export interface ClientTrust {
   readonly ca: string;
   readonly crl?: string | undefined;
+  /** A client without a valid certificate is disconnected after the handshake. */
+  readonly isRequired?: boolean;
 }
 
 export type PeerCertificate =
@@ -91,7 +94,9 @@ export interface WireConnectOptions extends EndpointAddress {
     readonly serverName: string;
     readonly protocols: readonly string[];
     /** If absent, any certificate is accepted, because pods sign their own. Without `ca`, public CAs are trusted. */
-    readonly verify?: { readonly name: string; readonly ca?: string } | undefined;
+    readonly verify?: BackendVerification | undefined;
+    /** Presented if the backend asks for a certificate. */
+    readonly pair?: KeyPair | undefined;
   };
 }
 

@@ -1,10 +1,11 @@
 import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
-import { checkServerIdentity } from "node:tls";
 import type { Socket, TLSOptions, TLSUpgradeOptions } from "bun";
 import { abi } from "../../../../env/real/linux_abi.ts";
 import { type Libc, loadLibc } from "../../../../env/real/net/libc.ts";
+import type { BackendVerification } from "../../../../ingress/http_state.ts";
 import type { StreamEvents } from "../../relay/stream.ts";
+import { identityProblem } from "../tls/backend_identity.ts";
 import { SecureContexts } from "../tls/secure_contexts.ts";
 import {
   type AcceptedWire,
@@ -76,10 +77,10 @@ class BunWire implements AcceptedWire {
     return this.#gone ? "" : this.socket.remoteAddress;
   }
 
-  startTls(first: Uint8Array, secured: () => void): void {
+  startTls(first: Uint8Array, secured: () => void, { offersHttp } = { offersHttp: true }): void {
     if (this.tls === undefined || this.#gone) return;
     this.tls.secured = secured;
-    this.tls.upgrade?.(this, first);
+    this.tls.upgrade?.(this, first, offersHttp);
   }
 
   peerCertificate({ ca, crl }: ClientTrust): PeerCertificate {
@@ -221,7 +222,7 @@ class BunWire implements AcceptedWire {
 
 interface ServerTls {
   /** Starts the handshake on a socket that was accepted without TLS. */
-  readonly upgrade: ((wire: BunWire, first: Uint8Array) => void) | undefined;
+  readonly upgrade: ((wire: BunWire, first: Uint8Array, offersHttp: boolean) => void) | undefined;
   secured?: () => void;
   /** Set if the handshake requested a client certificate. */
   trust?: ClientTrust;
@@ -314,14 +315,15 @@ function serverTls(tlsHost: (serverName: string) => TlsHost) {
       wire.protocol = socket.alpnProtocol || "";
       told(wire, () => {
         if (tls.trust !== undefined) tls.peer = peerCertificateOf(socket, error);
-        secured();
+        if (tls.trust?.isRequired && tls.peer?.status !== "verified") wire.reset();
+        else secured();
       });
     },
   };
   const secureContext = contexts.of({ pair: tlsHost("").pair, clientTrust: undefined }).context;
   // Sound: Bun takes the native context of node:tls, but its types do not say so.
   const tls = { secureContext, ALPNProtocols: protocolList(["h2", "http/1.1"]) } as TLSOptions;
-  return { tls, socket };
+  return { tls, withoutAlpn: { secureContext } as TLSOptions, socket };
 }
 
 const maxUnsentBytes = 512 << 10;
@@ -341,10 +343,17 @@ export const bunWires: Wires = {
   async listen({ address, port, tlsHost, hasPreamble = false }, accept) {
     const libc = await loadLibc().catch(() => undefined);
     const secure = tlsHost && serverTls(tlsHost);
-    const upgrade = (wire: BunWire, initialData: Uint8Array) => {
+    const upgrade = (wire: BunWire, initialData: Uint8Array, offersHttp: boolean) => {
       const plain: Socket<BunWire | undefined> = wire.socket;
       plain.data = undefined;
-      const options = { ...secure, data: wire, isServer: true, ...(initialData.length > 0 ? { initialData } : {}) };
+      const tls = offersHttp ? secure?.tls : secure?.withoutAlpn;
+      const options = {
+        tls,
+        socket: secure?.socket,
+        data: wire,
+        isServer: true,
+        ...(initialData.length > 0 ? { initialData } : {}),
+      };
       // Sound: `isServer` and `initialData` are what node:tls passes.
       const [raw, encrypted] = plain.upgradeTLS(options as TLSUpgradeOptions<BunWire>);
       (raw as Socket<BunWire | undefined>).data = undefined;
@@ -399,6 +408,7 @@ export const bunWires: Wires = {
               rejectUnauthorized: false,
               serverName: tls.serverName,
               ...(tls.verify?.ca === undefined ? {} : { ca: tls.verify.ca }),
+              ...(tls.pair && { cert: tls.pair.certificate, key: tls.pair.key }),
               ...(tls.protocols.length > 0 ? { ALPNProtocols: protocolList(tls.protocols) } : {}),
             },
             socket: {
@@ -408,7 +418,7 @@ export const bunWires: Wires = {
                 else handshaking = socket;
               },
               handshake(socket, _isDone, error) {
-                const problem = handshakeProblem(socket, error, tls.verify?.name);
+                const problem = handshakeProblem(socket, error, tls.verify);
                 if (problem === undefined) return opened(socket);
                 failed(problem);
                 socket.terminate();
@@ -435,14 +445,18 @@ export const bunWires: Wires = {
   afterEvents: (callback) => void setImmediate(callback),
 };
 
-/** `name`: what the backend's certificate must be valid for; undefined if any will do. */
-function handshakeProblem(socket: Socket<BunWire>, error: Error | null, name: string | undefined): Error | undefined {
+/** Without `verify`, any certificate is accepted. */
+function handshakeProblem(
+  socket: Socket<BunWire>,
+  error: Error | null,
+  verify: BackendVerification | undefined,
+): Error | undefined {
   // Bun also reports a failure for a certificate that it does not trust, so the cipher decides.
   if (!socket.getCipher()?.name) return new Error("the TLS handshake failed");
-  if (name === undefined) return undefined;
+  if (verify === undefined) return undefined;
   // Bun compares the certificate with the SNI name, after the chain has passed. The name that counts may be another.
   const isOtherName = !!error && "code" in error && error.code === "ERR_TLS_CERT_ALTNAME_INVALID";
-  return error && !isOtherName ? error : checkServerIdentity(name, socket.getPeerCertificate());
+  return error && !isOtherName ? error : identityProblem(verify, socket.getPeerCertificate());
 }
 
 /** As ALPN has it on the wire: each with its length before it. */

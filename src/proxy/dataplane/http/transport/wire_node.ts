@@ -2,6 +2,7 @@ import net from "node:net";
 import tls from "node:tls";
 import { listening, opening } from "../../relay/node_sockets.ts";
 import type { StreamEvents } from "../../relay/stream.ts";
+import { identityProblem } from "../tls/backend_identity.ts";
 import { SecureContexts } from "../tls/secure_contexts.ts";
 import {
   type AcceptedWire,
@@ -27,12 +28,12 @@ class NodeWire implements AcceptedWire {
   writtenBytes = 0;
   whenClosed: (() => void) | undefined;
   #socket: net.Socket;
-  readonly #handshake: Handshake | undefined;
+  readonly #handshake: ((offersHttp: boolean) => Handshake) | undefined;
   #isCorked = false;
   #isClosed = false;
   #failure: Error | undefined;
 
-  constructor(socket: net.Socket, handshake?: Handshake) {
+  constructor(socket: net.Socket, handshake?: (offersHttp: boolean) => Handshake) {
     this.#socket = socket;
     this.#handshake = handshake;
     this.#attach(socket);
@@ -58,11 +59,11 @@ class NodeWire implements AcceptedWire {
     this.whenClosed?.();
   };
 
-  startTls(first: Uint8Array, secured: () => void): void {
+  startTls(first: Uint8Array, secured: () => void, { offersHttp } = { offersHttp: true }): void {
     const plain = this.#socket;
     plain.pause().off("data", this.#data).off("drain", this.#drained).off("end", this.#ended);
     if (first.length > 0) plain.unshift(first);
-    this.#handshake?.(plain, (socket) => {
+    this.#handshake?.(offersHttp)(plain, (socket) => {
       this.#attach(socket);
       this.#told(secured);
     });
@@ -149,7 +150,7 @@ class NodeWire implements AcceptedWire {
 }
 
 /** Runs server handshakes on sockets that are already accepted. */
-function handshakes(tlsHost: (serverName: string) => TlsHost): Handshake {
+function handshakes(tlsHost: (serverName: string) => TlsHost, offersHttp: boolean): Handshake {
   const contexts = new SecureContexts();
   const { certificate, key } = tlsHost("").pair;
   const pending = new Map<string, (socket: tls.TLSSocket) => void>();
@@ -160,7 +161,7 @@ function handshakes(tlsHost: (serverName: string) => TlsHost): Handshake {
       cert: certificate,
       key,
       minVersion: "TLSv1.2",
-      ALPNProtocols: ["h2", "http/1.1"],
+      ...(offersHttp && { ALPNProtocols: ["h2", "http/1.1"] }),
       SNICallback: (name, done) => done(null, contexts.of({ ...tlsHost(name.toLowerCase()), clientTrust: undefined })),
     },
     (socket) => {
@@ -182,7 +183,8 @@ function handshakes(tlsHost: (serverName: string) => TlsHost): Handshake {
 
 export const nodeWires: Wires = {
   listen({ address, port, tlsHost }, accept) {
-    const handshake = tlsHost && handshakes(tlsHost);
+    const [forHttp, plain] = [true, false].map((offersHttp) => tlsHost && handshakes(tlsHost, offersHttp));
+    const handshake = forHttp && plain && ((offersHttp: boolean) => (offersHttp ? forHttp : plain));
     const server = net.createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
       accept(new NodeWire(socket, handshake)),
     );
@@ -198,7 +200,8 @@ export const nodeWires: Wires = {
             ...options,
             rejectUnauthorized: secure.verify !== undefined,
             checkServerIdentity: (_host: string, certificate: tls.PeerCertificate) =>
-              secure.verify && tls.checkServerIdentity(secure.verify.name, certificate),
+              secure.verify && identityProblem(secure.verify, certificate),
+            ...(secure.pair && { cert: secure.pair.certificate, key: secure.pair.key }),
             ...(secure.verify?.ca === undefined ? {} : { ca: secure.verify.ca }),
             ALPNProtocols: [...secure.protocols],
             ...(secure.serverName === "" ? {} : { servername: secure.serverName }),

@@ -4,7 +4,7 @@ import type { HttpBackend } from "../../../../ingress/http_state.ts";
 import type { EndpointAddress } from "../../../state.ts";
 import type { UpstreamEvents, UpstreamRequest, UpstreamRequestHead } from "../interfaces.ts";
 import type { Spellings } from "../messages/fields.ts";
-import type { WireOutcome, Wires } from "../transport/wire.ts";
+import type { KeyPair, WireOutcome, Wires } from "../transport/wire.ts";
 import { Http1Endpoint, type Http1EndpointOwner } from "./endpoint_http1.ts";
 import { Http2Endpoint } from "./endpoint_http2.ts";
 
@@ -25,6 +25,7 @@ export interface EndpointOptions {
   readonly clock: Clock;
   /** For an endpoint that has a DNS name in place of an address. */
   readonly addressesOf: (name: string) => Promise<readonly string[]>;
+  readonly clientCertificate: (id: string) => KeyPair | undefined;
   /** Whether a connection would bypass a NetworkPolicy. */
   readonly isRestricted: (address: string, port: number) => boolean;
 }
@@ -111,13 +112,14 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
   /** Neither is called after `cancel`. */
   connect(outcome: EndpointOutcome): { cancel(): void } {
     if (this.#isHttp2) return this.#connectShared(outcome);
-    return this.#open({
+    return this.open({
       opened: (wire) => outcome.connected(new Http1Endpoint(wire, this)),
       failed: (error) => outcome.refused(error.message),
     });
   }
 
-  #open(outcome: WireOutcome): { cancel(): void } {
+  /** A new connection, on which nothing is sent. */
+  open(outcome: WireOutcome): { cancel(): void } {
     if (!this.#target.isNamed) return this.#dial(this.address, outcome);
     let attempt: { cancel(): void } | undefined;
     let isCancelled = false;
@@ -152,7 +154,9 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
       return this.#options.clock.schedule(0, () => outcome.failed(error));
     }
     this.#dialed.add(address);
-    const tls = { serverName, protocols: protocol === "h2" ? ["h2"] : [], verify };
+    const id = this.#target.tls?.clientCertificate;
+    const pair = id === undefined ? undefined : this.#options.clientCertificate(id);
+    const tls = { serverName, protocols: protocol === "h2" ? ["h2"] : [], verify, pair };
     const isSecure = protocol === "https" || protocol === "h2";
     return this.#options.wires.connect({ address, port, ...(isSecure ? { tls } : {}) }, outcome);
   }
@@ -176,7 +180,7 @@ export class Endpoint implements EndpointAddress, Http1EndpointOwner {
       this.#waiting = undefined;
       for (const waiter of waiting.splice(0)) tell(waiter);
     };
-    this.#sharedAttempt = this.#open({
+    this.#sharedAttempt = this.open({
       opened: (wire) => {
         const lost = (connection: Http2Endpoint) => {
           const at = this.#shared.indexOf(connection);

@@ -1,0 +1,79 @@
+import { expect, test } from "bun:test";
+import { reportAnnotations } from "../../kinds/core/host_report.ts";
+import { namespaceKind } from "../../kinds/core/namespace.ts";
+import { nodeKind } from "../../kinds/core/node.ts";
+import { apiService } from "../../kinds/core/service/held_ports.ts";
+import { serviceKind } from "../../kinds/core/service.ts";
+import { gatewayKind } from "../../kinds/gateway/gateway.ts";
+import { simulate } from "../../sim/simulation.ts";
+import { testCluster } from "../cluster.test_support.ts";
+import { runLoadBalancerController } from "../services/load_balancer.ts";
+import { HttpPorts } from "./http_ports.ts";
+import { runIngressController } from "./ingress_controller.ts";
+
+const merge = "application/merge-patch+json";
+const listenersOf = (ports: readonly string[]) =>
+  ports.map((name) => ({ name, protocol: name.split("-")[0] ?? "", port: Number(name.split("-")[1]) }));
+
+test("a listener is Programmed only if it got its port, which no other namespace, host process or server loses", () =>
+  simulate(1, async (sim) => {
+    const cluster = testCluster(sim);
+    const { client, clock, informers } = cluster;
+    const [gateways, services] = [informers.of(gatewayKind), informers.of(serviceKind)];
+    await client.create(namespaceKind, { metadata: { name: "kube-system" } });
+    await client.create(serviceKind, { metadata: { ...apiService }, spec: { ports: [{ port: 443 }] } });
+    const message = "port 8080 is in use by nginx (process 812)";
+    await client.create(nodeKind, {
+      metadata: {
+        name: "a",
+        annotations: reportAnnotations({ ports: ["22/TCP", "53/UDP", "8080/TCP"], networks: [] }),
+      },
+      status: {
+        addresses: [{ type: "InternalIP", address: "192.0.2.1" }],
+        conditions: [
+          { type: "Ready", status: "True" },
+          { type: "IngressReady", status: "True", reason: "PortTaken", message },
+        ],
+      },
+    });
+    const httpPorts = new HttpPorts();
+    cluster.run(async (context, signal) => {
+      await Promise.all([
+        runIngressController({ ...context, httpPorts }, signal),
+        runLoadBalancerController({ ...context, httpPorts, loadBalancer: { serverPorts: [6443] } }, signal),
+      ]);
+    });
+    const create = async (namespace: string, ...ports: string[]) => {
+      const spec = { gatewayClassName: "wherry", listeners: listenersOf(ports) };
+      await client.create(gatewayKind, { metadata: { namespace, name: "edge" }, spec });
+      await clock.advance(3000);
+    };
+    const programmed = (namespace: string) =>
+      gateways
+        .get(namespace, "edge")
+        ?.status.listeners?.flatMap(({ name, conditions }) =>
+          conditions.some(({ type, status }) => type === "Programmed" && status === "True") ? name : [],
+        );
+
+    await create("older", "HTTP-81");
+    await create("first", "TCP-5432", "TCP-7000", "TCP-22", "UDP-53", "TCP-6443", "HTTP-8080");
+    expect(programmed("first")).toEqual(["TCP-5432", "TCP-7000"]);
+    await create("second", "TCP-5432", "UDP-5432", "HTTP-7000", "TCP-81", "HTTP-6443");
+    expect(programmed("second")).toEqual(["UDP-5432"]);
+    expect(gateways.get("second", "edge")?.status.listeners?.[0]?.conditions[0]).toMatchObject({
+      reason: "PortUnavailable",
+      message: expect.stringContaining('namespace "first"'),
+    });
+
+    // An older Gateway that adds the port later does not displace its holder.
+    const setListeners = async (namespace: string, ...ports: string[]) => {
+      await client.patch(gatewayKind, { namespace, name: "edge" }, merge, { spec: { listeners: listenersOf(ports) } });
+      await clock.advance(3000);
+    };
+    await setListeners("older", "HTTP-81", "UDP-5432");
+    expect([programmed("older"), programmed("second")]).toEqual([["HTTP-81"], ["UDP-5432"]]);
+
+    await setListeners("first", "HTTP-8080");
+    expect(services.list("first")).toEqual([]);
+    expect(programmed("second")).toEqual(["TCP-5432", "UDP-5432", "HTTP-7000"]);
+  }));

@@ -1,0 +1,148 @@
+/** Determines whether clients can reach a Gateway's ports, and at which addresses. Pure. */
+import type { GatewayPort, PortProblem } from "../../ingress/gateway/gateway_objects.ts";
+import { gatewayServiceName, portServiceName } from "../../ingress/gateway/gateway_service.ts";
+import type { GatewayReport } from "../../ingress/gateway/reports.ts";
+import { ingressReady, unavailablePorts } from "../../ingress/node_condition.ts";
+import type { Node } from "../../kinds/core/node.ts";
+import {
+  frontendName,
+  heldPortsOf,
+  isApiService,
+  isHeldForHttp,
+  portName,
+  publishedPortsOf,
+} from "../../kinds/core/service/held_ports.ts";
+import type { Service } from "../../kinds/core/service.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
+import { hostPortsOf } from "../services/load_balancer_plan.ts";
+import { addressesOf, nodePortsOf } from "../services/port_owners.ts";
+import { servingAddresses } from "./serving_nodes.ts";
+
+export interface GatewayPortsView {
+  readonly hasAddressPool: boolean;
+  readonly services: readonly Observed<Service>[];
+  readonly nodes: readonly Observed<Node>[];
+  /** The pods that have host ports. */
+  readonly hostPods: readonly ObservedPod[];
+  /** Why a Gateway's Service could not be written, by "NAMESPACE/NAME". */
+  readonly serviceErrors: ReadonlyMap<string, string>;
+}
+
+const unavailable = (message: string): PortProblem => ({ state: "unavailable", message });
+const pending = (message: string): PortProblem => ({ state: "pending", message });
+
+/** "NAMESPACE/NAME" of the Service that holds the port. Undefined if the ingress proxy has the nodes' port itself. */
+export function serviceKeyOf(
+  { gateway, port, transport, nodePort }: GatewayPort,
+  hasAddressPool: boolean,
+): string | undefined {
+  if (!hasAddressPool && nodePort !== undefined) return undefined;
+  return `${gateway.metadata.namespace}/${hasAddressPool ? gatewayServiceName(gateway) : portServiceName(gateway, port, transport)}`;
+}
+
+export class GatewayPorts {
+  readonly #view: GatewayPortsView;
+  readonly #services: ReadonlyMap<string | undefined, Observed<Service>>;
+  /** The ready nodes that run the ingress proxy. */
+  readonly #nodes: readonly Observed<Node>[];
+  readonly #record: ReadonlySet<string> | undefined;
+
+  constructor(view: GatewayPortsView) {
+    this.#view = view;
+    this.#services = new Map(view.services.map((one) => [`${one.metadata.namespace}/${one.metadata.name}`, one]));
+    this.#nodes = view.nodes.filter(
+      ({ status: { conditions = [] } }) =>
+        conditions.some(({ type }) => type === ingressReady) &&
+        conditions.some(({ type, status }) => type === "Ready" && status === "True"),
+    );
+    this.#record = heldPortsOf(view.services.find(isApiService));
+  }
+
+  problem(port: GatewayPort): PortProblem | undefined {
+    const { nodePort } = port;
+    const ofService = this.#serviceProblem(port);
+    if (ofService !== undefined) return ofService;
+    if (this.#nodes.length === 0) return pending("no ready node runs the ingress proxy");
+    if (nodePort === undefined) return this.#view.hasAddressPool ? undefined : this.#coverage(port);
+    const holder = this.#holder(port, portName({ port: nodePort }));
+    if (holder !== undefined)
+      return unavailable(`port ${nodePort} of the nodes is taken by ${holder}: choose another port`);
+    const problems = this.#nodes.flatMap((node) => {
+      const problem = unavailablePorts(node).get(nodePort) ?? this.#hostPortProblem(node, nodePort);
+      return problem === undefined ? [] : `on node ${node.metadata.name} ${problem}`;
+    });
+    if (problems.length === 0) return undefined;
+    return { state: problems.length < this.#nodes.length ? "partial" : "unavailable", message: problems.join("; ") };
+  }
+
+  /** Sorted. */
+  addresses({ gateway, ports }: GatewayReport): string[] {
+    if (this.#view.hasAddressPool) {
+      const service = this.#services.get(`${gateway.metadata.namespace}/${gatewayServiceName(gateway)}`);
+      return service === undefined ? [] : addressesOf(service);
+    }
+    const forwarded = ports.filter(({ nodePort }) => nodePort === undefined);
+    const ofProxy = forwarded.length > 0 && forwarded.length === ports.length ? [] : servingAddresses(this.#view.nodes);
+    return [...new Set([...ofProxy, ...forwarded.flatMap((port) => this.#forwardingAddresses(port))])].sort();
+  }
+
+  #serviceProblem(port: GatewayPort): PortProblem | undefined {
+    const key = serviceKeyOf(port, this.#view.hasAddressPool);
+    if (key === undefined) return undefined;
+    const service = this.#services.get(key);
+    const name = portName({ port: port.port, protocol: port.transport });
+    if (service !== undefined && publishedPortsOf(service).some((one) => portName(one) === name)) return undefined;
+    const error = this.#view.serviceErrors.get(key);
+    if (error !== undefined) return pending(`cannot write the Service ${key}: ${error}`);
+    const refusal = service?.status.conditions?.find(
+      ({ type, status }) => type === "AddressAssigned" && status === "False",
+    );
+    if (refusal?.reason === "PortTaken") return unavailable(`${refusal.message}: choose another port`);
+    return pending(refusal?.message ?? `waiting for the LoadBalancer Service ${key} to get an address`);
+  }
+
+  /** The Service's addresses, except those of nodes that do not serve Gateways. */
+  #forwardingAddresses(port: GatewayPort): string[] {
+    const service = this.#services.get(serviceKeyOf(port, false));
+    const others = this.#view.nodes.filter((node) => !this.#nodes.includes(node)).flatMap(nodeAddresses);
+    return service === undefined ? [] : addressesOf(service).filter((address) => !others.includes(address));
+  }
+
+  #coverage(port: GatewayPort): PortProblem | undefined {
+    const addresses = this.#forwardingAddresses(port);
+    if (addresses.length === 0) return pending("no node that runs the ingress proxy has the port");
+    const isEverywhere = servingAddresses(this.#nodes).every((address) => addresses.includes(address));
+    return isEverywhere ? undefined : { state: "partial", message: `the port is open only on ${addresses.join(", ")}` };
+  }
+
+  /** What the kernel forwards a port to before the ingress proxy sees it. */
+  #holder({ gateway }: GatewayPort, port: string): string | undefined {
+    // Agents serve Ingresses even if the servers' API has port 443. The servers report it themselves.
+    if (this.#record?.has(port) && port !== "443/TCP" && port !== "80/TCP") return "the Wherry server";
+    const entries = [port, ...this.#nodes.flatMap(nodeAddresses).map((address) => frontendName(address, port))];
+    const holder = this.#view.services.find((service) => {
+      const { namespace, name } = service.metadata;
+      if (isApiService(service) || (namespace === gateway.metadata.namespace && name === gatewayServiceName(gateway)))
+        return false;
+      const held = heldPortsOf(service);
+      if (entries.some((entry) => held?.has(entry))) return true;
+      return nodePortsOf(service).includes(port) && !isHeldForHttp(this.#record, port, namespace);
+    });
+    return holder && `a Service in namespace "${holder.metadata.namespace}"`;
+  }
+
+  #hostPortProblem(node: Observed<Node>, port: number): string | undefined {
+    const name = portName({ port });
+    const pod = this.#view.hostPods.find(
+      (one) =>
+        one.spec.nodeName === node.metadata.name &&
+        !isPodTerminal(one) &&
+        hostPortsOf(one).includes(name) &&
+        !isHeldForHttp(this.#record, name, one.metadata.namespace),
+    );
+    return pod && `port ${port} is a host port of a pod in namespace "${pod.metadata.namespace}"`;
+  }
+}
+
+const nodeAddresses = ({ status }: Observed<Node>) => (status.addresses ?? []).flatMap(({ address }) => address ?? []);

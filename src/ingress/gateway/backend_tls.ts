@@ -1,0 +1,147 @@
+/** Decides which BackendTLSPolicy applies to a Service's port, and computes the policies' statuses. Pure. */
+import type { BackendTLSPolicy } from "../../kinds/gateway/backend_tls_policy.ts";
+import type { Gateway } from "../../kinds/gateway/gateway.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { HttpBackend } from "../http_state.ts";
+import { type Finding, fails, type GatewayObjects, holds, olderFirst, withRemark } from "./gateway_objects.ts";
+import { resolveCas } from "./tls_references.ts";
+
+type Policy = Observed<BackendTLSPolicy>;
+
+/** A Service's port that a route refers to. */
+export interface PolicyTarget {
+  readonly namespace: string;
+  readonly name: string;
+  readonly portName: string | undefined;
+}
+
+export interface PolicyReport {
+  readonly policy: Policy;
+  /** The Gateways with a route to one of the policy's Services. */
+  readonly ancestors: readonly { readonly gateway: Observed<Gateway>; readonly findings: readonly Finding[] }[];
+}
+
+interface Resolved {
+  /** Undefined if the policy is invalid. */
+  readonly tls: HttpBackend["tls"];
+  readonly accepted: Finding;
+  readonly resolvedRefs: Finding;
+}
+
+/** The most that the CRD allows in a status. */
+const maxAncestors = 16;
+
+export class BackendTlsPolicies {
+  readonly #objects: GatewayObjects;
+  readonly #all: readonly Policy[];
+  /** By "NAMESPACE/SERVICE", the oldest first. */
+  readonly #byService: ReadonlyMap<
+    string,
+    readonly { readonly policy: Policy; readonly sectionName: string | undefined }[]
+  >;
+  readonly #resolved = new Map<Policy, Resolved>();
+  /** For each Gateway: whether any of its routes applies the policy, and whether any cannot. */
+  readonly #uses = new Map<Policy, Map<Observed<Gateway>, Set<boolean>>>();
+
+  constructor(objects: GatewayObjects) {
+    this.#objects = objects;
+    this.#all = (objects.backendTlsPolicies ?? []).toSorted(olderFirst);
+    const targets = this.#all.flatMap((policy) =>
+      policy.spec.targetRefs.filter(isService).map(({ name, sectionName }) => ({ policy, name, sectionName })),
+    );
+    this.#byService = Map.groupBy(targets, ({ policy, name }) => `${policy.metadata.namespace}/${name}`);
+  }
+
+  /** Undefined without a policy. "invalid": the backend must not be called, because it cannot be verified. */
+  tlsFor({ namespace, name, portName }: PolicyTarget): HttpBackend["tls"] | "invalid" {
+    const candidates = this.#byService.get(`${namespace}/${name}`) ?? [];
+    const found =
+      candidates.find(({ sectionName }) => sectionName !== undefined && sectionName === portName) ??
+      candidates.find(({ sectionName }) => sectionName === undefined);
+    return found && (this.#resolve(found.policy).tls ?? "invalid");
+  }
+
+  /** `isApplied` is false for a route that forwards the client's bytes unchanged. */
+  noteUse({ namespace, name }: PolicyTarget, gateway: Observed<Gateway>, isApplied: boolean): void {
+    for (const { policy } of this.#byService.get(`${namespace}/${name}`) ?? []) {
+      const uses = this.#uses.get(policy) ?? new Map<Observed<Gateway>, Set<boolean>>();
+      this.#uses.set(policy, uses.set(gateway, (uses.get(gateway) ?? new Set<boolean>()).add(isApplied)));
+    }
+  }
+
+  /** Every policy, also one without ancestors: it may have had some. */
+  reports(): PolicyReport[] {
+    return this.#all.map((policy) => {
+      const uses = [...(this.#uses.get(policy) ?? [])].sort(([a], [b]) => olderFirst(a, b)).slice(0, maxAncestors);
+      const ancestors = uses.map(([gateway, applied]) => {
+        const { accepted, resolvedRefs } = this.#resolve(policy);
+        const remark = "the policy does not apply to TCPRoutes, UDPRoutes and TLS passthrough";
+        const verdict = applied.has(true)
+          ? withRemark(this.#targetProblem(policy) ?? accepted, applied.has(false) ? remark : undefined)
+          : fails("Accepted", "Invalid", remark);
+        return { gateway, findings: [verdict, resolvedRefs] };
+      });
+      return { policy, ancestors };
+    });
+  }
+
+  #targetProblem(policy: Policy): Finding | undefined {
+    const { namespace = "" } = policy.metadata;
+    for (const target of policy.spec.targetRefs) {
+      const { kind, name, sectionName } = target;
+      if (!isService(target))
+        return fails("Accepted", "Invalid", `${kind} "${name}" is not supported as a target: use a Service`);
+      const ports = this.#objects.service(namespace, name)?.spec.ports;
+      if (sectionName !== undefined && ports?.every((port) => port.name !== sectionName))
+        return fails("Accepted", "TargetNotFound", `Service "${name}" has no port named "${sectionName}"`);
+      const first = this.#byService.get(`${namespace}/${name}`)?.find((one) => one.sectionName === sectionName)?.policy;
+      if (first !== policy)
+        return fails(
+          "Accepted",
+          "Conflicted",
+          `the older policy "${first?.metadata.name}" applies to Service "${name}"`,
+        );
+    }
+    return undefined;
+  }
+
+  #resolve(policy: Policy): Resolved {
+    const resolved = this.#resolved.get(policy) ?? resolvePolicy(policy, this.#objects);
+    this.#resolved.set(policy, resolved);
+    return resolved;
+  }
+}
+
+const isService = ({ group, kind }: { readonly group: string; readonly kind: string }) =>
+  group === "" && kind === "Service";
+
+function resolvePolicy({ metadata: { namespace = "" }, spec }: Policy, objects: GatewayObjects): Resolved {
+  const { hostname, caCertificateRefs = [], wellKnownCACertificates, subjectAltNames = [] } = spec.validation;
+  const { ca, problem } = resolveCas(
+    { kind: "BackendTLSPolicy", namespace },
+    caCertificateRefs,
+    "InvalidKind",
+    objects,
+  );
+  const resolvedRefs = problem ?? holds("ResolvedRefs");
+  const invalid = (reason: string, message: string) => ({
+    tls: undefined,
+    accepted: fails("Accepted", reason, message),
+    resolvedRefs,
+  });
+  if (problem !== undefined && ca === "") return invalid("NoValidCACertificate", problem.message);
+  if (ca === "" && wellKnownCACertificates !== "System")
+    return invalid("Invalid", `wellKnownCACertificates ${wellKnownCACertificates} is not supported: use System`);
+  const altNames = subjectAltNames.map((name) =>
+    name.type === "URI"
+      ? ({ type: "URI", value: name.uri ?? "" } as const)
+      : ({ type: "DNS", value: name.hostname ?? "" } as const),
+  );
+  const verify = { name: hostname, ...(ca === "" ? {} : { ca }), ...(altNames.length === 0 ? {} : { altNames }) };
+  const hasOptions = Object.keys(spec.options ?? {}).length > 0;
+  return {
+    tls: { serverName: hostname, verify },
+    accepted: withRemark(holds("Accepted"), hasOptions ? "options are not supported and have no effect" : undefined),
+    resolvedRefs,
+  };
+}

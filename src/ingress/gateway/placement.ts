@@ -1,0 +1,151 @@
+/** Places each route's rules at the listeners that it is attached to, and computes the routes' statuses. Pure. */
+import type { Gateway } from "../../kinds/gateway/gateway.ts";
+import type { ParentRef, Route } from "../../kinds/gateway/route.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import { hostTakenReason } from "../../kinds/networking/host_record.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import type { HttpBackend, HttpFilter, HttpRoute } from "../http_state.ts";
+import type { HostOwners } from "../owners/host_owners.ts";
+import { type AttachedRoute, coversHost } from "./attachment.ts";
+import { BackendTlsPolicies, type PolicyTarget } from "./backend_tls.ts";
+import { type Finding, fails, type GatewayObjects, holds, withRemark } from "./gateway_objects.ts";
+import type { LiveListener } from "./listeners.ts";
+import { byExactness, type ListenerRoute, type ListenerStream } from "./port_table.ts";
+import { grpcRules, httpRules, type ReadRules, streamRules } from "./rules.ts";
+
+export interface RouteReport {
+  readonly kind: AttachedRoute["kind"];
+  readonly route: Observed<Route<unknown>>;
+  /** Only the Gateways that Wherry serves, and their ListenerSets. */
+  readonly parents: readonly { readonly parentRef: DeepReadonly<ParentRef>; readonly findings: readonly Finding[] }[];
+}
+
+type Parent = AttachedRoute["parents"][number];
+
+/** Routes must be added in their order of precedence, and HTTPRoutes and GRPCRoutes before TLSRoutes. */
+export class Placements {
+  readonly routes: ListenerRoute[] = [];
+  readonly streams: ListenerStream[] = [];
+  readonly policies: BackendTlsPolicies;
+  readonly #attached = new Map<LiveListener, Set<string>>();
+  /** "NODE-PORT HOST" of the HTTP routes. */
+  readonly #httpHosts = new Set<string>();
+  /** The UID of the route that has "LISTENER DECLARED-HOST". */
+  readonly #streamOwners = new Map<string, string>();
+  readonly #objects: GatewayObjects;
+  readonly #owners: HostOwners;
+  readonly #clientCertificates: ReadonlyMap<Observed<Gateway>, string>;
+
+  /** `clientCertificates` has the ID of the certificate that each Gateway presents to backends. */
+  constructor(objects: GatewayObjects, owners: HostOwners, clientCertificates: ReadonlyMap<Observed<Gateway>, string>) {
+    this.#objects = objects;
+    this.#owners = owners;
+    this.#clientCertificates = clientCertificates;
+    this.policies = new BackendTlsPolicies(objects);
+  }
+
+  attachedRoutes(listener: LiveListener): number {
+    return this.#attached.get(listener)?.size ?? 0;
+  }
+
+  add(one: AttachedRoute): RouteReport {
+    const parents = one.parents.map((parent) => ({ parentRef: parent.parentRef, findings: this.#place(one, parent) }));
+    // Sound: the kind of its rules does not matter for its status.
+    return { kind: one.kind, route: one.route as Observed<Route<unknown>>, parents };
+  }
+
+  #place(one: AttachedRoute, { listeners, accepted }: Parent): Finding[] {
+    const { namespace = "", uid } = one.route.metadata;
+    const declared = (one.route.spec.hostnames ?? []).map((host) => host.toLowerCase()).sort(byExactness);
+    const problems = listeners.length === 0 ? [...this.#read(one).problems] : [];
+    let refusal: { readonly reason: string; readonly message: string } | undefined;
+    let [isPlaced, isShadowed] = [false, false];
+    for (const { listener, hosts } of listeners) {
+      const read = this.#read(one, listener);
+      problems.push(...read.problems);
+      for (const host of hosts) {
+        const refused = this.#refusal(one, listener, host);
+        refusal ??= refused;
+        if (refused !== undefined) continue;
+        isPlaced = true;
+        this.#attached.set(listener, (this.#attached.get(listener) ?? new Set<string>()).add(`${one.kind} ${uid}`));
+        const placement = { listener, host, declaredHost: declared.find((name) => coversHost(name, host)) ?? "" };
+        for (const route of read.routes) this.routes.push({ ...placement, route });
+        if (one.kind === "HTTPRoute" || one.kind === "GRPCRoute") {
+          if (listener.isProgrammed) this.#httpHosts.add(`${listener.nodePort} ${host}`);
+          continue;
+        }
+        const key = `${listener.id} ${placement.declaredHost}`;
+        if (!this.#streamOwners.has(key)) this.#streamOwners.set(key, uid);
+        isShadowed ||= this.#streamOwners.get(key) !== uid;
+        this.streams.push({ ...placement, namespace, backends: read.backends });
+      }
+    }
+    const ofType = (type: string, status: string) =>
+      problems.find((problem) => problem.type === type && problem.status === status);
+    const refused = refusal && (isPlaced ? holds : fails)("Accepted", refusal.reason, refusal.message);
+    const verdict =
+      accepted.status === "True" ? (ofType("Accepted", "False") ?? refused ?? ofType("Accepted", "True")) : undefined;
+    return [
+      withRemark(verdict ?? accepted, isShadowed ? "an older route on the same listener gets the traffic" : undefined),
+      ofType("ResolvedRefs", "False") ?? holds("ResolvedRefs"),
+    ];
+  }
+
+  #refusal({ kind, route }: AttachedRoute, { id, nodePort }: LiveListener, host: string) {
+    const { namespace = "" } = route.metadata;
+    if (!this.#owners.allows(namespace, host, id))
+      return { reason: hostTakenReason, message: this.#owners.refusal(namespace, host) };
+    if (kind !== "TLSRoute") return undefined;
+    // The TLSRoute would bypass their access control.
+    const isHttps =
+      this.#httpHosts.has(`${nodePort} ${host}`) || (nodePort === 443 && this.#objects.ingressTlsHosts?.has(host));
+    if (!isHttps) return undefined;
+    return {
+      reason: "HostnameConflict",
+      message: `an Ingress or an HTTP route serves ${host} with HTTPS on this port: use another host or port`,
+    };
+  }
+
+  /** Without a listener, only the problems are of use. */
+  #read(one: AttachedRoute, listener?: LiveListener): ReadRules {
+    const isOpaque = listener === undefined || listener.nodePort === undefined || listener.isPassthrough;
+    const tlsFor = (target: PolicyTarget) => {
+      if (listener !== undefined) this.policies.noteUse(target, listener.gateway, !isOpaque);
+      return isOpaque ? undefined : this.policies.tlsFor(target);
+    };
+    const read =
+      one.kind === "HTTPRoute"
+        ? httpRules(one.route, tlsFor, this.#objects)
+        : one.kind === "GRPCRoute"
+          ? grpcRules(one.route, tlsFor, this.#objects)
+          : streamRules(one.kind, one.route, tlsFor, this.#objects);
+    if (listener === undefined) return read;
+    const { gateway, clientValidation } = listener;
+    const certificate = this.#clientCertificates.get(gateway);
+    const identified = certificate === undefined ? read : withClientCertificate(read, certificate);
+    if (clientValidation === undefined) return identified;
+    const routes = identified.routes.map((route) => ({
+      ...route,
+      filters: [clientValidation, ...(route.filters ?? [])],
+    }));
+    return { ...identified, routes };
+  }
+}
+
+function withClientCertificate(read: ReadRules, clientCertificate: string): ReadRules {
+  const ofFilters = ({ filters }: { readonly filters?: readonly HttpFilter[] }) =>
+    filters && {
+      filters: filters.map((one) => (one.type === "mirror" ? { ...one, backend: ofBackend(one.backend) } : one)),
+    };
+  const ofBackend = (backend: HttpBackend): HttpBackend => {
+    const isSecure = backend.protocol === "https" || backend.protocol === "h2";
+    return { ...backend, ...ofFilters(backend), ...(isSecure && { tls: { ...backend.tls, clientCertificate } }) };
+  };
+  const ofRoute = (route: HttpRoute): HttpRoute => ({
+    ...route,
+    ...ofFilters(route),
+    backends: route.backends.map(ofBackend),
+  });
+  return { ...read, routes: read.routes.map(ofRoute), backends: read.backends.map(ofBackend) };
+}

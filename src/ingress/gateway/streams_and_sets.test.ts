@@ -1,0 +1,234 @@
+import { expect, test } from "bun:test";
+import type { ConfigMap } from "../../kinds/core/config_map.ts";
+import type { Namespace } from "../../kinds/core/namespace.ts";
+import type { BackendTLSPolicy } from "../../kinds/gateway/backend_tls_policy.ts";
+import type { Gateway, GatewayListener } from "../../kinds/gateway/gateway.ts";
+import type { GatewayClass } from "../../kinds/gateway/gateway_class.ts";
+import type { ListenerSet } from "../../kinds/gateway/listener_set.ts";
+import type { ReferenceGrant } from "../../kinds/gateway/reference_grant.ts";
+import type { BackendRef, ParentRef } from "../../kinds/gateway/route.ts";
+import type { StreamRoute } from "../../kinds/gateway/stream_routes.ts";
+import { formatHostRecord, hostRecordAnnotation } from "../../kinds/networking/host_record.ts";
+import { certificateSecret, clusterOf, responseFor, routeFor, stored } from "../objects.test_support.ts";
+import { gatewayClaims } from "../owners/host_claims.ts";
+import { HostOwners, markerNamespace } from "../owners/host_owners.ts";
+import { type Finding, type GatewayObjects, ownGatewayClass } from "./gateway_objects.ts";
+import { type GatewayRoutes, gatewayRoutes } from "./gateway_routes.ts";
+
+type Listeners = Partial<GatewayListener>[];
+const listenersOf = (listeners: Listeners) =>
+  listeners.map((one, at) => ({ name: `${at}`, port: 80, protocol: "HTTP", ...one }));
+const gatewayOf = (namespace: string, listeners: Listeners, more: Partial<Gateway["spec"]> = {}) =>
+  stored<Gateway>({
+    metadata: { namespace, name: "edge" },
+    spec: { gatewayClassName: "wherry", listeners: listenersOf(listeners), ...more },
+  });
+const setOf = (namespace: string, listeners: Listeners) =>
+  stored<ListenerSet>({
+    metadata: { namespace, name: "set" },
+    spec: { parentRef: { namespace: "shop", name: "edge" }, listeners: listenersOf(listeners) },
+  });
+const routeOf = (
+  namespace: string,
+  to: string | BackendRef,
+  hostnames: string[] = [],
+  parent: ParentRef = { name: "edge" },
+) =>
+  stored<StreamRoute>({
+    metadata: { namespace, name: "route" },
+    spec: {
+      parentRefs: [parent],
+      hostnames,
+      rules: [{ backendRefs: [typeof to === "string" ? { name: to, port: 80 } : to] }],
+    },
+  });
+
+const secret = certificateSecret("tls", "shop.example.com");
+const ca = stored<ConfigMap>({ metadata: { name: "ca" }, data: { "ca.crt": atob(secret.data?.["tls.crt"] ?? "") } });
+const caRef = (name: string) => [{ group: "", kind: "ConfigMap", name }];
+const passthrough = { port: 443, protocol: "TLS", tls: { mode: "Passthrough" } };
+const https = { port: 443, protocol: "HTTPS", tls: { certificateRefs: [{ name: "tls" }] } };
+
+function read(objects: Partial<GatewayObjects>, ingressHosts: string[] = []): GatewayRoutes {
+  const all: GatewayObjects = {
+    ...clusterOf([]),
+    gatewayClasses: [stored<GatewayClass>(structuredClone(ownGatewayClass))],
+    gateways: [],
+    httpRoutes: [],
+    grpcRoutes: [],
+    grants: [],
+    namespaceLabels: (name) => ({ name }),
+    secret: () => secret,
+    configMap: (_namespace, name) => (name === "ca" ? ca : undefined),
+    ...objects,
+  };
+  // With this record, namespaces no longer keep what they shared under an earlier release.
+  const annotations = { [hostRecordAnnotation]: formatHostRecord("uid", new Map()) };
+  const marker = stored<Namespace>({ metadata: { name: markerNamespace, uid: "uid", annotations } });
+  return gatewayRoutes(all, new HostOwners(gatewayClaims(all), [marker]), ingressHosts);
+}
+
+/** The reasons of the conditions that report a failure. */
+const failures = ({ findings }: { readonly findings: readonly Finding[] }) =>
+  findings
+    .filter(({ type, status }) => type !== "Conflicted" && status === "False")
+    .map(({ reason }) => reason)
+    .join();
+const routeFailures = ({ routes }: GatewayRoutes) => routes.flatMap(({ parents }) => parents.map(failures));
+const tlsTable = ({ listeners }: GatewayRoutes) =>
+  Object.fromEntries(
+    (listeners[0]?.tlsRoutes ?? []).map(({ name, mode, backends }) => [name, backends[0]?.key ?? mode]),
+  );
+
+test("the oldest TCPRoute gets a listener's traffic, and a UDPRoute needs a UDP port of its Service", () => {
+  const found = read({
+    gateways: [gatewayOf("shop", [{ port: 53, protocol: "TCP" }, { port: 53, protocol: "UDP" }, { port: 53 }])],
+    tcpRoutes: [routeOf("shop", "older"), routeOf("shop", "newer")].reverse(),
+    udpRoutes: [routeOf("shop", "web")],
+  });
+  expect(found.forwardedPorts).toMatchObject([
+    { protocol: "TCP", backends: [{ endpoints: [{ address: "pod-of-older" }] }] },
+    { protocol: "UDP", backends: [{ endpoints: [] }] },
+  ]);
+  expect(found.listeners).toEqual([]);
+  expect(routeFailures(found)).toEqual(["", "", "BackendNotFound"]);
+  expect(found.routes[1]?.parents[0]?.findings[0]?.message).toContain("an older route");
+  expect(found.gateways[0]?.listeners.map(failures)).toEqual(["", "", "ProtocolConflict,ProtocolConflict"]);
+});
+
+test.each(["TCPRoute", "TLSRoute", "HTTPRoute"])(
+  "a grant for %s opens another namespace to that kind alone",
+  (kind) => {
+    const grant = stored<ReferenceGrant>({
+      metadata: { namespace: "bank", name: "grant" },
+      spec: {
+        from: [{ group: "gateway.networking.k8s.io", kind, namespace: "shop" }],
+        to: [{ group: "", kind: "Service" }],
+      },
+    });
+    const route = () => [routeOf("shop", { namespace: "bank", name: "db", port: 80 }, ["db.test"])];
+    const gateways = [gatewayOf("shop", [passthrough, { port: 5432, protocol: "TCP" }])];
+    const found = read({ gateways, grants: [grant], tlsRoutes: route(), tcpRoutes: route() });
+    const isGranted = [kind === "TLSRoute", kind === "TCPRoute"];
+    expect(routeFailures(found)).toEqual(isGranted.map((is) => (is ? "" : "RefNotPermitted")));
+    const backends = [found.listeners[0]?.tlsRoutes?.[0]?.backends[0], found.forwardedPorts[0]?.backends[0]];
+    expect(backends.map((one) => one?.endpoints.length === 1)).toEqual(isGranted);
+  },
+);
+
+test("a TLSRoute gets neither another namespace's host nor one that is served with HTTPS, even by a wildcard", () => {
+  const found = read(
+    {
+      gateways: [
+        gatewayOf("bank", [{ ...https, hostname: "bank.com" }, { hostname: "plain.com" }]),
+        gatewayOf("shop", [passthrough]),
+      ],
+      httpRoutes: [routeOf("bank", "bank")],
+      tlsRoutes: [
+        routeOf("shop", "a", ["bank.com"]),
+        routeOf("shop", "b", ["*.com"]),
+        routeOf("shop", "c", ["shop.com"]),
+      ],
+      ingressTlsHosts: new Set(["shop.com"]),
+    },
+    ["shop.com"],
+  );
+  expect(tlsTable(found)).toEqual({
+    "*.com": "shop/b:80",
+    "bank.com": "https",
+    "plain.com": "https",
+    "shop.com": "https",
+  });
+  expect(routeFailures(found).map(Boolean)).toEqual([false, true, false, true]);
+});
+
+test("a ListenerSet needs the Gateway's permission, and takes no port or host that is in use", () => {
+  const allowedListeners = { namespaces: { from: "Selector", selector: { matchLabels: { name: "team" } } } };
+  const owned = gatewayOf("bank", [{ hostname: "bank.test" }]);
+  const found = read({
+    gateways: [owned, gatewayOf("shop", [{ hostname: "shop.test" }], { allowedListeners })],
+    listenerSets: [
+      setOf("team", [
+        { hostname: "team.test" },
+        { hostname: "shop.test", port: 8080 },
+        { hostname: "bank.test" },
+        { protocol: "TCP" },
+      ]),
+      setOf("stranger", [{ hostname: "stranger.test" }]),
+    ],
+    httpRoutes: ["team", "stranger"].map((name) => routeOf(name, name, [], { kind: "ListenerSet", name: "set" })),
+  });
+  const [team, stranger] = found.gateways[1]?.sets ?? [];
+  expect(team?.listeners.map((one) => failures(one).split(",")[0])).toEqual([
+    "",
+    "HostnameConflict",
+    "HostnameConflict",
+    "ProtocolConflict",
+  ]);
+  expect(stranger && failures(stranger)).toBe("NotAllowed,NotAllowed");
+  expect(found.listeners.map(({ port }) => port)).toEqual([80]);
+  const responses = ["team", "shop", "bank", "stranger"].map((name) =>
+    responseFor(found.listeners[0]?.hosts ?? [], `${name}.test`, "/"),
+  );
+  expect(responses).toEqual(["team", "404", "404", "404"]);
+});
+
+test("a BackendTLSPolicy encrypts its Service's traffic, and an invalid one stops it", () => {
+  const policyOf = (service: string, caName: string) =>
+    stored<BackendTLSPolicy>({
+      metadata: { name: service },
+      spec: {
+        targetRefs: [{ group: "", kind: "Service", name: service }],
+        validation: { hostname: "pod.internal", caCertificateRefs: caRef(caName) },
+      },
+    });
+  const found = read({
+    gateways: [
+      gatewayOf("shop", [{}, { port: 5432, protocol: "TCP" }], {
+        tls: { backend: { clientCertificateRef: { name: "tls" } } },
+      }),
+    ],
+    httpRoutes: [routeOf("shop", "good", ["good.test"]), routeOf("shop", "bad", ["bad.test"])],
+    tcpRoutes: [routeOf("shop", "db")],
+    backendTlsPolicies: [
+      policyOf("good", "ca"),
+      policyOf("good", "none"),
+      policyOf("bad", "none"),
+      policyOf("db", "ca"),
+    ],
+  });
+  const backendsOf = (host: string) => routeFor(found.listeners[0]?.hosts ?? [], host, "/")?.backends;
+  const tls = {
+    verify: { name: "pod.internal", ca: expect.stringContaining("CERTIFICATE") },
+    clientCertificate: found.clientCertificates[0]?.id ?? "",
+  };
+  expect(backendsOf("good.test")).toMatchObject([{ protocol: "https", tls }]);
+  expect(backendsOf("bad.test")).toEqual([]);
+  expect(found.policies.flatMap(({ ancestors }) => ancestors.map(failures))).toEqual([
+    "",
+    "Conflicted,InvalidCACertificateRef",
+    "NoValidCACertificate,InvalidCACertificateRef",
+    "Invalid",
+  ]);
+});
+
+test("client validation guards every route of an HTTPS listener, which is not served without its CA", () => {
+  const frontend = {
+    default: { validation: { caCertificateRefs: caRef("ca") } },
+    perPort: [{ port: 8443, tls: { validation: { caCertificateRefs: caRef("none") } } }],
+  };
+  const found = read({
+    gateways: [gatewayOf("shop", [{}, https, { ...https, port: 8443 }], { tls: { frontend } })],
+    httpRoutes: [routeOf("shop", "web")],
+  });
+  const filters = found.listeners.map(({ port, hosts }) => [port, routeFor(hosts, "x", "/")?.filters?.[0]?.type]);
+  expect(filters).toEqual([
+    [80, undefined],
+    [443, "clientCertificate"],
+  ]);
+  expect(found.gateways[0]?.listeners.map(failures)).toEqual([
+    "",
+    "",
+    "NoValidCACertificate,Invalid,InvalidCACertificateRef",
+  ]);
+});

@@ -1,0 +1,82 @@
+/** Resolves the certificates and CAs that Gateways, ListenerSets and BackendTLSPolicies refer to. Pure. */
+import { X509Certificate } from "node:crypto";
+import type { ConfigMap } from "../../kinds/core/config_map.ts";
+import { gatewayGroup, type ObjectRef } from "../../kinds/gateway/gateway_kind.ts";
+import type { Observed } from "../../kinds/kind.ts";
+import type { DeepReadonly } from "../../kinds/schema.ts";
+import { certificateIn, type ServedCertificate } from "../certificates.ts";
+import { pemBlocks } from "../pem.ts";
+import { type Finding, fails, type GatewayObjects } from "./gateway_objects.ts";
+import { isGranted } from "./grants.ts";
+
+interface Referrer {
+  readonly kind: string;
+  readonly namespace: string;
+}
+
+type Ref = DeepReadonly<ObjectRef>;
+
+function missingGrant(from: Referrer, kind: string, ref: Ref, objects: GatewayObjects): Finding | undefined {
+  const { name, namespace = from.namespace } = ref;
+  if (isGranted(objects.grants, { ...from, group: gatewayGroup }, { group: "", kind, namespace, name }))
+    return undefined;
+  const message = `no ReferenceGrant in ${namespace} allows this ${from.kind} to refer to ${kind} "${name}"`;
+  return fails("ResolvedRefs", "RefNotPermitted", message);
+}
+
+/** `reason` is that of the condition if the reference is invalid. */
+export function resolveCertificate(
+  from: Referrer,
+  ref: Ref,
+  reason: string,
+  objects: GatewayObjects,
+): ServedCertificate | Finding {
+  const { group = "", kind = "Secret", name, namespace = from.namespace } = ref;
+  if (group !== "" || kind !== "Secret") return fails("ResolvedRefs", reason, `${kind} "${name}" is not a Secret`);
+  const denied = missingGrant(from, kind, ref, objects);
+  if (denied !== undefined) return denied;
+  const secret = objects.secret(namespace, name, "certificate");
+  const found = secret === undefined ? { problem: "does not exist" } : certificateIn(secret);
+  return "problem" in found ? fails("ResolvedRefs", reason, `Secret "${name}" ${found.problem}`) : found;
+}
+
+/** `ca` is the PEM of the valid references, and "" if there is none. `problem` describes the first invalid one. */
+export function resolveCas(
+  from: Referrer,
+  refs: readonly Ref[],
+  invalidKindReason: string,
+  objects: GatewayObjects,
+): { readonly ca: string; readonly problem: Finding | undefined } {
+  const results = refs.map((ref): string | Finding => {
+    const { group = "", kind, name, namespace = from.namespace } = ref;
+    if (group !== "" || kind !== "ConfigMap")
+      return fails("ResolvedRefs", invalidKindReason, `${kind} "${name}" is not supported as a CA: use a ConfigMap`);
+    const denied = missingGrant(from, kind, ref, objects);
+    if (denied !== undefined) return denied;
+    const configMap = objects.configMap?.(namespace, name);
+    const why = configMap === undefined ? "does not exist" : "has no valid PEM certificates in the key ca.crt";
+    return (
+      (configMap && caIn(configMap)) || fails("ResolvedRefs", "InvalidCACertificateRef", `ConfigMap "${name}" ${why}`)
+    );
+  });
+  return {
+    ca: results.filter((one) => typeof one === "string").join(""),
+    problem: results.find((one) => typeof one !== "string"),
+  };
+}
+
+/** Parsed once for each version of a ConfigMap, because routes are translated at every change of an endpoint. */
+const parsed = new WeakMap<Observed<ConfigMap>, string>();
+
+function caIn(configMap: Observed<ConfigMap>): string {
+  let ca = parsed.get(configMap);
+  if (ca !== undefined) return ca;
+  try {
+    const blocks = pemBlocks(configMap.data?.["ca.crt"] ?? "", "CERTIFICATE");
+    ca = blocks.map((pem) => new X509Certificate(pem).toString()).join("");
+  } catch {
+    ca = "";
+  }
+  parsed.set(configMap, ca);
+  return ca;
+}

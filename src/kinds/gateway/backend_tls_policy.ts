@@ -1,0 +1,24 @@
+import type { KubeObject } from "../kind.ts";
+import { type Condition, gatewayKindOf, type ObjectRef } from "./gateway_kind.ts";
+import type { ParentRef } from "./route.ts";
+
+export interface BackendTLSPolicy extends KubeObject {
+  spec?: {
+    targetRefs: { group: string; kind: string; name: string; sectionName?: string | undefined }[];
+    validation: {
+      hostname: string;
+      caCertificateRefs?: ObjectRef[];
+      wellKnownCACertificates?: string | undefined;
+      subjectAltNames?: { type: string; hostname?: string | undefined; uri?: string | undefined }[];
+    };
+    options?: Record<string, string>;
+  };
+  status?: { ancestors?: { ancestorRef: ParentRef; controllerName: string; conditions: Condition[] }[] };
+}
+
+export const backendTlsPolicyKind = gatewayKindOf<BackendTLSPolicy>({
+  version: "v1",
+  kind: "BackendTLSPolicy",
+  plural: "backendtlspolicies",
+  namespaced: true,
+});

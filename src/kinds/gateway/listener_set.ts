@@ -1,0 +1,15 @@
+import type { KubeObject } from "../kind.ts";
+import type { GatewayListener, GatewayListenerStatus } from "./gateway.ts";
+import { type Condition, gatewayKindOf, type ObjectRef } from "./gateway_kind.ts";
+
+export interface ListenerSet extends KubeObject {
+  spec?: { parentRef: ObjectRef; listeners: GatewayListener[] };
+  status?: { conditions?: Condition[]; listeners?: GatewayListenerStatus[] };
+}
+
+export const listenerSetKind = gatewayKindOf<ListenerSet>({
+  version: "v1",
+  kind: "ListenerSet",
+  plural: "listenersets",
+  namespaced: true,
+});

@@ -1,0 +1,40 @@
+import { afterEach, expect, test } from "bun:test";
+import { HttpBench, type TestRoute } from "./ingress_proxy.test_support.ts";
+
+let bench: HttpBench;
+afterEach(() => bench.close());
+
+/** Sends a request to a backend that fails `failures` times. Returns the status, and the bodies that the backend saw. */
+async function outcome(
+  failures: number,
+  route: TestRoute,
+  init: RequestInit = {},
+  fail = async () => new Response("", { status: 503 }),
+) {
+  const bodies: string[] = [];
+  const backend = bench.backend(async (request) =>
+    bodies.push(await request.text()) > failures ? new Response() : fail(),
+  );
+  await bench.apply({ "": [{ to: [backend], ...route }] });
+  return [(await bench.get("shop", "/", init)).status, ...bodies];
+}
+const policy = (attempts: number, codes = [503], backoffMs = 1) => ({ retryPolicy: { attempts, codes, backoffMs } });
+
+test("a listed status is retried with the request's body, as often as the policy allows", async () => {
+  bench = new HttpBench();
+  const post = { method: "POST", body: "order" };
+  expect(await outcome(2, policy(2), post)).toEqual([200, "order", "order", "order"]);
+  expect(await outcome(3, policy(1), post)).toEqual([503, "order", "order"]);
+  expect(await outcome(1, policy(0), post)).toEqual([503, "order"]);
+  expect(await outcome(1, policy(3, [500]), post)).toEqual([503, "order"]);
+  expect(await outcome(1, policy(3), { method: "POST", body: "x".repeat(1 << 20) })).toHaveLength(2);
+});
+
+test("the request timeout ends a backoff, and a backend timeout retries only an idempotent request", async () => {
+  bench = new HttpBench();
+  expect((await outcome(1, { ...policy(3, [503], 60_000), requestTimeoutMs: 300 }))[0]).toBe(504);
+  const hang = () => new Promise<Response>((resolve) => bench.cleanUp(() => resolve(new Response())));
+  const route = { ...policy(1), responseTimeoutMs: 500 };
+  expect(await outcome(1, route, {}, hang)).toEqual([200, "", ""]);
+  expect(await outcome(1, route, { method: "POST", body: "order" }, hang)).toEqual([504, "order"]);
+});

@@ -1,0 +1,57 @@
+/** Reads the server name (RFC 6066) from a TLS ClientHello without taking part in the handshake. Pure. */
+import { Buffer } from "node:buffer";
+
+const handshakeRecord = 22;
+const clientHello = 1;
+const serverNameExtension = 0;
+const recordHeaderBytes = 5;
+/** Of all records that carry the ClientHello. Real ones take 2 KiB with post-quantum key shares. */
+const maxBytes = 32 << 10;
+/** Bounds the work for a client that sends one byte at a time. */
+const maxRecords = 64;
+
+/** `serverName` is in lower case, and "" if the client sent none. The message may span several records. */
+export function parseClientHello(bytes: Buffer): { readonly serverName: string } | "incomplete" | "invalid" {
+  const fragments: Buffer[] = [];
+  for (let at = 0; at < bytes.length; ) {
+    if (bytes[at] !== handshakeRecord || fragments.length === maxRecords) return "invalid";
+    if (at + recordHeaderBytes > bytes.length) break;
+    const end = at + recordHeaderBytes + bytes.readUInt16BE(at + 3);
+    if (end > maxBytes) return "invalid";
+    if (end > bytes.length) break;
+    fragments.push(bytes.subarray(at + recordHeaderBytes, end));
+    at = end;
+    const message = Buffer.concat(fragments);
+    if (message.length < 4) continue;
+    if (message[0] !== clientHello) return "invalid";
+    const length = 4 + message.readUIntBE(1, 3);
+    if (message.length >= length) return serverNameIn(message.subarray(4, length));
+  }
+  return "incomplete";
+}
+
+/** The content of a vector whose length takes `size` bytes, and what follows it. */
+function vector(
+  bytes: Buffer | undefined,
+  size: 1 | 2,
+): { readonly content: Buffer; readonly rest: Buffer } | undefined {
+  if (bytes === undefined || bytes.length < size) return undefined;
+  const end = size + bytes.readUIntBE(0, size);
+  return end > bytes.length ? undefined : { content: bytes.subarray(size, end), rest: bytes.subarray(end) };
+}
+
+function serverNameIn(hello: Buffer): { readonly serverName: string } | "invalid" {
+  // The version and the random bytes are followed by the session ID, the cipher suites and the compression methods.
+  const afterMethods = vector(vector(vector(hello.subarray(34), 1)?.rest, 2)?.rest, 1)?.rest;
+  let extensions = afterMethods?.length === 0 ? afterMethods : vector(afterMethods, 2)?.content;
+  while (extensions !== undefined && extensions.length > 0) {
+    const extension = vector(extensions.subarray(2), 2);
+    if (extension !== undefined && extensions.readUInt16BE(0) === serverNameExtension) {
+      const names = vector(extension.content, 2)?.content;
+      const name = names?.[0] === 0 ? vector(names.subarray(1), 2)?.content : undefined;
+      return name === undefined ? "invalid" : { serverName: name.toString("latin1").toLowerCase() };
+    }
+    extensions = extension?.rest;
+  }
+  return extensions === undefined ? "invalid" : { serverName: "" };
+}

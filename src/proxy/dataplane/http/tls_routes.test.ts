@@ -1,0 +1,155 @@
+import { afterEach, describe, expect, test } from "bun:test";
+import { once } from "node:events";
+import net from "node:net";
+import tls from "node:tls";
+import { certificateIn } from "../../../ingress/certificates.ts";
+import type { HttpBackend, HttpFilter, TlsRoute } from "../../../ingress/http_state.ts";
+import { certificateSecret } from "../../../ingress/objects.test_support.ts";
+import { address, type Endpoint, HttpBench } from "./ingress_proxy.test_support.ts";
+import { parseClientHello } from "./tls/client_hello.ts";
+import { bunWires } from "./transport/wire_bun.ts";
+import { nodeWires } from "./transport/wire_node.ts";
+
+function pairFor(host: string) {
+  const found = certificateIn(certificateSecret("tls", host));
+  if ("problem" in found) throw new Error(found.problem);
+  return { hosts: [host], certificate: found.certificate, key: found.key, cert: found.certificate };
+}
+const [ofProxy, ofPod, ofClient] = [pairFor("*.example.com"), pairFor("pod.internal"), pairFor("client.internal")];
+
+let bench: HttpBench;
+afterEach(() => bench?.close());
+
+async function listening(server: net.Server): Promise<Endpoint> {
+  await once(server.listen(0, address), "listening");
+  bench.cleanUp(() => server.close());
+  return { address, port: (server.address() as net.AddressInfo).port };
+}
+const echo = (socket: net.Socket) => void socket.on("error", () => {}).pipe(socket);
+const backendAt = (endpoints: Endpoint[], more: Partial<HttpBackend> = {}): HttpBackend => ({
+  key: `shop/db:${endpoints[0]?.port}`,
+  weight: 1,
+  protocol: "http",
+  endpoints,
+  ...more,
+});
+const route = (name: string, mode: TlsRoute["mode"], ...backends: HttpBackend[]): TlsRoute => ({
+  name,
+  mode,
+  backends,
+});
+
+/** The name in the server's certificate, the protocol and the first `length` bytes of the reply; or "closed". */
+function talk(servername: string, text: string, length = text.length, more: tls.ConnectionOptions = {}) {
+  const options = { host: address, port: bench.securePort, servername, rejectUnauthorized: false };
+  const socket = tls.connect({ ...options, ALPNProtocols: ["http/1.1"], ...more }, () => socket.write(text));
+  let reply = "";
+  return new Promise<string>((resolve) => {
+    socket.on("data", (chunk: Buffer) => {
+      reply += chunk;
+      if (reply.length < length) return;
+      resolve(`${socket.getPeerCertificate().subject.CN} ${socket.alpnProtocol || "-"} ${reply.slice(0, length)}`);
+    });
+    socket.on("error", () => resolve("closed")).on("close", () => resolve("closed"));
+  }).finally(() => socket.destroy());
+}
+const get = (host: string, more?: tls.ConnectionOptions) =>
+  talk(host, `GET / HTTP/1.1\r\nhost: ${host}\r\n\r\n`, 12, more);
+
+describe.each([
+  ["Bun", bunWires],
+  ["Node", nodeWires],
+])("with the sockets of %s", (_, wires) => {
+  test("one port passes TLS through, terminates it and serves HTTPS, by the most exact server name", async () => {
+    bench = new HttpBench(wires);
+    const secure = backendAt([await listening(tls.createServer(ofPod, echo))]);
+    const plain = backendAt([await listening(net.createServer(echo))]);
+    const tlsRoutes = [
+      route("*.example.com", "passthrough", secure),
+      route("plain.example.com", "terminate", plain),
+      route("web.example.com", "https"),
+      route("empty.example.com", "passthrough", backendAt([])),
+    ];
+    await bench.apply({ "": [{ to: [bench.backend(() => new Response())] }] }, [ofProxy], { tlsRoutes });
+    const large = "x".repeat(3 << 20);
+    expect((await talk("a.b.example.com", large)) === `pod.internal - ${large}`).toBe(true);
+    expect(await talk("plain.example.com", "hello")).toBe("*.example.com - hello");
+    expect(await get("web.example.com")).toBe("*.example.com http/1.1 HTTP/1.1 200");
+    expect(await get("other.test")).toBe("wherry.invalid http/1.1 HTTP/1.1 200");
+    expect(await talk("empty.example.com", "hello")).toBe("closed");
+  });
+
+  test("a TLSRoute skips a dead endpoint, and rejects unknown names and clients that a NetworkPolicy denies", async () => {
+    bench = new HttpBench(wires);
+    const closed = net.createServer();
+    const dead = await listening(closed);
+    const live = await listening(tls.createServer(ofPod, echo));
+    await once(closed.close(), "close");
+    const tlsRoutes = [
+      route("db.test", "passthrough", backendAt([dead, live])),
+      route(
+        "denied.test",
+        "passthrough",
+        backendAt([live], { filters: [{ type: "sources", allowed: ["192.0.2.0/24"] }] }),
+      ),
+    ];
+    await bench.apply({}, [], { tlsRoutes });
+    const replies = [];
+    for (const name of ["db.test", "db.test", "denied.test", "unknown.test"]) replies.push(await talk(name, "hi"));
+    expect(replies).toEqual(["pod.internal - hi", "pod.internal - hi", "closed", "closed"]);
+  });
+
+  test("a backend is verified by its alternative names, and gets the Gateway's client certificate", async () => {
+    bench = new HttpBench(wires);
+    const pod = await listening(tls.createServer({ ...ofPod, ca: ofClient.cert, requestCert: true }, echo));
+    const to = (value: string, identity: object) => {
+      const verify = { name: "other.internal", ca: ofPod.cert, altNames: [{ type: "DNS", value }] } as const;
+      return backendAt([pod], { protocol: "https", tls: { serverName: "other.internal", verify, ...identity } });
+    };
+    const tlsRoutes = [
+      route("good.example.com", "terminate", to("pod.internal", { clientCertificate: "id" })),
+      route("wrong-name.example.com", "terminate", to("other.internal", { clientCertificate: "id" })),
+      route("anonymous.example.com", "terminate", to("pod.internal", {})),
+    ];
+    await bench.apply({}, [ofProxy, { ...ofClient, id: "id", hosts: [] }], { tlsRoutes });
+    const replies = await Promise.all(tlsRoutes.map(({ name }) => talk(name, "hi")));
+    expect(replies).toEqual(["*.example.com - hi", "closed", "closed"]);
+  });
+});
+
+test("a Gateway's client validation disconnects clients without a valid certificate, unless it falls back", async () => {
+  bench = new HttpBench();
+  const to = [bench.backend(() => new Response())];
+  const filter = { type: "clientCertificate", ca: ofClient.cert, depth: 8, passCertificate: false } as const;
+  const strict: HttpFilter = { ...filter, verify: "on", inHandshake: true };
+  const hosts = {
+    "strict.example.com": [{ to, filters: [strict] }],
+    "lax.example.com": [{ to, filters: [{ ...filter, verify: "any" } as const] }],
+  };
+  for (const more of [{}, { tlsRoutes: [] }]) {
+    await bench.apply(hosts, [ofProxy], more);
+    const statuses = (host: string) =>
+      Promise.all([ofClient, ofPod, {}].map(async (pair) => (await get(host, pair)).split(" ").at(-1)));
+    expect(await statuses("strict.example.com")).toEqual(["200", "closed", "closed"]);
+    expect(await statuses("lax.example.com")).toEqual(["200", "200", "200"]);
+  }
+});
+
+test("a ClientHello is read however it is divided into packets and records, and no damage makes the parser throw", async () => {
+  bench = new HttpBench();
+  const first = Promise.withResolvers<Buffer>();
+  const { port } = await listening(
+    net.createServer((socket) => socket.on("error", () => {}).once("data", first.resolve)),
+  );
+  const client = tls.connect({ host: address, port, servername: "DB.example.com" }).on("error", () => {});
+  const hello = await first.promise;
+  client.destroy();
+  const record = (bytes: Buffer) => Buffer.concat([Buffer.of(22, 3, 1, bytes.length >> 8, bytes.length & 255), bytes]);
+  for (let at = 0; at < hello.length; at++) {
+    expect(parseClientHello(hello.subarray(0, at))).toBe("incomplete");
+    const split = Buffer.concat([record(hello.subarray(5, 5 + at)), record(hello.subarray(5 + at))]);
+    expect(parseClientHello(split)).toEqual({ serverName: "db.example.com" });
+    for (const byte of [0, 1, 255]) parseClientHello(Buffer.from(hello).fill(byte, at, at + 1));
+  }
+  expect(parseClientHello(Buffer.from("GET / HTTP/1.1\r\n"))).toBe("invalid");
+});

@@ -1,0 +1,144 @@
+/** TLSRoutes: chooses a backend by the client's SNI, and relays the connection to it. */
+import { Buffer } from "node:buffer";
+import { CidrSet } from "../../../ingress/cidr.ts";
+import type { TlsRoute } from "../../../ingress/http_state.ts";
+import type { StreamEvents } from "../relay/stream.ts";
+import type { ClientLink } from "./edge/client_link.ts";
+import type { ClientConnection } from "./interfaces.ts";
+import { chooseBackend, type LiveBackend } from "./routing/live_route.ts";
+import type { Wire } from "./transport/wire.ts";
+import { joinWires, type TunnelOwner } from "./tunnel.ts";
+import type { Endpoint } from "./upstream/endpoints.ts";
+
+export interface LiveTlsRoute {
+  readonly mode: TlsRoute["mode"];
+  readonly backends: readonly LiveBackend[];
+}
+
+/** By name. */
+export type TlsRouteTable = ReadonlyMap<string, LiveTlsRoute>;
+
+/** The entry for the name itself, else for the closest wildcard, else for every host. */
+export function findByServerName<T>(table: ReadonlyMap<string, T>, serverName: string): T | undefined {
+  // A DNS name is no longer than this, and the limit bounds the search.
+  const name = serverName.slice(-253);
+  const wildcards = [...name.matchAll(/(?<=.)\./g)].map(({ index }) => `*${name.slice(index)}`);
+  return table.get([name, ...wildcards].find((one) => table.has(one)) ?? "");
+}
+
+/** Chooses by weight. Undefined if the NetworkPolicies of the backend's pods do not admit the client. */
+export function backendFor(
+  { backends }: LiveTlsRoute,
+  client: string,
+  fraction: () => number,
+): LiveBackend | undefined {
+  const weight = backends.reduce((sum, { state }) => sum + state.weight, 0);
+  const backend = chooseBackend({ backends, weight, canary: undefined }, [], fraction);
+  const isAdmitted = (backend?.state.filters ?? []).every(
+    (filter) => filter.type === "sources" && new CidrSet(filter.allowed).has(client),
+  );
+  return isAdmitted && backend?.balancer.endpoints.length ? backend : undefined;
+}
+
+const maxAttempts = 8;
+const connectTimeoutMs = 2000;
+
+/** A client's connection while its backend is being connected, and while the two are joined. */
+export class TlsStream implements ClientConnection, StreamEvents, TunnelOwner {
+  readonly #link: ClientLink;
+  readonly #backend: LiveBackend;
+  readonly #tried = new Set<Endpoint>();
+  /** What the client sent before the backend was connected. The wire is paused meanwhile. */
+  #early: Uint8Array[];
+  #hasEnded = false;
+  #connecting: { readonly endpoint: Endpoint; cancel(): void } | undefined;
+  #upstream: Wire | undefined;
+  #activeMs = 0;
+
+  constructor(link: ClientLink, backend: LiveBackend, first: Uint8Array) {
+    this.#link = link;
+    this.#backend = backend;
+    this.#early = [first];
+    link.wire.events = this;
+    this.#connect();
+  }
+
+  get bufferedBytes(): number {
+    return this.#upstream?.unwrittenBytes ?? this.#early.reduce((sum, { length }) => sum + length, 0);
+  }
+
+  #connect(): void {
+    const { balancer } = this.#backend;
+    const endpoint = this.#tried.size < maxAttempts ? balancer.pick("", this.#tried) : undefined;
+    this.#connecting = undefined;
+    this.#activeMs = this.#link.edge.clock.monotonicMs();
+    if (endpoint === undefined) {
+      this.#link.wire.reset();
+      return;
+    }
+    this.#tried.add(endpoint);
+    const attempt = endpoint.open({
+      opened: (wire) => {
+        balancer.succeeded(endpoint);
+        this.#join(wire);
+      },
+      failed: () => this.#passOver(endpoint),
+    });
+    this.#connecting = { endpoint, cancel: () => attempt.cancel() };
+  }
+
+  #passOver(endpoint: Endpoint): void {
+    this.#backend.balancer.failed(endpoint);
+    this.#connect();
+  }
+
+  #join(wire: Wire): void {
+    const client = this.#link.wire;
+    const rest = Buffer.concat(this.#early);
+    this.#early = [];
+    this.#connecting = undefined;
+    this.#upstream = wire;
+    joinWires({ wire: client, rest }, { wire, rest: new Uint8Array() }, this);
+    if (this.#hasEnded) client.events.ended();
+  }
+
+  check(nowMs: number): void {
+    const connecting = this.#connecting;
+    const idleMs = nowMs - this.#activeMs;
+    if (connecting !== undefined && idleMs >= connectTimeoutMs) {
+      connecting.cancel();
+      this.#passOver(connecting.endpoint);
+    } else if (idleMs >= this.#link.edge.settings.streamTimeoutMs) {
+      this.#upstream?.reset();
+      this.#link.wire.reset();
+    }
+  }
+
+  /** The protocol is unknown, so the connection stays with this process until one side closes it. */
+  leave(): void {}
+
+  tunnelActive(isBuffered: boolean): void {
+    this.#activeMs = this.#link.edge.clock.monotonicMs();
+    if (isBuffered) this.#link.remeasure();
+  }
+
+  tunnelClosed(): void {}
+
+  // The client's events until the backend is connected.
+
+  data(chunk: Uint8Array): void {
+    this.#early.push(chunk);
+    this.#link.wire.pause();
+  }
+
+  drained(): void {}
+
+  ended(): void {
+    this.#hasEnded = true;
+  }
+
+  closed(): void {
+    this.#connecting?.cancel();
+    this.#connecting = undefined;
+  }
+}

@@ -1,0 +1,43 @@
+import { expect, test } from "bun:test";
+import { portAdvice } from "../ingress/node_condition.ts";
+import { stored } from "../ingress/objects.test_support.ts";
+import { reportAnnotations } from "../kinds/core/host_report.ts";
+import type { Node } from "../kinds/core/node.ts";
+import { weightedEndpoints, withUnavailablePorts } from "./gateway_ports.ts";
+
+const rejecting = { address: "rejected", port: 9 };
+const backend = (weight: number, ...addresses: string[]) => ({
+  weight,
+  endpoints: addresses.map((address) => ({ address, port: 1 })),
+});
+const counts = (...backends: ReturnType<typeof backend>[]) =>
+  Object.fromEntries(
+    [...Map.groupBy(weightedEndpoints(backends, rejecting), ({ address }) => address)].map(([address, all]) => [
+      address,
+      all.length,
+    ]),
+  );
+
+test("endpoints are repeated by weight, and the share of a backend without endpoints is rejected", () => {
+  expect(counts(backend(70, "a"), backend(30, "b"))).toEqual({ a: 7, b: 3 });
+  expect(counts(backend(1, "a", "b"), backend(1, "c"))).toEqual({ a: 1, b: 1, c: 2 });
+  expect(counts(backend(4, "a"), backend(1))).toEqual({ a: 4, rejected: 1 });
+  expect(counts(backend(1_000_000, "a"), backend(1, "b"))).toEqual({ a: 100, b: 1 });
+  expect([counts(), counts(backend(1), backend(2))]).toEqual([{}, {}]);
+});
+
+test("the proxy must not open a server's port, nor that of a host process which may only be restarting", () => {
+  const message = [22, 80, 8080].map((port) => `port ${port} is in use by x (process 1)`).join("; ") + portAdvice;
+  const node = stored<Node>({
+    metadata: { name: "a", annotations: reportAnnotations({ ports: ["22/TCP", "80/TCP", "9000/TCP"], networks: [] }) },
+    status: { conditions: [{ type: "IngressReady", status: "True", reason: "PortTaken", message }] },
+  });
+  const listeners = [22, 80, 6443, 7443, 8080, 9000].map((port) => ({ port, tls: false, hosts: [] }));
+  const servers = { serverPorts: [6443], recordedServerPorts: new Set(["7443/TCP"]) };
+  const marked = withUnavailablePorts({ listeners, certificates: [] }, node, servers).listeners;
+  expect(marked.flatMap(({ unavailable }) => unavailable ?? [])).toEqual([
+    "port 22 is in use by x (process 1)",
+    "port 6443 is in use by the Wherry server",
+    "port 7443 is in use by the Wherry server",
+  ]);
+});

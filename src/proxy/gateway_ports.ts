@@ -1,0 +1,89 @@
+/** The endpoints of Gateways' TCP and UDP listeners, and the ports that the ingress proxy must not open. Pure. */
+import type { ForwardedPort } from "../ingress/gateway/gateway_routes.ts";
+import type { HttpState } from "../ingress/http_state.ts";
+import { unavailablePorts } from "../ingress/node_condition.ts";
+import { hostReportOf } from "../kinds/core/host_report.ts";
+import type { Node } from "../kinds/core/node.ts";
+import { portName } from "../kinds/core/service/held_ports.ts";
+import type { Observed } from "../kinds/kind.ts";
+import type { RuleOptions } from "./rules.ts";
+import type { EndpointAddress } from "./state.ts";
+
+/** By "NAMESPACE/SERVICE", then by "PORT/PROTOCOL". */
+export type RoutedEndpoints = ReadonlyMap<string, ReadonlyMap<string, readonly EndpointAddress[]>>;
+
+export function routedEndpoints(ports: readonly ForwardedPort[], serviceCidr: string): RoutedEndpoints {
+  // No Service has the network address, and the kernel rejects all such traffic to the Service CIDR.
+  const rejecting = { address: serviceCidr.split("/")[0] ?? "", port: 9 };
+  const byService = new Map<string, Map<string, readonly EndpointAddress[]>>();
+  for (const port of ports) {
+    const endpoints = weightedEndpoints(port.backends, rejecting);
+    for (const key of port.services)
+      byService.set(key, (byService.get(key) ?? new Map()).set(portName(port), endpoints));
+  }
+  return byService;
+}
+
+/** Weights are accurate to one part in this many. */
+const resolution = 100;
+
+const gcd = (a: number, b: number): number => (b === 0 ? a : gcd(b, a % b));
+
+/**
+ * The kernel picks evenly from a list, so an endpoint is repeated according to its weight. The share of a backend
+ * without endpoints goes to `rejecting`, as the Gateway API requires.
+ */
+export function weightedEndpoints(
+  backends: ForwardedPort["backends"],
+  rejecting: EndpointAddress,
+): readonly EndpointAddress[] {
+  if (backends.length === 1 || backends.every(({ endpoints }) => endpoints.length === 0))
+    return backends[0]?.endpoints ?? [];
+  const total = backends.reduce((sum, { weight }) => sum + weight, 0);
+  const size = Math.max(resolution, 2 * backends.reduce((sum, { endpoints }) => sum + endpoints.length, 0));
+  const shares = backends.flatMap(({ weight, endpoints }) => {
+    const slots = Math.max(1, Math.round((size * weight) / total));
+    const targets = endpoints.length === 0 ? [rejecting] : endpoints;
+    return targets.map((endpoint, at) => ({ endpoint, count: Math.ceil((slots - at) / targets.length) }));
+  });
+  const used = shares.filter(({ count }) => count > 0);
+  const divisor = used.reduce((common, { count }) => gcd(common, count), 0);
+  // Interleaved, because the userspace proxy takes them in turn.
+  return used
+    .flatMap(({ endpoint, count }) =>
+      Array.from({ length: count / divisor }, (_, at) => ({ endpoint, position: (at + 0.5) / count })),
+    )
+    .sort((a, b) => a.position - b.position)
+    .map(({ endpoint }) => endpoint);
+}
+
+/**
+ * The ports on which the proxy found another process, for as long as the host's report lists them. The proxy would
+ * otherwise take a port while its process restarts. Ports 80 and 443 are taken as soon as they are free.
+ */
+export function portsOfHostProcesses(node: Observed<Node> | undefined): Map<number, string> {
+  if (node === undefined) return new Map();
+  const reported = hostReportOf(node)?.ports ?? [];
+  return new Map(
+    [...unavailablePorts(node)].filter(([port]) => !isIngressPort(port) && reported.includes(portName({ port }))),
+  );
+}
+
+const isIngressPort = (port: number) => port === 80 || port === 443;
+
+/** Marks the listeners whose port belongs to Wherry's servers or to a process of the host. */
+export function withUnavailablePorts(
+  state: HttpState,
+  node: Observed<Node> | undefined,
+  { serverPorts = [], recordedServerPorts }: Pick<RuleOptions, "serverPorts" | "recordedServerPorts">,
+): HttpState {
+  const ofHost = portsOfHostProcesses(node);
+  const listeners = state.listeners.map((listener) => {
+    const { port } = listener;
+    const isOfServer =
+      serverPorts.includes(port) || (!isIngressPort(port) && recordedServerPorts?.has(portName({ port })));
+    const unavailable = isOfServer ? `port ${port} is in use by the Wherry server` : ofHost.get(port);
+    return unavailable === undefined ? listener : { ...listener, unavailable };
+  });
+  return { ...state, listeners };
+}

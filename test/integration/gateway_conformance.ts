@@ -1,0 +1,100 @@
+/**
+ * Runs the Gateway API's conformance suite against dist/wherry, on one node in its own network namespace. It needs
+ * root, Docker and Go, and is run by hand: `bun run gateway-conformance [FLAGS]`. FLAGS go to the suite, for example
+ * `-run-test TCPRouteWeightedRouting`. The suite is built once, and writes its log and report, in $GATEWAY_SUITE_DIR.
+ */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { cpSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { capture, must } from "../e2e/support/command.ts";
+import { DockerInNamespace } from "../e2e/support/docker_in_namespace.ts";
+import { spellOutEmbeddedFields } from "./go_embedded_fields.ts";
+
+const modules = {
+  api: "sigs.k8s.io/gateway-api@v1.7.1",
+  "api/conformance": "sigs.k8s.io/gateway-api/conformance@v1.7.0",
+  images: "sigs.k8s.io/gateway-api-conformance-images@v0.2.0",
+};
+/** The manifests name both. The newer program serves the tests of the older one too. */
+const images = ["v0.1.0", "v0.2.0"].map((tag) => `registry.k8s.io/gateway-api/conformance/echo-basic:${tag}`);
+const profiles = ["HTTP", "GRPC", "TLS", "TCP", "UDP"].map((name) => `GATEWAY-${name}`);
+
+const directory = process.env.GATEWAY_SUITE_DIR ?? join(tmpdir(), "wherry-gateway-conformance");
+const [suite, echo] = [join(directory, "conformance.test"), join(directory, "echo-basic")];
+const slow = { timeoutMs: 3_600_000, env: { CGO_ENABLED: "0" } };
+
+async function build(): Promise<void> {
+  const goVersion = /\d+\.\d+/.exec(await must("go", ["env", "GOVERSION"]))?.[0];
+  const cache = (await must("go", ["env", "GOMODCACHE"])).trim();
+  rmSync(join(directory, "api"), { recursive: true, force: true });
+  for (const [name, module] of Object.entries(modules)) {
+    // An older Go downloads the module and then reports its `go` directive, so the directory decides.
+    const { stderr } = await capture("go", ["-C", directory, "mod", "download", module], slow);
+    if (!existsSync(join(cache, module))) throw new Error(`Cannot download ${module}: ${stderr}`);
+    const copy = join(directory, name);
+    cpSync(join(cache, module), copy, { recursive: true });
+    rmSync(join(copy, "go.work"), { force: true });
+    const goMod = join(copy, "go.mod");
+    writeFileSync(goMod, readFileSync(goMod, "utf8").replace(/^go .*$/m, `go ${goVersion}.0`));
+  }
+  const source = join(directory, "api/conformance");
+  // `-e` reports all errors of a package.
+  const compile = ["-C", source, "test", "-mod=mod", "-gcflags=./tests/...=-e", "-c", "-o", suite, "."];
+  for (;;) {
+    const { code, stderr } = await capture("go", compile, slow);
+    if (code === 0) break;
+    if (!spellOutEmbeddedFields(source, stderr)) throw new Error(`Cannot compile the suite: ${stderr}`);
+  }
+  await must("go", ["-C", join(directory, "images"), "build", "-o", echo, "./echo-basic"], slow);
+}
+
+async function loadEchoImage(host: DockerInNamespace): Promise<void> {
+  const archive = join(host.directory, "echo.tar");
+  await must("tar", ["-C", directory, "-cf", archive, "echo-basic"]);
+  const settings = ["--change", 'ENTRYPOINT ["/echo-basic"]', "--change", "USER 65532"];
+  for (const image of images)
+    await must("docker", ["-H", `unix://${host.socket}`, "import", ...settings, archive, image], slow);
+}
+
+async function runSuite(host: DockerInNamespace): Promise<number> {
+  const log = join(directory, "suite.log");
+  const flags = [
+    ...["-test.v", "-test.run", "^TestConformance$", "-test.timeout", "2h", "-gateway-class", "wherry"],
+    ...["-conformance-profiles", profiles.join(), "-report-output", join(directory, "report.yaml")],
+    ...["-usable-address", "192.0.2.199", "-unusable-address", "198.51.100.1", "-cleanup-base-resources=false"],
+    ...["-organization", "wherry", "-project", "wherry", "-version", "dev"],
+    ...["-url", "https://example.com/wherry", "-contact", "nobody@example.com"],
+    // The built-in definitions are not listed as CRDs.
+    "-allow-crds-mismatch",
+    ...process.argv.slice(2),
+  ];
+  console.log(`Running the suite; its log is ${log}`);
+  const output = openSync(log, "w");
+  const child = spawn("nsenter", [`--net=/var/run/netns/${host.name}`, suite, ...flags], {
+    env: { PATH: process.env.PATH, KUBECONFIG: join(host.directory, "data", "kubeconfig.yaml") },
+    stdio: ["ignore", output, output],
+  });
+  for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => child.kill());
+  await once(child, "exit");
+  const results = [...readFileSync(log, "utf8").matchAll(/^ {4}--- (PASS|FAIL|SKIP): TestConformance\/(\w+)/gm)];
+  for (const [result, tests] of Map.groupBy(results, ([, result]) => result))
+    console.log(
+      `${result}: ${tests.length}${result === "PASS" ? "" : ` (${tests.map(([, , name]) => name).join(", ")})`}`,
+    );
+  return child.exitCode ?? 1;
+}
+
+mkdirSync(directory, { recursive: true });
+if (!existsSync(suite) || !existsSync(echo)) await build();
+const host = await DockerInNamespace.create("gateway-suite");
+try {
+  await host.startEngine();
+  await loadEchoImage(host);
+  await host.startNode({ flags: ["--load-balancer-pool", "192.0.2.100-192.0.2.199"], timeoutMs: 180_000 });
+  process.exitCode = await runSuite(host);
+} finally {
+  writeFileSync(join(directory, "node.log"), host.nodeLog());
+  await host.destroy();
+}
