@@ -1,7 +1,8 @@
 /** Reports what a Kubernetes release has that Wherry lacks. See `usage` below, and docs/internals/kubernetes-api.md. */
 import { kubernetesMinor } from "../src/api/http/version.ts";
 import { allKinds } from "../src/kinds/all.ts";
-import { describeGate, findGaps } from "./kubernetes_api/gaps.ts";
+import { describeGate, findGaps, findGoGaps } from "./kubernetes_api/gaps.ts";
+import { type GoApi, loadGoApi } from "./kubernetes_api/go_api.ts";
 import { loadPublished, type Published, pinnedRelease } from "./kubernetes_api/published.ts";
 
 const usage = `Usage: bun scripts/api_gaps.ts [VERSION]
@@ -21,15 +22,32 @@ function changedGates(published: Published): string[] {
     .map(([name]) => describeGate(name, published));
 }
 
+/** A module mirror may have k8s.io/api and lack k8s.io/kubernetes, which is much larger. */
+function loadIfAvailable(api: GoApi): Published | undefined {
+  try {
+    return loadPublished(api);
+  } catch (error) {
+    console.error(`warning: ${error instanceof Error ? error.message : error}`);
+    console.error(
+      "warning: comparing only kinds, fields and protobuf numbers, because the rest needs k8s.io/kubernetes",
+    );
+    return undefined;
+  }
+}
+
 function report(version: string): number {
-  const published = loadPublished(version);
-  const { missingResources, missingFields, changedFields, removed } = findGaps(allKinds, published);
-  console.log(`Wherry serves Kubernetes 1.${kubernetesMinor}. Compared with k8s.io/api ${published.release}:`);
+  const api = loadGoApi(version);
+  const published = loadIfAvailable(api);
+  const { missingResources, missingFields, changedFields, removed } = published
+    ? findGaps(allKinds, published)
+    : findGoGaps(allKinds, api);
+  console.log(`Wherry serves Kubernetes 1.${kubernetesMinor}. Compared with k8s.io/api ${api.release}:`);
   print("Stable resources that Wherry lacks", missingResources);
   print("Fields that Wherry lacks", missingFields);
   print("Fields that differ", changedFields);
   print("Served only by Wherry", removed);
-  print(`Beta, stable and deprecated feature gates that changed after 1.${kubernetesMinor}`, changedGates(published));
+  if (published)
+    print(`Beta, stable and deprecated feature gates that changed after 1.${kubernetesMinor}`, changedGates(published));
   return missingResources.length + missingFields.length + changedFields.length === 0 ? 0 : 1;
 }
 

@@ -2,6 +2,7 @@
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { ensureDocker, installMissing, nodeDependencies } from "./docker.ts";
+import { ensureGo } from "./kubernetes_api/go.ts";
 import { type Result, run, runTasks } from "./test_runner/processes.ts";
 import { counts, type Outcome, stepOutcome, suiteOutcome, summary, total } from "./test_runner/tally.ts";
 import { findTestFiles, type TestFile, type TestKind, unprivilegedTests } from "./test_runner/test_files.ts";
@@ -194,6 +195,8 @@ async function privilegedTests(): Promise<void> {
   const engine = await ensureDocker(log);
   try {
     installMissing(testPrograms, log);
+    if (parts.has("unit") && !ensureGo())
+      log("the comparisons with Kubernetes' Go modules will be skipped: Go is missing");
     await step("test images", [bun, "scripts/test_images.ts"]);
     if (parts.has("unit")) await runTasks(batchTasks("unit", filesPerBatch), isSerial ? 1 : cores);
     if (parts.has("e2e")) await endToEnd();

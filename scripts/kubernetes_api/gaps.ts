@@ -6,6 +6,7 @@ import { omitsZero } from "../../src/kinds/machinery/omitted_zeroes.ts";
 import { DeleteOptions, Status } from "../../src/kinds/meta/meta.ts";
 import { Eviction } from "../../src/kinds/policy/eviction.ts";
 import { type Field, fieldType, type Message, type Type } from "../../src/kinds/schema.ts";
+import type { GoApi } from "./go_api.ts";
 import type { GoField } from "./go_structs.ts";
 import { type Property, type Published, type Route, scalarDefinitions } from "./published.ts";
 
@@ -23,6 +24,28 @@ export function findGaps(kinds: readonly AnyKind[], published: Published): Gaps 
   const gaps: Gaps = { missingResources: [], missingFields: [], changedFields: [], removed: [] };
   compareResources(kinds, published.routes, gaps);
   for (const message of reachableMessages(kinds)) compareMessage(message, published, gaps);
+  return gaps;
+}
+
+/** The part of `findGaps` that needs only k8s.io/api: kinds, fields and protobuf numbers. */
+export function findGoGaps(kinds: readonly AnyKind[], { stableKinds, goStruct }: GoApi): Gaps {
+  const gaps: Gaps = { missingResources: [], missingFields: [], changedFields: [], removed: [] };
+  const messages = [...reachableMessages(kinds)];
+  gaps.missingResources.push(...stableKinds().filter((kind) => !messages.some(({ name }) => name === kind)));
+  for (const { name: message, fields } of messages.filter(({ name }) => name.startsWith("io.k8s.api."))) {
+    const struct = goStruct(message);
+    if (struct === undefined) gaps.removed.push(message);
+    // The apiVersion and the kind have no number, and come from another module.
+    for (const [name, { number }] of Object.entries(fields))
+      if (struct?.has(name) === false && number.length > 0) gaps.removed.push(`${message}.${name}`);
+    for (const [name, { type, number, gates }] of struct ?? []) {
+      const [theirs, ours] = [number.join("."), fields[name]?.number.join(".")];
+      const traits = [`type ${type}`, `protobuf ${theirs}`, ...gates.map((gate) => `gate ${gate}`)];
+      if (ours === undefined) gaps.missingFields.push(`${message}.${name}: ${traits.join(", ")}`);
+      else if (ours !== theirs)
+        gaps.changedFields.push(`${message}.${name}: protobuf is "${theirs}", and "${ours}" in Wherry`);
+    }
+  }
   return gaps;
 }
 
@@ -83,6 +106,9 @@ function compareMessage(message: Message, published: Published, gaps: Gaps): voi
     }
     // Go omits an empty list here, but Wherry has to see it, because a client sends it to reset the managers.
     if (name === "managedFields") continue;
+    const { disabledGate } = field.options;
+    if (disabledGate !== undefined && published.gates.get(disabledGate)?.default !== false)
+      gaps.changedFields.push(`${message.name}.${name}: dropped by Wherry, ${describeGate(disabledGate, published)}`);
     const ours = ownTraits(message, name, field);
     for (const [trait, value] of Object.entries(theirs))
       if (value !== ours[trait])
@@ -102,7 +128,7 @@ const hasZero = /^(string|bytes|boolean|int32|int64|double|list of .*|map of .*)
 
 function publishedTraits(property: Property, isRequired: boolean, go: GoField | undefined): Traits {
   const type = publishedType(property);
-  const zeroes = go?.omitsEmpty && !go.isPointer ? "omitted" : "kept";
+  const zeroes = go?.omitsEmpty && !go.type.startsWith("*") ? "omitted" : "kept";
   return {
     type,
     protobuf: go?.number.join(".") ?? "",

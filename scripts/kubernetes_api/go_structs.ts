@@ -3,7 +3,8 @@
 export interface GoField {
   /** The path of protobuf numbers. It is longer than one if the field belongs to an embedded struct. */
   readonly number: readonly number[];
-  readonly isPointer: boolean;
+  /** As written in the source: "*int32", "[]Container". */
+  readonly type: string;
   readonly omitsEmpty: boolean;
   readonly gates: readonly string[];
 }
@@ -31,7 +32,7 @@ export function parseStructs(source: string, stableSource = ""): Map<string, GoS
       const tag = /protobuf:"\w+,(\d+)/.exec(tags)?.[1];
       const number = tag === undefined ? [] : [Number(tag)];
       const omitsEmpty = options.includes("omitempty") || options.includes("omitzero");
-      if (name !== "") fields.set(name, { number, isPointer: type.startsWith("*"), omitsEmpty, gates });
+      if (name !== "") fields.set(name, { number, type, omitsEmpty, gates });
       // Protobuf has the apiVersion and the kind in its envelope.
       else if (type !== "TypeMeta")
         for (const [inner, field] of fieldsOf(type))

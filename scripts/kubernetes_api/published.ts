@@ -1,10 +1,8 @@
 /** The API of one Kubernetes release, read from the source of its Go modules. Nothing is compiled. */
-import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
 import { parse } from "yaml";
 import { z } from "zod";
-import { downloadModule } from "./go.ts";
-import { type GoStruct, parseStructs } from "./go_structs.ts";
+import { openModule } from "./go.ts";
+import { type GoApi, loadGoApi } from "./go_api.ts";
 
 /** The release of k8s.io/api and client-go that Wherry is generated from and tested against. */
 export const pinnedRelease = "v0.37.3";
@@ -59,16 +57,13 @@ export interface Route {
   readonly kind: string;
 }
 
-export interface Published {
-  /** "v0.37.3" */
-  readonly release: string;
+export interface Published extends GoApi {
   readonly definitions: Readonly<Record<string, Definition>>;
   readonly routes: readonly Route[];
   /** The state of each feature gate in this release. */
   readonly gates: ReadonlyMap<string, GateState>;
   /** The allowed values, by definition and field. */
   readonly enums: Readonly<Record<string, Record<string, string[]>>>;
-  goStruct(definition: string): GoStruct | undefined;
 }
 
 /** Definitions that are scalars in Wherry's descriptors. */
@@ -86,11 +81,9 @@ export const scalarDefinitions: Readonly<Record<string, string>> = {
   "io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaPropsOrStringArray": "json",
 };
 
-/** Fetches about 30 MB into Go's module cache at the first call. `wanted` is a version of k8s.io/api. */
-export function loadPublished(wanted = pinnedRelease): Published {
-  const release = downloadModule("k8s.io/api", wanted).version;
-  const { directory } = downloadModule("k8s.io/kubernetes", release.replace(/^v0/, "v1"));
-  const read = (path: string) => readFileSync(join(directory, path), "utf8");
+/** Fetches about 30 MB into Go's module cache at the first call. */
+export function loadPublished(api = loadGoApi(pinnedRelease)): Published {
+  const { read } = openModule("k8s.io/kubernetes", api.release.replace(/^v0/, "v1"));
   const { definitions, paths } = Swagger.parse(JSON.parse(read("api/openapi-spec/swagger.json")));
   const routes = Object.entries(paths).flatMap(([path, operations]) =>
     Object.entries(operations).flatMap(([method, operation]) => {
@@ -101,12 +94,11 @@ export function loadPublished(wanted = pinnedRelease): Published {
   );
   const gates = Gates.parse(parse(read("test/compatibility_lifecycle/reference/versioned_feature_list.yaml")));
   return {
-    release,
+    ...api,
     definitions,
     routes,
     gates: new Map(gates.flatMap(({ name, versionedSpecs }) => versionedSpecs.slice(-1).map((last) => [name, last]))),
     enums: parseEnums(read("pkg/generated/openapi/zz_generated.openapi.go")),
-    goStruct: structReader(release),
   };
 }
 
@@ -124,25 +116,4 @@ function parseEnums(source: string): Published["enums"] {
       enums[definition] = { ...enums[definition], [field]: z.array(z.string()).parse(JSON.parse(`[${values}]`)) };
     }
   return enums;
-}
-
-function structReader(release: string): Published["goStruct"] {
-  const packages = new Map<string, Map<string, GoStruct>>();
-  const modules = new Map<string, string>();
-  const sourceOf = ([module = "", ...path]: readonly string[]) => {
-    const root = modules.get(module) ?? downloadModule(`k8s.io/${module}`, release).directory;
-    modules.set(module, root);
-    const directory = join(root, ...path);
-    const files = existsSync(directory) ? readdirSync(directory) : [];
-    const sources = files.filter((name) => name.endsWith(".go") && !/generated|_test\.go$/.test(name));
-    return sources.map((name) => readFileSync(join(directory, name), "utf8")).join("\n");
-  };
-  // "io.k8s.api.core.v1.Pod" is the struct Pod in the directory core/v1 of the module k8s.io/api.
-  return (definition) => {
-    const path = definition.split(".").slice(2);
-    const name = path.pop() ?? "";
-    const structs = packages.get(path.join("/")) ?? parseStructs(sourceOf(path), sourceOf(path.with(-1, "v1")));
-    packages.set(path.join("/"), structs);
-    return structs.get(name);
-  };
 }

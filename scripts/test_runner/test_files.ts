@@ -20,8 +20,8 @@ export interface TestFile {
   readonly isIsolated: boolean;
 }
 
-/** A pattern for `bun test -t` that leaves out tests whose name contains "(needs root" or "(needs Docker". */
-export const unprivilegedTests = String.raw`^(?![\s\S]*\(needs (root|Docker))`;
+/** A pattern for `bun test -t` that leaves out tests whose name contains "(needs root", "(needs Docker" or "(needs Go". */
+export const unprivilegedTests = String.raw`^(?![\s\S]*\(needs (root|Docker|Go))`;
 
 export function classify(path: string, source: string): TestFile {
   const segments = path.split("/");

@@ -1,7 +1,7 @@
 /** Defines and uses a custom resource with kubectl, before and after the node is killed. Does not need Docker. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { type Release, stockTool } from "../../scripts/stock_kubectl.ts";
+import { stockTool, testedReleases } from "../../scripts/stock_kubectl.ts";
 import { eventually } from "./support/command.ts";
 import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 
@@ -24,7 +24,7 @@ afterAll(async () => {
   await machine?.destroy();
 }, 120_000);
 
-for (const release of ["v30", "v35"] as const satisfies readonly Release[])
+for (const release of testedReleases())
   describe(`kubectl ${release}`, () => {
     const run = (line: string, input?: string) =>
       machine.client(stockTool("kubectl", release), line.split(" "), input === undefined ? {} : { input });

@@ -1,11 +1,11 @@
 /**
- * Runs the common kubectl commands on a node with Docker, with the oldest and newest supported kubectl. The output must
+ * Runs the common kubectl commands on a node with Docker, with each kubectl of `testedReleases`. The output must
  * match that of Kubernetes.
  */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { type Release, stockTool } from "../../scripts/stock_kubectl.ts";
+import { stockTool, testedReleases } from "../../scripts/stock_kubectl.ts";
 import type { CommandResult } from "./support/command.ts";
 import { eventually } from "./support/command.ts";
 import { DockerInNamespace } from "./support/docker_in_namespace.ts";
@@ -25,7 +25,7 @@ afterAll(async () => {
   await machine?.destroy();
 }, 120_000);
 
-for (const release of ["v35", "v30"] as const satisfies readonly Release[])
+for (const release of testedReleases())
   describe(`kubectl ${release}`, () => {
     const namespace = `user-${release}`;
     const run = (args: readonly string[], input?: string, env?: Readonly<Record<string, string>>) =>

@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PassThrough, Readable } from "node:stream";
 import { Exec, KubeConfig, PortForward } from "@kubernetes/client-node";
-import { type Release, stockTool } from "../../scripts/stock_kubectl.ts";
+import { type Release, stockTool, testedReleases } from "../../scripts/stock_kubectl.ts";
 import { kubeconfigYaml } from "../../src/api/credentials.ts";
 import { pod, testServer, token } from "../../src/api/http/http.test_support.ts";
 import { EchoProcess } from "../../src/api/http/streams/echo_process.test_support.ts";
@@ -89,7 +89,7 @@ async function kubectl(release: Release, args: readonly string[], input = "") {
   return { code, stdout: out.join(""), stderr: errors.join("") };
 }
 
-for (const release of ["v30", "v35"] as const) {
+for (const release of testedReleases()) {
   test(`${release}: exec carries input until its end, both outputs and the exit code`, async () => {
     expect(await kubectl(release, ["exec", "-i", "web", "--", "cat"], "hello")).toEqual({
       code: 0,

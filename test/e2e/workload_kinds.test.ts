@@ -1,8 +1,8 @@
-/** Tests the workload and storage kinds with kubectl 1.30 and 1.35. Runs no containers, so it does not need Docker. */
+/** Tests the workload and storage kinds with kubectl. Runs no containers, so it does not need Docker. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { basename, join } from "node:path";
-import { type Release, stockTool } from "../../scripts/stock_kubectl.ts";
+import { stockTool, testedReleases } from "../../scripts/stock_kubectl.ts";
 import { eventually } from "./support/command.ts";
 import { DockerInNamespace } from "./support/docker_in_namespace.ts";
 
@@ -21,7 +21,7 @@ afterAll(async () => {
   await machine?.destroy();
 }, 120_000);
 
-for (const release of ["v30", "v35"] as const satisfies readonly Release[])
+for (const release of testedReleases())
   describe(`kubectl 1.${release.slice(1)}`, () => {
     const run = async (...args: string[]) => machine.client(stockTool("kubectl", release), args);
     const kubectl = async (line: string, ...more: string[]): Promise<string> => {

@@ -176,6 +176,7 @@ const pointers: Readonly<Record<string, string>> = {
   "io.k8s.api.resource.v1.DeviceClassSpec": "extendedResourceName",
   "io.k8s.api.resource.v1.DeviceConstraint": "distinctAttribute matchAttribute",
   "io.k8s.api.resource.v1.DeviceRequestAllocationResult": "shareID",
+  "io.k8s.api.resource.v1.DeviceTaintSelector": "device driver pool",
   "io.k8s.api.resource.v1.NodeAllocatableMapping": "capacityKey",
   "io.k8s.api.resource.v1.ResourceSliceSpec": "nodeName partitionTypeAttribute",
   "io.k8s.api.scheduling.v1.PriorityClass": "preemptionPolicy",
