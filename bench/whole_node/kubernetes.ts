@@ -2,10 +2,11 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { cacheDirectory } from "../../scripts/docker_releases.ts";
 import { pauseArchive, pauseImage } from "../../src/node/docker/pause_image.ts";
 import { capture, eventually, must } from "../../test/e2e/support/command.ts";
 import type { DockerInNamespace } from "../../test/e2e/support/docker_in_namespace.ts";
-import { cacheDirectory, startContainerd, stopProcess } from "../../test/e2e/support/newer_docker.ts";
+import { startContainerd, stopProcess } from "../../test/e2e/support/newer_docker.ts";
 
 export const kubernetesVersion = "1.34.3";
 const address = "192.0.2.10";

@@ -329,7 +329,6 @@ class NodeKubelet implements Kubelet {
       runtime,
       images: new ImageGc({ runtime, own: ownImages, settings: eviction.images, clock, log }),
       meters,
-      dockerRootDir: this.#stats.dockerRootDir,
       pods,
       finish: (uid, verdict) => this.#workers.get(uid)?.finish(verdict),
       changed: () => this.#registration.trigger(),
@@ -524,6 +523,7 @@ class NodeKubelet implements Kubelet {
       this.#log.info("the container runtime is reachable");
       // An engine that was started anew may have closed FORWARD, and its containers may be gone.
       this.#prepareNetwork();
+      this.#stats.forgetDockerRoot();
       for (const worker of this.#workers.values()) worker.retry();
     } else
       this.#log.warn("the container runtime is unreachable; assuming that its containers are still running", { why });

@@ -10,6 +10,7 @@ import type { DeviceRequest, HealthTiming, Ulimit } from "../../kinds/core/pod/c
  * - createContainer and createPodSandbox are idempotent by name. An existing container with the same name is returned,
  *   unless it has another IP address or is in another sandbox: then it is replaced.
  * - A stopped or removed container stays so. Removing a container that does not exist is not an error.
+ * - A container that was stopped or removed, or is missing from a list, has no processes left.
  */
 export interface ContainerRuntime {
   /** Resolves when the engine answers. */
@@ -44,6 +45,11 @@ export interface ContainerRuntime {
   /** Tells that something changed (started, died, was removed); the consumer lists again. Ends on `signal`. */
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent>;
 
+  /** A path on the file system that holds images and writable layers, or undefined if none is known. */
+  imageDirectory(): Promise<string | undefined>;
+  /** Rejects if the layer can be neither found nor measured. */
+  writableLayer(containerId: string): Promise<WritableLayer>;
+
   imageStatus(image: string): Promise<ObservedImage | undefined>;
   /** Of an image that is present, by its ID. */
   imageAccounts(imageId: string): Promise<ImageAccounts>;
@@ -74,11 +80,16 @@ export interface RuntimeVersion {
   /** Containers survive a restart of the engine. */
   readonly liveRestore: boolean;
   readonly cgroupDriver: "cgroupfs" | "systemd";
-  /** Where it keeps images and containers; absent where it does not say so. */
+  /** The directory of the containers' logs and metadata. Images may be elsewhere: see `imageDirectory`. */
   readonly dataDir?: string;
+  /** A message for the administrator, if the image store was recently switched. */
+  readonly storeSwitch?: string;
   /** The default runtime has the name "". */
   readonly handlers: readonly RuntimeHandler[];
 }
+
+/** The directory of a container's writable layer, which does not change, or else its current size. */
+export type WritableLayer = { readonly directory: string } | { readonly bytes: number };
 
 /** An OCI runtime that a RuntimeClass can name. */
 export interface RuntimeHandler {

@@ -120,6 +120,13 @@ export function containerRuntimeContract(name: string, make: () => Promise<Runti
       return { sandboxId, id };
     }
 
+    test("finds the file system of the images, and a running container's writable layer", async () => {
+      const { id } = await startPod();
+      await under.runtime.list();
+      expect(await under.runtime.imageDirectory()).toStartWith("/");
+      expect(await under.runtime.writableLayer(id)).toEqual({ directory: expect.stringMatching(/^\//) });
+    });
+
     /** Lists again at each event of the runtime until the container is as wanted. */
     async function containerThat(
       id: string,

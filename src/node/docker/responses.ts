@@ -11,6 +11,7 @@ const stringMap = z
 export const Version = z.object({
   Version: z.string(),
   ApiVersion: z.string(),
+  MinAPIVersion: z.string().default(""),
   Arch: z.string(),
 });
 export const Info = z.object({
@@ -23,6 +24,11 @@ export const Info = z.object({
   /** Empty unless the Container Device Interface is enabled. */
   CDISpecDirs: z.array(z.string()).nullish(),
   DockerRootDir: z.string().default(""),
+  /** The storage driver, or containerd's snapshotter. */
+  Driver: z.string().default(""),
+  DriverStatus: z.array(z.array(z.string())).nullish(),
+  /** From API 1.46. */
+  Containerd: z.object({ Address: z.string().optional() }).nullish(),
   /** "name=apparmor", "name=seccomp,profile=default", "name=selinux". */
   SecurityOptions: z.array(z.string()).nullish(),
   DefaultRuntime: z.string().default("runc"),

@@ -117,3 +117,40 @@ test("with a reservation, a pod is evicted when the pods' cgroup is nearly full,
   await node.until(() => node.pod("greedy")?.status.reason === "Evicted", "the eviction");
   expect(node.pod("greedy")?.status.message).toContain("available: 50Mi");
 });
+
+const limitedPod = {
+  containers: [{ name: "main", image: "nginx", resources: { limits: { "ephemeral-storage": "5Mi" } } }],
+};
+
+test("a pod is evicted if its writable layer exceeds its limit", async () => {
+  await started();
+  await node.createPod("writer", limitedPod);
+  await node.until(() => node.isReady("writer"), "a ready pod");
+  const id = node.pod("writer")?.status.containerStatuses?.[0]?.containerID?.replace("docker://", "");
+  node.diskStats.bytes.set(`/var/lib/containerd/${id}`, 6 * 2 ** 20);
+  await node.until(() => node.pod("writer")?.status.reason === "Evicted", "the eviction");
+});
+
+test("a limit that cannot be enforced is reported on the pod, which keeps running", async () => {
+  await started();
+  node.diskStats.taken = async () => new Map();
+  await node.createPod("writer", limitedPod);
+  const warnings = () => node.events("writer").filter((event) => event.startsWith("Warning DiskUsageUnknown"));
+  await node.until(() => warnings().length > 0, "the warning");
+  expect(warnings()[0]).toContain(
+    "cannot measure the writable layer of container main (cannot read /var/lib/containerd/",
+  );
+  expect(node.isReady("writer")).toBe(true);
+});
+
+test("disk pressure follows the file system of the images, and is reported if that cannot be measured", async () => {
+  await started(["web"]);
+  const { stats } = node.diskStats;
+  let images: typeof stats | undefined;
+  node.diskStats.fileSystem = async (path?: string) =>
+    (path === "/var/lib/containerd" ? images : stats) as typeof stats;
+  const nodeName = node.node()?.metadata.name ?? "";
+  await node.until(() => node.events(nodeName).some((event) => event.includes("InvalidDiskCapacity")), "the warning");
+  images = { ...stats, availableBytes: 0 };
+  await node.until(() => nodeCondition("DiskPressure")?.status === "True", "the condition");
+});

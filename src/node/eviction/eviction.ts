@@ -12,7 +12,7 @@ import type { Observed } from "../../kinds/kind.ts";
 import type { ContainerRuntime } from "../container/runtime.ts";
 import type { HostInfo } from "../host.ts";
 import type { Cgroups } from "../metrics/cgroups.ts";
-import type { DiskStats } from "../metrics/disk_stats.ts";
+import type { DiskStats, FileSystemStats } from "../metrics/disk_stats.ts";
 import { hostProcesses, hostWorkingSetBytes } from "../metrics/host_stats.ts";
 import type { KernelFiles } from "../metrics/kernel_files.ts";
 import type { KubeletMeters } from "../metrics/kubelet_meters.ts";
@@ -39,15 +39,13 @@ export interface EvictionOptions {
   readonly disks: DiskStats;
   readonly podDisks: PodDisks;
   readonly observed: RuntimeCache;
-  readonly runtime: Pick<ContainerRuntime, "removeContainer">;
+  readonly runtime: Pick<ContainerRuntime, "removeContainer" | "imageDirectory">;
   readonly images: ImageGc;
   readonly meters: KubeletMeters;
   readonly nodeName: string;
   readonly dataDir: string;
   /** Empties the volume trash as far as the threshold requires. Never rejects. */
   readonly emptyTrash?: ((threshold: Threshold) => Promise<void>) | undefined;
-  /** Where the engine keeps images and containers. */
-  dockerRootDir(): Promise<string | undefined>;
   pods(): readonly Observed<Pod>[];
   /** Ends the pod for good. */
   finish(uid: string, verdict: Verdict): void;
@@ -59,6 +57,7 @@ const paceMs = 10_000;
 /** Where memory is nearly short, ten seconds are long. */
 const hurriedPaceMs = 1000;
 const imagePaceMs = 300_000;
+const repeatWarningMs = 1_800_000;
 const cleanupLimitMs = 30_000;
 const promptGraceSeconds = 1;
 /** So old may the figures of disks be by which pods are chosen. */
@@ -70,6 +69,8 @@ export class Eviction {
   #conditions: readonly PressureCondition[] = [];
   /** Nothing could be done about the last shortage. */
   #hasNoCandidate = false;
+  /** When each warning was last reported. */
+  readonly #warned = new Map<string, number>();
 
   constructor(options: EvictionOptions) {
     this.#options = options;
@@ -104,16 +105,14 @@ export class Eviction {
   }
 
   async #observe(): Promise<Observations> {
-    const { files, hostInfo, disks, dataDir, dockerRootDir, reservedBytes, cgroups } = this.#options;
+    const { files, hostInfo, disks, dataDir, reservedBytes, cgroups } = this.#options;
     // Memory is short if either the host or the pods' cgroup is nearly full.
     const hostBytes = hostWorkingSetBytes(files);
     const podsBytes = reservedBytes > 0 ? cgroups.podsWorkingSetBytes() : undefined;
     const used = podsBytes === undefined ? hostBytes : Math.max(hostBytes ?? 0, podsBytes + reservedBytes);
     const processes = hostProcesses(files);
-    const [node, images] = await Promise.all([
-      disks.fileSystem(dataDir),
-      dockerRootDir().then((path) => (path === undefined ? undefined : disks.fileSystem(path))),
-    ]);
+    const [node, images] = await Promise.all([disks.fileSystem(dataDir), this.#imageFileSystem()]);
+    if (node === undefined) this.#reportUnmeasured("the file system of the data directory", `cannot read ${dataDir}`);
     return {
       ...(used === undefined
         ? {}
@@ -133,6 +132,40 @@ export class Eviction {
           : {}),
       }),
     };
+  }
+
+  /** Reports why, if it cannot be measured while containers run. Never rejects. */
+  async #imageFileSystem(): Promise<FileSystemStats | undefined> {
+    const { runtime, disks, observed } = this.#options;
+    let why = "its directory is not visible to Wherry";
+    try {
+      const path = await runtime.imageDirectory();
+      const stats = path === undefined ? undefined : await disks.fileSystem(path);
+      if (stats !== undefined) return stats;
+      if (path !== undefined) why = `cannot read ${path}`;
+    } catch (error) {
+      why = describeError(error);
+    }
+    if (observed.containers().some(({ state }) => state === "running"))
+      this.#reportUnmeasured("the file system of Docker's images", why);
+    return undefined;
+  }
+
+  #reportUnmeasured(what: string, why: string): void {
+    const message = `Cannot measure ${what}, so the node does not notice if it fills up: ${why}`;
+    this.#warn(this.#node, "InvalidDiskCapacity", message);
+  }
+
+  /** Repeats a warning only as often as is needed to keep its event from expiring. */
+  #warn(subject: EventSubject, reason: string, message: string): void {
+    const { clock, events, log } = this.#options;
+    const nowMs = clock.monotonicMs();
+    for (const [key, atMs] of this.#warned) if (nowMs - atMs >= repeatWarningMs) this.#warned.delete(key);
+    const key = `${subject.metadata.uid} ${message}`;
+    if (this.#warned.has(key)) return;
+    this.#warned.set(key, nowMs);
+    log.warn("cannot measure disk usage", { of: subject.metadata.name, why: message });
+    events.report(subject, "Warning", reason, message);
   }
 
   #isNearlyShort({ "memory.available": memory }: Observations): boolean {
@@ -198,6 +231,10 @@ export class Eviction {
     const usage = await podDisks.usage(diskAgeMs);
     return limited.flatMap((pod) => {
       const disk = usage.get(pod.metadata.uid);
+      if (disk !== undefined && disk.problems.length > 0) {
+        const message = `The ephemeral storage limit may be exceeded: cannot measure ${disk.problems.join(", ")}`;
+        this.#warn(pod, "DiskUsageUnknown", message);
+      }
       const excess = disk && storageExcess(pod, disk);
       if (excess === undefined) return [];
       this.#evict(pod, excess.signal, { message: excess.message, graceSeconds: promptGraceSeconds });
@@ -251,11 +288,10 @@ export class Eviction {
   }
 
   async #collectImages(signal: AbortSignal): Promise<void> {
-    const { clock, images, disks, dockerRootDir, events, log } = this.#options;
+    const { clock, images, events, log } = this.#options;
     while (!signal.aborted) {
       try {
-        const path = await dockerRootDir();
-        const { wanted, freed } = await images.collect(path === undefined ? undefined : await disks.fileSystem(path));
+        const { wanted, freed } = await images.collect(await this.#imageFileSystem());
         if (freed < wanted) {
           const short = `Attempted to free ${wanted} bytes, but only found ${freed} bytes eligible to free.`;
           const text = `Failed to garbage collect required amount of images. ${short}`;

@@ -118,6 +118,7 @@ test("writing more than a volume, the pod or a container may take is told in thi
     storageExcess(
       { ...pod, spec },
       {
+        problems: [],
         layers: new Map([["main", layer * mebibyte]]),
         logs: new Map(),
         volumes: new Map([["cache", volume * mebibyte]]),

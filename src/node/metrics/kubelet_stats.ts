@@ -36,19 +36,19 @@ export interface KubeletStatsOptions {
 export class KubeletStats {
   readonly usage: UsageTracker;
   readonly podDisks: PodDisks;
-  /** Where the engine keeps images and containers; undefined until it has said so. */
+  /** Docker's data root, which holds the containers' logs; undefined until Docker has responded. */
   readonly dockerRootDir: () => Promise<string | undefined>;
   readonly #sources: MetricsRoutesSources;
+  #dockerRoot: string | undefined;
 
   constructor(options: KubeletStatsOptions) {
     const { clock, runtime, observed, kernelFiles } = options;
-    let known: string | undefined;
     const dockerRootDir = async () => {
-      known ??= await runtime.version().then(
+      this.#dockerRoot ??= await runtime.version().then(
         ({ dataDir }) => dataDir,
         () => undefined,
       );
-      return known;
+      return this.#dockerRoot;
     };
     const usage = new UsageTracker({ files: kernelFiles, clock, containers: () => observed.containers() });
     this.usage = usage;
@@ -65,7 +65,13 @@ export class KubeletStats {
       course: (...what) => usage.course(...what),
       podDisks: this.podDisks,
       dockerRootDir,
+      imageDirectory: () => runtime.imageDirectory().catch(() => undefined),
     };
+  }
+
+  /** Docker may have restarted with another data root. */
+  forgetDockerRoot(): void {
+    this.#dockerRoot = undefined;
   }
 
   /** undefined: nothing of this kind is there. */

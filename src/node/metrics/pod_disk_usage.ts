@@ -3,19 +3,25 @@
  * measured on demand by a slow command, so a result may be a minute old.
  */
 import type { Clock } from "../../env/clock.ts";
+import { describeError } from "../../env/log.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { Observed } from "../../kinds/kind.ts";
-import type { PodFiles } from "../host.ts";
+import {
+  type ContainerRuntime,
+  type ObservedContainer,
+  RuntimeError,
+  type WritableLayer,
+} from "../container/runtime.ts";
 import type { RuntimeCache } from "../pod/runtime_cache.ts";
 import type { DiskStats } from "./disk_stats.ts";
 
 export interface PodDisksOptions {
   readonly clock: Clock;
   readonly disks: DiskStats;
-  readonly files: Pick<PodFiles, "readFile">;
+  readonly runtime: Pick<ContainerRuntime, "writableLayer">;
   readonly observed: RuntimeCache;
   readonly podsDir: string;
-  /** Where the engine keeps its files; undefined until it has said so. */
+  /** Undefined until Docker has responded. */
   dockerRootDir(): Promise<string | undefined>;
   pods(): readonly Observed<Pod>[];
 }
@@ -26,14 +32,27 @@ export interface PodDisk {
   readonly logs: ReadonlyMap<string, number>;
   /** Volumes on the node's disk that end with the pod, by name. */
   readonly volumes: ReadonlyMap<string, number>;
+  /** What could not be measured. If there is any, the sizes are a lower bound. */
+  readonly problems: readonly string[];
 }
 
-const textOf = (bytes: Uint8Array | undefined) => (bytes === undefined ? "" : new TextDecoder().decode(bytes).trim());
+type Part = "layers" | "logs" | "volumes";
+
+interface Item {
+  readonly uid: string;
+  readonly part: Part;
+  readonly name: string;
+  /** A running container has its directories, so a missing one is a problem. Others may have just been removed. */
+  readonly mustExist: boolean;
+  readonly source: WritableLayer | { readonly problem: string };
+}
+
+const partNames = { layers: "the writable layer of container", logs: "the log of container", volumes: "the volume" };
 
 export class PodDisks {
   readonly #options: PodDisksOptions;
-  /** Where a container's layer lies does not change. */
-  readonly #layers = new Map<string, string>();
+  /** By container ID: the layer's directory, or the final size of an exited container's layer. */
+  readonly #layers = new Map<string, WritableLayer>();
   #last: { readonly atMs: number; readonly found: Promise<ReadonlyMap<string, PodDisk>> } | undefined;
 
   constructor(options: PodDisksOptions) {
@@ -44,60 +63,73 @@ export class PodDisks {
   usage(oldestMs: number): Promise<ReadonlyMap<string, PodDisk>> {
     const nowMs = this.#options.clock.monotonicMs();
     if (this.#last === undefined || nowMs - this.#last.atMs > oldestMs)
-      this.#last = { atMs: nowMs, found: this.#look() };
+      this.#last = { atMs: nowMs, found: this.#measure() };
     return this.#last.found;
   }
 
-  async #look(): Promise<ReadonlyMap<string, PodDisk>> {
-    const { observed, disks, podsDir, dockerRootDir, pods } = this.#options;
-    const places: {
-      readonly uid: string;
-      readonly part: keyof PodDisk;
-      readonly name: string;
-      readonly path: string;
-    }[] = [];
-    const root = await dockerRootDir();
-    const containers = observed.containers();
-    for (const { id, name, pod } of root === undefined ? [] : containers) {
-      const { uid } = pod;
-      const layer = await this.#layerOf(id, `${root}`);
-      if (layer !== undefined) places.push({ uid, part: "layers", name, path: layer });
-      places.push({ uid, part: "logs", name, path: `${root}/containers/${id}` });
-    }
-    const present = new Set(containers.map(({ id }) => id));
-    for (const id of this.#layers.keys()) if (!present.has(id)) this.#layers.delete(id);
-    // In memory it takes nothing of the disk.
-    for (const { metadata, spec } of pods())
-      for (const { name, emptyDir } of spec.volumes ?? [])
-        if (emptyDir !== undefined && emptyDir.medium !== "Memory")
-          places.push({
-            uid: metadata.uid,
-            part: "volumes",
-            name,
-            path: `${podsDir}/${metadata.uid}/volumes/kubernetes.io~empty-dir/${name}`,
-          });
-    const taken = await disks.taken(places.map(({ path }) => path));
-    const found = new Map<string, Record<keyof PodDisk, Map<string, number>>>();
-    for (const { uid, part, name, path } of places) {
-      const disk = found.get(uid) ?? { layers: new Map(), logs: new Map(), volumes: new Map() };
+  async #measure(): Promise<ReadonlyMap<string, PodDisk>> {
+    const items = [...(await this.#containerItems()), ...this.#volumeItems()];
+    const directories = items.flatMap(({ source }) => ("directory" in source ? [source.directory] : []));
+    const taken = await this.#options.disks.taken(directories);
+    const found = new Map<string, Record<Part, Map<string, number>> & { problems: string[] }>();
+    for (const { uid, part, name, mustExist, source } of items) {
+      const disk = found.get(uid) ?? {
+        layers: new Map(),
+        logs: new Map(),
+        volumes: new Map(),
+        problems: [] as string[],
+      };
       found.set(uid, disk);
-      // A container that was started again has its last instance's files too.
-      disk[part].set(name, (disk[part].get(name) ?? 0) + (taken.get(path) ?? 0));
+      const bytes = "directory" in source ? taken.get(source.directory) : "bytes" in source ? source.bytes : undefined;
+      // A restarted container also has the files of its last instance.
+      if (bytes !== undefined) disk[part].set(name, (disk[part].get(name) ?? 0) + bytes);
+      else if (mustExist) {
+        const why = "directory" in source ? `cannot read ${source.directory}` : "problem" in source && source.problem;
+        disk.problems.push(`${partNames[part]} ${name} (${why})`);
+      }
     }
     return found;
   }
 
-  /** Docker's store of layers writes down which one is a container's. */
-  async #layerOf(id: string, root: string): Promise<string | undefined> {
-    const known = this.#layers.get(id);
-    if (known !== undefined) return known;
-    const name = textOf(
-      await this.#options.files.readFile(`${root}/image/overlay2/layerdb/mounts/${id}/mount-id`, 100),
+  async #containerItems(): Promise<Item[]> {
+    const root = await this.#options.dockerRootDir();
+    const containers = this.#options.observed.containers();
+    const present = new Set(containers.map(({ id }) => id));
+    for (const id of this.#layers.keys()) if (!present.has(id)) this.#layers.delete(id);
+    const items: Item[] = [];
+    for (const container of containers.filter(({ state }) => state !== "created")) {
+      const { id, name, pod, state } = container;
+      const layer = await this.#layerOf(container);
+      if (layer === undefined) continue;
+      const logs =
+        root === undefined ? { problem: "Docker's data root is unknown" } : { directory: `${root}/containers/${id}` };
+      const item = { uid: pod.uid, name, mustExist: state === "running" };
+      items.push({ ...item, part: "layers", source: layer }, { ...item, part: "logs", source: logs });
+    }
+    return items;
+  }
+
+  /** Undefined if the container was removed. */
+  async #layerOf({ id, state }: ObservedContainer): Promise<Item["source"] | undefined> {
+    try {
+      const layer = this.#layers.get(id) ?? (await this.#options.runtime.writableLayer(id));
+      if ("directory" in layer || state === "exited") this.#layers.set(id, layer);
+      return layer;
+    } catch (error) {
+      return error instanceof RuntimeError && error.code === "NotFound" ? undefined : { problem: describeError(error) };
+    }
+  }
+
+  #volumeItems(): Item[] {
+    const { podsDir, pods } = this.#options;
+    return pods().flatMap(({ metadata: { uid }, spec }) =>
+      (spec.volumes ?? [])
+        .filter(({ emptyDir }) => emptyDir !== undefined && emptyDir.medium !== "Memory")
+        .map(({ name }): Item => {
+          const directory = `${podsDir}/${uid}/volumes/kubernetes.io~empty-dir/${name}`;
+          return { uid, part: "volumes", name, mustExist: false, source: { directory } };
+        }),
     );
-    if (!/^[0-9a-z-]+$/.test(name)) return undefined;
-    const path = `${root}/overlay2/${name}/diff`;
-    this.#layers.set(id, path);
-    return path;
   }
 }
 

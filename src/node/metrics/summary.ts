@@ -16,7 +16,7 @@ import {
 } from "./host_stats.ts";
 import type { MeteredStorage } from "./metered_storage.ts";
 import type { MetricsSources } from "./metrics_sources.ts";
-import type { PodDisks } from "./pod_disk_usage.ts";
+import { type PodDisks, sumOf } from "./pod_disk_usage.ts";
 
 export interface SummarySources extends MetricsSources {
   readonly disks: DiskStats;
@@ -24,6 +24,7 @@ export interface SummarySources extends MetricsSources {
   readonly storage: MeteredStorage;
   readonly dataDir: string;
   dockerRootDir(): Promise<string | undefined>;
+  imageDirectory(): Promise<string | undefined>;
   usage(): UsageReport;
 }
 
@@ -45,11 +46,13 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
   const memory = hostMemory(files);
   const cpuMicros = hostCpuMicros(files) ?? 0;
   const workingSetBytes = hostWorkingSetBytes(files) ?? 0;
-  const [own, dockerFs, taken] = onlyUsage
-    ? [undefined, undefined, undefined]
+  const fileSystemOf = (path: string | undefined) => (path === undefined ? undefined : disks.fileSystem(path));
+  const [own, logFs, imageFs, taken] = onlyUsage
+    ? []
     : await Promise.all([
         disks.fileSystem(dataDir),
-        dockerRootDir().then((path) => disks.fileSystem(path ?? dataDir)),
+        dockerRootDir().then(fileSystemOf),
+        sources.imageDirectory().then(fileSystemOf),
         podDisks.usage(diskAgeMs),
       ]);
   const fs = (stats: FileSystemStats | undefined, usedBytes?: number) =>
@@ -62,6 +65,10 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
       inodes: stats.inodes,
       inodesUsed: stats.inodes - stats.freeInodes,
     };
+
+  /** Omitted if it could not be measured. */
+  const usedOn = (stats: FileSystemStats | undefined, usedBytes: number | undefined) =>
+    usedBytes === undefined ? undefined : fs(stats, usedBytes);
 
   const pods = await Promise.all(
     observed.pods().map(async ({ uid, name, namespace }) => {
@@ -90,8 +97,8 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
               pageFaults: used.pageFaults,
               majorPageFaults: used.majorPageFaults,
             },
-            rootfs: fs(dockerFs, disk?.layers.get(container.name) ?? 0),
-            logs: fs(dockerFs, disk?.logs.get(container.name) ?? 0),
+            rootfs: usedOn(imageFs, disk?.layers.get(container.name)),
+            logs: usedOn(logFs, disk?.logs.get(container.name)),
           },
         ];
       });
@@ -129,14 +136,7 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
             ? { network: { time, ...linkStats("eth0", { received: link.sent, sent: link.received }) } }
             : {}),
           ...(volume.length > 0 ? { volume } : {}),
-          ...(disk && own
-            ? {
-                "ephemeral-storage": fs(
-                  own,
-                  [...disk.layers.values(), ...disk.logs.values(), ...disk.volumes.values()].reduce((a, b) => a + b, 0),
-                ),
-              }
-            : {}),
+          ...(disk?.problems.length === 0 && own ? { "ephemeral-storage": fs(own, sumOf(disk)) } : {}),
         },
       ];
     }),
@@ -169,7 +169,7 @@ export async function summary(sources: SummarySources, onlyUsage: boolean): Prom
                 }
               : {}),
             fs: fs(own),
-            runtime: { imageFs: fs(dockerFs), containerFs: fs(dockerFs) },
+            runtime: { imageFs: fs(imageFs), containerFs: fs(imageFs) },
             rlimit: { time, maxpid: processes.most, curproc: processes.present },
           }),
     },

@@ -73,6 +73,7 @@ export class NodeRegistration {
   /** The UID of the Node to which this process has applied its labels and taints. */
   #declaredFor: string | undefined;
   /** Whether somebody had cordoned the node when it was last looked at. */
+  #reportedSwitch: string | undefined;
   #cordoned: boolean | undefined;
 
   constructor(options: RegistrationOptions) {
@@ -146,6 +147,11 @@ export class NodeRegistration {
     const problem = networkProblemOf(node);
     if (problem !== undefined && problem !== (before && networkProblemOf(before)))
       this.#options.events.report(node, "Warning", networkProblem, problem);
+    const storeSwitch = this.#version?.storeSwitch;
+    if (storeSwitch !== undefined && storeSwitch !== this.#reportedSwitch) {
+      this.#options.events.report(node, "Warning", "ImageStoreChanged", storeSwitch);
+      this.#reportedSwitch = storeSwitch;
+    }
     const cordoned = node.spec.unschedulable ?? false;
     if (cordoned !== (this.#cordoned ?? cordoned)) tell(cordoned ? "NodeNotSchedulable" : "NodeSchedulable");
     this.#cordoned = cordoned;

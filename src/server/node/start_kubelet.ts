@@ -164,13 +164,11 @@ export function startNodeStats(
   namespaces.on({ delete: ({ metadata }) => forgetUsage(metadata.name) });
   lifecycle.run("namespace informer", namespaces.run(lifecycle.ending));
   if (env.consoleApp === undefined) return kubelet;
-  let engineDir: string | undefined;
   const stats = new NodeStatsRecorder({
     ...env,
     kubelet,
     async folders() {
-      engineDir ??= (await runtime.version().catch(() => undefined))?.dataDir;
-      return [dataDir, engineDir ?? dataDir, localStoragePath];
+      return [dataDir, (await runtime.imageDirectory().catch(() => undefined)) ?? dataDir, localStoragePath];
     },
     pods: () => (pods.hasSynced ? pods.list() : undefined),
     async requests() {

@@ -18,6 +18,7 @@ import { witnessService } from "../../installation/service.ts";
 import { agentStateFile } from "../../kinds/core/agent_state.ts";
 import { removeBrokenLogLinks } from "../../node/container/log_links.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import { markerDirectory } from "../../node/docker/real/hidden_containers.ts";
 import { createDockerRuntime } from "../../node/docker/real/runtime.ts";
 import { bridgeName } from "../../node/network/pod_rules.ts";
 import { createPodNetwork } from "../../node/network/real/pod_network.ts";
@@ -50,6 +51,7 @@ const ownEntries = [
   "proxy",
   "public-images.json",
   "pulled-images.json",
+  "docker-store.json",
   "restore-plan.json",
   "restore-under-way",
   "restored-settings.json",
@@ -170,8 +172,9 @@ async function removeFromHost(
   if (clusterUid === undefined) await say("The node never started a container.");
   else {
     const host = dockerHost ?? process.env.DOCKER_HOST ?? "unix:///var/run/docker.sock";
-    const runtime = createDockerRuntime({ dockerHost: host, clusterUid, clock, log });
+    const runtime = createDockerRuntime({ dockerHost: host, clusterUid, dataDir, clock, log });
     const count = await removeContainers(runtime);
+    await rm(markerDirectory(dataDir), { recursive: true, force: true });
     await removeBrokenLogLinks(realPodFiles);
     await say(`Removed ${count} containers.`);
   }

@@ -213,6 +213,7 @@ export async function up(argv: readonly string[], version: string): Promise<numb
         createDockerRuntime({
           dockerHost,
           clusterUid,
+          dataDir: config.dataDir,
           podsLimits: async () => podsLimitsOf(config.node, await readHostInfo(config.dataDir)),
           clock: env.clock,
           log: env.log.with({ area: "docker" }),

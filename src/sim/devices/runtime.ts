@@ -353,6 +353,9 @@ class SimRuntime implements ContainerRuntime {
     await this.#engine.begin("version", 1, 3);
   }
 
+  imageDirectory = async () => "/var/lib/containerd";
+  writableLayer = async (id: string) => ({ directory: `/var/lib/containerd/${id}` });
+
   #sandbox(id: string): SimSandbox {
     const sandbox = this.#engine.sandboxes.get(id);
     if (sandbox?.cluster === this.#cluster) return sandbox;

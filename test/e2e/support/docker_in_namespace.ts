@@ -8,6 +8,8 @@ import { createWriteStream } from "node:fs";
 import { mkdir, mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { dockerdCommand } from "../../../scripts/docker_releases.ts";
+import { markerDirectory } from "../../../src/node/docker/real/hidden_containers.ts";
 import { guardDirectory } from "../../../src/volumes/fencing/real/guard_process.ts";
 import { type CommandOptions, type CommandResult, capture, eventually, must, noDiskEviction } from "./command.ts";
 import { killHost, processesInNamespace } from "./host_processes.ts";
@@ -112,7 +114,7 @@ export class DockerInNamespace {
     return must("nsenter", this.#enter(...command));
   }
 
-  async startEngine(dockerd: readonly string[] = ["dockerd"]): Promise<void> {
+  async startEngine(dockerd: readonly string[] = dockerdCommand()): Promise<void> {
     const log = createWriteStream(join(this.directory, "dockerd.log"), { flags: "a" });
     await once(log, "open");
     const folders = ["--data-root", join(this.directory, "docker"), "--exec-root", join(this.directory, "exec")];
@@ -211,7 +213,8 @@ export class DockerInNamespace {
     await this.#options.wharf?.inside("ip", "link", "del", this.name);
     await this.#unmountAll();
     const inMemory = ["exec", "docker.pid", "docker.sock"].map((name) => join(this.directory, name));
-    for (const path of [...inMemory, guardDirectory(join(this.directory, "data"))])
+    const dataDir = join(this.directory, "data");
+    for (const path of [...inMemory, guardDirectory(dataDir), markerDirectory(dataDir)])
       await rm(path, { recursive: true, force: true });
   }
 

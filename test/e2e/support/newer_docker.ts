@@ -1,59 +1,15 @@
 /** Debian 13's Docker and containerd, unpacked without being installed, and a containerd that a test controls. */
 import { type ChildProcess, spawn } from "node:child_process";
-import {
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
-import { homedir } from "node:os";
+import { copyFileSync, mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { debianDocker } from "../../../scripts/docker_releases.ts";
 import { capture, eventually, must } from "./command.ts";
 import type { DockerInNamespace } from "./docker_in_namespace.ts";
 
-export const cacheDirectory = process.env.WHERRY_CACHE ?? join(homedir(), ".cache", "wherry");
 export const containerdPrograms = ["containerd", "containerd-shim-runc-v2"];
-const keyring = "/usr/share/keyrings/debian-archive-keyring.gpg";
 
-/** Resolves with a directory that has dockerd 26.1 and containerd 1.7. Rejects if the host is not Debian 12 or later. */
-export async function newerDocker(): Promise<string> {
-  const directory = join(cacheDirectory, "docker-trixie");
-  if (!existsSync(directory)) await download(directory);
-  for (const program of ["dockerd", "containerd"]) await must(join(directory, program), ["--version"]);
-  return directory;
-}
-
-async function download(directory: string): Promise<void> {
-  const sites = await must("apt-get", ["indextargets", "--no-release-info", "--format", "$(REPO_URI)"]);
-  const mirror = sites.split("\n").find((uri) => /\/debian\/?$/.test(uri) && !uri.includes("docker"));
-  if (mirror === undefined || !existsSync(keyring)) throw new Error("this host has no Debian package source");
-  mkdirSync(cacheDirectory, { recursive: true });
-  const scratch = mkdtempSync(`${directory}-`);
-  const at = (path: string) => join(scratch, path);
-  try {
-    for (const path of ["lists/partial", "cache/archives/partial", "bin"]) mkdirSync(at(path), { recursive: true });
-    writeFileSync(at("status"), "");
-    writeFileSync(at("list"), `deb [signed-by=${keyring}] ${mirror} trixie main\n`);
-    const settings = [
-      ...[`Dir::Etc::sourcelist=${at("list")}`, `Dir::Etc::sourceparts=${at("none")}`, `Dir::Cache=${at("cache")}`],
-      ...[`Dir::State::lists=${at("lists")}`, `Dir::State::status=${at("status")}`, "APT::Sandbox::User=root"],
-      "Acquire::Languages=none",
-    ].flatMap((setting) => ["-o", setting]);
-    for (const command of [["update"], ["download", "docker.io", "containerd"]])
-      await must("apt-get", ["-qq", ...settings, ...command], { cwd: scratch, timeoutMs: 180_000 });
-    for (const file of readdirSync(scratch).filter((name) => name.endsWith(".deb")))
-      await must("dpkg-deb", ["-x", at(file), at("root")], { timeoutMs: 180_000 });
-    renameSync(at("root/usr/sbin/dockerd"), at("bin/dockerd"));
-    for (const name of containerdPrograms) renameSync(at(`root/usr/bin/${name}`), at(`bin/${name}`));
-    if (!existsSync(directory)) renameSync(at("bin"), directory);
-  } finally {
-    rmSync(scratch, { recursive: true, force: true });
-  }
-}
+/** Resolves with a directory that has Debian 13's dockerd 26.1 and containerd 1.7. */
+export const newerDocker = async (): Promise<string> => debianDocker("trixie");
 
 /** Copies programs into the host's `bin`, as a package upgrade does. Without `from`, they are the installed ones. */
 export async function installPrograms(host: DockerInNamespace, names: readonly string[], from?: string): Promise<void> {

@@ -12,6 +12,7 @@ import type {
   MemoryDiagnostics,
 } from "../../host_inspector.ts";
 import { realDiskStats } from "../fs/disk_stats.ts";
+import { mountPoints } from "../fs/mounts.ts";
 import { parseRoutes } from "../net/route_table.ts";
 import { run } from "./run_tool.ts";
 
@@ -22,7 +23,7 @@ export const realHostInspector: HostInspector = {
     const docker = await inspectDocker(dockerHost);
     const root = "problem" in docker ? "/var/lib/docker" : docker.rootDir;
     const [disks, memory, clockSynchronised, settings, sockets, routes] = await Promise.all([
-      inspectDisk([dataDir, root]),
+      inspectDisk([dataDir, root, ...(await containerdRoots(root))]),
       inspectMemory(),
       synchronised(),
       text("/etc/docker/daemon.json"),
@@ -92,6 +93,15 @@ function inspectDocker(host: string): Promise<HostDiagnostics["docker"]> {
 }
 
 const dockerTimeoutMs = 5000;
+
+/** With the containerd image store, images are outside Docker's data root. The containers' mounts show where. */
+async function containerdRoots(dockerRoot: string): Promise<string[]> {
+  const mounts = await mountPoints().catch(() => []);
+  const roots = mounts
+    .filter(({ path }) => path.startsWith(`${dockerRoot}/rootfs/`))
+    .flatMap(({ options }) => /(?:^|,)upperdir=([^,]+)\/io\.containerd\.snapshotter\./.exec(options.join())?.[1] ?? []);
+  return roots.length > 0 ? [...new Set(roots)] : ["/var/lib/containerd"].filter(existsSync);
+}
 
 async function inspectDisk(paths: readonly string[]): Promise<DiskDiagnostics[]> {
   const found: DiskDiagnostics[] = [];

@@ -1,7 +1,7 @@
 import { Duplex, Readable } from "node:stream";
 import Docker from "dockerode";
 import type { Clock } from "../../../env/clock.ts";
-import type { RegistryCredentials } from "../../container/runtime.ts";
+import { type RegistryCredentials, RuntimeError } from "../../container/runtime.ts";
 import { statusOf } from "../errors.ts";
 import { Version } from "../responses.ts";
 
@@ -11,6 +11,8 @@ import { Version } from "../responses.ts";
  * images (the default of Engine 29), which gives each a digest.
  */
 const newestApiMinor = 54;
+/** Docker 20.10. */
+const oldestApiMinor = 41;
 const shortMs = 30_000;
 
 type Modem = Docker["modem"];
@@ -84,9 +86,16 @@ export class DockerConnection {
   async #negotiate(): Promise<Modem> {
     try {
       const answer = await this.#dial(this.#docker().modem, "GET", "/version", { timeoutMs: shortMs });
-      const { ApiVersion: offered, Arch } = Version.parse(answer);
+      const { Version: release, ApiVersion, MinAPIVersion, Arch } = Version.parse(answer);
+      const minorOf = (version: string) => Number(version.split(".")[1] ?? 0);
+      if (minorOf(ApiVersion) < oldestApiMinor)
+        throw new RuntimeError(
+          "Unavailable",
+          `Docker ${release} at ${this.#host} is too old: Wherry requires 20.10 or later. ` +
+            "Upgrade Docker (https://docs.docker.com/engine/install/); the node then becomes ready by itself",
+        );
       this.#architecture = Arch;
-      this.#minor = Math.min(Number(offered.split(".")[1] ?? 0), newestApiMinor);
+      this.#minor = Math.max(Math.min(minorOf(ApiVersion), newestApiMinor), minorOf(MinAPIVersion));
       return this.#docker(`v1.${this.#minor}`).modem;
     } catch (error) {
       this.#modem = undefined;

@@ -150,3 +150,21 @@ test("SELinux options are carried out, and refused by an Engine without it unles
   SecurityOptions = ["name=selinux"];
   expect(await create("level:s0:c1,c2")).toBe("made");
 });
+
+test("a Docker that is too old is rejected before any other request, and accepted after its upgrade", async () => {
+  offered = "1.40";
+  answer = () => [];
+  const docker = runtime();
+  await expect(docker.list()).rejects.toThrow(/is too old: Wherry requires 20\.10 or later\. Upgrade Docker/);
+  expect(asked).toEqual(["GET /version"]);
+  offered = "1.41";
+  expect(await docker.list()).toEqual({ sandboxes: [], containers: [] });
+});
+
+test("a layer whose directory is unknown is measured by Docker, and is never taken for empty", async () => {
+  let size: object = { SizeRw: 4096 };
+  answer = ({ url }) => ({ State: { Pid: 0 }, GraphDriver: { Data: null }, ...(url?.includes("size=") && size) });
+  expect(await runtime().writableLayer("c")).toEqual({ bytes: 4096 });
+  size = { SizeRw: -1 };
+  await expect(runtime().writableLayer("c")).rejects.toThrow("Docker does not report the size");
+});

@@ -4,7 +4,6 @@ import { readFile } from "node:fs/promises";
 import type { z } from "zod";
 import { type Clock, sleep } from "../../../env/clock.ts";
 import { describeError, type Log } from "../../../env/log.ts";
-import { nextBackoffMs } from "../../../lib/backoff.ts";
 import { containerNameOf, labels, sandboxName } from "../../container/names.ts";
 import {
   type ContainerConfig,
@@ -23,13 +22,14 @@ import {
   type RuntimeStream,
   type RuntimeVersion,
   type SandboxConfig,
+  type WritableLayer,
 } from "../../container/runtime.ts";
 import { capabilitiesMissing } from "../capabilities.ts";
 import { dockerError, statusOf } from "../errors.ts";
+import { imageStoreOf } from "../image_store.ts";
 import { containerBody, type DockerLimits, limitsBody, type SandboxNamespaces, sandboxBody } from "../requests.ts";
 import {
   Created,
-  DockerEvent,
   Info,
   Inspected,
   inspectedFrom,
@@ -42,19 +42,24 @@ import {
 import { runtimeHandlers } from "../runtime_handlers.ts";
 import { confines, seLinuxUnsupportedMessage } from "../selinux.ts";
 import { sharedShimOf, shimGroup, withShimGroup } from "../shim_groups.ts";
-import { jsonLines } from "../streams.ts";
 import { DockerConnection, slowRequestMs } from "./connection.ts";
+import { followEvents } from "./events.ts";
+import { HiddenContainers, markerDirectory } from "./hidden_containers.ts";
 import { hostDevices } from "./host_devices.ts";
 import { DockerAccounts } from "./image_accounts.ts";
 import { DockerImages } from "./images.ts";
 import { limitAllPods, limitPod, type PodsLimits, podCgroup, removePodCgroup } from "./pod_cgroups.ts";
 import { DockerProcesses } from "./processes.ts";
+import { DockerStorage } from "./storage.ts";
+import { StoreRecord } from "./store_record.ts";
 import { workingSetOf } from "./working_set.ts";
 
 export interface DockerOptions {
   /** "unix:///var/run/docker.sock" or "tcp://127.0.0.1:2375". */
   readonly dockerHost: string;
   readonly clusterUid: string;
+  /** The node's data directory. Without it, hidden containers and a switched image store are not detected. */
+  readonly dataDir?: string;
   /** The limits of all pods together, or undefined if nothing is reserved. If absent, the limits are left as they are. */
   readonly podsLimits?: () => Promise<PodsLimits | undefined>;
   readonly clock: Clock;
@@ -70,6 +75,10 @@ class DockerRuntime implements ContainerRuntime {
   readonly #processes: DockerProcesses;
   readonly #accounts: DockerAccounts;
   readonly #images: DockerImages;
+  readonly #storage: DockerStorage;
+  readonly #hidden: HiddenContainers | undefined;
+  readonly #store: StoreRecord | undefined;
+  #storeSwitch: string | undefined;
   #limits: DockerLimits | undefined;
   #driver: RuntimeVersion["cgroupDriver"] | undefined;
   /** Identifies the build of containerd, as Docker last reported it. */
@@ -86,10 +95,19 @@ class DockerRuntime implements ContainerRuntime {
   readonly #starting = new Set<string>();
 
   constructor(options: DockerOptions) {
-    const { dockerHost, clock } = options;
+    const { dockerHost, dataDir, clock, log } = options;
     this.#options = options;
     this.#connection = new DockerConnection(dockerHost, clock);
     this.#images = new DockerImages(this.#connection);
+    this.#storage = new DockerStorage({
+      connection: this.#connection,
+      clock,
+      log,
+      info: () => this.#info(),
+      sandboxPid: () => [...this.#inspected.values()].find((one) => isSandbox(one) && one.State.Pid > 0)?.State.Pid,
+    });
+    this.#hidden = dataDir === undefined ? undefined : new HiddenContainers(markerDirectory(dataDir), clock, log);
+    this.#store = dataDir === undefined ? undefined : new StoreRecord(dataDir, clock, log);
     const remove = (id: string) => this.removeContainer(id);
     this.#accounts = new DockerAccounts({ ...options, connection: this.#connection, remove });
     this.#processes = new DockerProcesses({
@@ -112,6 +130,7 @@ class DockerRuntime implements ContainerRuntime {
       kernelVersion: info.KernelVersion,
       liveRestore: info.LiveRestoreEnabled,
       ...(info.DockerRootDir === "" ? {} : { dataDir: info.DockerRootDir }),
+      ...(this.#storeSwitch === undefined ? {} : { storeSwitch: this.#storeSwitch }),
       cgroupDriver: this.#driver,
       handlers: runtimeHandlers(info),
     };
@@ -127,6 +146,7 @@ class DockerRuntime implements ContainerRuntime {
     try {
       const info = Info.parse(await this.#connection.request("GET", "/info", signal ? { signal } : {}));
       this.#containerd = info.ContainerdCommit?.ID ?? "";
+      this.#storeSwitch = await this.#store?.observe(imageStoreOf(info.DriverStatus));
       return info;
     } catch (error) {
       throw dockerError(`reach the Docker Engine at ${this.#options.dockerHost}`, error);
@@ -294,7 +314,8 @@ class DockerRuntime implements ContainerRuntime {
     } catch (error) {
       const status = statusOf(error);
       // 409: it does not run; 404: it is gone.
-      if (status !== 404 && status !== 409) throw dockerError(`kill the container ${id}`, error);
+      if (status === 404) await this.#hidden?.terminate([id]);
+      else if (status !== 409) throw dockerError(`kill the container ${id}`, error);
     }
   }
 
@@ -382,6 +403,7 @@ class DockerRuntime implements ContainerRuntime {
   async startContainer(containerId: string): Promise<void> {
     this.#unstarted.delete(containerId);
     this.#starting.add(containerId);
+    this.#hidden?.track(containerId);
     try {
       await this.#connection.request("POST", `/containers/${containerId}/start`, { timeoutMs: slowRequestMs });
     } catch (error) {
@@ -403,6 +425,7 @@ class DockerRuntime implements ContainerRuntime {
       });
     } catch (error) {
       if (statusOf(error) !== 404) throw dockerError(`stop the container ${containerId}`, error);
+      await this.#hidden?.terminate([containerId]);
     }
   }
 
@@ -413,10 +436,12 @@ class DockerRuntime implements ContainerRuntime {
         query: { force: true, v: true },
         timeoutMs: slowRequestMs,
       });
+      this.#hidden?.forget(containerId);
     } catch (error) {
       const status = statusOf(error);
       // 409: its removal is under way.
-      if (status !== 404 && status !== 409) throw dockerError(`remove the container ${containerId}`, error);
+      if (status === 404) await this.#hidden?.terminate([containerId]);
+      else if (status !== 409) throw dockerError(`remove the container ${containerId}`, error);
     }
     for (const state of ["created", "running", "exited"]) this.#inspected.delete(`${containerId} ${state}`);
   }
@@ -469,10 +494,19 @@ class DockerRuntime implements ContainerRuntime {
     return (await Promise.all(podUids.map((uid) => this.#summaries([`${labels.podUid}=${uid}`])))).flat();
   }
 
+  /** Read before a list begins, so that a container that is created meanwhile does not seem hidden. */
+  #expectedIds(podUids: readonly string[] | undefined): string[] {
+    if (podUids === undefined) return this.#hidden?.tracked() ?? [];
+    const known = [...this.#inspected.values()];
+    return known.filter(({ Config }) => podUids.includes(Config.Labels[labels.podUid] ?? "")).map(({ Id }) => Id);
+  }
+
   async list(
     podUids?: readonly string[],
   ): Promise<{ sandboxes: readonly ObservedSandbox[]; containers: readonly ObservedContainer[] }> {
+    const expected = this.#expectedIds(podUids);
     const summaries = await this.#summariesOf(podUids);
+    await this.#hidden?.reconcile(expected, summaries);
     const inspected = await Promise.all(
       summaries.map(async (summary) => {
         const { Id: id, State: state } = summary;
@@ -523,32 +557,17 @@ class DockerRuntime implements ContainerRuntime {
     return Promise.race([asked, late]);
   }
 
-  async *events(signal: AbortSignal): AsyncGenerator<RuntimeEvent> {
-    const { clock, log, clusterUid } = this.#options;
-    const types: Readonly<Record<string, RuntimeEvent["type"]>> = { start: "started", die: "died", destroy: "removed" };
-    let delayMs = 100;
-    while (!signal.aborted) {
-      try {
-        const filters = { type: ["container"], label: [`${labels.cluster}=${clusterUid}`] };
-        const stream = await this.#connection.stream("GET", "/events", { query: { filters }, signal });
-        // Events may have been missed, so make the consumer list again.
-        yield { type: "other", podUid: "" };
-        delayMs = 100;
-        for await (const value of jsonLines(stream)) {
-          const event = DockerEvent.parse(value);
-          const type = types[event.Action ?? event.status ?? ""];
-          // The kubelet needs no `exec` or `oom` events: `die` follows an `oom`.
-          if (type !== undefined) {
-            const { ID: containerId, Attributes } = event.Actor ?? {};
-            yield { type, podUid: Attributes?.[labels.podUid] ?? "", ...(containerId ? { containerId } : {}) };
-          }
-        }
-      } catch (error) {
-        if (!signal.aborted) log.debug("Docker's event stream was interrupted", { error: describeError(error) });
-      }
-      await sleep(clock, delayMs, signal);
-      delayMs = nextBackoffMs(delayMs, 5000);
-    }
+  events(signal: AbortSignal): AsyncIterable<RuntimeEvent> {
+    const connected = () => this.#storage.invalidate();
+    return followEvents({ ...this.#options, connection: this.#connection, connected }, signal);
+  }
+
+  imageDirectory(): Promise<string | undefined> {
+    return this.#storage.imageDirectory();
+  }
+
+  writableLayer(containerId: string): Promise<WritableLayer> {
+    return this.#storage.writableLayer(containerId);
   }
 
   imageStatus(image: string): Promise<ObservedImage | undefined> {
@@ -564,7 +583,10 @@ class DockerRuntime implements ContainerRuntime {
   }
 
   pullImage(image: string, signal?: AbortSignal, login?: RegistryCredentials): Promise<void> {
-    return this.#images.pull(image, signal, login);
+    return this.#images.pull(image, signal, login).catch((error: unknown) => {
+      if (this.#storeSwitch === undefined || !(error instanceof RuntimeError)) throw error;
+      throw new RuntimeError(error.code, `${error.message}. ${this.#storeSwitch}`);
+    });
   }
 
   saveImage(tag: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array>> {

@@ -1,0 +1,47 @@
+/** Follows Docker's events about this cluster's containers, and reconnects if the stream is interrupted. */
+import { type Clock, sleep } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import { nextBackoffMs } from "../../../lib/backoff.ts";
+import { labels } from "../../container/names.ts";
+import type { RuntimeEvent } from "../../container/runtime.ts";
+import { DockerEvent } from "../responses.ts";
+import { jsonLines } from "../streams.ts";
+import type { DockerConnection } from "./connection.ts";
+
+export interface EventOptions {
+  readonly connection: DockerConnection;
+  readonly clusterUid: string;
+  readonly clock: Clock;
+  readonly log: Log;
+  /** Called for each new stream. Docker may have restarted since the last one. */
+  connected(): void;
+}
+
+export async function* followEvents(options: EventOptions, signal: AbortSignal): AsyncGenerator<RuntimeEvent> {
+  const { connection, clock, log, clusterUid, connected } = options;
+  const types: Readonly<Record<string, RuntimeEvent["type"]>> = { start: "started", die: "died", destroy: "removed" };
+  let delayMs = 100;
+  while (!signal.aborted) {
+    try {
+      const filters = { type: ["container"], label: [`${labels.cluster}=${clusterUid}`] };
+      const stream = await connection.stream("GET", "/events", { query: { filters }, signal });
+      connected();
+      // Events may have been missed, so make the consumer list again.
+      yield { type: "other", podUid: "" };
+      delayMs = 100;
+      for await (const value of jsonLines(stream)) {
+        const event = DockerEvent.parse(value);
+        const type = types[event.Action ?? event.status ?? ""];
+        // The kubelet needs no `exec` or `oom` events: `die` follows an `oom`.
+        if (type !== undefined) {
+          const { ID: containerId, Attributes } = event.Actor ?? {};
+          yield { type, podUid: Attributes?.[labels.podUid] ?? "", ...(containerId ? { containerId } : {}) };
+        }
+      }
+    } catch (error) {
+      if (!signal.aborted) log.debug("Docker's event stream was interrupted", { error: describeError(error) });
+    }
+    await sleep(clock, delayMs, signal);
+    delayMs = nextBackoffMs(delayMs, 5000);
+  }
+}

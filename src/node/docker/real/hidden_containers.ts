@@ -1,0 +1,143 @@
+/**
+ * Terminates containers that Docker no longer knows. With live-restore, Docker leaves its containers running when it is
+ * restarted with another image store or data root, and then neither lists nor stops them. A replacement would be a
+ * second writer on the pod's volumes.
+ *
+ * Each container has an empty marker file from before its start until Docker confirms its removal. The markers are in
+ * /run, because they are valid only for this boot, must be writable on a full disk, and must not be copied with the
+ * data directory.
+ */
+import { createHash } from "node:crypto";
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { readdir, readFile } from "node:fs/promises";
+import { join, resolve } from "node:path";
+import { type Clock, sleep } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import { RuntimeError } from "../../container/runtime.ts";
+import type { Summary } from "../responses.ts";
+
+const containerId = /^[0-9a-f]{64}$/;
+const graceMs = 10_000;
+const killMs = 10_000;
+const pollMs = 100;
+
+export function markerDirectory(dataDir: string): string {
+  return `/run/wherry-containers-${createHash("sha256").update(resolve(dataDir)).digest("hex").slice(0, 16)}`;
+}
+
+interface ContainerProcess {
+  readonly pid: number;
+  readonly parent: number;
+}
+
+/** A container's cgroup is named after its ID, with either cgroup version and driver. Zombies are omitted. */
+async function processesOf(ids: readonly string[]): Promise<ContainerProcess[]> {
+  const read = (pid: string, file: string) => readFile(`/proc/${pid}/${file}`, "utf8").catch(() => "");
+  const found: ContainerProcess[] = [];
+  for (const pid of (await readdir("/proc")).filter((name) => /^\d+$/.test(name))) {
+    const cgroups = await read(pid, "cgroup");
+    if (!ids.some((id) => cgroups.includes(id))) continue;
+    const status = await read(pid, "status");
+    if (/^State:\s+[^ZX\s]/m.test(status))
+      found.push({ pid: Number(pid), parent: Number(/^PPid:\s+(\d+)/m.exec(status)?.[1]) });
+  }
+  return found;
+}
+
+function signalAll(processes: readonly ContainerProcess[], signal: NodeJS.Signals): void {
+  for (const { pid } of processes) {
+    try {
+      process.kill(pid, signal);
+    } catch {
+      // The process has exited, or the next scan finds it again.
+    }
+  }
+}
+
+export class HiddenContainers {
+  readonly #directory: string;
+  readonly #clock: Clock;
+  readonly #log: Log;
+  readonly #ids: Set<string>;
+
+  constructor(directory: string, clock: Clock, log: Log) {
+    this.#directory = directory;
+    this.#clock = clock;
+    this.#log = log;
+    this.#ids = new Set(this.#readMarkers());
+  }
+
+  #readMarkers(): string[] {
+    try {
+      return readdirSync(this.#directory).filter((name) => containerId.test(name));
+    } catch {
+      return [];
+    }
+  }
+
+  /** The containers that may have processes. */
+  tracked(): string[] {
+    return [...this.#ids];
+  }
+
+  track(id: string): void {
+    if (this.#ids.has(id) || !containerId.test(id)) return;
+    this.#ids.add(id);
+    try {
+      mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
+      writeFileSync(join(this.#directory, id), "");
+    } catch (error) {
+      this.#log.warn("cannot record a container's ID", { directory: this.#directory, error: describeError(error) });
+    }
+  }
+
+  /** Call only if the container is known to have no processes. */
+  forget(id: string): void {
+    if (this.#ids.delete(id)) rmSync(join(this.#directory, id), { force: true });
+  }
+
+  /** Terminates the expected containers that a list lacks, and tracks those that an earlier release started. */
+  async reconcile(expected: readonly string[], listed: readonly Summary[]): Promise<void> {
+    const ids = new Set(listed.map(({ Id }) => Id));
+    await this.terminate(expected.filter((id) => !ids.has(id)));
+    for (const { Id, State } of listed) if (State === "running" || State === "paused") this.track(Id);
+  }
+
+  /** Resolves when none of these containers, which Docker does not know, has a process left. */
+  async terminate(unknown: readonly string[]): Promise<void> {
+    const ids = unknown.filter((id) => this.#ids.has(id));
+    if (ids.length === 0) return;
+    const running = await processesOf(ids);
+    if (running.length > 0) {
+      this.#log.warn("stopping containers that Docker no longer lists, because its image store or data root changed", {
+        processes: running.length,
+      });
+      // As with `docker stop`, only each container's first process gets SIGTERM.
+      const pids = new Set(running.map(({ pid }) => pid));
+      signalAll(
+        running.filter(({ parent }) => !pids.has(parent)),
+        "SIGTERM",
+      );
+      await this.#waitForExit(ids, graceMs);
+      const left = await this.#waitForExit(ids, killMs, "SIGKILL");
+      if (left.length > 0)
+        throw new RuntimeError(
+          "Unavailable",
+          `Cannot stop the processes ${left.map(({ pid }) => pid).join(", ")} of containers that Docker no longer ` +
+            "lists. Their pods are not started again, because both would write to the same volumes. Reboot this host",
+        );
+    }
+    for (const id of ids) this.forget(id);
+  }
+
+  /** Resolves with the processes that are left. */
+  async #waitForExit(ids: readonly string[], timeoutMs: number, signal?: NodeJS.Signals): Promise<ContainerProcess[]> {
+    const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
+    for (;;) {
+      const left = await processesOf(ids);
+      if (left.length === 0 || this.#clock.monotonicMs() >= deadlineMs) return left;
+      if (signal !== undefined) signalAll(left, signal);
+      await sleep(this.#clock, pollMs);
+    }
+  }
+}

@@ -1,0 +1,120 @@
+/** Finds the file system of Docker's images and the containers' writable layers, with either image store. */
+import { access, readFile } from "node:fs/promises";
+import { z } from "zod";
+import type { Clock } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import { openChannel } from "../../../protocols/grpc/channel.ts";
+import { message, repeated, string } from "../../../protocols/protobuf/schema.ts";
+import { RuntimeError, type WritableLayer } from "../../container/runtime.ts";
+import { callPlugin } from "../../csi/plugin_call.ts";
+import { dockerError } from "../errors.ts";
+import { imageStoreOf, upperDirectoryOf } from "../image_store.ts";
+import type { Info } from "../responses.ts";
+import { type DockerConnection, slowRequestMs } from "./connection.ts";
+
+const Layer = z.object({
+  State: z.object({ Pid: z.number() }),
+  GraphDriver: z.object({ Data: z.object({ UpperDir: z.string().optional() }).nullish() }).nullish(),
+});
+const Sized = z.object({ SizeRw: z.number().nonnegative() });
+
+const Exports = repeated(5, message("Entry", { key: string(1), value: string(2) }));
+const listPlugins = {
+  path: "/containerd.services.introspection.v1.Introspection/Plugins",
+  request: message("PluginsRequest", {}),
+  answer: message("PluginsResponse", {
+    plugins: repeated(1, message("Plugin", { type: string(1), id: string(2), exports: Exports })),
+  }),
+} as const;
+const containerdTimeoutMs = 5000;
+
+/** Docker's directories are not visible if Wherry runs in a container, or if Docker is on another host. */
+async function ifVisible(path: string | undefined): Promise<string | undefined> {
+  if (!path) return undefined;
+  return access(path).then(
+    () => path,
+    () => undefined,
+  );
+}
+
+export interface DockerStorageOptions {
+  readonly connection: DockerConnection;
+  readonly clock: Clock;
+  readonly log: Log;
+  info(): Promise<z.infer<typeof Info>>;
+  /** The PID of any running sandbox. */
+  sandboxPid(): number | undefined;
+}
+
+export class DockerStorage {
+  readonly #options: DockerStorageOptions;
+  /** Undefined until Docker was asked; `path` is undefined if the directory is unknown or not visible. */
+  #images: { readonly path: string | undefined } | undefined;
+
+  constructor(options: DockerStorageOptions) {
+    this.#options = options;
+  }
+
+  /** Docker may have restarted with other settings. */
+  invalidate(): void {
+    this.#images = undefined;
+  }
+
+  async imageDirectory(): Promise<string | undefined> {
+    const images = this.#images ?? { path: await this.#findImageDirectory() };
+    this.#images = images;
+    if (images.path !== undefined) return images.path;
+    // An overlay reports the statistics of the file system that holds its upper directory.
+    const pid = this.#options.sandboxPid();
+    return pid === undefined ? undefined : ifVisible(`/proc/${pid}/root/`);
+  }
+
+  async #findImageDirectory(): Promise<string | undefined> {
+    const { DriverStatus, DockerRootDir, Driver, Containerd } = await this.#options.info();
+    if (imageStoreOf(DriverStatus) === "classic") return ifVisible(DockerRootDir);
+    const socket = await ifVisible(Containerd?.Address);
+    return socket === undefined ? undefined : ifVisible(await this.#snapshotterRoot(socket, Driver));
+  }
+
+  /** Docker does not report containerd's root, which is outside Docker's own with the usual packages. */
+  async #snapshotterRoot(socket: string, snapshotter: string): Promise<string | undefined> {
+    const { clock, log } = this.#options;
+    const limits = { maxAnswerBytes: 4 << 20, keepAliveMs: 600_000, keepAliveTimeoutMs: 600_000 };
+    const channel = openChannel({ endpoints: [`unix://${socket}`], ...limits, clock, log });
+    try {
+      const { plugins } = await callPlugin(channel, listPlugins, {}, containerdTimeoutMs);
+      const plugin = plugins.find(({ type, id }) => type === "io.containerd.snapshotter.v1" && id === snapshotter);
+      return plugin?.exports.find(({ key }) => key === "root")?.value;
+    } catch (error) {
+      throw new RuntimeError("Unavailable", `Cannot query containerd at ${socket}: ${describeError(error)}`);
+    } finally {
+      await channel.close();
+    }
+  }
+
+  async writableLayer(containerId: string): Promise<WritableLayer> {
+    const { connection } = this.#options;
+    const path = `/containers/${containerId}/json`;
+    try {
+      const { State, GraphDriver } = Layer.parse(await connection.request("GET", path));
+      const directory = await ifVisible(
+        GraphDriver?.Data?.UpperDir ?? (await this.#upperDirectory(containerId, State.Pid)),
+      );
+      if (directory !== undefined) return { directory };
+      // Docker can measure the layer with any storage driver, but at its own priority and for one container at a time.
+      const sized = await connection.request("GET", path, { query: { size: true }, timeoutMs: slowRequestMs });
+      const size = Sized.safeParse(sized);
+      if (size.success) return { bytes: size.data.SizeRw };
+      throw new RuntimeError("Unknown", `Docker does not report the size of the container ${containerId}`);
+    } catch (error) {
+      throw dockerError(`measure the writable layer of the container ${containerId}`, error);
+    }
+  }
+
+  async #upperDirectory(containerId: string, pid: number): Promise<string | undefined> {
+    const read = (file: string) => readFile(`/proc/${pid}/${file}`, "utf8").catch(() => "");
+    const [mountinfo, cgroups] = await Promise.all([read("mountinfo"), read("cgroup")]);
+    // The PID may have been reused.
+    return cgroups.includes(containerId) ? upperDirectoryOf(mountinfo) : undefined;
+  }
+}

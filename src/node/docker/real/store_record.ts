@@ -1,0 +1,56 @@
+/** Remembers Docker's image store in DATA-DIR/docker-store.json, to explain why images are missing after a switch. */
+import { readFile, rename, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { z } from "zod";
+import type { Clock } from "../../../env/clock.ts";
+import { describeError, type Log } from "../../../env/log.ts";
+import { type ImageStore, storeSwitchMessage } from "../image_store.ts";
+
+const Store = z.enum(["classic", "containerd"]);
+const Stored = z.object({ store: Store, switched: z.object({ from: Store, atMs: z.number() }).optional() });
+type Stored = z.infer<typeof Stored>;
+
+/** How long a switch is offered as the explanation of a missing image. */
+const relevantMs = 7 * 24 * 3_600_000;
+
+export class StoreRecord {
+  readonly #path: string;
+  readonly #clock: Clock;
+  readonly #log: Log;
+  #stored: Promise<Stored | undefined> | undefined;
+
+  constructor(dataDir: string, clock: Clock, log: Log) {
+    this.#path = join(dataDir, "docker-store.json");
+    this.#clock = clock;
+    this.#log = log;
+  }
+
+  /** Records the current store, and resolves with the message about a recent switch. Never rejects. */
+  async observe(store: ImageStore): Promise<string | undefined> {
+    const updated = (this.#stored ?? this.#read()).then((before) => this.#update(before, store));
+    this.#stored = updated;
+    const { switched } = await updated;
+    if (switched === undefined || this.#clock.now() - switched.atMs > relevantMs) return undefined;
+    return storeSwitchMessage({ from: switched.from, to: store });
+  }
+
+  #read(): Promise<Stored | undefined> {
+    return readFile(this.#path, "utf8")
+      .then((text) => Stored.parse(JSON.parse(text)))
+      .catch(() => undefined);
+  }
+
+  async #update(before: Stored | undefined, store: ImageStore): Promise<Stored> {
+    if (before?.store === store) return before;
+    const stored = { store, ...(before && { switched: { from: before.store, atMs: this.#clock.now() } }) };
+    if (before)
+      this.#log.warn("the image store has changed", { why: storeSwitchMessage({ from: before.store, to: store }) });
+    try {
+      await writeFile(`${this.#path}.tmp`, JSON.stringify(stored));
+      await rename(`${this.#path}.tmp`, this.#path);
+    } catch (error) {
+      this.#log.warn("cannot record Docker's image store", { path: this.#path, error: describeError(error) });
+    }
+    return stored;
+  }
+}
