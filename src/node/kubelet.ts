@@ -26,7 +26,6 @@ import type { PluginLink } from "./csi/plugin_link.ts";
 import { NodeDevices } from "./devices/node_devices.ts";
 import { Eviction, type EvictionOptions } from "./eviction/eviction.ts";
 import { ImageGc } from "./eviction/image_gc.ts";
-import { PulledImages } from "./eviction/pulled_images.ts";
 import { GracefulShutdown } from "./graceful_shutdown.ts";
 import type { Dialer, HostInfo, PodFiles, ShutdownInhibitor } from "./host.ts";
 import { ImageExchange } from "./images/exchange.ts";
@@ -100,6 +99,8 @@ export interface KubeletOptions {
   readonly policies?: PolicyGate;
   /** Absent: there are no other nodes to ask. */
   readonly imagePeers?: ImagePeers;
+  /** Shared with backups. */
+  readonly imageOrigins?: ImageOrigins;
   /** Sees all nodes, which a node itself may not: for the routes to their pods. */
   readonly networkClient: Client;
   readonly nodeName: string;
@@ -249,14 +250,13 @@ class NodeKubelet implements Kubelet {
       isEnding: () => this.#shutdown.problem !== undefined,
       pods: () => this.#ownPods(),
     };
-    const ownImages = new PulledImages(options.files, `${options.dataDir}/pulled-images.json`);
+    const origins = options.imageOrigins ?? new ImageOrigins(options.files, options.dataDir, runtime);
     this.images = new ImageExchange({
       runtime,
       clock,
       architecture: options.hostInfo.architecture,
-      origins: new ImageOrigins(options.files, `${options.dataDir}/public-images.json`),
+      origins,
       peers: options.imagePeers ?? noImagePeers,
-      brought: (id) => ownImages.add(id),
     });
     const storage = new MeteredStorage(clock, client, nodeName, [
       localStorage(options.files),
@@ -272,7 +272,7 @@ class NodeKubelet implements Kubelet {
       podNetwork: options.podNetwork,
       observed: this.#observed,
       addresses: new IpAllocator(options.podCidr, () => this.#observed.addresses()),
-      puller: new ImagePuller(ownImages.follow(runtime), clock, this.images),
+      puller: new ImagePuller(runtime, clock, this.images, origins),
       files: options.files,
       pki: options.pki,
       storage,
@@ -327,7 +327,7 @@ class NodeKubelet implements Kubelet {
       podDisks: this.#stats.podDisks,
       observed: this.#observed,
       runtime,
-      images: new ImageGc({ runtime, own: ownImages, settings: eviction.images, clock, log }),
+      images: new ImageGc({ runtime, origins, settings: eviction.images, clock, log }),
       meters,
       pods,
       finish: (uid, verdict) => this.#workers.get(uid)?.finish(verdict),
@@ -360,6 +360,7 @@ class NodeKubelet implements Kubelet {
       localUid: (uid) => this.#static.localUid(uid),
       stats: this.#stats,
       runtime,
+      origins,
       observed: this.#observed,
       dialer: options.dialer,
       attachGate: this.#context.attachGate,

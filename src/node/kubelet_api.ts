@@ -4,20 +4,22 @@ import { type Pod, podKind } from "../kinds/core/pod.ts";
 import type { Observed } from "../kinds/kind.ts";
 import { type ConfigzSources, configz } from "./configz.ts";
 import type { ContainerRuntime } from "./container/runtime.ts";
-import { imageNameProblem } from "./images/reference.ts";
+import { handleImagesRequest } from "./images/images_route.ts";
+import type { ImageOrigins } from "./images/origins.ts";
 import type { KubeletStats } from "./metrics/kubelet_stats.ts";
 
 export interface KubeletApiSources {
   pods(): readonly Observed<Pod>[];
   readonly stats: KubeletStats;
   readonly runtime: Pick<ContainerRuntime, "imageStatus" | "listImages" | "version">;
+  readonly origins: ImageOrigins;
   readonly config: ConfigzSources;
 }
 
 export async function handleKubeletRequest(
   method: string,
   pathAndQuery: string,
-  { pods, stats, runtime, config }: KubeletApiSources,
+  { pods, stats, runtime, origins, config }: KubeletApiSources,
 ): Promise<Response> {
   const url = new URL(pathAndQuery, "http://kubelet");
   const { pathname } = url;
@@ -30,16 +32,7 @@ export async function handleKubeletRequest(
     const { apiVersion } = podKind;
     return Response.json({ kind: "PodList", apiVersion, metadata: {}, items: pods() });
   }
-  const name = url.searchParams.get("name");
-  if (pathname === "/wherry/v1/images" && read && name !== null) {
-    const image = imageNameProblem(name) === undefined ? await runtime.imageStatus(name) : undefined;
-    if (image === undefined) return Response.json([]);
-    const { tags, sizeBytes, id, digests = [] } = image;
-    return Response.json([{ names: tags, sizeBytes, id, digests }]);
-  }
-  // As in the Node's status, but all of them, and as they are now.
-  if (pathname === "/wherry/v1/images" && read)
-    return Response.json((await runtime.listImages()).map(({ tags, sizeBytes }) => ({ names: tags, sizeBytes })));
+  if (pathname === "/wherry/v1/images") return handleImagesRequest(method, url.searchParams, runtime, origins);
   const answer = read ? await stats.answer(url) : undefined;
   if (answer !== undefined) return answer;
   return new Response("404 page not found\n", { status: 404, headers: { "content-type": "text/plain" } });

@@ -125,6 +125,7 @@ export const routes: readonly Route[] = [
   ]),
   ...group("kubelet", "Wherry", [
     ["GET /wherry/v1/images", "servers", nodeProxy, "Lists the node's images"],
+    ["POST /wherry/v1/images", "servers", "`create` on `nodes/proxy`", "Records that the CLI has pulled an image on the node"],
     ["GET /wherry/v1/usage", "servers", nodeProxy, "Returns the usage of the node and its pods"],
     ["GET /wherry/v1/usage-history", "servers", nodeProxy, "Returns their recent usage"],
     ["GET /wherry/v1/usage-course", "servers", nodeProxy, "Returns their usage over 24 hours"],

@@ -170,7 +170,7 @@ test("prune removes what a registry gives again and nothing names, and leaves wh
 });
 
 test("uninstall takes the lists of what was pulled along", async () => {
-  expect(await first.run("ls data")).toContain("public-images.json\npulled-images.json\n");
+  expect(await first.run("ls data")).toContain("pulled-images.json\n");
   await first.machine.stopNode("SIGTERM");
   await first.run("wherry uninstall --yes --data-dir data; test ! -e data");
 });

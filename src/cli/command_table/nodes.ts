@@ -48,6 +48,11 @@ export const nodesCommands: readonly CommandEntry[] = [
         load: () => import("../commands/images/import.ts"),
       },
       { name: "prune", summary: "Remove unused images", load: () => import("../commands/images/prune.ts") },
+      {
+        name: "endpoint",
+        summary: "Print the Docker endpoint of the node on this host",
+        load: () => import("../commands/images/endpoint.ts"),
+      },
     ],
   },
   {

@@ -1,5 +1,4 @@
 /** `wherry apply -f` of a Compose file: the deploy of `compose up`, with kubectl's flags and output. */
-import { readList } from "../../client/rest/object.ts";
 import { applyBundle } from "../../deploy/apply.ts";
 import type { DeployEvent } from "../../deploy/context.ts";
 import { keyOf, type Manifest, podSpecOf, refOf } from "../../deploy/manifest.ts";
@@ -7,12 +6,11 @@ import type { Applied } from "../../deploy/objects.ts";
 import { type Preview, preview } from "../../deploy/preview.ts";
 import { isWorkload } from "../../deploy/record/workloads.ts";
 import { namespaceKind } from "../../kinds/core/namespace.ts";
-import { podKind } from "../../kinds/core/pod.ts";
 import type { Cli } from "../cli.ts";
 import { deployContext } from "../deploy_context.ts";
 import type { PushResult } from "../images/push_image.ts";
 import { buildImages } from "./build.ts";
-import { listContainers } from "./containers.ts";
+import { listContainers, specOf } from "./containers.ts";
 import { checkHost, type Deployment, selection } from "./deployment.ts";
 import { checkPreview, explainingRejection, reportConfirmed, unconfirmed } from "./hazards.ts";
 import { releaseHeldPorts } from "./held_ports.ts";
@@ -72,9 +70,12 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
         );
     // If one service gets the image that was pulled under its tag, all do, as with `up`.
     const startsPods = result.changes.some(({ object, action }) => isWorkload(object) && action !== "unchanged");
-    const hosts = startsPods && (await cli.env.runningNode()) !== undefined ? await reachableHosts(cli) : [];
+    const checksAll = startsPods && (await cli.env.runningNode()) !== undefined;
+    // If the build ran in a node's own Docker, only the containers still record the previous image.
+    const hosts = checksAll || built.size > 0 ? await reachableHosts(cli) : [];
     const containers = hosts.length === 0 ? [] : await listContainers(cli, target);
-    for (const { container } of await outdatedContainers(hosts, containers)) outdated.add(workloadOf(container));
+    const checked = containers.filter((container) => checksAll || built.has(specOf(container)?.image ?? ""));
+    for (const { container } of await outdatedContainers(hosts, checked)) outdated.add(workloadOf(container));
     await releaseHeldPorts(cli, bundle.manifests.filter(only));
   };
   const written = new Map<string, Applied>();
@@ -89,7 +90,7 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
     const applied = written.get(keyOf(event.object));
     return applied && event.action !== "deleted" ? options.show({ ...applied, word: event.action }) : undefined;
   };
-  const mustRecreate = (manifest: Manifest) => outdated.has(manifest.name) || isRebuilt(cli, built, manifest);
+  const mustRecreate = (manifest: Manifest) => outdated.has(manifest.name) || isRebuilt(built, manifest);
   const result = await explainingRejection(
     applyBundle({ ...context, report }, bundle, { only, allow, onPreviewed, write, mustRecreate }),
     2,
@@ -106,34 +107,9 @@ export async function applyProject(cli: Cli, deployment: Deployment, options: Pr
 }
 
 /** Whether the workload's pods must be re-created, because one of their images was built again. */
-async function isRebuilt(cli: Cli, built: ReadonlyMap<string, PushResult>, manifest: Manifest): Promise<boolean> {
+function isRebuilt(built: ReadonlyMap<string, PushResult>, manifest: Manifest): boolean {
   const { containers = [], initContainers = [] } = podSpecOf(manifest.object) ?? {};
-  for (const { name, image = "" } of [...initContainers, ...containers]) {
-    const result = built.get(image);
-    if (result !== undefined && (result.isNew || (await hasOtherImage(cli, manifest, name, result.id)))) return true;
-  }
-  return false;
-}
-
-/**
- * Whether a pod runs another image than `id`. If the build ran in a node's own Docker, only the pods still record the
- * previous image.
- */
-async function hasOtherImage(
-  cli: Cli,
-  { namespace, object }: Manifest,
-  container: string,
-  id: string,
-): Promise<boolean> {
-  const { api } = await cli.session();
-  const labelSelector = Object.entries(object.metadata?.labels ?? {})
-    .map((pair) => pair.join("="))
-    .join(",");
-  const pods = await readList(api, podKind, namespace, { labelSelector });
-  return pods
-    .filter(({ metadata }) => metadata.deletionTimestamp === undefined)
-    .flatMap(({ status }) => [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])])
-    .some(({ name, imageID }) => name === container && imageID && !imageID.endsWith(id));
+  return [...initContainers, ...containers].some(({ image = "" }) => built.get(image)?.isNew);
 }
 
 /** As kubectl does, `apply` creates no namespace that the files do not define. */

@@ -19,7 +19,10 @@ export async function buildImages(cli: Cli, builds: Composed["builds"]): Promise
       ...Object.entries(args).flatMap(([name, value]) => ["--build-arg", value === null ? name : `${name}=${value}`]),
       context,
     ];
-    const code = await cli.env.machine.run(words.map(shellQuote).join(" "));
+    // An attestation differs in each build, and would give an unchanged image a new ID in the containerd store.
+    const isConfigured = cli.env.environment.BUILDX_NO_DEFAULT_ATTESTATIONS !== undefined;
+    const prefix = isConfigured ? "" : "BUILDX_NO_DEFAULT_ATTESTATIONS=1 ";
+    const code = await cli.env.machine.run(prefix + words.map(shellQuote).join(" "));
     if (code !== 0) throw new Error(`cannot build ${image}: docker build exited with code ${code}`);
     built.set(image, await pushImage(cli, image, engines));
   }

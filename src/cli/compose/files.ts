@@ -2,6 +2,7 @@ import { readList } from "../../client/rest/object.ts";
 import type { LocalDirectories, LocalFile } from "../../compose/context.ts";
 import type { ProjectFiles } from "../../compose/project.ts";
 import { DiskError } from "../../env/disk.ts";
+import { findLocalNode } from "../../installation/local_node.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
 import type { Cli } from "../cli.ts";
 import { UsageError } from "../errors.ts";
@@ -66,7 +67,10 @@ export async function localNodeName(cli: Cli): Promise<string | undefined> {
   const same = nodes.filter(({ status }) => status.nodeInfo?.bootID === bootId);
   const names = (same.length > 0 ? same : nodes).map(({ metadata }) => metadata.name);
   if (names.length === 1) return names[0];
-  const { hostName } = await machine.inspect({ dataDir, dockerHost: "unix:///var/run/docker.sock" });
+  const { dockerHost, settings } = await findLocalNode(cli.env, { dataDir });
+  const configured = settings["node-name"];
+  if (configured !== undefined) return configured;
+  const { hostName } = await machine.inspect({ dataDir, dockerHost });
   const nearest = hostName.toLowerCase().replaceAll("_", "-");
   if (names.length === 0 || names.includes(nearest)) return nearest;
   throw new UsageError(

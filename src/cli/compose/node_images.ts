@@ -1,46 +1,27 @@
 /** The images in the nodes' Docker daemons: pulling them, and noticing that a tag has moved. */
-import { z } from "zod";
 import type { RunningCommand } from "../../env/command_runner.ts";
 import { describeError } from "../../env/log.ts";
 import type { Cli } from "../cli.ts";
-import { type DockerHost, localDockerHost, nodeDockerHosts } from "../images/docker_hosts.ts";
+import { type DockerHost, inspectImage, localDockerHost, nodeDockerHosts } from "../images/docker_hosts.ts";
+import { recordPull } from "../images/node_api.ts";
+import { haveSameContent } from "../images/push_image.ts";
 import { readOutput } from "../ssh.ts";
 import { type Container, specOf } from "./containers.ts";
 import { localNodeName } from "./files.ts";
 import { reportStep } from "./lifecycle.ts";
 
-const Images = z.array(
-  z.object({
-    Id: z.string(),
-    RepoDigests: z.array(z.string()).nullish(),
-    Size: z.number().optional(),
-    Created: z.string().optional(),
-    Os: z.string().optional(),
-    Architecture: z.string().optional(),
-  }),
-);
-type Image = z.infer<typeof Images>[number];
-
 /** Rejects if Docker does not respond in time. */
-export function dockerOutput(cli: Cli, running: RunningCommand, doing: string, timeoutMs = 120_000): Promise<string> {
+export function dockerOutput(cli: Cli, running: RunningCommand, doing: string, timeoutMs?: number): Promise<string> {
+  return withTimeout(cli, readOutput(running, doing), doing, timeoutMs);
+}
+
+function withTimeout<T>(cli: Cli, result: Promise<T>, doing: string, timeoutMs = 120_000): Promise<T> {
   return new Promise((resolve, reject) => {
     const timer = cli.env.clock.schedule(timeoutMs, () =>
       reject(new Error(`cannot ${doing}: Docker did not respond within ${timeoutMs / 1000} s`)),
     );
-    readOutput(running, doing)
-      .then(resolve, reject)
-      .finally(() => timer.cancel());
+    result.then(resolve, reject).finally(() => timer.cancel());
   });
-}
-
-export async function inspectImage(host: DockerHost, image: string): Promise<Image | undefined> {
-  try {
-    const text = await readOutput(host.docker(["image", "inspect", "--", image]), `inspect ${image} on ${host.name}`);
-    return Images.parse(JSON.parse(text))[0];
-  } catch (error) {
-    if (/no such image|invalid reference/i.test(describeError(error))) return undefined;
-    throw error;
-  }
 }
 
 /**
@@ -50,7 +31,10 @@ export async function inspectImage(host: DockerHost, image: string): Promise<Ima
 export async function reachableHosts(cli: Cli): Promise<DockerHost[]> {
   try {
     const node = await localNodeName(cli);
-    const hosts = node === undefined ? await nodeDockerHosts(cli) : [localDockerHost(cli, node)];
+    const hosts =
+      node === undefined
+        ? await withTimeout(cli, nodeDockerHosts(cli), "reach the nodes")
+        : [await localDockerHost(cli, node)];
     for (const { docker } of hosts) await dockerOutput(cli, docker(["version"]), "reach Docker");
     return hosts;
   } catch {
@@ -58,18 +42,36 @@ export async function reachableHosts(cli: Cli): Promise<DockerHost[]> {
   }
 }
 
-/** The containers whose image name now refers to another image than the one that they run. */
+/** Docker's ID of the container's image. For a pulled image, the pod's status has the registry's digest instead. */
+export async function localImageId(host: DockerHost, { id, imageId }: Container): Promise<string | undefined> {
+  if (!imageId.includes("@")) return imageId;
+  const inspection = host.docker(["container", "inspect", "--format", "{{.Image}}", "--", id]);
+  const text = await readOutput(inspection, "find the container").catch(() => "");
+  return text.trim() || (await inspectImage(host, imageId))?.Id;
+}
+
+/** The containers whose image name now refers to other content than they run. */
 export async function outdatedContainers(hosts: readonly DockerHost[], containers: readonly Container[]) {
   const outdated: { readonly container: Container; readonly host: DockerHost; readonly newId: string }[] = [];
   for (const host of hosts) {
     const own = containers.filter(({ pod, imageId }) => pod.spec.nodeName === host.name && imageId !== "");
     for (const [image, users] of Map.groupBy(own, (container) => specOf(container)?.image ?? "")) {
-      const newId = (await inspectImage(host, image))?.Id;
-      for (const container of users)
-        if (newId && container.imageId !== newId) outdated.push({ container, host, newId });
+      const current = await inspectImage(host, image);
+      if (current === undefined) continue;
+      for (const container of users) {
+        const id = await localImageId(host, container);
+        if (id === undefined || id === current.Id) continue;
+        const running = await inspectImage(host, id);
+        if (!running || !haveSameContent(running, current)) outdated.push({ container, host, newId: current.Id });
+      }
     }
   }
   return outdated;
+}
+
+async function notePull(cli: Cli, host: DockerHost, image: string): Promise<void> {
+  const id = host.nodeName && (await inspectImage(host, image))?.Id;
+  if (host.nodeName && id) await recordPull(cli, host.nodeName, image, id);
 }
 
 /** Pulls with the Docker CLI, which has the user's `docker login`. Resolves to the images that failed. */
@@ -91,6 +93,8 @@ export async function pullImages(
       await report("Pulling");
       try {
         await readOutput(host.docker(["image", "pull", "--quiet", "--", image]), `pull ${image} on ${host.name}`);
+        // If this fails, the image counts as local, so it is kept and backed up.
+        await notePull(cli, host, image).catch(() => {});
         await report("Pulled");
       } catch (error) {
         failed.add(image);
@@ -100,15 +104,8 @@ export async function pullImages(
   return [...failed];
 }
 
-export function isInLocalDocker(cli: Cli, { id }: Container): Promise<boolean> {
-  const inspection = localDockerHost(cli, "this host").docker([
-    "container",
-    "inspect",
-    "--format",
-    "{{.Id}}",
-    "--",
-    id,
-  ]);
+export async function isInLocalDocker(cli: Cli, { id }: Container): Promise<boolean> {
+  const inspection = (await localDockerHost(cli)).docker(["container", "inspect", "--format", "{{.Id}}", "--", id]);
   return readOutput(inspection, "find the container").then(
     (text) => text.trim() === id,
     () => false,

@@ -3,10 +3,10 @@ import { Option } from "@commander-js/extra-typings";
 import { imageOf } from "../../compose/container.ts";
 import type { Project } from "../../compose/project.ts";
 import type { Cli } from "../cli.ts";
-import { type DockerHost, nodeDockerHosts } from "../images/docker_hosts.ts";
+import { type DockerHost, inspectImage, nodeDockerHosts } from "../images/docker_hosts.ts";
 import { buildImages } from "./build.ts";
 import { serviceSpec } from "./canonical_form.ts";
-import { inspectImage, pullImages } from "./node_images.ts";
+import { pullImages } from "./node_images.ts";
 
 export const pullOption = new Option("--pull <policy>", "When to pull images (default: policy)").choices([
   "always",

@@ -1,41 +1,67 @@
+import { z } from "zod";
 import { readList } from "../../client/rest/object.ts";
 import type { RunningCommand } from "../../env/command_runner.ts";
+import { describeError } from "../../env/log.ts";
+import { findLocalNode } from "../../installation/local_node.ts";
 import { nodeKind } from "../../kinds/core/node.ts";
+import { scanArchive } from "../../lib/images/archive.ts";
+import { ImageInspection } from "../../lib/images/inspection.ts";
 import type { Cli } from "../cli.ts";
+import { localNodeName } from "../compose/files.ts";
 import { UsageError } from "../errors.ts";
 import { sshTarget } from "../kubeconfig/connect.ts";
 import { readOutput, runOverSsh, shellQuote } from "../ssh.ts";
-import { readArchive } from "./layers.ts";
 
 /** The Docker daemon of a local or remote node. */
 export interface DockerHost {
   readonly name: string;
+  /** Undefined if it is not known which node uses this daemon. */
+  readonly nodeName?: string | undefined;
+  /** It was named with `--to`. */
+  readonly isExplicit?: boolean;
   docker(words: readonly string[], input?: AsyncIterable<Uint8Array>): RunningCommand;
   /** The paths in the archive that `docker save` writes there. The archive itself stays on the node. */
   savedPaths(image: string): Promise<readonly string[]>;
 }
 
-/**
- * Returns the Docker daemons of the `named` servers. Without names, returns the local daemon if a node runs on this
- * host, and otherwise those of all ready nodes, over SSH as the user saved by `wherry connect`.
- */
-export async function nodeDockerHosts(cli: Cli, named: readonly string[] = []): Promise<DockerHost[]> {
-  const byShell = (name: string, target: string): DockerHost => ({
+const Endpoint = z.object({ dockerHost: z.string(), nodeName: z.string().optional() });
+
+/** An earlier release cannot report its endpoint, and Wherry may not be on the PATH. Then root's Docker is used. */
+async function remoteDockerHost(cli: Cli, target: string, node?: string): Promise<DockerHost> {
+  const name = node ?? target;
+  const query = runOverSsh(cli, target, "timeout 60 $S wherry images endpoint -o json 2>/dev/null || true");
+  const text = await readOutput(query, `reach ${name} over SSH`);
+  const endpoint = text.trimStart().startsWith("{") ? Endpoint.parse(JSON.parse(text)) : undefined;
+  const line = (words: readonly string[]) =>
+    `$S docker ${[...(endpoint ? ["--host", endpoint.dockerHost] : []), ...words].map(shellQuote).join(" ")}`;
+  return {
     name,
-    docker: (words, input) => runOverSsh(cli, target, `$S docker ${words.map(shellQuote).join(" ")}`, input),
+    nodeName: node ?? endpoint?.nodeName,
+    isExplicit: node === undefined,
+    docker: (words, input) => runOverSsh(cli, target, line(words), input),
     async savedPaths(image) {
-      const listing = runOverSsh(cli, target, `$S docker image save ${shellQuote(image)} | tar -tf -`);
+      const listing = runOverSsh(cli, target, `${line(["image", "save", image])} | tar -tf -`);
       return (await readOutput(listing, `check ${image} on ${name}`)).split("\n");
     },
-  });
-  if (named.length > 0) return named.map((target) => byShell(target, target));
+  };
+}
+
+/**
+ * Returns the Docker daemons of the `named` servers. Without names, returns the local node's daemon if a node runs on
+ * this host, and otherwise those of all ready nodes, over SSH as the user saved by `wherry connect`.
+ */
+export async function nodeDockerHosts(cli: Cli, named: readonly string[] = []): Promise<DockerHost[]> {
+  // One at a time, because SSH may prompt.
+  const hosts: DockerHost[] = [];
+  for (const target of named) hosts.push(await remoteDockerHost(cli, target));
+  if (hosts.length > 0) return hosts;
   const isHere = (await cli.env.runningNode()) !== undefined;
   const { api } = await cli.session();
   const nodes = await readList(api, nodeKind, undefined);
   if (isHere) {
     if (nodes.length > 1)
       await cli.warn("warning: only this node is included. For the other nodes, use --to USER@HOST");
-    return [localDockerHost(cli, nodes.length === 1 ? (nodes[0]?.metadata.name ?? "") : "this host")];
+    return [await localDockerHost(cli, await localNodeName(cli).catch(() => undefined))];
   }
   const target = await sshTarget(cli);
   if (target === undefined)
@@ -50,19 +76,42 @@ export async function nodeDockerHosts(cli: Cli, named: readonly string[] = []): 
     await cli.warn(
       `warning: skipping ${node.metadata.name} because it is not ready. Run this command again when it is ready`,
     );
-  return nodes
-    .filter((node) => !isNotReady(node))
-    .map(({ metadata: { name }, status }) => {
-      const address = status.addresses?.find(({ type }) => type === "InternalIP")?.address ?? name;
-      // As it was typed: ssh's configuration may have more to say about that name.
-      return byShell(name, address === connected || nodes.length === 1 ? target : user + address);
-    });
+  for (const { metadata, status } of nodes.filter((node) => !isNotReady(node))) {
+    const address = status.addresses?.find(({ type }) => type === "InternalIP")?.address ?? metadata.name;
+    // As it was typed: ssh's configuration may have more to say about that name.
+    const login = address === connected || nodes.length === 1 ? target : user + address;
+    hosts.push(await remoteDockerHost(cli, login, metadata.name));
+  }
+  return hosts;
 }
 
-export function localDockerHost({ env }: Cli, name: string): DockerHost {
-  const docker: DockerHost["docker"] = (words, input) => env.programs.start("docker", words, input);
+/** The Docker CLI's flags for the daemon of the node on this host. Without a node, the shell's Docker is used. */
+export async function localDockerFlags({ env }: Cli): Promise<string[]> {
+  return (await env.runningNode()) === undefined ? [] : ["--host", (await findLocalNode(env)).dockerHost];
+}
+
+/** The daemon of the node on this host. */
+export async function localDockerHost(cli: Cli, nodeName?: string): Promise<DockerHost> {
+  return { ...shellDockerHost(cli, await localDockerFlags(cli)), name: nodeName ?? "this host", nodeName };
+}
+
+/** The daemon that the user's own `docker` commands use. */
+export function shellDockerHost({ env }: Cli, flags: readonly string[] = []): DockerHost {
+  const docker: DockerHost["docker"] = (words, input) => env.programs.start("docker", [...flags, ...words], input);
   const savedPaths = async (image: string) => [
-    ...(await readArchive(docker(["image", "save", image]).output)).sizes.keys(),
+    ...(await scanArchive(docker(["image", "save", image]).output)).sizes.keys(),
   ];
-  return { name, docker, savedPaths };
+  return { name: "this host", docker, savedPaths };
+}
+
+const Image = ImageInspection.extend({ Size: z.number().optional(), Created: z.string().optional() });
+
+export async function inspectImage(host: DockerHost, image: string): Promise<z.infer<typeof Image> | undefined> {
+  try {
+    const text = await readOutput(host.docker(["image", "inspect", "--", image]), `inspect ${image} on ${host.name}`);
+    return z.array(Image).parse(JSON.parse(text))[0];
+  } catch (error) {
+    if (/no such image|invalid reference/i.test(describeError(error))) return undefined;
+    throw error;
+  }
 }

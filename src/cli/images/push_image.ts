@@ -1,109 +1,118 @@
 import { z } from "zod";
-import { describeError } from "../../env/log.ts";
 import { megabytes } from "../../lib/byte_size.ts";
+import { type ArchiveContents, scanArchive, verifiedArchive } from "../../lib/images/archive.ts";
+import { contentOf, ImageInspection } from "../../lib/images/inspection.ts";
+import { canRun } from "../../lib/images/platform.ts";
 import type { Cli } from "../cli.ts";
+import { UsageError } from "../errors.ts";
 import { readOutput, waitForSuccess } from "../ssh.ts";
-import { type DockerHost, localDockerHost } from "./docker_hosts.ts";
-import { type Archive, commonLayers, readArchive, withoutFiles } from "./layers.ts";
+import { type DockerHost, inspectImage, shellDockerHost } from "./docker_hosts.ts";
+import { commonLayers } from "./layers.ts";
+import { type Daemon, type Destination, describeDaemon, destinationsOf, loadArchive } from "./load_archive.ts";
 import { withProgress } from "./progress.ts";
-
-const Inspected = z.array(
-  z.object({ Id: z.string(), Architecture: z.string(), RootFS: z.object({ Layers: z.array(z.string()).nullish() }) }),
-);
+import { sameImage } from "./references.ts";
 
 export interface PushResult {
-  readonly id: string;
+  /** On at least one node, the name now refers to other content than before. */
   readonly isNew: boolean;
 }
 
-/** Copies an image from the local Docker to the nodes. `isNew` is true if any node did not have this image ID. */
-export async function pushImage(cli: Cli, image: string, engines: readonly DockerHost[]): Promise<PushResult> {
-  const here = localDockerHost(cli, "this host");
-  const [found] = await inspect(here, [image]).catch((error: unknown) => {
-    if (/no such image/i.test(describeError(error))) return [];
-    throw error;
-  });
+/** Copies one tag from the shell's Docker to the nodes. */
+export async function pushImage(cli: Cli, name: string, hosts: readonly DockerHost[]): Promise<PushResult> {
+  const here = shellDockerHost(cli);
+  const found = await inspectImage(here, name);
   if (found === undefined)
-    throw new Error(`image ${image} not found in the local Docker: list the available images with docker image ls`);
-  const save = () => here.docker(["image", "save", image]).output;
-  let archive: Archive | undefined;
-  let isNew = false;
-  for (const engine of engines) {
-    const listed = await readOutput(
-      engine.docker(["image", "ls", "--quiet", "--no-trunc"]),
-      `list the images on ${engine.name}`,
+    throw new Error(`image ${name} not found in the local Docker: list the available images with docker image ls`);
+  // For a name without a tag, docker save would write every tag of the repository.
+  const image = found.RepoTags.find((tag) => sameImage(tag, name)) ?? (found.Id.includes(name) ? found.Id : undefined);
+  if (image === undefined)
+    throw new UsageError(
+      `cannot push ${name}, because a node cannot load an image by its digest. Push one of its tags`,
     );
-    const there = await inspect(engine, [...new Set(listed.split("\n").filter((id) => id !== ""))]);
-    isNew ||= !there.some(({ Id }) => Id === found.Id);
-    const wanted = found.RootFS.Layers ?? [];
-    const layers = there.map(({ RootFS }) => RootFS.Layers ?? []);
-    // Read once before it is sent: only its end says which file is which layer.
-    archive ??= await readArchive(save());
-    await send(cli, engine, { image, archive, common: commonLayers(wanted, layers), save });
+  const source = await describeDaemon(here);
+  const platform = { os: found.Os ?? "", architecture: found.Architecture ?? "" };
+  const daemons: Daemon[] = [];
+  const before = new Map<DockerHost, ImageInspection | undefined>();
+  for (const host of hosts) {
+    const daemon = await describeDaemon(host);
+    before.set(host, await inspectImage(host, image));
+    // Cloned hosts can have the same daemon ID.
+    const isSource = daemon.id === source.id && before.get(host)?.Id === found.Id;
+    if (isSource && canRun(daemon.architecture, platform))
+      await cli.print(`${image} is on ${host.name}: nothing to send`);
+    else daemons.push(daemon);
   }
-  return { id: found.Id, isNew };
+  if (daemons.length === 0) return { isNew: false };
+  async function* save(): AsyncGenerator<Uint8Array> {
+    const saving = here.docker(["image", "save", image ?? name]);
+    yield* saving.output;
+    await waitForSuccess(saving, `save ${name}`);
+  }
+  // Read once before it is sent, because only its end says which file is which layer.
+  const contents = await scanArchive(save());
+  let isNew = false;
+  for (const destination of await destinationsOf(cli, contents, daemons, daemons.length < hosts.length)) {
+    await send(cli, destination, { image, contents, save });
+    const [earlier, now] = [before.get(destination.host), await inspectImage(destination.host, image)];
+    isNew ||= earlier === undefined || now === undefined || !haveSameContent(earlier, now);
+  }
+  return { isNew };
 }
 
-async function inspect({ name, docker }: DockerHost, images: readonly string[]) {
-  if (images.length === 0) return [];
-  const text = await readOutput(
-    docker(["image", "inspect", ...images]),
-    `inspect ${images.length === 1 ? images[0] : "the images"} on ${name}`,
-  );
-  return Inspected.parse(JSON.parse(text));
+export const haveSameContent = (a: ImageInspection, b: ImageInspection): boolean =>
+  (contentOf(a) ?? a.Id) === (contentOf(b) ?? b.Id);
+
+/** The layers of each of the daemon's images. */
+async function presentLayers({ name, docker }: DockerHost): Promise<(readonly string[])[]> {
+  const listed = await readOutput(docker(["image", "ls", "--quiet", "--no-trunc"]), `list the images on ${name}`);
+  const ids = [...new Set(listed.split("\n").filter((id) => id !== ""))];
+  if (ids.length === 0) return [];
+  const text = await readOutput(docker(["image", "inspect", ...ids]), `inspect the images on ${name}`);
+  const images = z.array(ImageInspection).parse(JSON.parse(text));
+  return images.map(({ RootFS }) => RootFS?.Layers ?? []);
 }
 
 interface Sending {
   readonly image: string;
-  readonly archive: Archive;
-  /** Layers that the node has, from the lowest on. */
-  readonly common: number;
+  readonly contents: ArchiveContents;
   save(): AsyncIterable<Uint8Array>;
-}
-
-async function usesContainerdStore({ name, docker }: DockerHost): Promise<boolean> {
-  const status = await readOutput(docker(["info", "--format", "{{json .DriverStatus}}"]), `query Docker on ${name}`);
-  return status.includes("io.containerd.snapshotter");
 }
 
 /**
  * The containerd image store keeps layers by their compressed digest. If it has the same content compressed
  * differently, an image without those layers runs but cannot be saved for another node. Then every layer is sent.
  */
-async function send(cli: Cli, engine: DockerHost, sending: Sending): Promise<void> {
-  const { image, archive } = sending;
-  const { layers } = archive;
+async function send(cli: Cli, destination: Destination, { image, contents, save }: Sending): Promise<void> {
+  const { host, architecture, usesContainerdStore } = destination;
+  const { layers = [], diffIds = [] } = destination.images[0] ?? {};
   const startMs = cli.env.clock.monotonicMs();
-  let { common } = sending;
-  const mustVerify = common > 0 && (await usesContainerdStore(engine));
+  let bytes = 0;
+  const load = async (common: number) => {
+    // An image can contain a layer twice. It is omitted only if the node has every occurrence.
+    const needed = layers.slice(common).flatMap((layer) => [layer, contents.links.get(layer)]);
+    const omitted = new Set(layers.slice(0, common).filter((layer) => !needed.includes(layer)));
+    const total = [...contents.sizes].reduce((sum, [path, size]) => (omitted.has(path) ? sum : sum + size), 0);
+    const archive = withProgress(cli, host.name, total, verifiedArchive(save(), { architecture, omitted }));
+    await loadArchive(destination, archive, `push ${image} to ${host.name}`);
+    bytes += total;
+  };
+  const loadsCompletely = async (common: number) => {
+    await load(common);
+    const saved = await host.savedPaths(image);
+    return layers.every((layer) => saved.includes(layer));
+  };
+  let common = commonLayers(diffIds, await presentLayers(host));
+  if (!usesContainerdStore || common === 0) await load(common);
   // Archives of Docker 24 and older do not name layers by digest, so that store cannot match them.
-  if (mustVerify && !layers.every((layer) => layer.startsWith("blobs/"))) common = 0;
-  let bytes = await load(cli, engine, { ...sending, common });
-  if (mustVerify && common > 0) {
-    const saved = await engine.savedPaths(image).catch((): readonly string[] => []);
-    if (!layers.every((layer) => saved.includes(layer))) {
-      common = 0;
-      bytes += await load(cli, engine, { ...sending, common });
-    }
+  else if (
+    !layers.every((layer) => layer.startsWith("blobs/")) ||
+    !(await loadsCompletely(common).catch(() => false))
+  ) {
+    common = 0;
+    await load(common);
   }
   const seconds = ((cli.env.clock.monotonicMs() - startMs) / 1000).toFixed(1);
   await cli.print(
-    `${image} is on ${engine.name}: ${layers.length - common} of ${layers.length} layers sent, ${megabytes(bytes)} MB in ${seconds} s`,
+    `${image} is on ${host.name}: ${layers.length - common} of ${layers.length} layers sent, ${megabytes(bytes)} MB in ${seconds} s`,
   );
-}
-
-/** Resolves to the number of bytes sent. */
-async function load(
-  cli: Cli,
-  { name, docker }: DockerHost,
-  { image, archive, common, save }: Sending,
-): Promise<number> {
-  const { layers, sizes } = archive;
-  // An image can contain a layer twice. It is omitted only if the node has every occurrence.
-  const omitted = new Set(layers.slice(0, common).filter((layer) => !layers.slice(common).includes(layer)));
-  const total = [...sizes].reduce((sum, [path, size]) => (omitted.has(path) ? sum : sum + size), 0);
-  const loading = docker(["image", "load", "--quiet"], withProgress(cli, name, total, withoutFiles(save(), omitted)));
-  await readOutput({ output: loading.output, ended: Promise.resolve({ code: 0, errors: "" }) }, "");
-  await waitForSuccess(loading, `push ${image} to ${name}`);
-  return total;
 }

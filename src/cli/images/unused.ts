@@ -1,35 +1,29 @@
 import { z } from "zod";
 import { normalizeReference } from "./references.ts";
 
-/** The fields used from the output of `docker image inspect`. */
-export const DockerImage = z.object({
-  Id: z.string(),
-  Size: z.number(),
-  RepoTags: z
-    .array(z.string())
-    .nullish()
-    .transform((list) => list ?? []),
-  RepoDigests: z
-    .array(z.string())
-    .nullish()
-    .transform((list) => list ?? []),
+/** An image as its node lists it. The node decides `isRemovable`; a node of an earlier release omits it. */
+export const NodeImage = z.object({
+  names: z.array(z.string()),
+  sizeBytes: z.number(),
+  id: z.string().default(""),
+  isRemovable: z.boolean().optional(),
 });
-export type DockerImage = z.infer<typeof DockerImage>;
+export type NodeImage = z.infer<typeof NodeImage>;
 
 export interface ImagesInUse {
-  /** Ids of the images of all containers of the Engine, also of those that have ended. */
+  /** The IDs of the images that containers use, including exited ones, or that workloads refer to by digest or ID. */
   readonly ids: ReadonlySet<string>;
-  /** Images that pods and workloads of the cluster name, also those that are scaled to nothing. */
+  /** The images that the cluster's pods and workloads name, including those that are scaled to zero. */
   readonly names: readonly string[];
 }
 
 /** Images that are safe to remove: no container uses them, no workload refers to them, and they can be pulled again. */
-export function unusedImages(images: readonly DockerImage[], { ids, names }: ImagesInUse): DockerImage[] {
+export function unusedImages(images: readonly NodeImage[], { ids, names }: ImagesInUse): NodeImage[] {
   const named = new Set(names.map(normalizeReference));
   return images.filter(
-    ({ Id, RepoTags, RepoDigests }) =>
-      !ids.has(Id) &&
-      RepoDigests.length > 0 &&
-      ![...RepoTags, ...RepoDigests].some((name) => named.has(normalizeReference(name))),
+    (image) =>
+      image.isRemovable === true &&
+      !ids.has(image.id) &&
+      !image.names.some((name) => named.has(normalizeReference(name))),
   );
 }

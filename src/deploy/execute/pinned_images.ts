@@ -76,9 +76,11 @@ export async function pinnedImages(
       const tagged = isPulled ? undefined : await inspect(node, image);
       if (tagged === "unknown" || tagged?.id === id) continue;
       const ran = await inspect(node, id);
-      if (ran === "unknown") continue;
+      if (ran === "unknown" || (ran !== undefined && ran.id === tagged?.id)) continue;
+      // A pod's status has the registry's digest for a pulled image, and Docker's ID for any other.
+      const digest = id.includes("@") ? id : undefined;
       // Other nodes can pull a digest, but not an ID.
-      const pinned = ran?.digests[0] ?? (isPulled ? undefined : ran?.id);
+      const pinned = ran?.digests[0] ?? (isPulled ? digest : (ran?.id ?? digest));
       if (pinned === undefined && isPulled) continue;
       if (pinned === undefined)
         throw new DeployError(

@@ -11,6 +11,8 @@ const label = "io.wherry.applied";
 
 const AppliedSettings = z.object({
   user: z.object({ uid: z.number(), gid: z.number(), supplementalGroups: z.array(z.number()).readonly() }).optional(),
+  /** REPOSITORY@DIGEST, if the image came from a registry. */
+  imageDigest: z.string().optional(),
   /** Paths in the container. */
   recursiveReadOnly: z.array(z.string()).default([]),
 });
@@ -30,8 +32,11 @@ export function appliedSettings(container: ObservedContainer | undefined): Appli
 export function reportedSettings(status: DeepReadonly<PodStatus>, containerID: string): AppliedSettings | undefined {
   const { containerStatuses = [], initContainerStatuses = [], ephemeralContainerStatuses = [] } = status;
   const all = [...containerStatuses, ...initContainerStatuses, ...ephemeralContainerStatuses];
-  const { user, volumeMounts = [] } = all.find((one) => one.containerID === containerID) ?? {};
+  const { user, imageID, volumeMounts = [] } = all.find((one) => one.containerID === containerID) ?? {};
   const recursive = volumeMounts.filter(({ recursiveReadOnly }) => recursiveReadOnly === "Enabled");
-  return AppliedSettings.safeParse({ user: user?.linux, recursiveReadOnly: recursive.map((one) => one.mountPath) })
-    .data;
+  return AppliedSettings.safeParse({
+    user: user?.linux,
+    imageDigest: imageID?.includes("@") ? imageID : undefined,
+    recursiveReadOnly: recursive.map((one) => one.mountPath),
+  }).data;
 }

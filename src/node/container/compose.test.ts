@@ -32,7 +32,7 @@ function configured(
       hasAppArmor: false,
     },
   });
-  const image = { id: "1", tags: [], sizeBytes: 1, hasRegistryDigest: false, user: "" };
+  const image = { id: "1", tags: [], sizeBytes: 1, user: "" };
   return withComposeSettings(plain, { pod, container, image, isEmpty: () => true });
 }
 

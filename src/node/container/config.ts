@@ -172,6 +172,8 @@ export interface ContainerConfigInput {
   readonly seccompDefault: boolean;
   /** The image's USER. */
   readonly imageUser: string;
+  /** REPOSITORY@DIGEST, if the image came from a registry. */
+  readonly imageDigest?: string | undefined;
   readonly overrides?: UserInput["overrides"];
   /** Undefined if they could not be read. */
   readonly accounts: ImageAccounts | undefined;
@@ -214,7 +216,7 @@ export function containerConfig(input: ContainerConfigInput): ContainerConfig {
     labels: {
       [graceLabel]: String(pod.spec.terminationGracePeriodSeconds ?? 30),
       ...resourcesLabel(container),
-      ...appliedLabel({ user, recursiveReadOnly }),
+      ...appliedLabel({ user, imageDigest: input.imageDigest, recursiveReadOnly }),
     },
   };
 }

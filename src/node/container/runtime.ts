@@ -51,6 +51,8 @@ export interface ContainerRuntime {
   writableLayer(containerId: string): Promise<WritableLayer>;
 
   imageStatus(image: string): Promise<ObservedImage | undefined>;
+  /** Finds the `sources` that `imageStatus` left out. This reads the whole image, once for each ID. */
+  imageSources(imageId: string): Promise<readonly string[] | undefined>;
   /** Of an image that is present, by its ID. */
   imageAccounts(imageId: string): Promise<ImageAccounts>;
   /** Writes the files of an image that is present into an empty directory, and syncs them to disk. */
@@ -61,8 +63,11 @@ export interface ContainerRuntime {
   /** Rejects with InvalidArgument, and changes no tag, if the archive is incomplete or for another architecture. */
   loadImage(archive: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
   listImages(): Promise<readonly ObservedImage[]>;
-  /** By its id. Resolves to false when it stays: a container needs it, or it has more than one name. An absent one is no error. */
-  removeImage(imageId: string): Promise<boolean>;
+  /**
+   * Removes a tag, and with the last tag the image. An ID removes the image even if it has a tag. Resolves to false if
+   * Docker rejects that, as it does for an image in use. An absent image is not an error.
+   */
+  removeImage(reference: string): Promise<boolean>;
 
   logs(containerId: string, options: RuntimeLogOptions, signal: AbortSignal): Promise<AsyncIterable<LogChunk>>;
   exec(containerId: string, options: RuntimeExecOptions): Promise<RuntimeStream>;
@@ -259,9 +264,11 @@ export interface ObservedImage {
   readonly id: string;
   readonly tags: readonly string[];
   readonly sizeBytes: number;
-  /** True when it came from a registry; a local build or import has none, and cannot be pulled again. */
-  readonly hasRegistryDigest: boolean;
-  /** Its references of the form REPOSITORY@DIGEST. */
+  /** A digest of its layers and settings, which is the same in both image stores. Absent in a list. */
+  readonly content?: string;
+  /** The repositories that it was pulled from. Empty if it was built or loaded. Absent if that is unknown. */
+  readonly sources?: readonly string[];
+  /** Its references of the form REPOSITORY@DIGEST. The containerd store has them for local images too. */
   readonly digests?: readonly string[];
   /** In Go's terms, such as "arm64". `listImages` does not report it. */
   readonly architecture?: string;

@@ -146,6 +146,7 @@ export class ContainerStarts {
       profileRoot,
       seccompDefault: settings.seccompDefault,
       imageUser: compose?.user ?? outcome.image.user,
+      imageDigest: await puller.digestOf(container.image ?? "", outcome.image),
       overrides: compose,
       accounts,
       runtimeHandler,

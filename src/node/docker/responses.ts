@@ -1,5 +1,6 @@
 /** Schemas for the parts of Docker's API responses that are read, and their conversion to the kubelet's types. */
 import { z } from "zod";
+import { contentOf, ImageInspection, sourcesOf } from "../../lib/images/inspection.ts";
 import { labels, sandboxName } from "../container/names.ts";
 import type { ObservedContainer, ObservedImage, ObservedSandbox } from "../container/runtime.ts";
 
@@ -90,32 +91,18 @@ const Healthcheck = z.object({
   Retries: z.number().nullish(),
 });
 
-export const InspectedImage = z.object({
-  Id: z.string(),
-  RepoTags: z
-    .array(z.string())
-    .nullish()
-    .transform((value) => value ?? []),
-  RepoDigests: z
-    .array(z.string())
-    .nullish()
-    .transform((value) => value ?? []),
+export const InspectedImage = ImageInspection.extend({
   Size: z.number(),
-  Architecture: z.string().optional(),
   Config: z
-    .object({
+    .looseObject({
       User: z.string().default(""),
       Healthcheck: Healthcheck.nullish(),
       Shell: z.array(z.string()).nullish(),
       ExposedPorts: z.record(z.string(), z.unknown()).nullish(),
     })
     .nullish(),
-  // Newer Engines name a digest for every image, and say here where it came from.
-  Identity: z.object({ Pull: z.array(z.unknown()).nullish() }).nullish(),
-  // Only where containerd keeps the images.
-  Descriptor: z.object({}).nullish(),
 });
-export const ImageSummaries = z.array(InspectedImage.omit({ Config: true, Identity: true, Descriptor: true }));
+export const ImageSummaries = z.array(InspectedImage.pick({ Id: true, RepoTags: true, RepoDigests: true, Size: true }));
 export const InspectedExec = z.object({
   Running: z.boolean(),
   ExitCode: z.number().nullish(),
@@ -196,19 +183,25 @@ export function observedContainer(inspected: Inspected): ObservedContainer {
   };
 }
 
-/** `tellsOrigins`: an image of which the Engine says nothing came from no registry: it was loaded from a file, say. */
+/** Older Docker versions list a missing name as "<none>", and the containerd store lists a digest among the tags. */
+const tagsOf = (names: readonly string[]) => names.filter((name) => !name.includes("<none>") && !name.includes("@"));
+
+export function listedImage({ Id, RepoTags, Size }: z.infer<typeof ImageSummaries>[number]): ObservedImage {
+  return { id: Id, tags: tagsOf(RepoTags), sizeBytes: Size, user: "" };
+}
+
 export function observedImage(inspected: z.infer<typeof InspectedImage>, reportsOrigins: boolean): ObservedImage {
-  const pulled = inspected.Identity?.Pull ?? [];
-  const isOfContainerd = inspected.Identity || inspected.Descriptor;
+  const [content, sources] = [contentOf(inspected), sourcesOf(inspected, reportsOrigins)];
   const exposedPorts = Object.keys(inspected.Config?.ExposedPorts ?? {})
     .filter((port) => /^\d+(\/tcp)?$/i.test(port))
     .map((port) => Number.parseInt(port, 10))
     .sort((a, b) => a - b);
   return {
     id: inspected.Id,
-    tags: inspected.RepoTags,
+    tags: tagsOf(inspected.RepoTags),
     sizeBytes: inspected.Size,
-    hasRegistryDigest: reportsOrigins && isOfContainerd ? pulled.length > 0 : inspected.RepoDigests.length > 0,
+    ...(content === undefined ? {} : { content }),
+    ...(sources === undefined ? {} : { sources }),
     ...(inspected.RepoDigests.length === 0 ? {} : { digests: inspected.RepoDigests }),
     user: inspected.Config?.User ?? "",
     ...(inspected.Architecture ? { architecture: inspected.Architecture } : {}),

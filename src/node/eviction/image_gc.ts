@@ -5,8 +5,8 @@
 import type { Clock } from "../../env/clock.ts";
 import { describeError, type Log } from "../../env/log.ts";
 import { type ContainerRuntime, type ObservedImage, RuntimeError } from "../container/runtime.ts";
+import type { ImageOrigins } from "../images/origins.ts";
 import type { FileSystemStats } from "../metrics/disk_stats.ts";
-import type { PulledImages } from "./pulled_images.ts";
 
 export interface ImageSettings {
   /** Per cent of the disk in use from which images go, and down to which. */
@@ -52,7 +52,7 @@ export function bytesToFree({ highPercent, lowPercent }: ImageSettings, disk: Fi
 
 export interface ImageGcOptions {
   readonly runtime: ContainerRuntime;
-  readonly own: PulledImages;
+  readonly origins: ImageOrigins;
   readonly settings: ImageSettings;
   readonly clock: Clock;
   readonly log: Log;
@@ -80,39 +80,56 @@ export class ImageGc {
   }
 
   async #unused(): Promise<KnownImage[]> {
-    const { runtime, own, clock } = this.#options;
+    const { runtime, origins, clock } = this.#options;
     const nowMs = clock.monotonicMs();
     const [images, { containers }] = await Promise.all([runtime.listImages(), runtime.list()]);
     const used = new Set(containers.flatMap(({ image, imageId }) => [image, imageId]));
     const isUsed = ({ id, tags }: ObservedImage) => used.has(id) || tags.some((tag) => used.has(tag));
     const present = new Set(images.map(({ id }) => id));
-    for (const id of this.#seen.keys()) if (!present.has(id)) this.#seen.delete(id);
+    for (const id of [...this.#seen.keys()].filter((id) => !present.has(id))) {
+      this.#seen.delete(id);
+      // This also runs while the disk is full.
+      await origins.forget(id).catch(() => {});
+    }
     const found: KnownImage[] = [];
     for (const image of images) {
       const known = this.#seen.get(image.id) ?? { seenAtMs: nowMs, usedAtMs: nowMs };
       this.#seen.set(image.id, known);
       if (isUsed(image)) known.usedAtMs = nowMs;
-      else if (await own.has(image.id)) found.push({ id: image.id, sizeBytes: image.sizeBytes, ...known });
+      else if ((await origins.wasAdded(image.id)) && (await origins.policy(image)).isRemovable)
+        found.push({ id: image.id, sizeBytes: image.sizeBytes, ...known });
     }
     return found;
   }
 
   async #remove(images: readonly KnownImage[]): Promise<number> {
-    const { runtime, own, log } = this.#options;
+    const { origins, log } = this.#options;
     let freed = 0;
     for (const { id, sizeBytes } of images) {
       try {
-        // The engine refuses where a container of somebody else's needs it, or somebody gave it a name of his own.
-        if (await runtime.removeImage(id)) {
-          freed += sizeBytes;
-          log.info("removed an unused image", { image: id, sizeBytes });
-        }
-        await own.forget(id);
+        if (!(await this.#removeByNames(id))) continue;
+        freed += sizeBytes;
+        log.info("removed an unused image", { image: id, sizeBytes });
+        await origins.forget(id);
       } catch (error) {
         if (error instanceof RuntimeError && error.code === "Unavailable") throw error;
         log.warn("cannot remove an image", { image: id, error: describeError(error) });
       }
     }
     return freed;
+  }
+
+  /** Removing by ID would also remove a tag that a user has added since the image was listed. */
+  async #removeByNames(id: string): Promise<boolean> {
+    const { runtime, origins } = this.#options;
+    const image = await runtime.imageStatus(id);
+    if (image === undefined || !(await origins.policy(image)).isRemovable) return false;
+    for (const reference of image.tags.length > 0 ? image.tags : [id]) {
+      if (await runtime.removeImage(reference)) continue;
+      // A container outside the cluster uses it.
+      await origins.retain(id);
+      return false;
+    }
+    return (await runtime.imageStatus(id)) === undefined;
   }
 }

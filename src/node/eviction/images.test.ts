@@ -1,11 +1,13 @@
 import { expect, test } from "bun:test";
+import type { Log } from "../../env/log.ts";
 import { VirtualClock } from "../../sim/clock.ts";
 import { SimPodFiles } from "../../sim/devices/host.ts";
 import { SimDocker } from "../../sim/devices/runtime.ts";
 import { SeededRandom } from "../../sim/random.ts";
-import { bytesToFree, imagesToRemove } from "./image_gc.ts";
-import { PulledImages } from "./pulled_images.ts";
+import { ImageOrigins } from "../images/origins.ts";
+import { bytesToFree, ImageGc, imagesToRemove } from "./image_gc.ts";
 
+const log: Log = { debug() {}, info() {}, warn() {}, error() {}, with: () => log };
 const settings = { highPercent: 85, lowPercent: 80, minAgeMs: 120_000, maxAgeMs: 0 };
 const disk = (usedPercent: number) => {
   const availableBytes = 1000 - 10 * usedPercent;
@@ -28,19 +30,27 @@ test("the longest unused goes first, a new one stays, and more than is needed go
   expect(ids(0, 600_000)).toEqual(["new", "early"]);
 });
 
-test("only what a pull of ours brought is ours, also after a restart; an image that was there is not", async () => {
+test("only images that a pull added, and that have no other tag, are collected, also after a restart", async () => {
   const clock = new VirtualClock();
   const files = new SimPodFiles();
-  const engine = new SimDocker({
-    clock,
-    random: new SeededRandom(1),
-    images: ["nginx:1"],
-    registry: ["nginx:1", "tool:1"],
-  });
+  const engine = new SimDocker({ clock, random: new SeededRandom(1), images: ["built:1"] });
   const runtime = engine.forCluster("cluster");
-  const followed = new PulledImages(files, "/data/pulled-images.json").follow(runtime);
-  for (const name of ["nginx:1", "tool:1"]) await clock.complete(followed.pullImage(name), 10_000);
-  const again = new PulledImages(files, "/data/pulled-images.json");
-  const has = (name: string) => again.has(engine.image(name)?.id ?? "");
-  expect([await has("nginx:1"), await has("tool:1")]).toEqual([false, true]);
+  const origins = new ImageOrigins(files, "/data", runtime);
+  for (const name of ["present:1", "tool:1", "moved:1", "shop:1", "db:1"]) {
+    engine.addImage(name, true);
+    const pull = { isPublic: true, digest: undefined, isAdded: name !== "present:1" };
+    await origins.record(name, { id: engine.image(name)?.id ?? "" }, pull);
+  }
+  engine.moveTag("moved:1");
+  engine.tagImage("db:1", "db:known-good");
+  engine.tagImage("shop:1", "shop-known-good:1");
+  engine.moveTag("shop:1");
+  const restarted = new ImageOrigins(files, "/data", runtime);
+  const gc = new ImageGc({ runtime, origins: restarted, settings, clock, log });
+  expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(2_000_000);
+  const left = engine.images().map(({ tags }) => tags.join());
+  expect(left.sort()).toEqual(["built:1", "db:1,db:known-good", "moved:1", "present:1", "shop-known-good:1", "shop:1"]);
+  // A user may load a collected image again because its registry has lost it.
+  engine.addImage("tool:1");
+  expect(await clock.complete(gc.removeUnused(), 10_000)).toBe(0);
 });

@@ -26,21 +26,14 @@ function node(
     readFile: async (path: string) => disk.get(path),
     writeFile: async (path: string, content: Uint8Array) => void disk.set(path, content),
   };
-  const [events, brought, given]: [string[], string[], string[]] = [[], [], []];
+  const [events, given]: [string[], string[]] = [[], []];
   const offers = async (image: string) =>
     (await Promise.all(others.map((other) => other.offers(image)))).flat().map(change ?? ((offer) => offer));
-  const started = () =>
-    new ImageExchange({
-      runtime,
-      clock,
-      architecture,
-      origins: new ImageOrigins(files, "origins"),
-      peers: { offers },
-      brought: async (id) => void brought.push(id),
-    });
+  let origins = new ImageOrigins(files, "data", runtime);
+  const started = () => new ImageExchange({ runtime, clock, architecture, origins, peers: { offers } });
   let exchange = started();
   const ensure = (image: string, imagePullPolicy = "IfNotPresent", logins: readonly RegistryCredentials[] = []) =>
-    new ImagePuller(runtime, clock, exchange).ensure(
+    new ImagePuller(runtime, clock, exchange, origins).ensure(
       "pod",
       { name: "main", image, imagePullPolicy },
       (_type, _reason, message) => void events.push(message),
@@ -48,9 +41,12 @@ function node(
       async () => logins,
     );
   return {
-    ...{ engine, events, brought, given, ensure },
+    ...{ engine, events, given, ensure },
+    wasAdded: (image: string) => origins.wasAdded(engine.image(image)?.id ?? ""),
+    policy: (image: string) => origins.policy(engine.image(image) ?? { id: "", tags: [] }, image),
     has: async (...words: Parameters<typeof ensure>) => "image" in (await clock.complete(ensure(...words), 600_000)),
     restart() {
+      origins = new ImageOrigins(files, "data", runtime);
       exchange = started();
     },
     async offers(image: string): Promise<PeerOffer[]> {
@@ -77,7 +73,10 @@ test("what was built on one node, or pulled there without a login, comes from th
   expect(first.given.sort()).toEqual(["built:1", "open:1"]);
   expect(second.events).toContainEqual(expect.stringMatching(/^Successfully pulled image "open:1" from the node n1 /));
   // Only what a registry gives again is ever collected.
-  expect(second.brought).toEqual([first.engine.image("open:1")?.id ?? ""]);
+  expect([await second.wasAdded("open:1"), await second.wasAdded("built:1")]).toEqual([true, false]);
+  const { digest } = await first.policy("open:1");
+  expect(digest).toStartWith("docker.io/library/open@sha256:");
+  expect(await second.policy("open:1")).toMatchObject({ isPullable: true, digest });
 });
 
 test("what needed a login, or was pulled by hand, is not given", async () => {
@@ -101,6 +100,13 @@ test("Always asks the registry, also for an image that another node gave, and af
   expect(await second.has("open:1", "Always")).toBe(false);
 });
 
+test("one image with a different ID in each node's store is fetched", async () => {
+  const others = [node("n1"), node("n2")];
+  for (const { engine } of others) engine.addImage("shop:1");
+  const third = node("n3", others, (offer) => ({ ...offer, id: offer.node, content: "same" }));
+  expect(await third.has("shop:1")).toBe(true);
+});
+
 const spoiled: Readonly<Record<string, Change>> = {
   "have different images with that name": (offer) => ({ ...offer, id: offer.node }),
   "failed: broken": (offer) => ({ ...offer, archive: () => Promise.reject(new Error("broken")) }),
@@ -117,7 +123,7 @@ for (const [why, change] of Object.entries(spoiled))
     const third = node("n3", others, change);
     third.engine.addRegistryImage("shop:1");
     expect(await third.has("shop:1")).toBe(true);
-    expect(third.engine.image("shop:1")?.hasRegistryDigest).toBe(true);
+    expect(third.engine.image("shop:1")?.sources).toEqual(["shop"]);
     expect(third.events).toContainEqual(expect.stringContaining(why));
   });
 

@@ -3,10 +3,10 @@ import type { Clock } from "../../env/clock.ts";
 import { describeError } from "../../env/log.ts";
 import { canRun, type Platform } from "../../lib/images/platform.ts";
 import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
+import { isSameImage } from "./image_policy.ts";
 import type { ImageOrigins } from "./origins.ts";
 import type { ImageOffer, ImagePeers, PeerOffer } from "./peers.ts";
-import { repositoryOf } from "./pull_secrets.ts";
-import { imageNameProblem } from "./reference.ts";
+import { imageNameProblem, normalizedName } from "./reference.ts";
 
 export interface ExchangeOptions {
   readonly runtime: ContainerRuntime;
@@ -15,8 +15,6 @@ export interface ExchangeOptions {
   readonly clock: Clock;
   /** This node's, in Go's terms. */
   readonly architecture: string;
-  /** Told of an image that was not here before, and that a registry would give again. */
-  readonly brought: (id: string) => Promise<void>;
 }
 
 export interface FetchedImage {
@@ -30,7 +28,7 @@ const silenceMs = 120_000;
 /** "docker.io/library/nginx:latest" for "nginx"; undefined for what is no name, or has a digest. */
 export function wholeName(image: string): string | undefined {
   if (image.includes("@") || imageNameProblem(image) !== undefined) return undefined;
-  return `${repositoryOf(image)}:${/:([^/:]+)$/.exec(image)?.[1] ?? "latest"}`;
+  return normalizedName(image);
 }
 
 const platformOf = ({ architecture = "amd64" }: ImageOffer): Platform => ({ os: "linux", architecture });
@@ -51,26 +49,16 @@ export class ImageExchange {
     const found = await this.#options.runtime.imageStatus(image);
     const tag = found?.tags.find((one) => wholeName(one) === name);
     if (found === undefined || tag === undefined) return undefined;
-    const isPublic = await this.#options.origins.isPublic(name, found.id);
-    const { id, architecture = this.#options.architecture } = found;
-    return isPublic || !found.hasRegistryDigest ? { id, isPublic, architecture, tag } : undefined;
+    const { isShareable, isPublic, digest } = await this.#options.origins.fullPolicy(found, name);
+    if (!isShareable) return undefined;
+    const { id, content, architecture = this.#options.architecture } = found;
+    return { id, content, architecture, isPublic, digest: isPublic ? digest : undefined, tag };
   }
 
   /** Of what `offer` gives, while the name stands for that id. */
   async archive(image: string, id: string, signal: AbortSignal): Promise<AsyncIterable<Uint8Array> | undefined> {
     const offered = await this.offer(image);
     return offered?.id === id ? this.#options.runtime.saveImage(offered.tag, signal) : undefined;
-  }
-
-  /** Whether there is a registry to ask for a newer one. */
-  async isOfRegistry(image: string, present: ObservedImage): Promise<boolean> {
-    return present.hasRegistryDigest || this.#options.origins.isPublic(wholeName(image) ?? image, present.id);
-  }
-
-  /** A registry has given it without a login. What cannot be written down is not given after a restart, and that is all. */
-  async pulledOpenly(image: string, { id }: ObservedImage): Promise<void> {
-    const name = wholeName(image);
-    if (name !== undefined) await this.#options.origins.add(name, id).catch(() => undefined);
   }
 
   /** From another node; undefined: none gave it. `failed` is told why, where one had it. */
@@ -97,15 +85,16 @@ export class ImageExchange {
       failed(
         `the node ${foreign.node} has it only for ${platformOf(foreign).architecture}, but this node is ${architecture}. Build it with --platform linux/${architecture}, or select nodes by the label kubernetes.io/arch`,
       );
-    if (new Set(offers.map(({ id }) => id)).size > 1) {
+    if (offers.some((one) => offers.some((other) => !isSameImage(one, other)))) {
       failed(`the nodes ${offers.map(({ node }) => node).join(" and ")} have different images with that name`);
       return undefined;
     }
     const isPublic = offers.some((offer) => offer.isPublic);
+    const digest = offers.find((offer) => offer.digest !== undefined)?.digest;
     for (const offer of offers) {
       if (signal.aborted) break;
       try {
-        return { image: await this.#takeFrom({ ...offer, isPublic }, image, name, signal), node: offer.node };
+        return { image: await this.#takeFrom({ ...offer, isPublic, digest }, image, name, signal), node: offer.node };
       } catch (error) {
         failed(`the transfer from the node ${offer.node} failed: ${describeError(error)}`);
       }
@@ -114,9 +103,11 @@ export class ImageExchange {
   }
 
   async #takeFrom(offer: PeerOffer, image: string, name: string, signal: AbortSignal): Promise<ObservedImage> {
-    const { runtime, origins, clock, brought } = this.#options;
+    const { runtime, origins, clock } = this.#options;
     const before = await runtime.listImages();
-    if (offer.isPublic) await origins.add(name, offer.id);
+    const { isPublic, digest } = offer;
+    // After a crash during the load, the image must not be mistaken for a local one.
+    if (isPublic) await origins.record(name, offer, { isPublic, digest, isAdded: false });
     const stop = new AbortController();
     const end = () => stop.abort();
     let silence = clock.schedule(silenceMs, end);
@@ -141,10 +132,9 @@ export class ImageExchange {
     }
     const loaded = await runtime.imageStatus(image);
     if (loaded === undefined) throw new Error("its archive contains no image with that name");
-    if (!offer.isPublic) return loaded;
-    // Engines that keep their images in other ways have other ids for the same one.
-    await origins.add(name, loaded.id);
-    if (!before.some(({ id }) => id === loaded.id)) await brought(loaded.id);
+    // The ID differs from the offer's if the nodes use different image stores.
+    const isAdded = !before.some(({ id }) => id === loaded.id);
+    if (isPublic) await origins.record(name, loaded, { isPublic, digest, isAdded });
     return loaded;
   }
 }

@@ -1,61 +1,146 @@
-/**
- * Records which images were pulled from a registry without credentials, by this node or by the node that served them.
- * The list survives a restart.
- */
+/** The node's record of the images that Wherry pulled. If it is lost, no tagged image counts as pullable. */
 import { z } from "zod";
+import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
 import type { PodFiles } from "../host.ts";
+import { type ImagePolicy, imagePolicy, isSameImage, type PolicyImage, type Pull } from "./image_policy.ts";
+import { normalizedName } from "./reference.ts";
 
-/** Version 1. A later one must go on reading it. */
-const Stored = z.object({ version: z.literal(1), images: z.record(z.string(), z.string()) });
-/** Far more than a node has images; who deploys every hour gets a new name each time. */
-const maxNames = 2000;
-const longestFile = 4 << 20;
+const optional = z.string().optional();
+/** Earlier releases read and write only `version` and `images`. */
+const Stored = z.object({
+  version: z.literal(1),
+  /** The IDs that a pull added to the node. Garbage collection considers only these. */
+  images: z.array(z.string()),
+  pulls: z
+    .array(z.object({ id: z.string(), content: optional, name: optional, digest: optional, isPublic: z.boolean() }))
+    .optional(),
+});
+/** Earlier releases listed the pulls without credentials separately, as IDs by name. */
+const EarlierPublic = z.object({ version: z.literal(1), images: z.record(z.string(), z.string()) });
+
+/** Keeps the file below the 1 MiB that earlier releases read. */
+const maxPulls = 1500;
+const maxFileBytes = 4 << 20;
+
+interface State {
+  pulls: readonly Pull[];
+  readonly added: Set<string>;
+}
+
+export interface NewPull {
+  readonly isPublic: boolean;
+  readonly digest: string | undefined;
+  /** The node did not have the image before. */
+  readonly isAdded: boolean;
+}
 
 export class ImageOrigins {
   readonly #files: Pick<PodFiles, "readFile" | "writeFile">;
-  readonly #path: string;
-  /** Ids by whole names. */
-  #known: Promise<Map<string, string>> | undefined;
+  readonly #dataDir: string;
+  readonly #runtime: Pick<ContainerRuntime, "imageSources">;
+  #state: Promise<State> | undefined;
   #written: Promise<unknown> = Promise.resolve();
 
-  constructor(files: Pick<PodFiles, "readFile" | "writeFile">, path: string) {
+  constructor(
+    files: Pick<PodFiles, "readFile" | "writeFile">,
+    dataDir: string,
+    runtime: Pick<ContainerRuntime, "imageSources">,
+  ) {
     this.#files = files;
-    this.#path = path;
+    this.#dataDir = dataDir;
+    this.#runtime = runtime;
   }
 
-  async isPublic(name: string, id: string): Promise<boolean> {
-    return (await this.#all()).get(name) === id;
+  /** Does not call Docker. Unknown sources count as unknown. */
+  async policy(image: PolicyImage, name?: string): Promise<ImagePolicy> {
+    return imagePolicy((await this.#load()).pulls, image, name);
   }
 
-  /** Resolves when it is written. */
-  async add(name: string, id: string): Promise<void> {
-    const all = await this.#all();
-    if (all.get(name) === id) return;
-    all.delete(name);
-    all.set(name, id);
-    for (const oldest of [...all.keys()].slice(0, -maxNames)) all.delete(oldest);
-    const write = this.#written.then(() => {
-      const text = JSON.stringify({ version: 1, images: Object.fromEntries(all) });
-      return this.#files.writeFile(this.#path, new TextEncoder().encode(text), 0o600);
+  /** Like `policy`, but finds unknown sources if the record does not have the name. That can read the whole image. */
+  async fullPolicy(image: ObservedImage, name: string): Promise<ImagePolicy> {
+    const policy = await this.policy(image, name);
+    if (policy.isPullable || image.sources !== undefined) return policy;
+    const sources = await this.#runtime.imageSources(image.id);
+    return sources === undefined ? policy : this.policy({ ...image, sources }, name);
+  }
+
+  /** The ID of the image with this registry digest. Docker knows no digest for an image from another node. */
+  async idOf(digest: string): Promise<string | undefined> {
+    return (await this.#load()).pulls.findLast((pull) => pull.digest === digest)?.id;
+  }
+
+  async wasAdded(id: string): Promise<boolean> {
+    return (await this.#load()).added.has(id);
+  }
+
+  /** Resolves when the record is on disk. If the write fails, the pull is still known until a restart. */
+  record(reference: string, image: Pick<Pull, "id" | "content">, { isPublic, digest, isAdded }: NewPull) {
+    const name = normalizedName(reference);
+    const { id, content } = image;
+    return this.#change((state) => {
+      const isReplaced = (pull: Pull) => pull.name === name && isSameImage(pull, image);
+      const earlier = state.pulls.find(isReplaced);
+      // The registry no longer serves the name's earlier images under it.
+      const others = state.pulls
+        .filter((pull) => !isReplaced(pull))
+        .map((pull) => (pull.name === name ? { ...pull, name: undefined } : pull));
+      const pull = { id, content, name, digest: digest ?? earlier?.digest, isPublic: isPublic || !!earlier?.isPublic };
+      state.pulls = [...others, pull].slice(-maxPulls);
+      if (isAdded) state.added.add(id);
     });
-    this.#written = write.catch(() => undefined);
+  }
+
+  /** Exempts the image from garbage collection. */
+  retain(id: string): Promise<void> {
+    return this.#change(({ added }) => void added.delete(id));
+  }
+
+  /** The image is gone. If a user loads it again, that may be because the registry has lost it. */
+  forget(id: string): Promise<void> {
+    return this.#change((state) => {
+      state.pulls = state.pulls.filter((pull) => pull.id !== id);
+      state.added.delete(id);
+    });
+  }
+
+  async #change(change: (state: State) => void): Promise<void> {
+    const state = await this.#load();
+    const serialize = () => JSON.stringify({ version: 1, images: [...state.added], pulls: state.pulls });
+    const before = serialize();
+    change(state);
+    const write = this.#written.then(
+      () => (serialize() === before ? undefined : this.#write(serialize())),
+      () => this.#write(serialize()),
+    );
+    this.#written = write;
     await write;
   }
 
-  #all(): Promise<Map<string, string>> {
-    this.#known ??= this.#read();
-    return this.#known;
+  #write(text: string): Promise<void> {
+    return this.#files.writeFile(`${this.#dataDir}/pulled-images.json`, new TextEncoder().encode(text), 0o600);
   }
 
-  /** A list that cannot be read is none: then less is given. */
-  async #read(): Promise<Map<string, string>> {
+  #load(): Promise<State> {
+    this.#state ??= this.#read();
+    return this.#state;
+  }
+
+  async #read(): Promise<State> {
+    const stored = await this.#parse("pulled-images.json", Stored);
+    const added = new Set(stored?.images);
+    if (stored?.pulls !== undefined) return { pulls: stored.pulls, added };
+    const earlier = await this.#parse("public-images.json", EarlierPublic);
+    const named = Object.entries(earlier?.images ?? {}).map(([name, id]): Pull => ({ id, name, isPublic: true }));
+    const unnamed = [...added].filter((id) => !named.some((pull) => pull.id === id));
+    return { pulls: [...unnamed.map((id) => ({ id, isPublic: false })), ...named], added };
+  }
+
+  async #parse<T>(file: string, schema: z.ZodType<T>): Promise<T | undefined> {
     try {
-      const bytes = await this.#files.readFile(this.#path, longestFile);
-      if (bytes !== undefined)
-        return new Map(Object.entries(Stored.parse(JSON.parse(new TextDecoder().decode(bytes))).images));
+      const bytes = await this.#files.readFile(`${this.#dataDir}/${file}`, maxFileBytes);
+      return bytes && schema.parse(JSON.parse(new TextDecoder().decode(bytes)));
     } catch {
-      // Written anew with the next pull.
+      return undefined; // Without a record, images are kept and backed up.
     }
-    return new Map();
   }
 }

@@ -6,10 +6,14 @@ export interface ImagePeers {
 
 export interface ImageOffer {
   readonly id: string;
-  /** A registry gave it to who had no login; else it came from none. */
+  /** Identifies the image across image stores. Earlier releases send neither this nor `digest`. */
+  readonly content?: string | undefined;
+  /** It was pulled under this name without credentials. */
   readonly isPublic: boolean;
   /** The image's. Releases that ran only on amd64 do not send it. */
   readonly architecture?: string | undefined;
+  /** REPOSITORY@DIGEST of a public image. */
+  readonly digest?: string | undefined;
 }
 
 export interface PeerOffer extends ImageOffer {

@@ -12,7 +12,9 @@ import {
 import { isRateLimited } from "../docker/errors.ts";
 import type { Waiting } from "../pod/status.ts";
 import type { ImageExchange } from "./exchange.ts";
-import { imageNameProblem } from "./reference.ts";
+import { digestsIn } from "./image_policy.ts";
+import type { ImageOrigins } from "./origins.ts";
+import { imageNameProblem, normalizedName } from "./reference.ts";
 
 export type ImageEvent = (type: "Normal" | "Warning", reason: string, message: string) => void;
 
@@ -27,11 +29,13 @@ export class ImagePuller {
   readonly #runtime: ContainerRuntime;
   readonly #clock: Clock;
   readonly #exchange: ImageExchange;
+  readonly #origins: ImageOrigins;
   readonly #backOff = new BackOff();
   readonly #failedAtMs = new Map<string, number>();
   readonly #lastError = new Map<string, string>();
 
-  constructor(runtime: ContainerRuntime, clock: Clock, exchange: ImageExchange) {
+  constructor(runtime: ContainerRuntime, clock: Clock, exchange: ImageExchange, origins: ImageOrigins) {
+    this.#origins = origins;
     this.#exchange = exchange;
     this.#runtime = runtime;
     this.#clock = clock;
@@ -56,7 +60,7 @@ export class ImagePuller {
     }
     const policy = container.imagePullPolicy ?? "IfNotPresent";
     const present = await this.#runtime.imageStatus(image);
-    if (present && (policy !== "Always" || !(await this.#exchange.isOfRegistry(image, present)))) {
+    if (present && (policy !== "Always" || !(await this.#origins.fullPolicy(present, image)).followsRegistry)) {
       event("Normal", "Pulled", `Container image "${image}" already present on machine and can be accessed by the pod`);
       return { image: present };
     }
@@ -79,6 +83,11 @@ export class ImagePuller {
     event("Normal", "Pulling", `Pulling image "${image}"`);
     const taken = policy === "Always" ? undefined : await this.#take(key, image, event, signal);
     return taken ?? this.#pull(key, image, present, event, signal, logins);
+  }
+
+  /** REPOSITORY@DIGEST of an image that `ensure` returned for this name, if it came from a registry. */
+  async digestOf(name: string, image: ObservedImage): Promise<string | undefined> {
+    return (await this.#origins.policy(image, name)).digest;
   }
 
   /** From another node, where one gives it. */
@@ -110,11 +119,18 @@ export class ImagePuller {
     const startedMs = this.#clock.monotonicMs();
     try {
       const known = await logins(image);
+      const before = await this.#runtime.listImages();
       await this.#pullByAny(image, signal, known);
       const pulled = await this.#runtime.imageStatus(image);
       if (pulled === undefined)
         throw new RuntimeError("ImageNotFound", `the image "${image}" was removed right after it was pulled`);
-      if (known.length === 0) await this.#exchange.pulledOpenly(image, pulled);
+      const digests = digestsIn(image, pulled);
+      // The classic store also lists the digests of earlier pulls that had the same content.
+      const isNew = (digest: string) => present?.id !== pulled.id || !digestsIn(image, present).includes(digest);
+      const digest = image.includes("@") ? normalizedName(image) : digests.find(isNew);
+      const isAdded = !before.some(({ id }) => id === pulled.id);
+      // A full disk must not fail the pull. An image without a record is kept.
+      await this.#origins.record(image, pulled, { isPublic: known.length === 0, digest, isAdded }).catch(() => {});
       return this.#pulled(key, `"${image}"`, pulled, startedMs, event);
     } catch (error) {
       const code = error instanceof RuntimeError ? error.code : "Unknown";

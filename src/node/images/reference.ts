@@ -1,4 +1,6 @@
 /** Validates image references against the grammar of the distribution project: [host[:port]/]path[:tag][@digest]. */
+import { repositoryOf } from "./pull_secrets.ts";
+
 const component = "[a-z0-9]+(?:(?:\\.|_|__|-+)[a-z0-9]+)*";
 const hostLabel = "[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?";
 const host = `(?:${hostLabel}(?:\\.${hostLabel})*|\\[[a-fA-F0-9:]+\\])(?::[0-9]+)?`;
@@ -12,4 +14,10 @@ export function imageNameProblem(image: string): string | undefined {
   if (reference.test(image.toLowerCase()))
     return `couldn't parse image name "${image}": invalid reference format: repository name must be lowercase`;
   return `couldn't parse image name "${image}": invalid reference format`;
+}
+
+/** "docker.io/library/nginx:latest" for "nginx". With a digest, the tag is dropped, because registries ignore it. */
+export function normalizedName(image: string): string {
+  const digest = /@.*/.exec(image)?.[0];
+  return repositoryOf(image) + (digest ?? `:${/:([^/:]+)$/.exec(image)?.[1] ?? "latest"}`);
 }

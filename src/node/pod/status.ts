@@ -86,7 +86,7 @@ function amountsOf({ limits, requests }: Resources = {}): ResourceRequirements {
   return { ...(limits ? { limits: { ...limits } } : {}), ...(requests ? { requests: { ...requests } } : {}) };
 }
 
-/** Mounts, user and stop signal, as the latest instance of the container has them. */
+/** Mounts, user, image digest and stop signal, as the latest instance of the container has them. */
 function settingsOf(
   { pod }: StatusInput,
   container: AnyContainer,
@@ -103,9 +103,10 @@ function settingsOf(
       ...(readOnly ? { readOnly, recursiveReadOnly: isRecursive ? "Enabled" : "Disabled" } : {}),
     };
   });
-  const { user } = applied ?? {};
+  const { user, imageDigest } = applied ?? {};
   const stopSignal = latest && container.lifecycle?.stopSignal;
   return {
+    ...(imageDigest ? { imageID: imageDigest } : {}),
     ...(volumeMounts.length === 0 ? {} : { volumeMounts }),
     ...(user ? { user: { linux: { ...user, supplementalGroups: [...user.supplementalGroups] } } } : {}),
     ...(stopSignal ? { stopSignal } : {}),

@@ -180,7 +180,6 @@ export class NodeRegistration {
       id: "",
       tags: names ?? [],
       sizeBytes: Number(sizeBytes ?? 0),
-      hasRegistryDigest: false,
       user: "",
     }));
     const status = nodeStatus(

@@ -13,7 +13,13 @@ export interface ImagePeersOptions extends Pick<Env, "clock"> {
   request(url: string, signal: AbortSignal): Promise<Response>;
 }
 
-const Offer = z.object({ id: z.string(), isPublic: z.boolean(), architecture: z.string().optional() });
+const Offer = z.object({
+  id: z.string(),
+  isPublic: z.boolean(),
+  architecture: z.string().optional(),
+  content: z.string().optional(),
+  digest: z.string().optional(),
+});
 
 export function imagePeers({ clock, others, request }: ImagePeersOptions): ImagePeers {
   const get = async (server: string, query: Record<string, string>, signal: AbortSignal) => {

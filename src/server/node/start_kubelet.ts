@@ -9,6 +9,7 @@ import { type Pod, podKind } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import { ImageVolumes } from "../../node/image_volumes/image_volumes.ts";
 import { reclaimImageVolumes } from "../../node/image_volumes/reclaim.ts";
+import type { ImageOrigins } from "../../node/images/origins.ts";
 import { createKubelet } from "../../node/kubelet.ts";
 import { KubeletRoot } from "../../node/kubelet_root.ts";
 import { runLocalPathProvisioner } from "../../node/local_path/provisioner.ts";
@@ -54,6 +55,7 @@ interface KubeletNeeds {
   readonly pods: Informer<Pod>;
   readonly proxy: ProxyController | undefined;
   readonly runtime: ContainerRuntime;
+  readonly imageOrigins: ImageOrigins;
   readonly fence: Fence;
   readonly httpMetrics: ProxyLink["figures"];
   /** What the proxy was told to serve as HTTP. */
@@ -61,7 +63,19 @@ interface KubeletNeeds {
 }
 
 export async function startKubelet(
-  { access, pods, proxy, runtime, fence, httpMetrics, http, trash, shrinkPool, storagePlugins }: KubeletNeeds,
+  {
+    access,
+    pods,
+    proxy,
+    runtime,
+    imageOrigins,
+    fence,
+    httpMetrics,
+    http,
+    trash,
+    shrinkPool,
+    storagePlugins,
+  }: KubeletNeeds,
   config: Config,
   env: ServerEnv,
   lifecycle: Lifecycle,
@@ -81,6 +95,7 @@ export async function startKubelet(
     networkClient: access.proxyClient,
     runtime: await withImageVolumes({ access, pods, runtime, trash }, config, env, lifecycle),
     imagePeers: access.imagePeers,
+    imageOrigins,
     lastFrozenMs: (podUid) => fence.lastFrozenMs(podUid),
     paused: env.freezer,
     podNetwork: env.podNetwork,

@@ -6,6 +6,7 @@ import type { Informer } from "../../client/informer.ts";
 import type { HttpState } from "../../ingress/http_state.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import { ImageOrigins } from "../../node/images/origins.ts";
 import type { ProxyController } from "../../proxy/controller.ts";
 import { portsOfOthers } from "../../proxy/http_ports.ts";
 import type { ProxyLink } from "../../proxy/state.ts";
@@ -60,7 +61,9 @@ export async function startNode(
   const unfenced = env.containerRuntime(access.clusterUid);
   const { fence, runtime } = await startFencing({ access, pods, runtime: unfenced }, config, env, lifecycle);
   const { client } = access;
+  const imageOrigins = new ImageOrigins(env.podFiles, config.dataDir, runtime);
   const volumes = await startVolumes({
+    imageOrigins,
     client,
     handlers,
     caller,
@@ -74,7 +77,7 @@ export async function startNode(
     lifecycle,
   });
   handlers.start();
-  const needs = { access, pods, proxy, runtime, fence, httpMetrics, http: () => http, ...volumes };
+  const needs = { access, pods, proxy, runtime, imageOrigins, fence, httpMetrics, http: () => http, ...volumes };
   const { link, images, ready, forgetUsage } = await startKubelet(needs, config, env, lifecycle);
   const kubelet = startNodeStats({ link, forgetUsage }, needs, config, env, lifecycle);
   if (!config.disable.includes("local-storage")) startLocalStorage(access, volumes.trash, config, env, lifecycle);

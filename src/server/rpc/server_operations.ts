@@ -22,7 +22,13 @@ export const offerImage = {
   allowed: "servers",
   isAlwaysAvailable: true,
   request: z.object({ name: z.string() }),
-  result: z.object({ id: z.string(), isPublic: z.boolean(), architecture: z.string().optional() }),
+  result: z.object({
+    id: z.string(),
+    isPublic: z.boolean(),
+    architecture: z.string().optional(),
+    content: z.string().optional(),
+    digest: z.string().optional(),
+  }),
 } as const;
 
 export const downloadImage = {

@@ -11,7 +11,8 @@ import {
 } from "../../volumes/backup/operations.ts";
 import type { VolumeContext } from "./volume_context.ts";
 
-export function startBackup({ client, handlers, clock, config, env, runtime, pods, lifecycle }: VolumeContext): void {
+export function startBackup(context: VolumeContext): void {
+  const { client, handlers, clock, config, env, runtime, imageOrigins, pods, lifecycle } = context;
   const { restic, disk, pool, podFiles: files, log } = env;
   const recovered = env.freezer?.recover().catch((error: unknown) => {
     log.error("cannot thaw the pods of an interrupted backup: run docker unpause", { error: describeError(error) });
@@ -24,7 +25,7 @@ export function startBackup({ client, handlers, clock, config, env, runtime, pod
     await Promise.all([pods.synced, recovered]);
     const { nodeName, dataDir } = config;
     return new NodeBackup({
-      ...{ nodeName, dataDir, client, clock, disk, files, runtime, restic, freezer, pool },
+      ...{ nodeName, dataDir, client, clock, disk, files, runtime, imageOrigins, restic, freezer, pool },
       pods: () => pods.list(),
     });
   };

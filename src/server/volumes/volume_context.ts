@@ -3,6 +3,7 @@ import type { Informer } from "../../client/informer.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Pod } from "../../kinds/core/pod.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
+import type { ImageOrigins } from "../../node/images/origins.ts";
 import type { NodeCaller, OperationHandlers } from "../../rpc/operation.ts";
 import type { Fence } from "../../volumes/fencing/fence.ts";
 import type { Lifecycle } from "../lifecycle.ts";
@@ -21,6 +22,7 @@ export interface VolumeContext {
   readonly config: Config;
   readonly env: ServerEnv;
   readonly runtime: ContainerRuntime;
+  readonly imageOrigins: ImageOrigins;
   readonly fence: Pick<Fence, "renewOnlyIf" | "armOnlyIf" | "isFrozen">;
   /** This node's pods. The informer may not have synced yet. */
   readonly pods: Informer<Pod>;

@@ -122,18 +122,39 @@ export class SimDocker {
     for (const name of options.images ?? []) this.addImage(name);
   }
 
-  addImage(name: string, hasRegistryDigest = false, user = ""): void {
+  addImage(name: string, isPulled = false, user = ""): void {
     const tag = name.includes(":") ? name : `${name}:latest`;
     const id = `sha256:${Buffer.from(tag).toString("hex").padEnd(64, "0").slice(0, 64)}`;
-    this.#images.set(tag, { id, tags: [tag], sizeBytes: 1_000_000, hasRegistryDigest, user });
+    const repository = tag.replace(/@.*|:[^:/]*$/, "");
+    const origin = isPulled ? { sources: [repository], digests: [`${repository}@${id}`] } : { sources: [] };
+    this.#images.set(tag, { id, tags: [tag], sizeBytes: 1_000_000, ...origin, user });
+  }
+
+  /** As `docker tag` does. */
+  tagImage(name: string, tag: string): void {
+    const found = this.image(name);
+    if (found === undefined) throw new Error(`there is no image ${name}`);
+    this.#setTags(found, [...found.tags, tag]);
+  }
+
+  #setTags(image: ObservedImage, tags: readonly string[]): void {
+    for (const key of [image.id, ...image.tags]) this.#images.delete(key);
+    for (const tag of tags) this.#images.set(tag, { ...image, tags });
   }
 
   /** The tag gets another image, and the earlier one stays under its ID. */
   moveTag(tag: string): void {
     const earlier = this.#images.get(tag);
     if (earlier === undefined) throw new Error(`there is no image ${tag}`);
-    this.#images.set(earlier.id, { ...earlier, tags: [] });
-    this.#images.set(tag, { ...earlier, id: `sha256:${String(this.#images.size).padStart(64, "f")}` });
+    const others = earlier.tags.filter((one) => one !== tag);
+    if (others.length > 0) this.#setTags(earlier, others);
+    else this.#images.set(earlier.id, { ...earlier, tags: [] });
+    this.#images.set(tag, {
+      ...earlier,
+      tags: [tag],
+      digests: [],
+      id: `sha256:${String(this.#images.size).padStart(64, "f")}`,
+    });
   }
 
   /** From now on a pull finds it. */
@@ -230,20 +251,22 @@ export class SimDocker {
   }
 
   image(name: string): ObservedImage | undefined {
-    return this.#images.get(name.includes(":") ? name : `${name}:latest`);
+    const tagged = this.#images.get(name.includes(":") ? name : `${name}:latest`);
+    return tagged ?? this.images().find(({ id, digests }) => id === name || digests?.includes(name));
   }
 
   images(): ObservedImage[] {
-    return [...this.#images.values()];
+    return [...new Map([...this.#images.values()].map((image) => [image.id, image])).values()];
   }
 
   /** False: a container needs it. */
-  removeImage(id: string): boolean {
-    const found = this.images().find((image) => image.id === id);
+  removeImage(reference: string): boolean {
+    const found = this.image(reference);
     if (found === undefined) return true;
-    const needs = ({ config }: SimContainer) => this.image(config.image) === found;
-    if ([...this.containers.values()].some(needs)) return false;
-    for (const tag of found.tags) this.#images.delete(tag);
+    const left = reference === found.id ? [] : found.tags.filter((tag) => tag !== reference);
+    const needs = ({ config }: SimContainer) => this.image(config.image)?.id === found.id;
+    if (left.length === 0 && [...this.containers.values()].some(needs)) return false;
+    this.#setTags(found, left);
     return true;
   }
 
@@ -556,6 +579,10 @@ class SimRuntime implements ContainerRuntime {
   async imageStatus(image: string): Promise<ObservedImage | undefined> {
     await this.#engine.begin("image", 1, 2);
     return this.#engine.image(image);
+  }
+
+  async imageSources(imageId: string): Promise<readonly string[] | undefined> {
+    return this.#engine.image(imageId)?.sources;
   }
 
   async unpackImage(): Promise<void> {

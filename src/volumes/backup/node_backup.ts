@@ -4,6 +4,8 @@ import type { Disk } from "../../env/disk.ts";
 import { describeError } from "../../env/log.ts";
 import type { ContainerRuntime } from "../../node/container/runtime.ts";
 import { wholeName } from "../../node/images/exchange.ts";
+import type { ImageOrigins } from "../../node/images/origins.ts";
+import { imageNameProblem } from "../../node/images/reference.ts";
 import type { OperationContext } from "../../rpc/operation.ts";
 import { CommandBudget } from "./command_budget.ts";
 import {
@@ -35,6 +37,7 @@ import { formatTag, isConsistent, labelSnapshots, subjectOf, tagsOf } from "./ta
 
 export interface NodeBackupEffects extends GroupEffects {
   readonly runtime: Pick<ContainerRuntime, "list" | "exec" | "version" | "imageStatus" | "saveImage">;
+  readonly imageOrigins: Pick<ImageOrigins, "policy" | "fullPolicy">;
   readonly disk: Pick<Disk, "exists">;
   readonly restic: Restic | undefined;
 }
@@ -52,15 +55,13 @@ export class NodeBackup {
   }
 
   async survey(images: readonly string[], file: string | undefined): Promise<Survey> {
-    const { runtime, disk } = this.#effects;
+    const { disk } = this.#effects;
     const localImages: LocalImage[] = [];
     const imageProblems: Survey["imageProblems"] = [];
     for (const name of images)
       try {
-        const whole = wholeName(name);
-        const found = whole === undefined ? undefined : await runtime.imageStatus(name);
-        const image = found?.tags.find((tag) => wholeName(tag) === whole);
-        if (found?.hasRegistryDigest === false && image !== undefined) localImages.push({ image, imageId: found.id });
+        const image = await this.#imageToSave(name);
+        if (image !== undefined) localImages.push(image);
       } catch (error) {
         const problem = describeError(error);
         const isInvalidName = name.length > 255 || /invalid reference|repository name/i.test(problem);
@@ -68,6 +69,19 @@ export class NodeBackup {
       }
     const resticProblem = await (async () => this.#restic().version())().then(() => undefined, describeError);
     return { resticProblem, localImages, imageProblems, hasFile: file !== undefined && (await disk.exists(file)) };
+  }
+
+  /** Undefined if this node does not have the image, or if it can be pulled again under this name. */
+  async #imageToSave(name: string): Promise<LocalImage | undefined> {
+    const { runtime, imageOrigins } = this.#effects;
+    const found = imageNameProblem(name) === undefined ? await runtime.imageStatus(name) : undefined;
+    if (found === undefined || (await imageOrigins.policy(found, name)).isPullable) return undefined;
+    const image = found.tags.find((tag) => wholeName(tag) === wholeName(name));
+    if (image !== undefined) return { image, imageId: found.id };
+    if ((await imageOrigins.fullPolicy(found, name)).isPullable) return undefined;
+    throw new Error(
+      "no registry is known to have it, and only tags can be saved. Tag it, and use the tag in the workload",
+    );
   }
 
   async save(

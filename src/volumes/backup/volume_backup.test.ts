@@ -108,6 +108,7 @@ class Site {
         version: async () => (this.hasRestic ? "0.14.0" : Promise.reject(new Error("restic is not installed"))),
         open: () => this.#repository,
       },
+      imageOrigins: { policy: unused, fullPolicy: unused },
       runtime: {
         list: async () => ({ sandboxes: [], containers: [...this.containers] }),
         version: async () => ({ dataDir: "/srv/docker" }) as never,

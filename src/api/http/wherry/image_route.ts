@@ -24,9 +24,9 @@ export async function serveImage(options: HttpOptions, identity: Identity, reque
   const images = options.images?.();
   if (id === null) {
     const offer = await images?.offer(name);
-    return offer === undefined
-      ? pathNotFound()
-      : jsonResponse(200, { id: offer.id, isPublic: offer.isPublic, architecture: offer.architecture });
+    if (offer === undefined) return pathNotFound();
+    const { isPublic, architecture, content, digest } = offer;
+    return jsonResponse(200, { id: offer.id, isPublic, architecture, content, digest });
   }
   const chunks = (await images?.archive(name, id, request.signal))?.[Symbol.asyncIterator]();
   if (chunks === undefined) return pathNotFound();

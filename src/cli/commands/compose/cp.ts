@@ -6,6 +6,7 @@ import { isInLocalDocker } from "../../compose/node_images.ts";
 import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { findTarget } from "../../compose/target.ts";
 import { ExitError, UsageError } from "../../errors.ts";
+import { localDockerFlags } from "../../images/docker_hosts.ts";
 import { absolutePath, baseName, directoryOf } from "../../path.ts";
 import { shellQuote } from "../../ssh.ts";
 import { copyIn, copyOut, runTar } from "../pods/cp.ts";
@@ -69,7 +70,14 @@ export function define(cli: Cli) {
 
 async function copyWithDocker(cli: Cli, { container, isUpload, local, remote }: Transfer, flags: readonly string[]) {
   const paths = [`${container.id}:${remote}`, local];
-  const words = ["docker", "cp", ...flags, "--", ...(isUpload ? paths.reverse() : paths)];
+  const words = [
+    "docker",
+    ...(await localDockerFlags(cli)),
+    "cp",
+    ...flags,
+    "--",
+    ...(isUpload ? paths.reverse() : paths),
+  ];
   if ((await cli.env.machine.run(words.map(shellQuote).join(" "))) !== 0) throw new ExitError(1);
 }
 

@@ -6,6 +6,7 @@ import { composeCommand, parseCount } from "../../compose/project_flags.ts";
 import { findTarget } from "../../compose/target.ts";
 import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
+import { localDockerFlags } from "../../images/docker_hosts.ts";
 import { shellQuote } from "../../ssh.ts";
 import { streamPod } from "../../streams/pod_stream.ts";
 
@@ -56,7 +57,8 @@ export function define(cli: Cli) {
     const needsMore = dockerFlags.length > 0 || variables.length > 0 || flags.workdir !== undefined;
     if (needsMore && (await isInLocalDocker(cli, container))) {
       const line = [
-        ...["docker", "exec", ...dockerFlags, ...(stdin ? ["--interactive"] : []), ...(tty ? ["--tty"] : [])],
+        ...["docker", ...(await localDockerFlags(cli))],
+        ...["exec", ...dockerFlags, ...(stdin ? ["--interactive"] : []), ...(tty ? ["--tty"] : [])],
         ...(flags.env ?? []).map((entry) => `--env=${entry}`),
         ...(flags.workdir === undefined ? [] : [`--workdir=${flags.workdir}`]),
         ...[container.id, ...words],

@@ -1,10 +1,11 @@
 import { Option } from "@commander-js/extra-typings";
 import type { Cli } from "../../cli.ts";
 import { dockerDuration } from "../../compose/container_rows.ts";
-import { findServices, listContainers, specOf } from "../../compose/containers.ts";
-import { inspectImage, reachableHosts } from "../../compose/node_images.ts";
+import { type Container, findServices, listContainers, specOf } from "../../compose/containers.ts";
+import { localImageId, reachableHosts } from "../../compose/node_images.ts";
 import { composeCommand } from "../../compose/project_flags.ts";
 import { findTarget } from "../../compose/target.ts";
+import { inspectImage } from "../../images/docker_hosts.ts";
 import { alignTabs } from "../../output/tab_writer.ts";
 
 export function define(cli: Cli) {
@@ -18,15 +19,22 @@ export function define(cli: Cli) {
       const { selected } = await findServices(cli, target, wanted);
       const containers = (await listContainers(cli, target)).filter((one) => selected.has(one.name) && one.imageId);
       const shortId = (id: string) => id.replace(/^.*sha256:/, "");
+      const needsDocker = containers.some(({ imageId }) => !flags.quiet || imageId.includes("@"));
+      const hosts = needsDocker ? await reachableHosts(cli) : [];
+      const locate = async (container: Container) => {
+        const host = hosts.find(({ name }) => name === container.pod.spec.nodeName);
+        return { host, imageId: (host && (await localImageId(host, container))) ?? container.imageId };
+      };
       if (flags.quiet) {
-        for (const id of new Set(containers.map(({ imageId }) => shortId(imageId)))) await cli.print(id);
+        const ids = new Set<string>();
+        for (const container of containers) ids.add(shortId((await locate(container)).imageId));
+        for (const id of ids) await cli.print(id);
         return;
       }
-      const hosts = containers.length === 0 ? [] : await reachableHosts(cli);
       const rows = [];
       for (const container of containers) {
-        const { pod, imageId } = container;
-        const host = hosts.find(({ name }) => name === pod.spec.nodeName);
+        const { pod } = container;
+        const { host, imageId } = await locate(container);
         const image = host && (await inspectImage(host, imageId));
         const [, Repository = "", tag, digest] =
           /^(.*?)(?::([^:/@]+))?(@.*)?$/.exec(specOf(container)?.image ?? "") ?? [];

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { CommandRunner } from "../../../env/command_runner.ts";
-import { readTar, tarEnd, tarHeader, tarPadding } from "../../../lib/tar.ts";
+import { blobOf, classicFiles, digestOf, ociFiles, tarOf } from "../../../lib/images/archive.test_support.ts";
+import { readTar } from "../../../lib/tar.ts";
 import { type Answer, type Situation, wherry } from "../../cluster.test_support.ts";
 import { storedObjects } from "../../compose/stored_objects.test_support.ts";
 import { commonLayers } from "../../images/layers.ts";
@@ -10,20 +11,10 @@ import { unusedImages } from "../../images/unused.ts";
 const bytes = (text: string) => new TextEncoder().encode(text);
 
 /** What `docker save` writes of an image of two layers. */
-function saved([low, top]: readonly [string, string] = ["low/layer.tar", "top/layer.tar"]): Uint8Array {
-  const file = (path: string, content: string) => {
-    const header = tarHeader({ path, type: "file", mode: 0o644, size: content.length });
-    return [header, bytes(content), tarPadding(content.length)];
-  };
-  const manifest = JSON.stringify([{ Config: "c.json", RepoTags: ["shop:2"], Layers: [low, top] }]);
-  const files = [
-    [low, "low"],
-    [top, "top"],
-    ["c.json", "{}"],
-    ["manifest.json", manifest],
-  ] as const;
-  return Buffer.concat([...files.flatMap(([path, content]) => file(path, content)), tarEnd]);
-}
+const saved = (architecture = "amd64") => tarOf(classicFiles("shop:2", architecture, ["low", "top"]));
+const info = (ID: string, Architecture = "x86_64", driver = "extfs") =>
+  JSON.stringify({ ID, Architecture, DriverStatus: [["driver-type", driver]] });
+const containerdInfo = info("node", "x86_64", "io.containerd.snapshotter.v1");
 
 interface Started {
   readonly line: string;
@@ -34,15 +25,22 @@ interface Started {
 function machines(overrides: readonly (readonly [RegExp, string | Uint8Array])[] = []) {
   const started: Started[] = [];
   const image = (layers: readonly string[]) => [
-    { Id: layers.join(), Architecture: "amd64", RootFS: { Layers: layers } },
+    {
+      Id: layers.join(),
+      RepoTags: ["shop:2", "shop:latest"],
+      Architecture: "amd64",
+      RootFS: { Layers: layers.map(digestOf) },
+    },
   ];
   const answers: readonly (readonly [RegExp, string | Uint8Array])[] = [
     ...overrides,
-    [/^ssh .*'info'/, '[["Backing Filesystem","extfs"]]'],
-    [/^docker image inspect shop:2/, JSON.stringify(image(["low", "top"]))],
+    [/^ssh .*images endpoint/, ""],
+    [/^ssh .*'info'/, info("node")],
+    [/^docker info/, info("laptop")],
+    [/^docker image inspect -- shop/, JSON.stringify(image(["low", "top"]))],
     [/^docker image save/, saved()],
     [/^ssh .*image' 'ls'/, "sha256:a\n"],
-    [/^ssh .*image' 'inspect'/, JSON.stringify(image(["low", "other"]))],
+    [/^ssh .*image' 'inspect' 'sha256:a'/, JSON.stringify(image(["low", "other"]))],
     [/^ssh .*image' 'load'/, "Loaded image: shop:2\n"],
     [/^ssh .*wherry kubeconfig/, `192.0.2.200 40000 192.0.2.11 22\n${theirs}`],
   ];
@@ -121,17 +119,71 @@ test("push sends a node only the layers that it lacks", async () => {
 });
 
 test.each([
-  ["has the omitted layer", "blobs/low\nblobs/top\n", [false]],
-  ["has it only with another compression", "blobs/top\n", [false, true]],
+  ["has the omitted layer", `${blobOf("low")}\n${blobOf("top")}\n`, [false]],
+  ["has it only with another compression", `${blobOf("top")}\n`, [false, true]],
 ])("push leaves a complete image in a containerd store that %s", async (_, listing, sendsLowerLayer) => {
   const { started, programs } = machines([
-    [/^docker image save/, saved(["blobs/low", "blobs/top"])],
-    [/^ssh .*'info'/, '[["driver-type","io.containerd.snapshotter.v1"]]'],
+    [/^docker image save/, tarOf(ociFiles("shop:2", { amd64: ["low", "top"] }))],
+    [/^ssh .*'info'/, containerdInfo],
     [/^ssh .*tar -tf/, listing],
   ]);
   expect(await wherry(["push", "shop:2", "--to", "root@boat"], { programs })).toMatchObject({ code: 0 });
   const loads = started.filter(({ line }) => line.includes("'load'"));
-  expect(loads.map(({ files }) => files.includes("blobs/low"))).toEqual(sendsLowerLayer);
+  expect(loads.map(({ files }) => files.includes(blobOf("low")))).toEqual(sendsLowerLayer);
+});
+
+const push = (programs: CommandRunner, name = "shop:2") => wherry(["push", name, "--to", "root@boat"], { programs });
+const linesWith = (started: readonly Started[], text: string) =>
+  started.map(({ line }) => line).filter((line) => line.includes(text));
+
+test("push of a name without a tag sends only its latest tag", async () => {
+  const { started, programs } = machines();
+  expect(await push(programs, "shop")).toMatchObject({ code: 0 });
+  expect(new Set(linesWith(started, "image save"))).toEqual(new Set(["docker image save shop:latest"]));
+});
+
+test.each([
+  ["is built for linux/arm64, but the node's architecture is linux/amd64", saved("arm64")],
+  ["lacks 1 of its 2 layers", tarOf(new Map([...classicFiles("shop:2", "amd64", ["low", "top"])].slice(1)))],
+])("push loads nothing if the image %s", async (message, archive) => {
+  const { started, programs } = machines([[/^docker image save/, archive]]);
+  expect(await push(programs)).toMatchObject({ code: 1, err: expect.stringContaining(message) });
+  expect(linesWith(started, "'load'")).toEqual([]);
+});
+
+test("push fails, and restores the tag, if Docker cannot unpack the image", async () => {
+  const { started, programs } = machines([
+    [/^ssh .*'info'/, containerdInfo],
+    [/^ssh .*'inspect' '--' 'shop:2'/, '[{"Id":"sha256:old"}]'],
+    [/^ssh .*'load'/, "Loaded image: shop:2\nError unpacking image shop:2: no space left on device\n"],
+    [/^ssh .*'tag'/, ""],
+  ]);
+  expect(await push(programs)).toMatchObject({ code: 1, err: expect.stringContaining("no space left on device") });
+  expect(started.at(-1)?.line).toEndWith("'tag' '--' 'sha256:old' 'shop:2'");
+});
+
+test("commands over SSH use the Docker that the node reports", async () => {
+  const { started, programs } = machines([[/images endpoint/, '{"dockerHost":"unix:///srv/docker.sock"}']]);
+  expect(await push(programs)).toMatchObject({ code: 0 });
+  expect(linesWith(started, "$S docker '--host' 'unix:///srv/docker.sock'")).toEqual(linesWith(started, "$S docker"));
+  expect(linesWith(started, "'load'")).toHaveLength(1);
+});
+
+test.each([
+  ["removes what the node can pull again", true, ["gone:1"], 0, ["'rm' '--' 'gone:1'"]],
+  ["keeps what the node cannot pull again", false, ["gone:1"], 0, []],
+  ["keeps an image that has got another tag", true, ["gone:1", "mine:1"], 0, []],
+  ["keeps all images of a node of an earlier release", undefined, ["gone:1"], 1, []],
+])("prune %s", async (_, isRemovable, RepoTags, code, removals) => {
+  const { started, programs } = machines([
+    [/images endpoint/, '{"dockerHost":"unix:///d.sock","nodeName":"n1"}'],
+    [/'container' 'ls'|'rm'/, ""],
+    [/'inspect' '--' 'sha256:g'/, JSON.stringify([{ Id: "sha256:g", RepoTags }])],
+  ]);
+  const images = [{ id: "sha256:g", names: ["gone:1"], sizeBytes: 1, isRemovable }];
+  const answer: Answer = ({ path }) => (path.startsWith("/api/v1/nodes/n1/proxy/") ? images : { items: [] });
+  expect(await wherry(["images", "prune", "--yes", "--to", "boat"], { programs, answer })).toMatchObject({ code });
+  expect(linesWith(started, "'rm'").map((line) => line.slice(line.indexOf("'rm'")))).toEqual(removals);
 });
 
 test("push goes to every node that is ready, by the user of wherry connect", async () => {
@@ -175,15 +227,10 @@ test("progress has what was sent, the rate and the time that is left", () => {
 });
 
 test("an image that runs, is named by a workload, or that no registry gives again, is in use", () => {
-  const image = (Id: string, tag: string, RepoDigests = [`${tag}@sha256:x`]) => ({
-    Id,
-    Size: 1,
-    RepoTags: [tag],
-    RepoDigests,
-  });
-  const images = [image("a", "runs:1"), image("b", "nginx:latest"), image("c", "built:1", []), image("d", "old:1")];
+  const image = (id: string, tag: string, isRemovable = true) => ({ id, sizeBytes: 1, names: [tag], isRemovable });
+  const images = [image("a", "runs:1"), image("b", "nginx:latest"), image("c", "built:1", false), image("d", "old:1")];
   const unused = unusedImages(images, { ids: new Set(["a"]), names: ["docker.io/library/nginx"] });
-  expect(unused.map(({ Id }) => Id)).toEqual(["d"]);
+  expect(unused.map(({ id }) => id)).toEqual(["d"]);
 });
 
 test("images list shows where they are and how many containers have them", async () => {
@@ -219,7 +266,9 @@ test("apply --build builds a compose file's images, brings them to the nodes, an
     files: { "/home/me/.kube/config": connected, "/home/me/compose.yaml": compose },
   });
   expect(code).toBe(0);
-  expect(ran).toEqual(["'docker' 'build' '--tag' 'shop:2' '--build-arg' 'A=b c' '/home/me/app'"]);
+  expect(ran).toEqual([
+    "BUILDX_NO_DEFAULT_ATTESTATIONS=1 'docker' 'build' '--tag' 'shop:2' '--build-arg' 'A=b c' '/home/me/app'",
+  ]);
   const patches = requests.filter(({ method }) => method === "PATCH").map(({ body }) => JSON.stringify(body));
   expect(patches.at(-1)).toContain("kubectl.kubernetes.io/restartedAt");
 });

@@ -1,11 +1,14 @@
 import { Command } from "@commander-js/extra-typings";
+import { describeError } from "../../../env/log.ts";
+import { replacementManifest, scanArchive, verifiedArchive } from "../../../lib/images/archive.ts";
 import type { Cli } from "../../cli.ts";
 import { UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
+import { decompressed } from "../../images/decompress.ts";
 import { nodeDockerHosts } from "../../images/docker_hosts.ts";
+import { type Daemon, describeDaemon, destinationsOf, loadArchive } from "../../images/load_archive.ts";
 import { withProgress } from "../../images/progress.ts";
 import { absolutePath } from "../../path.ts";
-import { readOutput } from "../../ssh.ts";
 
 export function define(cli: Cli) {
   return new Command()
@@ -14,14 +17,25 @@ export function define(cli: Cli) {
     .option("--to <server>", "Target server as USER@HOST; may be repeated (default: all nodes)", collect)
     .addHelpText("after", "\nExample:\n  docker save shop:2 postgres:17 > images.tar; wherry images import images.tar")
     .action(async (file, { to }) => {
-      const { files, workingDirectory } = cli.env;
+      const { files, programs, workingDirectory } = cli.env;
       const path = absolutePath(workingDirectory, file);
       if ((await files.kindOf(path)) !== "file") throw new UsageError(`${file} does not exist or is not a file`);
-      for (const engine of await nodeDockerHosts(cli, to)) {
-        for await (const entry of files.walk(path)) {
-          const load = engine.docker(["image", "load"], withProgress(cli, engine.name, entry.size, entry.read()));
-          const output = await readOutput(load, `import ${file} on ${engine.name}`);
-          for (const line of output.trim().split("\n")) await cli.print(`${engine.name}: ${line}`);
+      for await (const entry of files.walk(path)) {
+        const read = () => decompressed(programs, () => entry.read());
+        const contents = await scanArchive(read()).catch((error: unknown) => {
+          throw new Error(`cannot import ${file}: ${describeError(error)}`);
+        });
+        const daemons: Daemon[] = [];
+        for (const host of await nodeDockerHosts(cli, to)) daemons.push(await describeDaemon(host));
+        for (const destination of await destinationsOf(cli, contents, daemons)) {
+          const { host, images, architecture } = destination;
+          // The file is sent as it is, with its compression, unless its manifest names another platform.
+          const isSuitable = replacementManifest(contents, images) === undefined;
+          const size = isSuitable ? entry.size : [...contents.sizes.values()].reduce((sum, one) => sum + one, 0);
+          const archive = isSuitable ? entry.read() : verifiedArchive(read(), { architecture });
+          const sent = withProgress(cli, host.name, size, archive);
+          const output = await loadArchive(destination, sent, `import ${file} on ${host.name}`);
+          for (const line of output.trim().split("\n")) await cli.print(`${host.name}: ${line}`);
         }
       }
     });

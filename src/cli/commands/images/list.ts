@@ -1,11 +1,10 @@
 import { Command, Option } from "@commander-js/extra-typings";
-import { z } from "zod";
 import { readList } from "../../../client/rest/object.ts";
-import { abortAfter } from "../../../env/clock.ts";
 import { nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { megabytes } from "../../../lib/byte_size.ts";
 import type { Cli } from "../../cli.ts";
+import { listNodeImages } from "../../images/node_api.ts";
 import { sameImage } from "../../images/references.ts";
 import { alignTabs, tableStops } from "../../output/tab_writer.ts";
 
@@ -16,24 +15,11 @@ interface Row {
   readonly pods: number;
 }
 
-const Images = z.array(z.object({ names: z.array(z.string()), sizeBytes: z.number() }));
-
 /**
  * Queries a node for its current images. Returns undefined if the node is unreachable or access is denied. The caller
  * then uses the Node's status, which lists only the 50 largest images and can be minutes old.
  */
-async function imagesNow(cli: Cli, node: string): Promise<z.infer<typeof Images> | undefined> {
-  const { api } = await cli.session();
-  const limit = abortAfter(cli.env.clock, timeoutMs);
-  try {
-    const path = `/api/v1/nodes/${node}/proxy/wherry/v1/images`;
-    return Images.parse(await api.json({ method: "GET", path }, limit.signal));
-  } catch {
-    return undefined;
-  } finally {
-    limit.cancel();
-  }
-}
+const imagesNow = (cli: Cli, node: string) => listNodeImages(cli, node, timeoutMs).catch(() => undefined);
 
 const timeoutMs = 5000;
 

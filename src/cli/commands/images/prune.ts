@@ -1,51 +1,67 @@
 import { Command } from "@commander-js/extra-typings";
-import { z } from "zod";
-import { readAnyList } from "../../../client/rest/object.ts";
+import { readAnyList, readList } from "../../../client/rest/object.ts";
 import { readLines } from "../../../client/rest/watch.ts";
+import { describeError } from "../../../env/log.ts";
 import { daemonSetKind } from "../../../kinds/apps/daemon_set.ts";
 import { deploymentKind } from "../../../kinds/apps/deployment.ts";
 import { replicaSetKind } from "../../../kinds/apps/replica_set.ts";
 import { statefulSetKind } from "../../../kinds/apps/stateful_set.ts";
 import { cronJobKind } from "../../../kinds/batch/cron_job.ts";
 import { jobKind } from "../../../kinds/batch/job.ts";
+import { nodeKind } from "../../../kinds/core/node.ts";
 import { podKind } from "../../../kinds/core/pod.ts";
 import { megabytes } from "../../../lib/byte_size.ts";
 import { isRecord } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
-import { UsageError } from "../../errors.ts";
+import { ExitError, UsageError } from "../../errors.ts";
 import { collect } from "../../flags.ts";
-import { type DockerHost, nodeDockerHosts } from "../../images/docker_hosts.ts";
-import { DockerImage, unusedImages } from "../../images/unused.ts";
+import { type DockerHost, inspectImage, nodeDockerHosts } from "../../images/docker_hosts.ts";
+import { listNodeImages } from "../../images/node_api.ts";
+import { type NodeImage, unusedImages } from "../../images/unused.ts";
 import { readOutput } from "../../ssh.ts";
 
 export function define(cli: Cli) {
   return new Command()
     .description(
-      "Remove unused images from the nodes. An image is removed only if no container uses it, no workload refers to it, and it can be pulled again from a registry",
+      "Remove unused images from the nodes. An image is removed only if no container uses it, no workload refers to it, and Wherry pulled it from a registry under each of its tags",
     )
     .option("--to <server>", "Target server as USER@HOST; may be repeated (default: all nodes)", collect)
     .option("-y, --yes", "Do not ask for confirmation")
     .addHelpText("after", "\nExample:\n  wherry images prune")
     .action(async ({ to, yes }) => {
       const names = await namedImages(cli);
-      const found: { readonly engine: DockerHost; readonly images: readonly DockerImage[] }[] = [];
-      for (const engine of await nodeDockerHosts(cli, to)) {
-        const images = await unusedOn(engine, names);
-        for (const { Size, RepoTags, RepoDigests } of images)
-          await cli.print(`${engine.name}: ${RepoTags[0] ?? RepoDigests[0]}, ${megabytes(Size)} MB`);
-        if (images.length > 0) found.push({ engine, images });
+      const found: { readonly host: DockerHost; readonly ids: ReadonlySet<string> }[] = [];
+      let hasFailed = false;
+      for (const host of await nodeDockerHosts(cli, to))
+        try {
+          const images = await unusedOn(cli, host, names);
+          for (const image of images)
+            await cli.print(`${host.name}: ${image.names[0] ?? image.id}, ${megabytes(image.sizeBytes)} MB`);
+          if (images.length > 0) found.push({ host, ids: new Set(images.map(({ id }) => id)) });
+        } catch (error) {
+          hasFailed = true;
+          await cli.warn(`error: all images on ${host.name} are kept: ${describeError(error)}`);
+        }
+      if (found.length === 0 && !hasFailed) return cli.print("No unused images found.");
+      if (found.length > 0 && yes !== true && !(await agreed(cli))) return cli.print("Nothing was removed.");
+      for (const { host, ids } of found) {
+        // Tags and workloads may have changed while the prompt was open.
+        const images = (await unusedOn(cli, host, await namedImages(cli))).filter(({ id }) => ids.has(id));
+        let count = 0;
+        for (const image of images) if (await remove(host, image)) count++;
+        await cli.print(`${host.name}: removed ${count} ${count === 1 ? "image" : "images"}.`);
       }
-      if (found.length === 0) return cli.print("No unused images found.");
-      if (yes !== true && !(await agreed(cli))) return cli.print("Nothing was removed.");
-      for (const { engine, images } of found) {
-        // Each of its names: an Engine removes by its id only what has one.
-        const references = images.flatMap(({ RepoTags, RepoDigests }) =>
-          RepoTags.length > 0 ? RepoTags : RepoDigests,
-        );
-        await readOutput(engine.docker(["image", "rm", ...references]), `remove images from ${engine.name}`);
-        await cli.print(`${engine.name}: removed ${images.length} ${images.length === 1 ? "image" : "images"}.`);
-      }
+      if (hasFailed) throw new ExitError(1);
     });
+}
+
+/** Removes the image by its tags, unless this daemon has others for it than the node reported. */
+async function remove(host: DockerHost, { id, names }: NodeImage): Promise<boolean> {
+  const tags = (await inspectImage(host, id))?.RepoTags.filter((tag) => !tag.includes("@"));
+  if (tags === undefined || tags.some((tag) => !names.includes(tag))) return false;
+  const references = tags.length > 0 ? tags : [id];
+  await readOutput(host.docker(["image", "rm", "--", ...references]), `remove ${references[0]} from ${host.name}`);
+  return true;
 }
 
 async function agreed({ env: { terminal } }: Cli): Promise<boolean> {
@@ -56,16 +72,32 @@ async function agreed({ env: { terminal } }: Cli): Promise<boolean> {
   return false;
 }
 
-async function unusedOn({ name, docker }: DockerHost, names: readonly string[]): Promise<DockerImage[]> {
-  const ask = async (words: readonly string[]) =>
+/** The node at an SSH target that did not report its name. */
+async function nodeAt(cli: Cli, target: string): Promise<string> {
+  const nodes = await readList((await cli.session()).api, nodeKind, undefined);
+  const wanted = target.slice(target.lastIndexOf("@") + 1);
+  const node = nodes.find(
+    ({ metadata, status }) =>
+      nodes.length === 1 || metadata.name === wanted || status.addresses?.some(({ address }) => address === wanted),
+  );
+  if (node !== undefined) return node.metadata.name;
+  throw new Error("it is not known which node this host is. Use the node's address, or run wherry images prune on it");
+}
+
+async function unusedOn(cli: Cli, host: DockerHost, names: readonly string[]): Promise<NodeImage[]> {
+  const { name, docker } = host;
+  const images = await listNodeImages(cli, host.nodeName ?? (await nodeAt(cli, name)));
+  if (images.some(({ isRemovable }) => isRemovable === undefined))
+    throw new Error("its version of Wherry does not report which images can be pulled again. Upgrade the node");
+  const lines = async (words: readonly string[]) =>
     (await readOutput(docker(words), `query Docker on ${name}`)).split("\n").filter((line) => line !== "");
-  const images = [...new Set(await ask(["image", "ls", "--quiet", "--no-trunc"]))];
-  const containers = await ask(["container", "ls", "--all", "--quiet", "--no-trunc"]);
-  if (images.length === 0) return [];
-  const ids =
-    containers.length === 0 ? [] : await ask(["container", "inspect", "--format", "{{.Image}}", ...containers]);
-  const inspected = z.array(DockerImage).parse(JSON.parse((await ask(["image", "inspect", ...images])).join("\n")));
-  return unusedImages(inspected, { ids: new Set(ids), names });
+  const containers = await lines(["container", "ls", "--all", "--quiet", "--no-trunc"]);
+  const ids = new Set(
+    containers.length === 0 ? [] : await lines(["container", "inspect", "--format", "{{.Image}}", ...containers]),
+  );
+  for (const reference of names.filter((one) => one.includes("sha256:")))
+    ids.add((await inspectImage(host, reference))?.Id ?? reference);
+  return unusedImages(images, { ids, names });
 }
 
 const workloadKinds = [
@@ -87,7 +119,7 @@ async function namedImages(cli: Cli): Promise<string[]> {
     if (Array.isArray(value)) for (const item of value) visit(item);
     else if (isRecord(value))
       for (const [key, inner] of Object.entries(value)) {
-        if (key === "image" && typeof inner === "string") names.add(inner);
+        if ((key === "image" || key === "reference") && typeof inner === "string") names.add(inner);
         else visit(inner);
       }
   };

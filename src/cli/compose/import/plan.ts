@@ -16,13 +16,12 @@ import { storageClassKind } from "../../../kinds/storage/storage_class.ts";
 import { formatBytes } from "../../../lib/byte_size.ts";
 import { fieldOf } from "../../../lib/record.ts";
 import type { Cli } from "../../cli.ts";
-import { localDockerHost } from "../../images/docker_hosts.ts";
+import { inspectImage, shellDockerHost } from "../../images/docker_hosts.ts";
 import { readOutput } from "../../ssh.ts";
 import { dockerName, environmentOf, serviceSpec } from "../canonical_form.ts";
 import { checkDeployment, type Deployment, planDeployment, withReplicas } from "../deployment.ts";
 import { projectFiles } from "../files.ts";
 import { allowHint, unconfirmed } from "../hazards.ts";
-import { inspectImage } from "../node_images.ts";
 import type { DefinedTarget } from "../target.ts";
 import { serviceNamesIn } from "../workload_fields.ts";
 import { type Copy, describeDestination, planCopies } from "./copies.ts";
@@ -196,7 +195,7 @@ async function checkImages(
   for (const service of services) {
     const spec = serviceSpec(project, service);
     const image = imageOf({ project }, service, spec);
-    const id = (await inspectImage(localDockerHost(cli, "this host"), image))?.Id;
+    const id = (await inspectImage(shellDockerHost(cli), image))?.Id;
     const own = containers.filter((one) => one.service === service);
     const other = own.find(({ imageId }) => imageId !== id);
     if (id === undefined && own[0] !== undefined && spec.build !== undefined) tags.set(image, own[0].imageId);

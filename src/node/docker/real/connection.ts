@@ -62,6 +62,11 @@ export class DockerConnection {
     return this.#minor >= 53;
   }
 
+  /** Docker 26 or later, whose containerd store writes an image's source repositories into its archive. */
+  get exportsOrigins(): boolean {
+    return this.#minor >= 45;
+  }
+
   /** Docker 23 or later, which knows the capabilities that this host lacks. */
   get knowsMissingCapabilities(): boolean {
     return this.#minor >= 42;

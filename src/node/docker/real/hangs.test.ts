@@ -115,16 +115,17 @@ test("an Engine that says where an image came from is asked so that it says it",
     Number(/^\/v1\.(\d+)\//.exec(request.url ?? "")?.[1]) >= 53 ? { ...digest, Config: {}, ...origin } : digest;
   offered = "1.55";
   answer = identity({ Identity: { Build: [{ Ref: "b" }] } });
-  expect(await runtime().imageStatus("app")).toMatchObject({ hasRegistryDigest: false, user: "" });
+  const sources = async () => (await runtime().imageStatus("app"))?.sources;
+  expect(await sources()).toEqual([]);
   answer = identity({ Identity: { Pull: [{ Repository: "docker.io/library/app" }] } });
-  expect(await runtime().imageStatus("app")).toMatchObject({ hasRegistryDigest: true });
-  // Loaded from a file: it knows nothing of it. Where it keeps images by itself, as before, only a registry gives a digest.
+  expect(await sources()).toEqual(["docker.io/library/app"]);
   answer = identity({ Descriptor: { digest: "sha256:2" } });
-  expect(await runtime().imageStatus("app")).toMatchObject({ hasRegistryDigest: false });
-  answer = identity({});
-  expect(await runtime().imageStatus("app")).toMatchObject({ hasRegistryDigest: true });
+  expect(await sources()).toEqual([]);
+  // In the classic store the ID is not the manifest's digest, and only a registry gives a digest.
+  answer = identity({ Id: "sha256:1" });
+  expect(await sources()).toEqual(["app"]);
   offered = "1.47";
-  expect(await runtime().imageStatus("app")).toMatchObject({ hasRegistryDigest: true });
+  expect(await sources()).toBeUndefined();
 });
 
 test("SELinux options are carried out, and refused by an Engine without it unless they only ask not to be confined", async () => {

@@ -1,10 +1,16 @@
 /** Pulls, loads, saves, lists and removes Docker's images. */
 import { Readable } from "node:stream";
-import { ArchiveError, unpackFailure, verifiedArchive } from "../../../lib/images/archive.ts";
+import {
+  ArchiveError,
+  archivedSources,
+  scanArchive,
+  unpackFailure,
+  verifiedArchive,
+} from "../../../lib/images/archive.ts";
 import { type ObservedImage, type RegistryCredentials, RuntimeError } from "../../container/runtime.ts";
 import { dockerError, pullError, statusOf } from "../errors.ts";
 import { pauseArchive, pauseImage } from "../pause_image.ts";
-import { ImageSummaries, InspectedImage, observedImage, Progress } from "../responses.ts";
+import { ImageSummaries, InspectedImage, listedImage, observedImage, Progress } from "../responses.ts";
 import { jsonLines } from "../streams.ts";
 import { type DockerConnection, slowRequestMs } from "./connection.ts";
 
@@ -13,6 +19,8 @@ const loadingMs = 3_600_000;
 
 export class DockerImages {
   readonly #connection: DockerConnection;
+  /** By image ID. */
+  readonly #sources = new Map<string, Promise<readonly string[]>>();
 
   constructor(connection: DockerConnection) {
     this.#connection = connection;
@@ -26,6 +34,26 @@ export class DockerImages {
       if (statusOf(error) === 404) return undefined;
       throw dockerError(`inspect the image ${image}`, error);
     }
+  }
+
+  /** Before API 1.53, the containerd store reveals where an image was pulled from only in the index of an archive. */
+  async sources(imageId: string): Promise<readonly string[] | undefined> {
+    if (!this.#connection.exportsOrigins) return undefined;
+    const reading = this.#sources.get(imageId) ?? this.#readSources(imageId);
+    this.#sources.set(imageId, reading);
+    try {
+      return await reading;
+    } catch (error) {
+      this.#sources.delete(imageId);
+      throw dockerError(`find the origin of the image ${imageId}`, error);
+    }
+  }
+
+  async #readSources(imageId: string): Promise<readonly string[]> {
+    const limits = { signal: AbortSignal.timeout(loadingMs), timeoutMs: slowRequestMs };
+    const contents = await scanArchive(await this.#connection.stream("GET", `/images/${imageId}/get`, limits));
+    if (!contents.documents.has("index.json")) throw new Error("its archive has no index");
+    return archivedSources(contents);
   }
 
   async pull(image: string, signal?: AbortSignal, login?: RegistryCredentials): Promise<void> {
@@ -101,18 +129,18 @@ export class DockerImages {
   async list(): Promise<readonly ObservedImage[]> {
     try {
       const images = ImageSummaries.parse(await this.#connection.request("GET", "/images/json"));
-      return images.map((image) => observedImage(image, false));
+      return images.map(listedImage);
     } catch (error) {
       throw dockerError("list the images", error);
     }
   }
 
-  async remove(imageId: string): Promise<boolean> {
+  async remove(reference: string): Promise<boolean> {
     try {
-      await this.#connection.request("DELETE", `/images/${imageId}`);
+      await this.#connection.request("DELETE", `/images/${reference}`);
     } catch (error) {
       if (statusOf(error) === 409) return false;
-      if (statusOf(error) !== 404) throw dockerError(`remove the image ${imageId}`, error);
+      if (statusOf(error) !== 404) throw dockerError(`remove the image ${reference}`, error);
     }
     return true;
   }

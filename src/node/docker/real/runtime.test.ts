@@ -262,8 +262,13 @@ describe.skipIf(!answers)("a real runtime (needs Docker)", () => {
         expect(await codeOf(runtime.pullImage(`${host}/secret/image:2`, undefined, login))).toBe("ImageNotFound");
         expect(await runtime.imageStatus(image)).toBeUndefined();
         expect(await codeOf(runtime.pullImage(image, undefined, login))).toBe("pulled");
-        expect(await runtime.imageStatus(image)).toMatchObject({ tags: [image], hasRegistryDigest: true });
-        expect(await runtime.imageStatus("busybox:latest")).toMatchObject({ hasRegistryDigest: false });
+        const sourcesOf = async (name: string) => {
+          const found = await runtime.imageStatus(name);
+          return found?.sources ?? runtime.imageSources(found?.id ?? "");
+        };
+        expect(await runtime.imageStatus(image)).toMatchObject({ tags: [image] });
+        expect(await sourcesOf(image)).toEqual([image.replace(/:[^:/]*$/, "")]);
+        expect(await sourcesOf("busybox:latest")).toEqual([]);
       } finally {
         await engine
           .getImage(image)

@@ -574,6 +574,10 @@ class DockerRuntime implements ContainerRuntime {
     return this.#images.status(image);
   }
 
+  imageSources(imageId: string): Promise<readonly string[] | undefined> {
+    return this.#images.sources(imageId);
+  }
+
   imageAccounts(imageId: string): Promise<ImageAccounts> {
     return this.#accounts.of(imageId);
   }
@@ -601,8 +605,8 @@ class DockerRuntime implements ContainerRuntime {
     return this.#images.list();
   }
 
-  removeImage(imageId: string): Promise<boolean> {
-    return this.#images.remove(imageId);
+  removeImage(reference: string): Promise<boolean> {
+    return this.#images.remove(reference);
   }
 
   logs(containerId: string, options: RuntimeLogOptions, signal: AbortSignal): Promise<AsyncIterable<LogChunk>> {

@@ -1,0 +1,35 @@
+/** Decompresses an archive in the formats that `docker load` accepts. */
+import { pipeline, Readable } from "node:stream";
+import zlib from "node:zlib";
+import type { CommandRunner } from "../../env/command_runner.ts";
+import { describeError } from "../../env/log.ts";
+import { waitForSuccess } from "../ssh.ts";
+
+const magicNumbers = { gzip: "1f8b08", zstd: "28b52ffd", xz: "fd377a585a00", bzip2: "425a68" };
+
+/** `read` opens the file, and is called twice. The runtime has no xz or bzip2, so those need their programs. */
+export async function* decompressed(
+  programs: CommandRunner,
+  read: () => AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  let head = "";
+  for await (const chunk of read()) {
+    head = Buffer.from(chunk.subarray(0, 6)).toString("hex");
+    break;
+  }
+  const format = Object.entries(magicNumbers).find(([, magic]) => head.startsWith(magic))?.[0];
+  if (format === undefined) return yield* read();
+  try {
+    if (format === "gzip" || format === "zstd") {
+      const decoder = format === "gzip" ? zlib.createGunzip() : zlib.createZstdDecompress();
+      // An error reaches the reader through the decoder.
+      yield* pipeline(Readable.from(read(), { objectMode: false }), decoder, () => {});
+      return;
+    }
+    const running = programs.start(format, ["-dc"], read());
+    yield* running.output;
+    await waitForSuccess(running, `run ${format}`);
+  } catch (error) {
+    throw new Error(`cannot decompress the ${format} archive, so nothing was changed: ${describeError(error)}`);
+  }
+}

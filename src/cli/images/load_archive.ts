@@ -1,0 +1,90 @@
+/** Loads verified archives into the nodes' Docker, for `push` and `images import`. */
+import { z } from "zod";
+import {
+  type ArchiveContents,
+  type ArchivedImage,
+  ArchiveError,
+  archivedImages,
+  unpackFailure,
+} from "../../lib/images/archive.ts";
+import type { Cli } from "../cli.ts";
+import { readOutput } from "../ssh.ts";
+import { type DockerHost, inspectImage } from "./docker_hosts.ts";
+
+const Info = z.object({
+  ID: z.string(),
+  Architecture: z.string(),
+  DriverStatus: z.array(z.array(z.string())).nullish(),
+});
+
+export interface Daemon {
+  readonly host: DockerHost;
+  readonly id: string;
+  readonly architecture: string;
+  readonly usesContainerdStore: boolean;
+}
+
+export async function describeDaemon(host: DockerHost): Promise<Daemon> {
+  const text = await readOutput(host.docker(["info", "--format", "{{json .}}"]), `query Docker on ${host.name}`);
+  const { ID, Architecture, DriverStatus } = Info.parse(JSON.parse(text));
+  // Older Docker CLIs exit with 0 if the daemon is down.
+  if (Architecture === "")
+    throw new Error(`cannot query Docker on ${host.name}: it is not running, or access is denied`);
+  const usesContainerdStore = JSON.stringify(DriverStatus ?? []).includes("io.containerd.snapshotter");
+  return { host, id: ID, architecture: Architecture, usesContainerdStore };
+}
+
+export interface Destination extends Daemon {
+  /** What this node gets from the archive. */
+  readonly images: readonly ArchivedImage[];
+}
+
+/**
+ * Checks the archive against every node before any of them is changed. In a cluster with several architectures, a node
+ * that cannot run the images is skipped, unless `--to` named it or no node would have them.
+ */
+export async function destinationsOf(
+  cli: Cli,
+  contents: ArchiveContents,
+  daemons: readonly Daemon[],
+  isOnANode = false,
+) {
+  const destinations: Destination[] = [];
+  const skipped: { readonly host: DockerHost; readonly problem: string }[] = [];
+  for (const daemon of daemons)
+    try {
+      destinations.push({ ...daemon, images: archivedImages(contents, daemon.architecture) });
+    } catch (error) {
+      if (!(error instanceof ArchiveError)) throw error;
+      if (error.reason !== "platform") throw new Error(`nothing was changed, because ${error.message}`);
+      skipped.push({ host: daemon.host, problem: error.message });
+    }
+  const fatal = skipped.find(({ host }) => host.isExplicit || (destinations.length === 0 && !isOnANode));
+  if (fatal) throw new Error(`nothing was changed, because ${fatal.host.name} cannot run it: ${fatal.problem}`);
+  for (const { host, problem } of skipped) await cli.warn(`warning: skipping ${host.name}: ${problem}`);
+  return destinations;
+}
+
+/** Resolves to Docker's output. If Docker cannot unpack an image, its name gets the previous image back. */
+export async function loadArchive(
+  { host, images, usesContainerdStore }: Destination,
+  archive: AsyncIterable<Uint8Array>,
+  doing: string,
+): Promise<string> {
+  const previous = new Map<string, string | undefined>();
+  for (const name of usesContainerdStore ? images.flatMap(({ names }) => names) : [])
+    previous.set(name, (await inspectImage(host, name))?.Id);
+  const output = await readOutput(host.docker(["image", "load", "--quiet"], archive), doing);
+  const failure = unpackFailure(output);
+  if (failure === undefined) return output;
+  const notRestored: string[] = [];
+  for (const [name, id] of previous) {
+    const words = id === undefined ? ["image", "rm", "--", name] : ["image", "tag", "--", id, name];
+    await readOutput(host.docker(words), doing).catch(() => notRestored.push(name));
+  }
+  const result =
+    notRestored.length === 0
+      ? "The node's tags are as they were"
+      : `These tags may now refer to an unusable image: ${notRestored.join(", ")}`;
+  throw new Error(`cannot ${doing}: ${failure.message}. ${result}`);
+}

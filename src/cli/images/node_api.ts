@@ -1,0 +1,32 @@
+/** Calls the nodes' image route through the API server. */
+import { z } from "zod";
+import { query } from "../../client/rest/api_connection.ts";
+import { abortAfter } from "../../env/clock.ts";
+import type { Cli } from "../cli.ts";
+import { NodeImage } from "./unused.ts";
+
+async function call(
+  cli: Cli,
+  node: string,
+  method: "GET" | "POST",
+  values: Record<string, string>,
+  timeoutMs = 30_000,
+) {
+  const { api } = await cli.session();
+  const limit = abortAfter(cli.env.clock, timeoutMs);
+  try {
+    const path = `/api/v1/nodes/${encodeURIComponent(node)}/proxy/wherry/v1/images`;
+    return await api.json({ method, path, query: query(values) }, limit.signal);
+  } finally {
+    limit.cancel();
+  }
+}
+
+export async function listNodeImages(cli: Cli, node: string, timeoutMs?: number): Promise<NodeImage[]> {
+  return z.array(NodeImage).parse(await call(cli, node, "GET", {}, timeoutMs));
+}
+
+/** Adds an image that the Docker CLI has pulled to the node's record, so that it can be pruned and is not backed up. */
+export async function recordPull(cli: Cli, node: string, name: string, id: string): Promise<void> {
+  await call(cli, node, "POST", { name, id });
+}

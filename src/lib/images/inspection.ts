@@ -1,0 +1,61 @@
+/** Reads an image's identity and origin from `docker image inspect`, in the same way for both image stores. */
+import { createHash } from "node:crypto";
+import { z } from "zod";
+import { isRecord } from "../record.ts";
+
+const strings = z
+  .array(z.string())
+  .nullish()
+  .transform((list) => list ?? []);
+
+export const ImageInspection = z.object({
+  /** The digest of the configuration in the classic store, and of the manifest or index in the containerd store. */
+  Id: z.string(),
+  RepoTags: strings,
+  RepoDigests: strings,
+  Os: z.string().optional(),
+  Architecture: z.string().optional(),
+  RootFS: z.object({ Layers: strings }).nullish(),
+  Config: z.record(z.string(), z.unknown()).nullish(),
+  /** Set by the classic builder and by `docker commit`. */
+  Parent: z.string().nullish(),
+  /** Only in the containerd store, since API 1.48. */
+  Descriptor: z.object({ annotations: z.record(z.string(), z.string()).nullish() }).nullish(),
+  /** Only in the containerd store, since API 1.53. Omitted if it is empty. */
+  Identity: z.object({ Pull: z.array(z.object({ Repository: z.string() })).nullish() }).nullish(),
+});
+export type ImageInspection = z.infer<typeof ImageInspection>;
+
+/** The settings that affect a container. Docker versions differ in which others they report. */
+const settings = [
+  ...["User", "Env", "Entrypoint", "Cmd", "WorkingDir", "ExposedPorts", "Volumes"],
+  ...["Labels", "StopSignal", "Healthcheck", "Shell"],
+];
+
+/** Sorts keys and maps zero values to null, because Docker 29 omits fields that earlier versions report as empty. */
+function canonical(value: unknown): unknown {
+  const sorted = isRecord(value) ? Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)) : value;
+  return !sorted || (Array.isArray(sorted) && sorted.length === 0) ? null : sorted;
+}
+
+/** A digest of the image's platform, layers and settings. Unlike the ID, it ignores the store and attestations. */
+export function contentOf({ Os, Architecture, RootFS, Config }: ImageInspection): string | undefined {
+  if (!RootFS?.Layers.length) return undefined;
+  const content = [Os, Architecture, RootFS.Layers, settings.map((name) => canonical(Config?.[name]))];
+  return createHash("sha256").update(JSON.stringify(content)).digest("hex");
+}
+
+/**
+ * The repositories from which Docker pulled the image, or to which it pushed it. Empty if the image was built or loaded.
+ * Undefined if the inspection does not tell. `reportsIdentity` is true for API 1.53 and later.
+ */
+export function sourcesOf(image: ImageInspection, reportsIdentity: boolean): readonly string[] | undefined {
+  const { Id, RepoDigests, Descriptor, Identity, Parent } = image;
+  // The containerd store makes a RepoDigests entry from every name and the ID, so those entries prove nothing.
+  const isContainerd = Descriptor || Identity || RepoDigests.some((reference) => reference.endsWith(`@${Id}`));
+  if (!isContainerd) return RepoDigests.map((reference) => reference.replace(/@.*/, ""));
+  // A registry's response has no annotations, but an archive's index and BuildKit's result do.
+  if (Object.keys(Descriptor?.annotations ?? {}).length > 0) return [];
+  if (reportsIdentity) return (Identity?.Pull ?? []).map(({ Repository }) => Repository);
+  return Parent ? [] : undefined;
+}

@@ -1,0 +1,69 @@
+/** Decides what may be done with an image, from the node's record of its pulls. DESIGN.md has the rules. Pure. */
+import type { ObservedImage } from "../container/runtime.ts";
+import { repositoryOf } from "./pull_secrets.ts";
+import { normalizedName } from "./reference.ts";
+
+/** An image that Wherry pulled, on this node or on the node that served it. */
+export interface Pull {
+  readonly id: string;
+  readonly content?: string | undefined;
+  /** Normalized. Absent if a later pull got another image for the name, or if an earlier release did not record it. */
+  readonly name?: string | undefined;
+  /** REPOSITORY@DIGEST in the registry. */
+  readonly digest?: string | undefined;
+  /** The registry served it without credentials. */
+  readonly isPublic: boolean;
+}
+
+export type PolicyImage = Pick<ObservedImage, "id" | "content" | "tags" | "digests" | "sources">;
+
+export interface ImagePolicy {
+  /** The image can be pulled again under this name, so backups omit it. */
+  readonly isPullable: boolean;
+  /** The image can be pulled again under each of its tags, so it may be removed. */
+  readonly isRemovable: boolean;
+  /** `imagePullPolicy: Always` asks the registry for this name. */
+  readonly followsRegistry: boolean;
+  /** Other nodes may get the image, because no credentials were used for it. */
+  readonly isShareable: boolean;
+  /** It was pulled under this name without credentials. */
+  readonly isPublic: boolean;
+  /** REPOSITORY@DIGEST, if the image came from this name's repository. */
+  readonly digest: string | undefined;
+}
+
+export const isSameImage = (a: Pick<Pull, "id" | "content">, b: Pick<Pull, "id" | "content">): boolean =>
+  a.id === b.id || (a.content !== undefined && a.content === b.content);
+
+/** The image's digests in the repository of `name`, as normalized references. */
+export const digestsIn = (name: string, { digests = [] }: PolicyImage): string[] =>
+  digests.filter((one) => repositoryOf(one) === repositoryOf(name)).map(normalizedName);
+
+/** The containerd store records a source without its registry's port. */
+function isSourceOf(source: string, name: string): boolean {
+  const repository = repositoryOf(name);
+  const withoutPort = repository.replace(/:\d+\//, "/");
+  return [repository, repositoryOf(withoutPort)].includes(repositoryOf(source));
+}
+
+/** `name` is the reference by which a pod uses the image. Only `isRemovable` does not depend on it. */
+export function imagePolicy(pulls: readonly Pull[], image: PolicyImage, name: string = image.id): ImagePolicy {
+  const own = pulls.filter((pull) => isSameImage(pull, image));
+  const pullOf = (reference: string) => {
+    const normalized = normalizedName(reference);
+    return own.find((pull) => pull.name === normalized || pull.digest === normalized);
+  };
+  const pull = pullOf(name);
+  const { sources, tags } = image;
+  // Docker knows repositories but not tags, so its evidence proves nothing about a tag.
+  const isFromRepository = sources?.some((source) => isSourceOf(source, name)) === true;
+  const isInRegistry = own.length > 0 || (sources ?? []).length > 0;
+  return {
+    isPullable: pull !== undefined || (isFromRepository && name.includes("@")),
+    isRemovable: isInRegistry && tags.every((tag) => pullOf(tag) !== undefined),
+    followsRegistry: pull !== undefined || isFromRepository,
+    isShareable: own.length > 0 ? own.some(({ isPublic }) => isPublic) : sources?.length === 0,
+    isPublic: pull?.isPublic === true,
+    digest: pull?.digest ?? (pull !== undefined || isFromRepository ? digestsIn(name, image)[0] : undefined),
+  };
+}

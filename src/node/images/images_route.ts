@@ -1,0 +1,50 @@
+/** The kubelet's route /wherry/v1/images, through which the CLI and deploys learn about the node's images. */
+import type { ContainerRuntime, ObservedImage } from "../container/runtime.ts";
+import { digestsIn } from "./image_policy.ts";
+import type { ImageOrigins } from "./origins.ts";
+import { imageNameProblem } from "./reference.ts";
+
+type Runtime = Pick<ContainerRuntime, "imageStatus" | "listImages">;
+
+/** GET lists all images, or the one that `name` refers to. POST records that `name` was just pulled, as `id`. */
+export async function handleImagesRequest(
+  method: string,
+  query: URLSearchParams,
+  runtime: Runtime,
+  origins: ImageOrigins,
+): Promise<Response> {
+  const name = query.get("name");
+  if (method === "POST") return recordPull(name ?? "", query.get("id"), runtime, origins);
+  if (method !== "GET" && method !== "HEAD") return new Response("405: Method Not Allowed\n", { status: 405 });
+  if (name === null) return Response.json(await list(runtime, origins));
+  const image = (await inspect(name, runtime)) ?? (await inspect((await origins.idOf(name)) ?? "", runtime));
+  if (image === undefined) return Response.json([]);
+  const { tags, sizeBytes, id } = image;
+  const digests: string[] = [];
+  for (const digest of image.digests ?? []) if ((await origins.policy(image, digest)).isPullable) digests.push(digest);
+  return Response.json([{ names: tags, sizeBytes, id, digests }]);
+}
+
+async function inspect(name: string, runtime: Runtime): Promise<ObservedImage | undefined> {
+  return imageNameProblem(name) === undefined ? runtime.imageStatus(name) : undefined;
+}
+
+async function list(runtime: Runtime, origins: ImageOrigins) {
+  const rows = [];
+  for (const listed of await runtime.listImages()) {
+    // A list has no sources, which matter only for an image without tags.
+    const image = (listed.tags.length === 0 && (await runtime.imageStatus(listed.id))) || listed;
+    const { id, tags, sizeBytes } = image;
+    rows.push({ names: tags, sizeBytes, id, isRemovable: (await origins.policy(image)).isRemovable });
+  }
+  return rows;
+}
+
+async function recordPull(name: string, id: string | null, runtime: Runtime, origins: ImageOrigins) {
+  const image = await inspect(name, runtime);
+  if (image === undefined || image.id !== id)
+    return new Response(`the name "${name}" does not refer to the image ${id} on this node\n`, { status: 409 });
+  // The Docker CLI may have used a login.
+  await origins.record(name, image, { isPublic: false, digest: digestsIn(name, image)[0], isAdded: false });
+  return Response.json({});
+}
