@@ -181,7 +181,6 @@ const pointers: Readonly<Record<string, string>> = {
   "io.k8s.api.resource.v1.ResourceSliceSpec": "nodeName partitionTypeAttribute",
   "io.k8s.api.scheduling.v1.PriorityClass": "preemptionPolicy",
   "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupResourceClaim": "resourceClaimName resourceClaimTemplateName",
-  "io.k8s.api.resource.v1.DeviceTaintSelector": "device driver pool",
   "io.k8s.api.storage.v1.CSIDriverSpec": "fsGroupPolicy",
   "io.k8s.api.storage.v1.StorageClass": "reclaimPolicy volumeBindingMode",
   "io.k8s.api.storage.v1.StorageHealthCondition": "accessMode volumeMode",
