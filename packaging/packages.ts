@@ -79,7 +79,11 @@ function writeDebAndArchive(executable: string, native: string, directory: strin
     for (const shell of Object.keys(shells)) put(join(tree, "completion", shell), output("completion", shell));
     const archive = join(directory, `${name}.tar.xz`);
     const options = { env: { ...process.env, XZ_OPT: "-1 -T0" }, stdio: "pipe" } as const;
-    execFileSync("tar", ["-C", scratch, "--owner=0", "--group=0", compress ? "-cJf" : "-cf", archive, name], options);
+    execFileSync(
+      "tar",
+      ["-C", scratch, "--owner=0", "--group=0", ...(compress ? ["-cJf"] : ["-I", "gzip -1", "-cf"]), archive, name],
+      options,
+    );
     return [debian, archive];
   } finally {
     rmSync(scratch, { recursive: true, force: true });
@@ -88,7 +92,7 @@ function writeDebAndArchive(executable: string, native: string, directory: strin
 
 /**
  * Writes the .deb and the .tar.xz of each executable, and then SHA256SUMS, into `directory`. Returns their paths in
- * that order. `foreign` lists the same build for other architectures. Tests turn `compress` off to save time.
+ * that order. `foreign` lists the same build for other architectures. Tests turn `compress` off to avoid xz.
  */
 export function writePackages(
   executable: string,

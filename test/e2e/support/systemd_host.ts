@@ -1,0 +1,201 @@
+/**
+ * A Debian host with systemd and Docker's own unit, in a systemd-nspawn container. It has its own network, mount and PID
+ * namespaces and its own cgroups, and shares only the kernel with this host.
+ */
+import { type ChildProcess, spawn } from "node:child_process";
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmdirSync, writeFileSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import { homedir } from "node:os";
+import { join } from "node:path";
+import { installMissing } from "../../../scripts/docker.ts";
+import { type CommandResult, capture, eventually, must } from "./command.ts";
+import type { TestNetwork } from "./docker_in_namespace.ts";
+import { processesInNamespace, procFile } from "./host_processes.ts";
+
+/** Change the number if you change the packages. */
+const baseRoot = join(homedir(), ".cache/wherry/systemd-host-1");
+const packages = "systemd,systemd-sysv,dbus,docker.io,iptables,nftables,iproute2,procps,curl,ca-certificates,xz-utils";
+const timeoutMs = 300_000;
+const nspawnFlags = ["--quiet", "--register=no", "--keep-unit", "--capability=all", "--console=pipe"];
+/** Docker needs a writable /proc/sys and /sys, and system calls that the default filter denies. */
+const nspawnEnv = { SYSTEMD_NSPAWN_API_VFS_WRITABLE: "1", SYSTEMD_SECCOMP: "0", SYSTEMD_NSPAWN_USE_CGNS: "1" };
+/** With cgroups v1, systemd-nspawn mounts the controllers read-only. */
+const dockerDropIn = `[Service]
+ExecStartPre=/bin/sh -c 'for path in $(findmnt -nl -t cgroup -o TARGET); do mount -o remount,bind,rw $$path; done'
+`;
+
+async function buildBaseRoot(): Promise<void> {
+  const building = `${baseRoot}.${process.pid}`;
+  // Use this host's Debian mirror, if it has one.
+  const isDebian = /^ID=debian$/m.test(readFileSync("/etc/os-release", "utf8"));
+  const uri = isDebian ? await must("apt-get", ["download", "--print-uris", "debootstrap"]) : "";
+  const mirror = /^'(.*?)\/pool\//.exec(uri)?.slice(1) ?? [];
+  const args = ["--variant=minbase", `--include=${packages}`, "bookworm", building, ...mirror];
+  mkdirSync(building, { recursive: true });
+  try {
+    // In a mount namespace, so that an interrupted run leaves nothing mounted.
+    await must("unshare", ["--mount", "debootstrap", ...args], { timeoutMs: 900_000 });
+    writeFileSync(join(building, "etc/machine-id"), "");
+    await rm(join(building, "etc/hostname"), { force: true });
+    renameSync(building, baseRoot);
+  } finally {
+    await rm(building, { recursive: true, force: true });
+  }
+}
+
+/** This process's directory in each cgroup hierarchy. */
+function ownCgroups(): string[] {
+  const base = "/sys/fs/cgroup";
+  return procFile(process.pid, "cgroup")
+    .trim()
+    .split("\n")
+    .map((line) => {
+      const [, controllers = "", path = ""] = line.split(":");
+      const unified = existsSync(`${base}/cgroup.procs`) ? "" : "unified";
+      return join(base, controllers.replace("name=", "") || unified, path);
+    })
+    .filter((directory) => existsSync(directory));
+}
+
+function removeCgroup(directory: string): void {
+  if (!existsSync(directory)) return;
+  for (const entry of readdirSync(directory, { withFileTypes: true }))
+    if (entry.isDirectory()) removeCgroup(join(directory, entry.name));
+  rmdirSync(directory);
+}
+
+export class SystemdHost {
+  readonly name: string;
+  readonly address: string;
+  readonly #directory: string;
+  readonly #shared: string;
+  #container: ChildProcess | undefined;
+  #output = "";
+
+  /** The host keeps its files in `directory`/`name`, and sees `shared` as /shared. */
+  constructor(name: string, address: string, directory: string, shared: string) {
+    this.name = name;
+    this.address = address;
+    this.#directory = join(directory, name);
+    this.#shared = shared;
+  }
+
+  /** Installs the tools, and builds the root file system unless it is cached. */
+  static async prepare(): Promise<void> {
+    installMissing({ "systemd-nspawn": "systemd-container", debootstrap: "debootstrap" }, console.log);
+    if (!existsSync(baseRoot)) await buildBaseRoot();
+  }
+
+  async create(network: TestNetwork): Promise<void> {
+    const { name } = this;
+    for (const part of ["root", "work", "docker", "data", "upper/etc/systemd/system/docker.service.d"])
+      mkdirSync(join(this.#directory, part), { recursive: true });
+    writeFileSync(join(this.#directory, "upper/etc/systemd/system/docker.service.d/cgroups.conf"), dockerDropIn);
+    await capture("ip", ["netns", "del", name]);
+    await must("ip", ["netns", "add", name]);
+    const commands = [
+      "link set lo up",
+      `link add uplink0 type veth peer name ${name} netns ${network.name}`,
+      `address add ${this.address}/24 dev uplink0`,
+      "link set uplink0 up",
+      "route add default via 192.0.2.1",
+    ];
+    await must("ip", ["-netns", name, "-batch", "-"], { input: `${commands.join("\n")}\n` });
+    await network.inside("ip", "link", "set", name, "master", "wharf0", "up");
+    await this.#boot();
+  }
+
+  get #cgroups(): string[] {
+    return ownCgroups().map((directory) => join(directory, this.name));
+  }
+
+  get #isRunning(): boolean {
+    return this.#container?.exitCode === null && this.#container.signalCode === null;
+  }
+
+  /** The PID of the host's systemd. */
+  get #init(): number {
+    const isInit = (pid: number) => procFile(pid, "status").includes(`\nPPid:\t${this.#container?.pid}\n`);
+    const pid = processesInNamespace(this.name).find((one) => isInit(one) && procFile(one, "comm") === "systemd\n");
+    if (pid === undefined) throw new Error(`systemd is not running on ${this.name}`);
+    return pid;
+  }
+
+  async #boot(): Promise<void> {
+    const directory = this.#directory;
+    for (const cgroup of this.#cgroups) {
+      mkdirSync(cgroup, { recursive: true });
+      // With cgroups v1, a new cpuset has no CPUs and no memory.
+      for (const file of ["cpuset.cpus", "cpuset.mems"])
+        if (existsSync(join(cgroup, "tasks")) && existsSync(join(cgroup, file)))
+          writeFileSync(join(cgroup, file), readFileSync(join(cgroup, "..", file)));
+    }
+    const script = [
+      ...this.#cgroups.map((cgroup) => `echo $$ >'${cgroup}/cgroup.procs'`),
+      `mount -t overlay overlay -o 'lowerdir=${baseRoot},upperdir=upper,workdir=work' root`,
+      'exec systemd-nspawn "$@"',
+    ];
+    const args = [
+      ...nspawnFlags,
+      "--boot",
+      `--machine=${this.name}`,
+      `--directory=${directory}/root`,
+      `--network-namespace-path=/var/run/netns/${this.name}`,
+      `--bind-ro=${this.#shared}:/shared`,
+      // Docker's overlay driver cannot use an overlay as its backing file system.
+      `--bind=${directory}/docker:/var/lib/docker`,
+      `--bind=${directory}/data:/srv`,
+    ];
+    const env = { ...process.env, ...nspawnEnv };
+    const container = spawn("unshare", ["--mount", "sh", "-ec", script.join("\n"), "sh", ...args], {
+      cwd: directory,
+      env,
+    });
+    this.#container = container;
+    for (const stream of [container.stdout, container.stderr])
+      stream.on("data", (chunk) => {
+        this.#output = `${this.#output}${chunk}`.slice(-2000);
+      });
+    const isUp = async () => (await Bun.sleep(300).then(() => this.attempt("docker version"))).code === 0;
+    await eventually(`Docker on ${this.name}`, () => !this.#isRunning || isUp(), 120_000);
+    if (!this.#isRunning) throw new Error(`systemd-nspawn exited: ${this.#output.trim()}`);
+  }
+
+  #enter(script: string): string[] {
+    const env = ["env", "-i", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin", "HOME=/root"];
+    return ["--all", `--target=${this.#init}`, ...env, "bash", "-ec", script];
+  }
+
+  /** Runs a script as root. */
+  attempt(script: string): Promise<CommandResult> {
+    return capture("nsenter", this.#enter(script), { timeoutMs });
+  }
+
+  /** Resolves to the script's standard output, and rejects if it fails. */
+  run(script: string, input = ""): Promise<string> {
+    return must("nsenter", this.#enter(script), { timeoutMs, input });
+  }
+
+  async #stopWith(signal: string): Promise<void> {
+    if (this.#isRunning) await must("bash", ["-c", `kill -${signal} ${this.#init}`]);
+    await eventually(`${this.name} to stop`, () => !this.#isRunning, timeoutMs);
+  }
+
+  /** Shuts down cleanly, and boots again. The network namespace survives, so its rules and devices are removed. */
+  async reboot(): Promise<void> {
+    await this.#stopWith("RTMIN+4");
+    const devices = "ip -o link | cut -d' ' -f2 | sed 's/[:@].*//' | grep -vx -e lo -e uplink0";
+    const reset = `nft flush ruleset; for device in $(${devices}); do ip link del $device || true; done`;
+    await must("nsenter", [`--net=/var/run/netns/${this.name}`, "sh", "-ec", reset]);
+    await this.#boot();
+  }
+
+  async destroy(): Promise<void> {
+    await this.#stopWith("KILL").catch(() => this.#container?.kill("SIGKILL"));
+    await capture("ip", ["netns", "del", this.name]);
+    await eventually(`the cgroups of ${this.name} to be empty`, () => {
+      for (const cgroup of this.#cgroups) removeCgroup(cgroup);
+      return true;
+    });
+  }
+}

@@ -1,0 +1,285 @@
+/**
+ * Installs Wherry as users do, on four Debian hosts with systemd: a server from the archive, a server from the Debian
+ * package, an agent and a witness. Clients use an Ingress on every node meanwhile.
+ */
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { type ChildProcess, spawn } from "node:child_process";
+import { mkdir, mkdtemp, readFile, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { writePackages } from "../../packaging/packages.ts";
+import { eventually, must, noDiskEviction } from "./support/command.ts";
+import { TestNetwork } from "./support/docker_in_namespace.ts";
+import { executable, root } from "./support/node_under_test.ts";
+import { SystemdHost } from "./support/systemd_host.ts";
+
+const timeoutMs = 600_000;
+setDefaultTimeout(timeoutMs);
+
+const later = "9.9.9";
+const hostname = "shop.example.com";
+const directory = await mkdtemp(join(tmpdir(), "wherry-systemd-"));
+const shared = join(directory, "shared");
+const hostOf = (index: number) => new SystemdHost(`wherry-sd${index}`, `192.0.2.1${index}`, directory, shared);
+const [first, second, worker, witness] = [hostOf(1), hostOf(2), hostOf(3), hostOf(4)];
+const nodes = [first, second, worker];
+const hosts = [...nodes, witness];
+const eviction = noDiskEviction.map((argument) => `'${argument}'`).join(" ");
+const responses: string[] = [];
+const clientCount = 3 * nodes.length;
+const isGood = (response: string) => response.endsWith(" 200 ok");
+let network: TestNetwork | undefined;
+let clients: ChildProcess | undefined;
+let current = "";
+
+async function cleanUp(): Promise<void> {
+  clients?.kill("SIGKILL");
+  await Promise.all(hosts.map((host) => host.destroy()));
+  await network?.destroy();
+  await rm(directory, { recursive: true, force: true });
+}
+
+/** Resolves to the reason why this host cannot run the test, if there is one. */
+async function bootFirstHost(): Promise<string | undefined> {
+  try {
+    await mkdir(shared);
+    await SystemdHost.prepare();
+    network = await TestNetwork.create("wherry-sd");
+    await first.create(network);
+    return undefined;
+  } catch (error) {
+    await cleanUp();
+    return String(error).replaceAll(/\s+/g, " ").slice(0, 400);
+  }
+}
+const obstacle = await bootFirstHost();
+
+const switchOf = () => network ?? expect.unreachable("the network was not created");
+const until = (what: string, condition: () => Promise<boolean>) =>
+  eventually(what, () => Bun.sleep(500).then(condition), 180_000);
+const untilLogged = (host: SystemdHost, unit: string, text: string) =>
+  until(`"${text}" in the log of ${unit}`, async () => (await host.run(`journalctl -u ${unit}`)).includes(text));
+
+/** Joins in the foreground, and stops the process once it is ready, as the guides describe. */
+async function joinCluster(host: SystemdHost, role: string, command: string): Promise<void> {
+  const token = (await first.run(`wherry token create --role ${role}`)).trim();
+  await host.run(`
+    wherry ${command} --server https://${first.address}:6443 --token ${token} >/tmp/${role}.log 2>&1 &
+    until grep -q '^ready' /tmp/${role}.log; do kill -0 $! || { cat /tmp/${role}.log; exit 1; }; sleep 0.2; done
+    kill $!; wait $!`);
+}
+
+async function untilHealthy(): Promise<void> {
+  await until("a healthy cluster", async () => {
+    await first.run("wherry status");
+    return (await first.run("wherry member list")).match(/ connected /g)?.length === 4;
+  });
+}
+
+/** Starts new clients, because the old ones may wait forever on connections to a host that has rebooted. */
+async function untilServing(): Promise<void> {
+  clients?.kill("SIGKILL");
+  const program = [process.execPath, join(import.meta.dirname, "programs", "steady_clients.ts")];
+  const targets = [join(shared, "tls.crt"), hostname, ...nodes.map(({ address }) => address)];
+  const child = spawn("nsenter", [`--net=/var/run/netns/${switchOf().name}`, ...program, ...targets]);
+  createInterface({ input: child.stdout }).on("line", (line) => clients === child && responses.push(line));
+  clients = child;
+  await until("every client to get only good responses", async () => {
+    const recent = [...new Set(responses.splice(0))];
+    expect(recent.filter((line) => !isGood(line))).toEqual([]);
+    expect(recent).toHaveLength(clientCount);
+    return true;
+  });
+}
+
+async function expectNoFailedRequest(): Promise<void> {
+  const seen = responses.length;
+  await until("a response for every client", async () => new Set(responses.slice(seen)).size >= clientCount);
+  expect(responses.filter((line) => !isGood(line))).toEqual([]);
+}
+
+/** The version of the process that the unit runs. */
+async function runningVersion(host: SystemdHost, unit = "wherry"): Promise<string> {
+  const output = await host.run(`/proc/$(systemctl show -P MainPID ${unit})/exe version --client -o json`);
+  return JSON.parse(output).clientVersion.version;
+}
+
+const runningVersions = () =>
+  Promise.all([...nodes.map((host) => runningVersion(host)), runningVersion(witness, "wherry-witness")]);
+
+async function deployShop(): Promise<void> {
+  const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "tls.key"];
+  const subject = ["-subj", "/CN=shop", "-addext", `subjectAltName=DNS:${hostname}`];
+  await must("openssl", ["req", "-x509", ...key, ...subject, "-out", "tls.crt"], { cwd: shared });
+  const read = (name: string) => readFile(join(shared, name), "utf8");
+  const stringData = { "tls.crt": await read("tls.crt"), "tls.key": await read("tls.key") };
+  const [metadata, labels] = [{ name: "shop" }, { app: "shop" }];
+  const settings = 'daemon off; user root; events {} http { access_log off; server { return 200 "ok"; } }';
+  const command = ["/usr/sbin/nginx", "-e", "/dev/stderr", "-c", "/settings/nginx.conf"];
+  const volumeMounts = [{ name: "settings", mountPath: "/settings" }];
+  const pod = {
+    containers: [{ name: "nginx", image: "nginx:1.27", command, volumeMounts }],
+    volumes: [{ name: "settings", configMap: metadata }],
+    tolerations: [{ operator: "Exists" }],
+  };
+  const template = { metadata: { labels }, spec: pod };
+  const paths = [{ path: "/", pathType: "Prefix", backend: { service: { ...metadata, port: { number: 80 } } } }];
+  const routes = { rules: [{ host: hostname, http: { paths } }], tls: [{ hosts: [hostname], secretName: "shop" }] };
+  const items = [
+    { apiVersion: "v1", kind: "ConfigMap", metadata, data: { "nginx.conf": settings } },
+    { apiVersion: "v1", kind: "Secret", metadata, type: "kubernetes.io/tls", stringData },
+    { apiVersion: "v1", kind: "Service", metadata, spec: { selector: labels, ports: [{ port: 80 }] } },
+    { apiVersion: "apps/v1", kind: "DaemonSet", metadata, spec: { selector: { matchLabels: labels }, template } },
+    { apiVersion: "networking.k8s.io/v1", kind: "Ingress", metadata, spec: routes },
+  ];
+  await first.run("wherry create -f -", JSON.stringify({ apiVersion: "v1", kind: "List", items }));
+}
+
+const untilPodsRun = () =>
+  until("a pod on each host", async () => {
+    const counts = await Promise.all(nodes.map((host) => host.run("docker ps --no-trunc | grep -c nginx.conf")));
+    return counts.join("") === "1\n1\n1\n" && (await first.run("wherry get pods")).match(/1\/1/g)?.length === 3;
+  });
+
+let hasFailed = false;
+/** Each step builds on the one before it, so the steps after a failure fail at once instead of timing out. */
+function step(name: string, body: () => Promise<void>): void {
+  test(name, async () => {
+    if (hasFailed) throw new Error("an earlier step failed");
+    await body().catch(async (error: unknown) => {
+      hasFailed = true;
+      console.log([...new Set(responses)].join("\n"));
+      for (const host of hosts)
+        console.log(await host.run("journalctl -n 30 -u wherry -u wherry-witness").catch(String));
+      throw error;
+    });
+  });
+}
+
+describe.skipIf(obstacle !== undefined)(`hosts with systemd (needs ${obstacle ?? "root"})`, () => {
+  beforeAll(async () => {
+    await switchOf().inside("ip", "address", "add", "192.0.2.50/24", "dev", "wharf0");
+    const next = join(directory, "next/wherry");
+    await Promise.all([
+      ...hosts.slice(1).map((host) => host.create(switchOf())),
+      must("docker", ["save", "-o", join(shared, "nginx.tar"), "nginx:1.27"], { timeoutMs }),
+      must(process.execPath, ["scripts/build.ts", "--outfile", next, "--version", later], { cwd: root, timeoutMs }),
+    ]);
+    for (const [name, path] of Object.entries({ current: executable, later: next })) {
+      await mkdir(join(shared, name));
+      writePackages(path, join(shared, name), [], { compress: false });
+    }
+    current = JSON.parse(await must(executable, ["version", "--client", "-o", "json"])).clientVersion.version;
+    await Promise.all(nodes.map((host) => host.run("docker load -i /shared/nginx.tar")));
+  }, timeoutMs);
+  afterAll(cleanUp, timeoutMs);
+
+  step("the installer and the package start nothing, and the first server starts as a service", async () => {
+    // --force, because the preflight checks also judge the disk and the memory of the host that runs the test.
+    const install = "tar -C /root -xf /shared/current/*.tar.xz; /root/wherry-*/install.sh --yes --force";
+    const outputs = await Promise.all([
+      first.run(install),
+      second.run("dpkg -i /shared/current/*.deb"),
+      worker.run(install),
+      witness.run(install),
+    ]);
+    for (const output of outputs) expect(output).toContain("wherry token create --role witness");
+    for (const host of hosts) expect((await host.attempt("systemctl is-active wherry")).stdout).toBe("inactive\n");
+    await first.run(`
+      sed -i "s|wherry up$|& --data-dir /srv/wherry ${eviction}|" /etc/systemd/system/wherry.service
+      systemctl daemon-reload; systemctl enable --now wherry`);
+    await untilLogged(first, "wherry", "ready https");
+  });
+
+  step("a server, an agent and a witness join, and their services keep their flags", async () => {
+    await joinCluster(second, "server", `up --data-dir /srv/wherry ${eviction}`);
+    await second.run("systemctl enable --now wherry");
+    await joinCluster(witness, "witness", "witness --name witness");
+    await witness.run("systemctl enable --now wherry-witness; systemctl start wherry");
+    await untilLogged(witness, "wherry", "because this host is a witness");
+    await witness.run("systemctl stop wherry; test ! -e /var/lib/wherry");
+    await joinCluster(worker, "agent", `up --agent --node-taint dedicated=shop:NoSchedule ${eviction}`);
+    await worker.run("systemctl enable --now wherry");
+    await untilLogged(worker, "wherry", "ready https");
+    await deployShop();
+    await untilPodsRun();
+    await untilHealthy();
+    await untilServing();
+    expect(await first.run(`wherry get node ${worker.name} -o yaml`)).toContain("key: dedicated");
+    expect(await second.run("cat /etc/default/wherry")).not.toContain("TOKEN");
+  });
+
+  step("the service does not create a cluster while its data is missing, and no request fails", async () => {
+    await second.run("systemctl stop wherry; mount -t tmpfs tmpfs /srv; systemctl start wherry");
+    await untilLogged(second, "wherry", "/srv/wherry contains no node");
+    expect(await second.run("ls /srv; umount /srv; systemctl restart wherry")).toBe("");
+    await untilHealthy();
+    await expectNoFailedRequest();
+  });
+
+  step("every node returns after a reboot", async () => {
+    await Promise.all(hosts.map((host) => host.reboot()));
+    await untilPodsRun();
+    await untilHealthy();
+    await untilServing();
+  });
+
+  step("pods return after a restart of Docker, which does not restart Wherry", async () => {
+    const pids = () => Promise.all(nodes.map((host) => host.run("systemctl show -P MainPID wherry")));
+    const before = await pids();
+    await Promise.all(nodes.map((host) => host.run("systemctl restart docker")));
+    await untilPodsRun();
+    await untilHealthy();
+    await untilServing();
+    expect(await pids()).toEqual(before);
+  });
+
+  step("an upgrade by package takes effect at the restart, and no request fails", async () => {
+    expect(await second.run("dpkg -i /shared/later/*.deb")).toContain("systemctl restart wherry");
+    expect(await runningVersion(second)).toBe(current);
+    await second.run("systemctl restart wherry");
+    await until("the new version", async () => (await first.run("wherry status")).includes(`wherry ${later}`));
+    await untilHealthy();
+    await expectNoFailedRequest();
+  });
+
+  step("wherry upgrade, the installer and a rollback keep the edited unit, and no request fails", async () => {
+    await first.run("wherry upgrade /shared/later/*.tar.xz --soak 2s");
+    expect(await runningVersions()).toEqual([later, later, later, later]);
+    const state = "cat /etc/systemd/system/wherry.service; stat -c %i /usr/local/bin/wherry";
+    const before = await first.run(state);
+    await first.run("/root/wherry-*/install.sh --yes --force /shared/later/*.tar.xz");
+    expect(await first.run(state)).toBe(before);
+    await first.run("wherry upgrade --rollback");
+    expect(await runningVersions()).toEqual([current, later, current, current]);
+    await expectNoFailedRequest();
+  });
+
+  step("the package takes over from the installer, and no request fails", async () => {
+    await worker.run("dpkg -i /shared/later/*.deb; systemctl restart wherry");
+    await untilHealthy();
+    expect(await runningVersions()).toEqual([current, later, later, current]);
+    expect(await worker.run("systemctl is-enabled wherry")).toBe("enabled\n");
+    await expectNoFailedRequest();
+  });
+
+  step("removing the package stops the service and keeps the data", async () => {
+    expect(await second.run("dpkg --purge wherry")).toContain("The data in /srv/wherry was kept");
+    expect((await second.attempt("systemctl is-active wherry")).stdout).toBe("inactive\n");
+    await second.run("test -d /srv/wherry/store; dpkg -i /shared/later/*.deb");
+    expect((await second.attempt("systemctl is-enabled wherry")).stdout).toBe("disabled\n");
+    await expectNoFailedRequest();
+  });
+
+  step("uninstall finds every node, and leaves nothing that could start again", async () => {
+    clients?.kill("SIGKILL");
+    await Promise.all(hosts.map((host) => host.run("wherry uninstall --yes")));
+    expect((await worker.attempt("systemctl is-enabled wherry")).stdout).toBe("disabled\n");
+    await Promise.all([second, worker].map((host) => host.run("dpkg --purge wherry")));
+    const traces = `
+      docker ps --all --quiet; pgrep -a wherry || true; { nft list tables; ip -o link; } | grep 'wherry' || true
+      find /etc /srv /usr/local /usr/bin /var/lib -xdev -name '*wherry*' -not -path '/var/lib/docker/*'`;
+    expect(await Promise.all(hosts.map((host) => host.run(traces)))).toEqual(["", "", "", ""]);
+  });
+});
