@@ -23,7 +23,7 @@ export interface TestCluster extends ControlContext {
   run(...controllers: StartController[]): void;
 }
 
-/** A client with informers on an API in memory; `run` starts controllers on them. */
+/** A client and informers on an in-memory API. `run` starts controllers on them. */
 export function testCluster(sim: Simulation): TestCluster {
   const api = new FakeApi(sim.clock, sim.random.fork());
   const client = new Client(api);
@@ -42,8 +42,8 @@ export function testCluster(sim: Simulation): TestCluster {
 }
 
 /**
- * Starts controllers as a leader's, of whose requests and answers every tenth is lost. What is returned ends the term: nothing that
- * they still send arrives.
+ * Starts controllers as a leader that loses a tenth of its requests and responses. The returned function ends the
+ * leader's term, after which all of its requests fail.
  */
 export function flakyLeader({ api, clock, log, sim }: TestCluster, ...controllers: StartController[]): () => void {
   const term = new AbortController();
@@ -69,17 +69,17 @@ export interface FakeNodeOptions {
   /** Virtual milliseconds until a pod is ready; undefined: never. */
   readyAfterMs(pod: ObservedPod): number | undefined;
   endsAfterMs?: number;
-  /** How its container exits once it was ready; undefined: never. */
+  /** When and how the container exits after it became ready; undefined: never. */
   exit?(pod: ObservedPod): { readonly afterMs: number; readonly code: number } | undefined;
   /** Default: the node that the pod's affinity names, or node-1. */
   readonly nodeName?: string;
-  /** Nodes of which nothing is heard. */
+  /** Nodes whose kubelet does not act. */
   readonly silent?: ReadonlySet<string>;
-  /** Binds what no scheduler has bound. Default true. */
+  /** Whether to bind unscheduled pods. Default: true. */
   readonly binds?: boolean;
 }
 
-/** Plays the scheduler and the kubelet: binds, makes ready, and removes what is being deleted. */
+/** Simulates the scheduler and the kubelet: binds pods, marks them ready, and removes terminating pods. */
 export function runFakeNode(
   { client, informers, clock }: Pick<ControlContext, "client" | "informers" | "clock">,
   play: FakeNodeOptions,
@@ -211,7 +211,10 @@ export function daemonSetOf(
   };
 }
 
-/** A tenth of the controllers' writes fail, watches break and history is lost, until the returned function is called. */
+/**
+ * Fails a tenth of the controllers' writes, drops watches and compacts the history, until the returned function is
+ * called.
+ */
 export function injectFaults(
   { api, clock, sim: { random } }: TestCluster,
   isSpared: (call: ApiCall) => boolean = () => false,
@@ -233,7 +236,7 @@ export function injectFaults(
   };
 }
 
-/** Not of the node that runFakeNode plays. */
+/** Whether the call is a write by a controller, rather than by `runFakeNode`. */
 function isOfController({ verb, resource, subresource, body }: ApiCall): boolean {
   if (verb === "get" || verb === "list") return false;
   if (resource.plural !== "pods") return true;

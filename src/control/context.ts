@@ -22,7 +22,7 @@ export interface ControlContext {
   readonly deletions?: DeletionHooks | undefined;
 }
 
-/** Keeps what `wherry undelete` needs. If a call rejects, nothing is removed and the call is retried. */
+/** Saves what `wherry undelete` needs. If a call rejects, nothing is removed and the call is retried. */
 export interface DeletionHooks {
   keepNamespace(namespace: Observed<Namespace>, kinds: readonly AnyKind[]): Promise<void>;
   keepClaim(claim: Observed<PersistentVolumeClaim>): Promise<void>;
@@ -32,5 +32,5 @@ export function eventRecorder(context: ControlContext, component: string): Event
   return new EventRecorder({ ...context, component });
 }
 
-/** Starts to run; resolves when it has ended after `signal`. */
+/** Starts a controller. Resolves when the controller has stopped after `signal` is aborted. */
 export type StartController = (context: ControlContext, signal: AbortSignal) => Promise<void>;

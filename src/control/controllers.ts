@@ -69,11 +69,11 @@ export interface ControllersOptions {
   readonly clusterCidr: string;
   /** Resolves with the node's /24. Absent: Nodes without a pod CIDR get none. */
   readonly allocatePodCidr?: ((nodeName: string) => Promise<string>) | undefined;
-  /** "10.43.0.10": the Service kube-dns has this address. Absent: there is none. */
+  /** The ClusterIP of the kube-dns Service, such as "10.43.0.10". If absent, the Service is not created. */
   readonly clusterDns?: string | undefined;
   /** Default: "cluster.local". */
   readonly clusterDomain?: string | undefined;
-  /** PEM; given, every namespace gets the ConfigMap kube-root-ca.crt. */
+  /** If set, this certificate is published in every namespace as the ConfigMap kube-root-ca.crt. */
   readonly clusterCaPem?: string | undefined;
   /** See certificate_signing.ts. */
   readonly certificateAuthority?: CertificateAuthority | undefined;
@@ -89,27 +89,27 @@ export interface ControllersOptions {
   readonly leaderName?: string;
   /** See node_lifecycle.ts. */
   readonly isHostUnresponsive?: (address: string) => Promise<boolean>;
-  /** See api_service.ts; without it nobody looks after APIServices. */
+  /** See api_service.ts. If absent, the APIService controller does not run. */
   readonly checkExtension?: ApiServiceContext["checkExtension"];
-  /** See metrics.ts; without it autoscalers know no metrics of other servers. */
+  /** See metrics.ts. If absent, autoscalers cannot read metrics from extension API servers. */
   readonly readExtension?: ReadExtension;
-  /** Nodes make volumes on their own disks. */
+  /** Whether nodes provision volumes on their local disks. */
   readonly localStorage?: boolean;
-  /** Nodes serve Ingresses. */
+  /** Whether nodes serve Ingresses. */
   readonly ingress?: boolean;
-  /** By which the certificates are made that Ingresses ask for; absent: none are. */
+  /** Options for issuing the TLS certificates that Ingresses request. If absent, none are issued. */
   readonly certificates?: CertificateOptions;
   /** If absent, Services get no load balancer addresses, and their ports are not recorded. */
   readonly loadBalancer?: LoadBalancerOptions | undefined;
-  /** What the server serves, custom resources among it. Default: the built-in kinds. */
+  /** The kinds that the API serves, including custom resources. Default: the built-in kinds. */
   readonly kinds?: KindRegistry;
-  /** Only what belongs to an API server, as in Kubernetes: definitions are established, extension servers looked after. */
+  /** Runs only the controllers that kube-apiserver has: those for CRDs, APIServices and flow control. */
   readonly onlyApi?: boolean;
 }
 
 /**
- * Runs every controller, on shared informers, until `signal` is aborted; resolves when the last one has ended. Where there are
- * several servers, only the leader's may run: give it a client whose transport compares the term with each write.
+ * Runs every controller on shared informers until `signal` is aborted, and resolves when all have stopped. With several
+ * servers, only the leader may run controllers: pass a client whose transport checks the term on each write.
  */
 export async function startControllers(options: ControllersOptions, signal: AbortSignal): Promise<void> {
   const { client, clock, random, log } = options;

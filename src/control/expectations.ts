@@ -9,7 +9,7 @@ import type { KubeObject } from "../kinds/kind.ts";
  */
 export class Expectations<T extends KubeObject> {
   readonly #informer: Informer<T>;
-  /** By the owner's key: uid and version of what was created. */
+  /** The created objects, by owner key and then by UID. */
   readonly #created = new Map<string, Map<string, AnyObserved>>();
   readonly #deleted = new Set<string>();
 
@@ -30,12 +30,12 @@ export class Expectations<T extends KubeObject> {
     this.#created.set(ownerKey, objects);
   }
 
-  /** Call it before the server is asked, since the event may be faster than the answer. */
+  /** Call this before sending the request, because the watch event may arrive before the response. */
   deleting(uid: string): void {
     this.#deleted.add(uid);
   }
 
-  /** The server refused, or did not answer. */
+  /** Call this if the request failed or got no response. */
   deletionFailed(uid: string): void {
     this.#deleted.delete(uid);
   }

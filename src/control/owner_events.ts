@@ -11,13 +11,13 @@ export interface OwnerEvents<Owner extends KubeObject, Owned extends KubeObject>
   readonly owned: Informer<Owned>;
   /** Whether the owner would adopt an object that has no controller. */
   mayAdopt(owner: Observed<Owner>, object: Observed<Owned>): boolean;
-  /** Changes of what it owns wait so long for further ones. Absent: they do not. */
+  /** The delay used to batch changes of owned objects. If absent, the owner is enqueued immediately. */
   readonly batchMs?: number;
 }
 
 /**
- * Has an owner looked at when it changes, and when something does that it manages, that it managed until now, or that it may adopt.
- * Gives the function that does so for one owned object.
+ * Enqueues an owner when it changes, or when an object changes that it controls, controlled before the change, or may
+ * adopt. Returns the function that enqueues the owners of one object.
  */
 export function enqueueOwners<Owner extends KubeObject, Owned extends KubeObject>(
   options: OwnerEvents<Owner, Owned>,

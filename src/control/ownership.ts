@@ -6,19 +6,22 @@ import { matchesLabels, requirementsOf } from "../kinds/meta/label_selector.ts";
 import type { LabelSelector, OwnerReference } from "../kinds/meta/meta.ts";
 import type { DeepReadonly } from "../kinds/schema.ts";
 
-/** The one owner that manages the object. */
+/** The owner reference with `controller: true`. */
 export function controllerOf(object: AnyObserved): DeepReadonly<OwnerReference> | undefined {
   return object.metadata.ownerReferences?.find((owner) => owner.controller === true);
 }
 
-/** For an informer's index: the uid of the managing owner. */
+/** The name of the informer index by the controlling owner's UID. */
 export const byControllerUid = "controllerUid";
 export function controllerUids(object: AnyObserved): string[] {
   const owner = controllerOf(object);
   return owner === undefined ? [] : [owner.uid];
 }
 
-/** What an owner may claim of an informer's kind: its own, and what is nobody's in its namespace. The rest is not looked at. */
+/**
+ * Returns a function that lists the objects an owner may claim: those it controls, and the orphans in its namespace. An
+ * index avoids scanning the other objects.
+ */
 export function claimable<T extends KubeObject>(informer: Informer<T>): (owner: AnyObserved) => Observed<T>[] {
   const place = ({ metadata }: AnyObserved, uid = "") => `${metadata.namespace}/${uid}`;
   informer.addIndex("claimant", (each) => {
@@ -43,15 +46,17 @@ export function controllerReference(owner: AnyObserved): OwnerReference {
 }
 
 export interface Claims<T> {
-  /** Managed by the owner, and matching its selector. */
+  /** Controlled by the owner, and matching its selector. */
   readonly owned: readonly T[];
-  /** Match, and nobody manages them. */
+  /** Matching the selector, and without a controller. */
   readonly adopt: readonly T[];
-  /** Managed by the owner, and no longer matching. */
+  /** Controlled by the owner, but no longer matching its selector. */
   readonly release: readonly T[];
 }
 
-/** Who belongs to `owner` by its selector and the controller references. What is being deleted is neither adopted nor released. */
+/**
+ * Decides which candidates `owner` keeps, adopts and releases. Terminating objects are neither adopted nor released.
+ */
 export function claim<T extends AnyObserved>(
   owner: AnyObserved,
   selector: DeepReadonly<LabelSelector> | undefined,
@@ -75,8 +80,9 @@ export function claim<T extends AnyObserved>(
 }
 
 /**
- * Carries claims out. False: there were none; else the events of what changed call again. The owner is read again before the first
- * adoption, since an old cache may hide its deletion. A `finalizer` comes with the owner, and goes with it.
+ * Adopts and releases objects. Returns false if there was nothing to do. Otherwise the caller should stop, because the
+ * resulting watch events trigger another reconcile. The owner is read again before adopting, because a stale cache may
+ * hide its deletion. `finalizer` is added on adoption and removed on release.
  */
 export async function enforceClaims<Owner extends KubeObject, T extends KubeObject>(
   client: Client,
@@ -88,7 +94,7 @@ export async function enforceClaims<Owner extends KubeObject, T extends KubeObje
 ): Promise<boolean> {
   if (claims.adopt.length + claims.release.length === 0) return false;
   if (claims.adopt.length > 0) {
-    // Sound: whatever the kind, it has metadata.
+    // Sound: objects of every kind have metadata.
     const fresh = (await client.get(ownerKind, owner.metadata)) as AnyObserved;
     if (fresh.metadata.uid !== owner.metadata.uid || fresh.metadata.deletionTimestamp !== undefined) return true;
   }
@@ -112,7 +118,7 @@ export async function enforceClaims<Owner extends KubeObject, T extends KubeObje
   return true;
 }
 
-/** Replaces the owner references, and finalizers where they are given; 409 when the object has changed meanwhile. */
+/** Replaces the owner references, and the finalizers if given. Fails with 409 if the object has changed. */
 export async function setOwners<T extends KubeObject>(
   client: Client,
   kind: Kind<T>,

@@ -17,16 +17,16 @@ import type { ObservedPod } from "./pod_state.ts";
 const longestName = 63;
 
 /**
- * Creates and deletes the pods of a workload: what was done stands in `pending` until the cache shows it, and in the workload's
- * events, in Kubernetes' words. Pods are named here, so that one whose creation was not answered can be asked for: it is
- * never made twice.
+ * Creates and deletes the pods of a workload. Each write is tracked in `pending` until the cache shows it, and is
+ * reported as an event with Kubernetes' message. Pod names are generated here, so that a pod can be looked up if its
+ * create request gets no response. This prevents duplicates.
  */
 export class PodControl {
   readonly #client: Client;
   readonly #random: Random;
   readonly #events: EventRecorder;
   readonly #pending: Expectations<Pod>;
-  /** By the owner's key: pods that may exist or not. */
+  /** Pods whose create request has an unknown outcome, by owner key. */
   readonly #doubtful = new Map<string, Map<string, ObjectName>>();
 
   constructor(
@@ -40,7 +40,7 @@ export class PodControl {
     this.#pending = pending;
   }
 
-  /** Whether the cache shows everything that was created for the owner. Ask before you read the cache. */
+  /** Whether the cache shows everything that was created for the owner. Call this before reading the cache. */
   async isSettled(ownerKey: string): Promise<boolean> {
     const doubtful = this.#doubtful.get(ownerKey);
     for (const [key, name] of doubtful ?? []) {
@@ -61,8 +61,8 @@ export class PodControl {
   }
 
   /**
-   * Creates the pods in batches of 1, 2, 4 ..., so that a pod that cannot be created is not tried 500 times. Never rejects: says
-   * how many were created, and what kept the others from it.
+   * Creates the pods in batches of 1, 2, 4 ... (slow start), so that an invalid pod is not tried 500 times. Never
+   * rejects: returns the number created, and the error that stopped the rest.
    */
   async create(
     owner: AnyObserved,
@@ -111,7 +111,7 @@ export class PodControl {
     this.#events.report(owner, "Normal", "SuccessfulDelete", `Deleted pod: ${metadata.name}`);
   }
 
-  /** Deletes them at once. Rejects with the first failure when all have been tried. */
+  /** Deletes the pods concurrently. Rejects with the first failure after all requests have finished. */
   async deleteAll(owner: AnyObserved, pods: readonly ObservedPod[]): Promise<void> {
     const results = await Promise.allSettled(pods.map((pod) => this.delete(owner, pod)));
     const failed = results.find((result) => result.status === "rejected");
@@ -119,7 +119,7 @@ export class PodControl {
   }
 }
 
-/** A pod as the owner's template has it; its name begins with the owner's. */
+/** Builds a pod from the owner's template. The pod's name starts with the owner's name. */
 export function podFromTemplate(owner: AnyObserved, template: DeepReadonly<PodTemplateSpec> | undefined): Pod {
   const { metadata, spec } = editable(template ?? {});
   return {

@@ -18,14 +18,14 @@ export function isPodTerminal(pod: ObservedPod): boolean {
   return pod.status.phase === "Succeeded" || pod.status.phase === "Failed";
 }
 
-/** It counts as a replica: neither ended nor being deleted. */
+/** Whether the pod counts as a replica: it is neither terminated nor being deleted. */
 export function isPodActive(pod: ObservedPod): boolean {
   return !isPodTerminal(pod) && pod.metadata.deletionTimestamp === undefined;
 }
 
 /**
- * How long until the pod has been ready for `minReadySeconds`: 0 when it has (it is available), undefined when it is not
- * ready. Milliseconds.
+ * Milliseconds until the pod has been ready for `minReadySeconds`. Returns 0 if the pod is already available, and
+ * undefined if it is not ready.
  */
 export function untilAvailableMs(pod: ObservedPod, minReadySeconds: number, nowMs: number): number | undefined {
   const ready = podCondition(pod, "Ready");

@@ -19,7 +19,7 @@ export interface CertificateAuthority {
 }
 
 export interface CertificateSigningContext extends ControlContext {
-  /** Absent: nothing is signed. */
+  /** If absent, no certificates are signed. */
   readonly certificateAuthority?: CertificateAuthority | undefined;
 }
 
@@ -31,8 +31,8 @@ const nodePrefix = "system:node:";
 const nodesGroup = "system:nodes";
 
 /**
- * Signs approved requests for the built-in signers, approves what a node asks for itself where roles allow that, and removes requests
- * that are done with: an hour after they were decided, a day after they were made.
+ * Signs approved requests for the built-in signers, and auto-approves kubelet client certificates if RBAC allows it.
+ * Deletes a request an hour after it was decided, or a day after it was created if it is still pending.
  */
 export function runCertificateSigning(context: CertificateSigningContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock, certificateAuthority: authority } = context;
@@ -98,7 +98,7 @@ function certificationOf({ usages = [], expirationSeconds = longestSeconds }: Re
   };
 }
 
-/** Why the signer does not sign this, whoever approved it; undefined: it does. Rules and words are Kubernetes'. */
+/** Why the signer rejects the request even if it is approved, or undefined. The rules and messages match Kubernetes. */
 export function signerProblem(signer: string, names: RequestedNames, usages: readonly string[]): string | undefined {
   const wanted = signer === builtInSigners.kubeletServing ? "server auth" : "client auth";
   const allowed = ["digital signature", "key encipherment", wanted];
@@ -118,7 +118,7 @@ export function signerProblem(signer: string, names: RequestedNames, usages: rea
   return addresses === 0 ? "DNS or IP subjectAltName is required" : undefined;
 }
 
-/** Why a node's certificate is approved without a person; undefined: it is not. */
+/** The message for auto-approving a node's client certificate, or undefined if the requester is not authorized. */
 async function approvalOf(
   { client }: ControlContext,
   { spec }: Request,

@@ -13,7 +13,7 @@ export function runClusterRoleAggregation(context: ControlContext, signal: Abort
   const { client, informers, clock } = context;
   const roles = informers.of(clusterRoleKind);
   const queue = new WorkQueue(clock);
-  // Any role may be part of any other.
+  // Any role may be aggregated into any other, so every change enqueues all aggregated roles.
   const all = () => {
     for (const { metadata, aggregationRule } of roles.list()) if (aggregationRule) queue.add(metadata.name);
   };
@@ -32,7 +32,7 @@ export function runClusterRoleAggregation(context: ControlContext, signal: Abort
   );
 }
 
-/** In the order of the selectors, then of the names; each rule once. */
+/** The selected roles' rules without duplicates, ordered by selector and then by role name. */
 export function aggregatedRules(
   { metadata, aggregationRule }: Observed<ClusterRole>,
   roles: readonly Observed<ClusterRole>[],

@@ -55,7 +55,7 @@ export function runServiceAccountController(
   return runController({ ...context, name: "serviceaccount-controller", queue, synced, reconcile }, signal);
 }
 
-/** That it is there already, or that the namespace is on its way out, is as good. */
+/** Creates an object. It is not an error if the object exists or the namespace is terminating. */
 async function ensure(create: () => Promise<unknown>): Promise<void> {
   try {
     await create();

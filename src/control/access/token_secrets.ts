@@ -9,12 +9,12 @@ import type { ControlContext } from "../context.ts";
 import { same } from "../same.ts";
 
 const tokenType = "kubernetes.io/service-account-token";
-/** A timer of more than 24 days would fire at once. */
+/** Caps the requeue delay, because a timer of more than 24 days overflows and fires immediately. */
 const longestWaitMs = 86_400_000;
 const accountName = "kubernetes.io/service-account.name";
 const accountUid = "kubernetes.io/service-account.uid";
 
-/** Makes the token of `account` that lies in the Secret `secret` of the same namespace. */
+/** Issues the token of `account` that is stored in the Secret `secret` in the same namespace. */
 export type IssueSecretToken = (
   namespace: string,
   account: { readonly name: string; readonly uid: string },
@@ -22,14 +22,14 @@ export type IssueSecretToken = (
 ) => Promise<string>;
 
 export interface TokenSecretsContext extends ControlContext {
-  /** Absent: nobody can. */
+  /** If absent, token Secrets are not populated. */
   readonly issueSecretToken?: IssueSecretToken | undefined;
   readonly clusterCaPem?: string | undefined;
 }
 
 /**
- * Fills in Secrets of the type kubernetes.io/service-account-token, for programs that want a token without an end. A Secret whose
- * ServiceAccount is gone, or was made anew, goes too; so does a bootstrap token that has ended.
+ * Populates Secrets of type kubernetes.io/service-account-token, for clients that need a token that does not expire.
+ * Deletes such a Secret if its ServiceAccount was deleted or re-created. Also deletes expired bootstrap tokens.
  */
 export function runTokenSecrets(context: TokenSecretsContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock, issueSecretToken, clusterCaPem = "" } = context;
@@ -49,7 +49,7 @@ export function runTokenSecrets(context: TokenSecretsContext, signal: AbortSigna
     const { annotations = {}, uid } = secret.metadata;
     if (secret.type === bootstrapTokenType) {
       const leftMs = Date.parse(atob(secret.data?.expiration ?? "")) - clock.now();
-      // Without an end, or with one that cannot be read, it is a person's affair.
+      // A token without a valid expiration is never deleted automatically.
       if (Number.isNaN(leftMs)) return;
       if (leftMs > 0) return { requeueAfterMs: Math.min(leftMs, longestWaitMs) };
       return client.delete(secretKind, { namespace, name }, { preconditions: { uid } });
@@ -77,7 +77,7 @@ export function runTokenSecrets(context: TokenSecretsContext, signal: AbortSigna
   return runController({ ...context, name: "token-secrets-controller", queue, synced, reconcile }, signal);
 }
 
-/** Asked of the API where the cache has none: an account and its Secret are often made in one go. */
+/** Falls back to the API on a cache miss, because an account and its Secret are often created together. */
 async function accountOf({ client, informers }: ControlContext, namespace: string, name: string) {
   const cached = informers.of(serviceAccountKind).get(namespace, name);
   if (cached !== undefined) return cached.metadata;

@@ -16,9 +16,9 @@ export interface AutoscalerView {
   readonly autoscaler: Observed<HorizontalPodAutoscaler>;
   /** The target's current desired replica count. */
   readonly current: number;
-  /** What its metrics say, in their order. Not looked at where the bounds decide. */
+  /** One proposal per metric, in the order of the spec. Ignored if `decidedByBounds` applies. */
   readonly proposals: readonly Proposal[];
-  /** Why nobody could be asked: the target does not say which pods are its own, or another autoscaler has them too. */
+  /** Why the metrics were not queried: the target has no valid selector, or another autoscaler selects its pods too. */
   readonly problem?: AutoscalerProblem | undefined;
   readonly history: ScalingHistory;
   readonly nowMs: number;
@@ -27,7 +27,7 @@ export interface AutoscalerView {
 export interface AutoscalerProblem {
   readonly reason: string;
   readonly message: string;
-  /** The same for the condition. */
+  /** The message for the ScalingActive condition. */
   readonly condition: string;
 }
 
@@ -39,17 +39,19 @@ export interface AutoscalerEvent {
 
 export interface AutoscalerPlan {
   readonly conditions: HorizontalPodAutoscalerCondition[];
-  /** undefined: it stays, because nothing is known. */
+  /** Undefined if the metrics are unavailable, in which case the target is not scaled. */
   readonly replicas: number | undefined;
-  /** Why there shall be another number. */
+  /** Why the replica count changes. */
   readonly reason: string;
-  /** To be remembered; undefined where no metric was asked. */
+  /** The recommendation to record in the history. Undefined if the metrics produced none. */
   readonly proposal: number | undefined;
   readonly metrics: MetricStatus[] | undefined;
   readonly events: readonly AutoscalerEvent[];
 }
 
-/** Whether the size is decided without metrics, and how. */
+/**
+ * The replica count if it is decided without metrics, because the target is at zero or outside the min and max bounds.
+ */
 export function decidedByBounds(
   { spec, status }: Observed<HorizontalPodAutoscaler>,
   current: number,
@@ -108,7 +110,7 @@ export function planAutoscaler(view: AutoscalerView): AutoscalerPlan {
   const [first, ...others] = known;
   const highest = others.reduce((a, b) => (b.replicas > (a?.replicas ?? 0) ? b : a), first);
   const [failure] = failures;
-  // With one metric unknown there may be more pods, but not fewer.
+  // If a metric is unavailable, scaling up is allowed but scaling down is not.
   if (highest === undefined || (failure !== undefined && highest.replicas < current)) {
     const { reason = "", message = "", summary = "" } = failure ?? {};
     const unable = `the HPA was unable to compute the replica count: ${message}`;

@@ -43,17 +43,17 @@ export function runAutoscalerController(
   const queue = new WorkQueue(clock);
   const metrics = new Metrics(context);
   const histories = new Map<string, ScalingHistory>();
-  /** Of each autoscaler's target, as it was last. */
+  /** The last known selector of each autoscaler's target. */
   const selectors = new Map<string, string>();
 
   const enqueue = (autoscaler: Observed<HorizontalPodAutoscaler>) => queue.add(keyOf(autoscaler));
   autoscalers.on({
-    // What it scales may come after it, and has no load yet.
+    // Delay the first reconcile of a new autoscaler, because its target may not exist yet or have no metrics.
     add: (autoscaler) => {
       const ageMs = clock.now() - (timeMs(autoscaler.metadata.creationTimestamp) ?? 0);
       queue.addAfter(keyOf(autoscaler), Math.min(lookEveryMs, lookEveryMs - ageMs));
     },
-    // Its status changes with each look.
+    // Ignore status updates, because each reconcile can cause one.
     update: (autoscaler, old) => {
       if (!same(autoscaler.spec, old.spec) || autoscaler.metadata.uid !== old.metadata.uid) enqueue(autoscaler);
     },
@@ -143,7 +143,7 @@ export function runAutoscalerController(
     return found;
   };
 
-  /** The target's pods, unless another autoscaler has them too. */
+  /** Finds the target's pods. Reports a problem if the selector is invalid or another autoscaler selects them too. */
   const findPods = (
     namespace: string,
     selector: string,

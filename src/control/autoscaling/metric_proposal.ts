@@ -13,7 +13,7 @@ export interface ScaledPods {
   /** The label selector from the target's scale subresource. */
   readonly selector: string;
   readonly pods: readonly ObservedPod[];
-  /** How many there shall be, and how many there are. */
+  /** The desired and the actual replica count. */
   readonly wanted: number;
   readonly present: number;
   readonly tolerance: Tolerance;
@@ -22,10 +22,13 @@ export interface ScaledPods {
 
 export type Proposal =
   | { readonly replicas: number; readonly name: string; readonly status: MetricStatus }
-  /** `summary` is the message once more, as part of what is said of all metrics together. */
+  /** `summary` is the form of the message that is used in the event about all metrics. */
   | { readonly failure: { readonly reason: string; readonly message: string; readonly summary: string } };
 
-/** How many pods one metric asks for. Never rejects: a metric that nobody has is told of. Names and words are Kubernetes'. */
+/**
+ * Computes the replica count that one metric proposes. Never rejects: an unavailable metric is returned as a failure.
+ * Names and messages match Kubernetes.
+ */
 export async function proposeByMetric(
   spec: DeepReadonly<MetricSpec>,
   scaled: ScaledPods,
@@ -139,7 +142,10 @@ async function byResource(
   };
 }
 
-/** One value for all pods: shared by them, or in proportion to its target. */
+/**
+ * For a metric with a single value: compares the value with a Value target, or divides it among the pods for an
+ * AverageValue target.
+ */
 function byValue(
   milli: number,
   { value, averageValue }: DeepReadonly<MetricTarget>,
@@ -167,7 +173,7 @@ function externalName({ name, selector }: MetricSpecMetric): string {
 }
 type MetricSpecMetric = { readonly name: string; readonly selector?: DeepReadonly<LabelSelector> | undefined };
 
-/** A selector as Go prints it: people search for these messages. */
+/** Formats a selector as Go prints it, so that messages match Kubernetes' text when users search for them. */
 function goText(selector: DeepReadonly<LabelSelector> | undefined): string {
   if (selector === undefined) return "nil";
   const labels = Object.entries(selector.matchLabels ?? {}).sort(([a], [b]) => (a < b ? -1 : 1));

@@ -22,7 +22,7 @@ export interface MetricsContext {
   readonly readExtension?: ReadExtension | undefined;
 }
 
-/** What a metric is asked by, in thousandths of its unit everywhere. Each method rejects with Kubernetes' words. */
+/** A client of the metrics APIs. All values are in milli-units. Errors have Kubernetes' messages. */
 export class Metrics {
   readonly #context: MetricsContext;
 
@@ -30,7 +30,7 @@ export class Metrics {
     this.#context = context;
   }
 
-  /** Of the pods that `selector` finds, or of one of their containers. */
+  /** The resource usage of the pods that match `selector`, or of one container in each. */
   async ofResource(resource: string, namespace: string, selector: string, container?: string): Promise<Readings> {
     const { client } = this.#context;
     const found = await fetched("resource metrics", () =>
@@ -43,7 +43,7 @@ export class Metrics {
       if (container !== undefined && chosen.length === 0)
         throw new Error(`container ${container} not present in metrics for pod ${namespace}/${metadata.name}`);
       const amounts = chosen.map(({ usage }) => usage[resource]);
-      // Half of a pod's use would look like little use.
+      // Skip the pod if a container has no value, because a partial sum would understate its usage.
       if (amounts.includes(undefined)) continue;
       const milli = amounts.reduce((sum, amount) => sum + milliValue(parseQuantity(amount ?? "0")), 0);
       readings.set(metadata.name, {
@@ -65,7 +65,7 @@ export class Metrics {
     );
   }
 
-  /** Never of another namespace than the autoscaler's: who may write one there need not have any right elsewhere. */
+  /** Reads only from the autoscaler's namespace, because its author may have no permissions elsewhere. */
   async ofObject(
     metric: DeepReadonly<MetricIdentifier>,
     namespace: string,
@@ -77,13 +77,13 @@ export class Metrics {
     const found = named.find((each) => each.version === version) ?? named[0];
     if (found === undefined) throw new Error(noMatch(kind, group));
     const resource = group === "" ? found.plural : `${found.plural}.${group}`;
-    // A namespace's own metrics stand beside those of what is in it.
+    // The metrics of the namespace itself are at namespaces/NAME/metrics.
     const subject = kind === "Namespace" && group === "" ? "metrics" : `${resource}/${encodeURIComponent(name)}`;
     const [first] = await this.#custom(namespace, subject, metric, {});
     return milliOf(first?.value ?? "0");
   }
 
-  /** Of something outside the cluster: the sum of all series. */
+  /** An external metric, summed over all series. */
   async external(metric: DeepReadonly<MetricIdentifier>, namespace: string): Promise<number> {
     const labelSelector = selectorString(metric.selector);
     const query = new URLSearchParams(labelSelector === "" ? {} : { labelSelector });
@@ -143,7 +143,7 @@ const ExternalMetricValueList = z.object({ items: items(z.object({ value: z.stri
 
 const milliOf = (value: string) => milliValue(parseQuantity(value));
 
-/** For a kind that nobody serves, as clients of Kubernetes say it. */
+/** The error message of Kubernetes clients for a kind that is not served. */
 export function noMatch(kind: string, group: string): string {
   return `no matches for kind "${kind}" in group "${group}"`;
 }

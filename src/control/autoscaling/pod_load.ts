@@ -5,48 +5,48 @@ import { podRequests } from "../scheduler/requests.ts";
 
 /** One metric of one pod. */
 export interface Reading {
-  /** Thousandths of whatever it counts. */
+  /** The value in milli-units. */
   readonly milli: number;
   readonly atMs: number;
-  /** Over how long it was looked at. */
+  /** The length of the sampling window. */
   readonly windowMs: number;
 }
 
-/** By the pods' names. */
+/** By pod name. */
 export type Readings = ReadonlyMap<string, Reading>;
 
-/** How far the load may be beside the target before anything happens, as a part of it. */
+/** How far the metric may deviate from the target without scaling, as a fraction of the target. */
 export interface Tolerance {
   readonly up: number;
   readonly down: number;
 }
 
 export interface PodTarget {
-  /** "cpu" and others; absent for metrics that are no resources of the pod. */
+  /** The resource name, such as "cpu". Absent for custom metrics. */
   readonly resource?: string;
-  /** Of a pod, in thousandths; or percent of what each has requested. */
+  /** The target per pod: a value in milli-units, or a percentage of its requests. */
   readonly average: { readonly milli: number } | { readonly percent: number };
-  /** Of this container alone. */
+  /** If set, only this container counts. */
   readonly container?: string;
   readonly tolerance: Tolerance;
 }
 
 export interface PodLoad {
   readonly replicas: number;
-  /** Of a pod, in thousandths. */
+  /** The average per pod, in milli-units. */
   readonly averageMilli: number;
-  /** Of what is requested. */
+  /** The utilization, as a percentage of the requests. */
   readonly percent?: number;
 }
 
-/** While a pod starts, its processor's load says little. */
+/** The CPU initialization period, during which a starting pod's CPU usage is not representative. */
 const startingMs = 300_000;
 const firstReadyMs = 30_000;
 
 /**
- * How many pods would bring the average to its target. Pods that are not ready, or of which nothing is known, may only keep
- * the number from changing too far: they count as idle when there shall be more, and as loaded to the full when there shall be
- * fewer. Throws with Kubernetes' words when the pods say nothing that can be used.
+ * The replica count that would bring the average to its target. Unready pods and pods without metrics only dampen the
+ * change: when scaling up both count as idle, and when scaling down pods without metrics count as fully loaded. Throws
+ * with Kubernetes' message if there are no usable metrics.
  */
 export function replicasByPods(
   target: PodTarget,
@@ -84,7 +84,7 @@ export function isWithin({ up, down }: Tolerance, ratio: number): boolean {
   return 1 - down <= ratio && ratio <= 1 + up;
 }
 
-/** How many pods bring one value, which is not theirs, to its target: in proportion to those that are ready. */
+/** The replica count for an object or external metric: the number of ready pods times the ratio of value to target. */
 export function replicasByRatio(
   ratio: number,
   current: number,
@@ -119,7 +119,7 @@ function isStarting(pod: ObservedPod, { atMs, windowMs }: Reading, nowMs: number
   const sinceMs = timeMs(condition.lastTransitionTime) ?? 0;
   const isUnready = condition.status === "False";
   if (startMs + startingMs > nowMs) return isUnready || atMs < sinceMs + windowMs;
-  // One that was never ready.
+  // After the initialization period, only a pod that was never ready counts as starting.
   return isUnready && startMs + firstReadyMs > sinceMs;
 }
 
@@ -142,7 +142,7 @@ function fullLoad({ average }: PodTarget, requested: number): number {
   return "milli" in average ? average.milli : Math.trunc((requested * Math.max(100, average.percent)) / 100);
 }
 
-/** In thousandths, by the pods' names. */
+/** The requests in milli-units, by pod name. */
 function requestsOf({ resource = "", container }: PodTarget, pods: readonly ObservedPod[]): Map<string, number> {
   const requests = new Map<string, number>();
   for (const pod of pods) {

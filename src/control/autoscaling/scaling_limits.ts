@@ -9,7 +9,7 @@ export interface ScalingHistory {
 
 export interface Limited {
   readonly replicas: number;
-  /** Why it is not what the metrics ask for, or that it is. */
+  /** Whether a stabilization window changed the proposal, for the AbleToScale condition. */
   readonly stabilized: Explanation;
   readonly limited: Explanation & { readonly status: "True" | "False" };
 }
@@ -19,7 +19,7 @@ interface Explanation {
   readonly message: string;
 }
 
-/** Seconds; proposals older than the longest window that may be asked for are forgotten. */
+/** The default and the maximum stabilization window, in seconds. History older than the maximum is dropped. */
 const usualWindow = 300;
 const longestWindow = 3600;
 
@@ -46,7 +46,7 @@ const highest = {
   message: "recent recommendations were higher than current one, applying the highest recent recommendation",
 };
 
-/** Brings what the metrics ask for within the bounds, the windows and the rates that the autoscaler has. */
+/** Applies the autoscaler's stabilization windows, rate limits and replica bounds to the proposed count. */
 export function limitReplicas(
   { behavior, minReplicas = 1, maxReplicas }: DeepReadonly<HorizontalPodAutoscalerSpec>,
   current: number,
@@ -101,7 +101,7 @@ function bounded(
   return replicas > high ? { replicas: high, limited: above } : { replicas, limited: inRange };
 }
 
-/** How far the policies let the size go now. `direction`: 1 up, -1 down. */
+/** The furthest replica count that the scaling policies allow now. `direction` is 1 for up and -1 for down. */
 function rateLimit(
   { selectPolicy, policies = [] }: DeepReadonly<HPAScalingRules>,
   current: number,
@@ -113,15 +113,15 @@ function rateLimit(
     const start = current - changedWithin(periodSeconds);
     if (type === "Pods") return start + direction * value;
     const limit = start * (1 + (direction * value) / 100);
-    // Rounded up, since a small number would else never grow.
+    // Round up, because a small replica count could otherwise never grow.
     return direction > 0 ? Math.ceil(limit) : Math.trunc(limit);
   });
-  // "Min" is the smallest change, whichever way it goes.
+  // "Min" selects the smallest change, in either direction.
   const farthest = selectPolicy !== "Min";
   return direction > 0 === farthest ? Math.max(...limits) : Math.min(...limits);
 }
 
-/** `change`: what was done about the proposal, if anything. */
+/** Records a recommendation and the resulting change of the replica count, which may be 0. */
 export function remember(
   { proposals, changes }: ScalingHistory,
   nowMs: number,

@@ -12,19 +12,22 @@ export interface BudgetPlan {
   readonly status: DeepReadonly<PodDisruptionBudgetStatus>;
   /** Pods that were due to be evicted but still exist. They count as healthy again. */
   readonly spared: readonly ObservedPod[];
-  /** When an evicted pod that is still there counts again, from now. */
+  /** Milliseconds until the next entry of `disruptedPods` expires. */
   readonly againAfterMs: number | undefined;
 }
 
-/** A pod whose eviction was allowed does not count for so long, if nothing comes of it. */
+/** How long a pod stays in `disruptedPods` if its eviction was allowed but the pod is not deleted. */
 const evictionMs = 120_000;
 
-/** Whether the budget is a part of its workloads' size, which must be found out; else the pods that are there count. */
+/** Whether the budget is relative to the workloads' desired replicas. Otherwise, only the existing pods count. */
 export function countsByWorkload({ spec }: Budget): boolean {
   return spec.maxUnavailable !== undefined || typeof spec.minAvailable === "string";
 }
 
-/** What the budget allows now. `pods` are those that it protects, `wanted` is how many their workloads want in all. */
+/**
+ * Computes the budget's status. `pods` are the pods that it selects, and `wanted` is their workloads' total desired
+ * replicas.
+ */
 export function planBudget(budget: Budget, pods: readonly ObservedPod[], wanted: number, nowMs: number): BudgetPlan {
   const { spec, metadata, status } = budget;
   const { maxUnavailable, minAvailable } = spec;
@@ -57,7 +60,7 @@ export function planBudget(budget: Budget, pods: readonly ObservedPod[], wanted:
         currentHealthy,
         desiredHealthy,
         expectedPods,
-        // Without a pod nothing is allowed: those that come are protected before this is looked at again.
+        // With no expected pods, allow no disruption, so that new pods are protected until the next reconcile.
         disruptionsAllowed: expectedPods > 0 ? Math.max(0, currentHealthy - desiredHealthy) : 0,
         ...(Object.keys(disruptedPods).length > 0 ? { disruptedPods } : {}),
         observedGeneration: metadata.generation,

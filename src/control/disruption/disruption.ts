@@ -20,8 +20,9 @@ import { workloadSize } from "./workload_size.ts";
 const retryMs = 300_000;
 
 /**
- * Keeps in each PodDisruptionBudget's status how many of its pods may be evicted now; the API takes from it with each eviction
- * (api/registry/subresources/eviction.ts). What cannot be counted allows nothing. The numbers are in budget_plan.ts.
+ * Maintains the number of allowed disruptions in each PodDisruptionBudget's status. The API server decrements it with
+ * each eviction (api/registry/subresources/eviction.ts). If the expected number of pods is unknown, no disruption is
+ * allowed. The arithmetic is in budget_plan.ts.
  */
 export function runDisruptionController(
   context: ControlContext & { readonly kinds: KindRegistry },
@@ -32,7 +33,7 @@ export function runDisruptionController(
   const pods = informers.of(podKind);
   const events = eventRecorder(context, "controllermanager");
   const queue = new WorkQueue(clock);
-  /** Pods of which it was said that several budgets protect them. */
+  /** The UIDs of pods that were already reported as matching several budgets. */
   const contested = new Set<string>();
 
   const enqueue = (budget: Budget) => queue.add(keyOf(budget));
@@ -116,7 +117,7 @@ function unmanagedText({ spec }: Budget): string {
   return `Pods selected by this PodDisruptionBudget (selector: ${goText(spec.selector)}) were found to be unmanaged. As a result, the status of the PDB cannot be calculated correctly, which may result in undefined behavior. To account for these pods please set ".spec.minAvailable" field of the PDB to an integer value.`;
 }
 
-/** As Go prints it, which is what people find when they search for the event. */
+/** Formats a selector as Go prints it, so that the event matches Kubernetes' text when users search for it. */
 function goText({ matchLabels = {}, matchExpressions = [] }: DeepReadonly<LabelSelector> = {}): string {
   const labels = Object.entries(matchLabels)
     .sort(([a], [b]) => (a < b ? -1 : 1))

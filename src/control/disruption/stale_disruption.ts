@@ -21,7 +21,9 @@ export function untilStaleMs(pod: ObservedPod, nowMs: number): number | undefine
   return Math.max(0, (timeMs(lastTransitionTime) ?? 0) + staleMs - nowMs);
 }
 
-/** Takes the condition DisruptionTarget back where nothing came of it: who evicted the pod failed, or stopped, in between. */
+/**
+ * Clears the DisruptionTarget condition of pods that were not deleted, because the eviction failed or was interrupted.
+ */
 export function runStaleDisruptionController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const pods = informers.of(podKind);

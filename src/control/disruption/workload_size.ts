@@ -11,18 +11,18 @@ import type { ObservedPod } from "../pod_state.ts";
 export interface WorkloadSize {
   /** The total desired replica count of the workloads. */
   readonly wanted: number;
-  /** Pods that no workload manages: nobody knows how many of them there should be. */
+  /** Pods without a controller, whose desired count is unknown. */
   readonly unmanaged: readonly string[];
 }
 
-/** Asks each workload's scale, of whatever kind it is. Throws in Kubernetes' words where a pod's controller has none. */
+/** Reads each workload's scale subresource. Throws with Kubernetes' message if a pod's controller has none. */
 export async function workloadSize(
   client: Client,
   kinds: KindRegistry,
   pods: readonly ObservedPod[],
 ): Promise<WorkloadSize> {
   const unmanaged: string[] = [];
-  /** Wanted pods by the uid of who is scaled; a Deployment's ReplicaSets lead to one. */
+  /** Desired replicas by workload UID. All ReplicaSets of a Deployment resolve to the Deployment. */
   const sizes = new Map<string, number>();
   const asked = new Set<string>();
   for (const pod of pods) {

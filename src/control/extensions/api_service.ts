@@ -15,12 +15,12 @@ export interface ApiServiceContext extends ControlContext {
   ) => Promise<{ readonly status: "True" | "False"; readonly reason: string; readonly message: string }>;
 }
 
-/** One that is away is looked for soon, so that who waits for it need not wait long. */
+/** An unavailable server is checked more often, so that clients can use it soon after it recovers. */
 const unavailableRetryMs = 2000;
 const presentAgainMs = 10_000;
 const managed = "kube-aggregator.kubernetes.io/automanaged";
 
-/** Kubernetes' order of groups, and versions within one; groups of custom resources follow. */
+/** Kubernetes' `groupPriorityMinimum` for each built-in group. Groups of custom resources have a lower priority. */
 const priorities: Readonly<Record<string, number>> = {
   "": 18000,
   apps: 17800,
@@ -44,13 +44,13 @@ const priorities: Readonly<Record<string, number>> = {
   "resource.k8s.io": 15900,
 };
 
-/** The APIServices of what this server itself has, by name. */
+/** The APIServices for the groups and versions that this server serves itself, by name. */
 export function localApiServices(kinds: readonly AnyKind[]): ReadonlyMap<string, APIService> {
   const found = new Map<string, APIService>();
   for (const { group, version, standsIn } of kinds) {
-    // Whoever installs a server for it brings the APIService, which must not be there already.
+    // An add-on that serves this kind installs its own APIService, which must not exist yet.
     if (standsIn) continue;
-    // The one group that cannot be somebody else's: it says whose the others are.
+    // The apiregistration group cannot be delegated, because it defines which server handles the other groups.
     if (group === apiServiceKind.group) continue;
     const groupPriorityMinimum = priorities[group];
     const name = `${version}.${group}`;
@@ -68,18 +68,20 @@ export function localApiServices(kinds: readonly AnyKind[]): ReadonlyMap<string,
   return found;
 }
 
-/** Keeps an APIService for each group and version that is served here, and says of all whether their servers answer. */
+/**
+ * Maintains an APIService for each locally served group and version, and the Available condition of every APIService.
+ */
 export function runApiServiceController(context: ApiServiceContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock, kinds } = context;
   const apiServices = informers.of(apiServiceKind);
   const queue = new WorkQueue(clock);
-  /** No object has this name: it stands for the list of local ones. */
+  /** The queue key for syncing the local APIServices. No object can have this name. */
   const all = "";
   queue.add(all);
   const forget = kinds.onChange(() => queue.add(all));
   signal.addEventListener("abort", forget, { once: true });
   const changed = ({ metadata }: Observed<APIService>) => queue.add(metadata.name);
-  /** The kinds whose APIServices are all there. */
+  /** The list of kinds for which the APIServices were last synced. */
   let registered: readonly AnyKind[] | undefined;
   const deleted = () => {
     registered = undefined;
@@ -120,7 +122,7 @@ export function runApiServiceController(context: ApiServiceContext, signal: Abor
       const lastTransitionTime = present?.status === found.status ? present.lastTransitionTime : rfc3339(clock.now());
       const conditions = [{ type: "Available", ...found, lastTransitionTime }];
       const patch = { metadata: { resourceVersion: apiService.metadata.resourceVersion }, status: { conditions } };
-      // Merged by type: conditions of others stay.
+      // Conditions are merged by type, so other conditions are preserved.
       const merge = "application/strategic-merge-patch+json";
       await client.patch(apiServiceKind, { name }, merge, patch, { subresource: "status" });
     }

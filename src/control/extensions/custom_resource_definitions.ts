@@ -34,14 +34,14 @@ export function runCustomResourceDefinitions(
   definitions.on({
     add: enqueue,
     update: enqueue,
-    // Its names are free for the others.
+    // The deleted CRD's names are now free for other CRDs in its group.
     delete: ({ spec }) => {
       for (const other of definitions.list()) if (other.spec.group === spec.group) enqueue(other);
     },
   });
 
   const reconcile: ControllerOptions["reconcile"] = async (name) => {
-    // From the server and with one worker: a cache that lags could give one name to two definitions.
+    // Read from the API, with a single worker, because a stale cache could grant one name to two CRDs.
     const { items } = await client.listAll(customResourceDefinitionKind);
     const definition = items.find(({ metadata }) => metadata.name === name);
     if (definition === undefined) return;
@@ -58,7 +58,7 @@ export function runCustomResourceDefinitions(
 
   const empty = async (definition: Definition): ReturnType<ControllerOptions["reconcile"]> => {
     if (!definition.metadata.finalizers?.includes(cleanupFinalizer)) return;
-    // The stored version, for which no webhook has to be asked.
+    // Use the storage version, which needs no conversion webhook.
     const kind = customKinds(definition).find(isStoredVersion);
     const { group, names } = definition.spec;
     const overlaps = builtIn.some((each) => each.group === group && each.plural === names.plural);

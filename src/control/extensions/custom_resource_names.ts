@@ -28,7 +28,7 @@ export function nameDefinition(
 ): Naming {
   const { names: wanted, group } = definition.spec;
   const present: Names = definition.status.acceptedNames ?? { kind: "", plural: "" };
-  // What is built in lies in the same place of the store: a definition of that name would take its objects for its own.
+  // Built-in names count as taken. A CRD with such a name would share the built-in kind's storage prefix and objects.
   const taken: Names[] = [
     ...builtIn.filter((kind) => kind.group === group).map((kind) => ({ ...kind, listKind: listKindOf(kind) })),
     ...others
@@ -67,7 +67,7 @@ export function nameDefinition(
   };
   const established = isConditionTrue(definition, "Established");
   return {
-    // Undefined members mean absent ones; nobody changes the lists that are shared.
+    // Sound: undefined properties mean absent ones, and the clone is mutable.
     acceptedNames: structuredClone(acceptedNames) as CustomResourceDefinitionNames,
     conditions: [
       refusal

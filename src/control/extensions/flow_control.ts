@@ -11,7 +11,7 @@ import type { ControlContext } from "../context.ts";
 /** The queue key for the default objects. No FlowSchema can have this name. */
 const defaults = "";
 
-/** Keeps the default FlowSchemas and levels there, and says of each schema whether its level exists. */
+/** Creates the default FlowSchemas and priority levels, and sets the Dangling condition of each FlowSchema. */
 export function runFlowControlController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const schemas = informers.of(flowSchemaKind);
@@ -55,7 +55,7 @@ export function runFlowControlController(context: ControlContext, signal: AbortS
         isDangling ? "but there is no such object" : "and it exists"
       }`,
     };
-    // Merged by type: conditions of others stay.
+    // Conditions are merged by type, so other conditions are preserved.
     const patch = { status: { conditions: [condition] } };
     const how = "application/strategic-merge-patch+json";
     await client.patch(flowSchemaKind, { name }, how, patch, { subresource: "status" });

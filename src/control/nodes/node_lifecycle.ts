@@ -15,13 +15,19 @@ import { same } from "../same.ts";
 
 /** A node is considered unreachable if its Lease has not been renewed for this long. */
 const graceMs = 50_000;
-/** A server whose connection to its peers is gone, though its machine answers: it is being started anew, most often, and its pods work. */
+/**
+ * The grace period for a server that is disconnected from its peers while its host still responds. Usually the server
+ * is restarting, and its pods are still running.
+ */
 const lostGraceMs = 7_000;
-/** An agent without a connection to any server. This covers a restart of the agent, or of its only server. */
+/**
+ * The grace period for an agent that is not connected to any server. It covers a restart of the agent or its only
+ * server.
+ */
 const agentGraceMs = 20_000;
 const askForAgentsEveryMs = 5000;
 const askEveryMs = 10_000;
-/** Until then callers of Services are led to the pods of a server that is lost. */
+/** Short, because Service traffic goes to a failed server's pods until the failure is detected. */
 const askForServersEveryMs = 250;
 const askForLostEveryMs = 1000;
 const leaseNamespace = "kube-node-lease";
@@ -40,7 +46,9 @@ const ownKeys: ReadonlySet<string> = new Set([notReady, unreachable, unschedulab
 
 const conditionOf = (node: Observed<Node>, type: string) => node.status.conditions?.find((each) => each.type === type);
 
-/** The taints that follow from a node's conditions and its spec; those of others stay. */
+/**
+ * The taints that follow from a node's conditions and spec. Taints that this controller does not manage are preserved.
+ */
 export function wantedTaints(node: Observed<Node>, nowMs: number): DeepReadonly<Taint>[] {
   const present = node.spec.taints ?? [];
   const wanted: Taint[] = [];
@@ -59,7 +67,7 @@ export function wantedTaints(node: Observed<Node>, nowMs: number): DeepReadonly<
   return [...present.filter(({ key }) => !ownKeys.has(key)), ...wanted];
 }
 
-/** What stands in the status of a node that is not heard of. */
+/** The conditions of a node that has stopped sending heartbeats. */
 export function unknownConditions(node: Observed<Node>, nowMs: number): DeepReadonly<NodeCondition>[] {
   const now = rfc3339(nowMs);
   const others = (node.status.conditions ?? []).filter(({ type }) => !heartbeatConditions.includes(type));
@@ -77,21 +85,21 @@ export function unknownConditions(node: Observed<Node>, nowMs: number): DeepRead
 }
 
 /**
- * Watches over nodes: one that no longer renews its Lease becomes Unknown, taints follow the conditions, and the pods of a
- * node that is not heard of leave the endpoints. When a Lease changed is measured by this process's own clock, so that a wrong
- * clock elsewhere kills no node. taint_eviction.ts does the rest.
+ * Monitors node health. A node that stops renewing its Lease becomes Unknown, and its pods are marked not ready, which
+ * removes them from endpoints. Taints follow the conditions. Heartbeats are timed with this process's clock, so clock
+ * skew on a node cannot make it appear lost. Evictions are in taint_eviction.ts.
  */
 export function runNodeLifecycleController(
   context: ControlContext & {
-    /** Whether the node, if it is a server of the cluster, is connected to this one now; undefined: it is none. */
+    /** Whether the node, if it is a server, is connected to this server; undefined if it is not a server. */
     readonly isServerReachable?: ((nodeName: string) => boolean | undefined) | undefined;
     /** Whether the node is one of the cluster's servers, connected or not. */
     readonly isMember?: ((nodeName: string) => boolean) | undefined;
     /** Whether the node, if it is an agent, is connected to any server; undefined if it is not an agent. */
     readonly isAgentConnected?: ((nodeName: string) => boolean | undefined) | undefined;
-    /** The server on which this runs: it does not lose sight of itself. */
+    /** The name of the local server, which does not need frequent reachability checks. */
     readonly leaderName?: string | undefined;
-    /** Whether the machine at the address of a node does not even refuse a connection. */
+    /** Whether the host at this address neither accepts nor refuses connections. */
     readonly isHostUnresponsive?: ((address: string) => Promise<boolean>) | undefined;
   },
   signal: AbortSignal,
@@ -103,7 +111,7 @@ export function runNodeLifecycleController(
   pods.addIndex(byNode, (pod) => (pod.spec.nodeName ? [pod.spec.nodeName] : []));
   const events = eventRecorder(context, "node-controller");
   const queue = new WorkQueue(clock);
-  /** When each node was last heard of, by the monotonic clock. */
+  /** The monotonic time of each node's last heartbeat. */
   const heard = new Map<string, number>();
   const renewals = new Map<string, string>();
   /** The servers that are no longer members. Their Nodes stay until a user deletes them. */
@@ -126,7 +134,7 @@ export function runNodeLifecycleController(
       removed.delete(node.metadata.name);
     },
   });
-  /** The API keeps renewals in memory and tells no watch of them: they have to be asked for. */
+  /** Leases must be polled, because the API server keeps renewals in memory and sends no watch events for them. */
   const askForLease = async (name: string) => {
     try {
       const { spec } = await client.get(leaseKind, { namespace: leaseNamespace, name });
@@ -148,7 +156,7 @@ export function runNodeLifecycleController(
     if (!wasServer || context.isMember?.(name) !== false || (connected ?? reachable) !== undefined)
       removed.delete(name);
     else if (!removed.has(name)) {
-      // It cannot renew its Lease any more, so there is no reason to report it as ready for the grace period.
+      // A removed server cannot renew its Lease, so skip the grace period.
       removed.add(name);
       heard.set(name, Number.NEGATIVE_INFINITY);
     }
@@ -173,7 +181,7 @@ export function runNodeLifecycleController(
       const body = { metadata: { uid, resourceVersion }, spec: { taints: taints.length > 0 ? taints : null } };
       await client.patch(nodeKind, { name }, "application/merge-patch+json", body);
     }
-    // A kubelet that says itself that its node is not ready is there, and knows its pods better than this.
+    // Only for Unknown: a kubelet that reports NotReady is still running, and maintains its pods' readiness itself.
     if (conditionOf(node, "Ready")?.status === "Unknown") await markPodsNotReady(name);
     if (connected !== undefined) return { requeueAfterMs: askForAgentsEveryMs };
     if (reachable === undefined || name === context.leaderName) return { requeueAfterMs: askEveryMs };

@@ -18,18 +18,21 @@ const nodeGone: DisruptionCause = { reason: "DeletionByPodGC", message: "PodGC: 
 
 export interface PodGarbage {
   readonly pod: ObservedPod;
-  /** Its node is gone: it was disturbed, and nobody will tell how it ended. */
+  /** The pod's node no longer exists, so the pod is marked as disrupted. */
   readonly lost: boolean;
 }
 
 export interface NodeState {
-  /** There is no such node any more. */
+  /** Whether the Node no longer exists. */
   isGone(nodeName: string): boolean;
-  /** Somebody has said that the machine is switched off: what was to end there has ended. */
+  /** Whether the node is not ready and has the out-of-service taint, which declares that its host is shut down. */
   isOutOfService(nodeName: string): boolean;
 }
 
-/** Pods that nobody will ever finish: of nodes that are gone, and ended ones beyond a number that no one reads any more. */
+/**
+ * Selects the pods to force-delete: pods of deleted nodes, terminating pods that are unscheduled or on an
+ * out-of-service node, and terminated pods in excess of `keep`.
+ */
 export function planPodGarbage(pods: readonly ObservedPod[], nodes: NodeState, keep = keepTerminated): PodGarbage[] {
   const garbage = new Map<ObservedPod, PodGarbage>();
   for (const pod of pods) {
@@ -55,7 +58,7 @@ export function isAbandonedPull(pod: ObservedPod, nowMs: number): boolean {
   return ageMs > (isPodTerminal(pod) || isDone || !pod.spec.nodeName ? minPullAgeMs : maxPullAgeMs);
 }
 
-/** Removes such pods every 20 s. */
+/** Deletes garbage pods and abandoned image pull pods every 20 s. */
 export async function runPodGarbageCollector(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { informers, clock } = context;
   const log = context.log.with({ area: "pod-garbage-collector" });

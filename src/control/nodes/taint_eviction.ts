@@ -16,8 +16,8 @@ import { isPodActive, isPodTerminal, type ObservedPod } from "../pod_state.ts";
 const lossKeys: ReadonlySet<string> = new Set(["node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready"]);
 
 /**
- * How long the pod may stay on a node with this NoExecute taint: 0 when it does not tolerate it, undefined when it may stay for ever. Of
- * several tolerations that fit the first counts. Milliseconds since the taint came.
+ * How long the pod may stay on a node with this NoExecute taint, in milliseconds: 0 if it does not tolerate the taint,
+ * and undefined if there is no limit. The first matching toleration applies.
  */
 export function toleratedMs(pod: ObservedPod, taint: DeepReadonly<Taint>): number | undefined {
   const fitting = pod.spec.tolerations?.find((toleration) => tolerates([toleration], taint));
@@ -27,8 +27,8 @@ export function toleratedMs(pod: ObservedPod, taint: DeepReadonly<Taint>): numbe
 }
 
 /**
- * Deletes pods from nodes whose NoExecute taints they do not tolerate, or not for longer. Time counts from when this controller
- * first saw the taint and the pod there, by its own clock: after a restart every pod has its whole time again.
+ * Evicts pods that do not tolerate their node's NoExecute taints, or whose toleration has expired. The time is measured
+ * from when this controller first saw both the taint and the pod, so it starts again after a restart.
  */
 export function runTaintEvictionController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { informers, clock } = context;
@@ -38,9 +38,9 @@ export function runTaintEvictionController(context: ControlContext, signal: Abor
   pods.addIndex(byNode, (pod) => (pod.spec.nodeName && !isPodTerminal(pod) ? [pod.spec.nodeName] : []));
   const events = eventRecorder(context, "taint-eviction-controller");
   const queue = new WorkQueue(clock);
-  /** When each taint of a node was first seen; nodes without such taints are not in it. */
+  /** When each NoExecute taint was first seen, by node name and then by taint. */
   const seen = new Map<string, Map<string, number>>();
-  /** Pods that must go from such a node sooner or later, by uid, and when each was first seen there. */
+  /** The pods that are due for eviction, by UID, with the time at which each was first seen on the tainted node. */
   const leaving = new Map<string, number>();
   const nameOf = ({ key, value = "" }: DeepReadonly<Taint>) => `${key}=${value}`;
 

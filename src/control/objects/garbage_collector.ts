@@ -12,22 +12,22 @@ const foreground = "foregroundDeletion";
 const orphan = "orphan";
 const byOwnerUid = "ownerUid";
 
-/** The state of an object's owners. */
+/** The state of one of an object's owners, named as in Kubernetes' garbage collector. */
 export type OwnerState =
-  /** There, and not waiting for this object. */
+  /** The owner exists and is not waiting for its dependents. */
   | "solid"
-  /** Nowhere to be found. */
+  /** The owner does not exist. */
   | "absent"
-  /** Being deleted, after what it owns. */
+  /** The owner is in foreground deletion, waiting for its dependents. */
   | "waiting";
 
 export type Verdict =
   | { readonly action: "keep" }
-  /** Some owners are gone, others are there: only the references to the former go. */
+  /** Some owners are gone but others remain, so only the dangling references are removed. */
   | { readonly action: "release"; readonly from: readonly string[] }
   | { readonly action: "delete"; readonly policy: "Background" | "Foreground" | "Orphan" };
 
-/** What becomes of an object, from what its owners are. `hasDependents`: it owns something itself. */
+/** Decides what to do with an object, given the states of its owners. */
 export function planCollection(
   object: AnyObserved,
   states: ReadonlyMap<string, OwnerState>,
@@ -50,8 +50,8 @@ interface ObjectLocation {
 }
 
 /**
- * Deletes what is owned by objects that are gone, lets objects go that waited for what they owned (foreground), and frees
- * what an owner leaves behind (orphan). An owner counts as gone only when the server itself says so.
+ * Deletes objects whose owners are gone, and implements foreground and orphan deletion. If an owner is missing from the
+ * cache, it counts as gone only after the API server confirms that.
  */
 export function runGarbageCollector(
   context: ControlContext & { readonly kinds: KindRegistry },
@@ -98,7 +98,7 @@ export function runGarbageCollector(
   const dependentsOf = (uid: string): AnyObserved[] =>
     [...followed.values()].flatMap(({ informer }) => informer.byIndex(byOwnerUid, uid));
 
-  /** Custom resources come and go. */
+  /** Starts and stops informers as CRDs are added and removed. */
   const followKinds = () => {
     const served = new Map(
       context.kinds.kinds
@@ -144,7 +144,7 @@ export function runGarbageCollector(
       await setOwners(client, kind, latest, left);
     } else if (verdict.action === "delete") {
       const { uid, resourceVersion } = latest.metadata;
-      // With the version: an owner that was added meanwhile saves the object.
+      // The resourceVersion precondition prevents the deletion if an owner was added in the meantime.
       await client.delete(kind, latest.metadata, {
         preconditions: { uid, resourceVersion },
         propagationPolicy: verdict.policy,
@@ -157,7 +157,8 @@ export function runGarbageCollector(
     for (const { uid, apiVersion, kind: kindName, name } of object.metadata.ownerReferences ?? []) {
       const location = locations.get(uid);
       const kind = location?.kind ?? context.kinds.byKind(apiVersion, kindName);
-      // A kind that is not served now may be again; a cluster-scoped object cannot name an owner in a namespace.
+      // Keep the object if the owner cannot be resolved: its kind is not served now but may be later, or a
+      // cluster-scoped object refers to a namespaced owner.
       if (kind === undefined || (kind.namespaced && object.metadata.namespace === undefined)) {
         states.set(uid, "solid");
         continue;
@@ -184,7 +185,7 @@ export function runGarbageCollector(
       metadata.ownerReferences?.some((reference) => reference.uid === uid && reference.blockOwnerDeletion === true),
     );
 
-  /** Whether `object` ends in the foreground and waits, over whatever many steps, for the one with this uid. */
+  /** Whether `object` is in foreground deletion and waits, directly or transitively, for the object with this UID. */
   const waitsFor = (object: AnyObserved, uid: string): boolean => {
     const waiting = new Set([object]);
     for (const each of waiting) {
@@ -197,13 +198,16 @@ export function runGarbageCollector(
 
   const endForeground = async (kind: AnyKind, owner: AnyObserved) => {
     const { uid } = owner.metadata;
-    // Objects that own each other in a circle would wait for ever: one that waits for this one is not waited for.
+    // An ownership cycle would deadlock, so do not wait for a dependent that is itself waiting for this owner.
     const blocking = blockersOf(uid).filter((dependent) => !waitsFor(dependent, uid));
     if (blocking.length === 0) await removeFinalizer(kind, owner, foreground);
     for (const { metadata } of blocking) if (metadata.deletionTimestamp === undefined) queue.add(metadata.uid);
   };
 
-  /** From the server itself, not from caches: a dependent that is missed here would be deleted afterwards. */
+  /**
+   * Orphans the owner's dependents. Lists them from the API, because a dependent missing from a cache would be deleted
+   * later.
+   */
   const leaveBehind = async (kind: AnyKind, owner: AnyObserved) => {
     const { uid, namespace } = owner.metadata;
     for (const { kind: each } of followed.values()) {
@@ -231,7 +235,7 @@ export function runGarbageCollector(
         metadata: { uid, resourceVersion, finalizers: left.length > 0 ? left : null },
       });
     } catch (error) {
-      // The cache is behind: the newer state calls again.
+      // The cache is stale, so try again later.
       if (!isConflict(error)) throw error;
       queue.addRateLimited(uid);
     }
@@ -249,7 +253,10 @@ function isEndingForeground({ metadata }: AnyObserved): boolean {
   return metadata.deletionTimestamp !== undefined && metadata.finalizers?.includes(foreground) === true;
 }
 
-/** Events are many, own nothing and are owned by nothing; what cannot be listed cannot be followed. */
+/**
+ * Events are skipped because they are numerous and have no owners or dependents. Other kinds must support list and
+ * watch.
+ */
 function isCollected({ kind, verbs }: AnyKind): boolean {
   return kind !== "Event" && (verbs === undefined || (verbs.includes("list") && verbs.includes("watch")));
 }

@@ -23,7 +23,7 @@ export interface RemainingObjects {
   readonly error?: string;
 }
 
-/** The conditions of a namespace that is going, with Kubernetes' reasons and messages. */
+/** The conditions of a terminating namespace, with Kubernetes' reasons and messages. */
 export function namespaceConditions(
   before: Observed<Namespace>["status"]["conditions"],
   remainders: readonly RemainingObjects[],
@@ -77,7 +77,7 @@ export function namespaceConditions(
   });
 }
 
-/** Empties namespaces that are being deleted, of pods first and then of every kind, and lets them go. */
+/** Empties terminating namespaces, pods first and then all other kinds, and then removes their finalizer. */
 export function runNamespaceController(
   context: ControlContext & { readonly kinds: KindRegistry },
   signal: AbortSignal,
@@ -88,7 +88,7 @@ export function runNamespaceController(
   const enqueue = (namespace: Observed<Namespace>) => {
     if (namespace.metadata.deletionTimestamp !== undefined) queue.add(keyOf(namespace));
   };
-  /** The UIDs of the terminating namespaces whose objects have been kept for `wherry undelete`. */
+  /** The UIDs of the terminating namespaces whose objects have been saved for `wherry undelete`. */
   const kept = new Set<string>();
   namespaces.on({ add: enqueue, update: enqueue, delete: ({ metadata }) => void kept.delete(metadata.uid) });
 
@@ -103,7 +103,7 @@ export function runNamespaceController(
         for (const name of metadata.finalizers ?? []) finalizers.set(name, (finalizers.get(name) ?? 0) + 1);
       return { resource, count: items.length, finalizers };
     } catch (error) {
-      // A kind that went away, or that cannot be deleted or listed, holds nothing up.
+      // A kind that is no longer served, or cannot be listed or deleted, does not block the deletion.
       if (error instanceof StatusError && (error.code === 404 || error.code === 405))
         return { resource, count: 0, finalizers: none };
       return { resource, count: 0, finalizers: none, error: describeError(error) };
@@ -115,12 +115,12 @@ export function runNamespaceController(
     if (namespace?.metadata.deletionTimestamp === undefined) return;
     if (!namespace.spec.finalizers?.includes(finalizer)) return;
     const kinds = context.kinds.kinds.filter((kind) => kind.namespaced && isStoredVersion(kind) && canBeEmptied(kind));
-    // A namespace gets its conditions after the first objects were removed.
+    // If the namespace has conditions, objects were already removed, so it is too late to save them.
     if (!kept.has(namespace.metadata.uid) && !namespace.status.conditions?.length) {
       await context.deletions?.keepNamespace(namespace, kinds);
       kept.add(namespace.metadata.uid);
     }
-    // Pods first: while one ends, what it stands on (its ServiceAccount, policies, claims) stays.
+    // Delete pods first, because a terminating pod still needs its ServiceAccount, policies and claims.
     let remainders = [await emptyOf(podKind, name)];
     if (!remains(remainders)) remainders = await Promise.all(kinds.map((kind) => emptyOf(kind, name)));
     const waits = remains(remainders);

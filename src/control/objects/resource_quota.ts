@@ -13,13 +13,13 @@ import { same } from "../same.ts";
 
 /** The interval of a full recount, which corrects any wrong usage. */
 const recountMs = 300_000;
-/** Pods go in bursts; one count is enough for them. */
+/** Pods are deleted in bursts. This delay lets one recount cover a whole burst. */
 const settleMs = 1000;
 
 /**
- * Counts what a quota limits when it is new or changed. From then on the API keeps `status.used` right with each write, and writes
- * the quota whenever it does; so a count during which something came or went is refused as a conflict, and made anew. What only
- * time changes is counted here too: pods whose end is overdue.
+ * Recounts a quota's usage when the quota is created or changed. After that, the API server updates `status.used` with
+ * each write. If an object is created or deleted during a recount, the status update therefore conflicts and the
+ * recount is repeated. This controller also releases the usage of terminating pods whose grace period has expired.
  */
 export function runResourceQuotaController(
   context: ControlContext & { readonly kinds: KindRegistry },
@@ -42,13 +42,15 @@ export function runResourceQuotaController(
       if (pod.metadata.deletionTimestamp !== old.metadata.deletionTimestamp)
         recountAfter(pod, overdueAtMs(pod) - clock.now());
     },
-    // What took its whole grace to end the API does not give back, for it may have been given back already.
+    // The API server does not release the usage of a pod that outlived its grace period, because a recount may already
+    // have done so.
     delete: (pod) => recountAfter(pod, settleMs),
   });
 
   const reconcile: ControllerOptions["reconcile"] = async (key) => {
     const [namespace = "", name = ""] = key.split("/");
-    // First the quota, then what it counts: what comes between changes the quota, and the update below is refused.
+    // Read the quota before the objects. A write in between changes the quota, so the update below fails with a
+    // conflict.
     const quota = await client.get(resourceQuotaKind, { namespace, name });
     const objects: (readonly [ResourceName, CountedObject & Observed<object>])[] = [];
     let againMs = recountMs;

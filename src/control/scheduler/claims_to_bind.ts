@@ -12,7 +12,7 @@ export interface ClaimsToBindOptions {
   readonly clock: Clock;
 }
 
-/** Waits for claims whose volumes somebody else makes and binds. */
+/** Waits for the provisioner and the volume binder to bind claims. */
 export class ClaimsToBind {
   readonly #options: ClaimsToBindOptions;
   readonly #looks = new Set<() => void>();
@@ -26,8 +26,9 @@ export class ClaimsToBind {
   }
 
   /**
-   * Resolves when all are bound. Rejects when one is gone, when its volume cannot be made on the node that it was given (then whoever
-   * provisions takes the node's name away), and when it takes too long. `claims` as they were written last.
+   * Resolves when all claims are bound. Rejects on timeout, if a claim is deleted, or if provisioning fails on the
+   * selected node, which the provisioner signals by removing the selected-node annotation. Pass the claims as they were
+   * last written.
    */
   bound(claims: readonly Claim[], signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
@@ -62,7 +63,7 @@ export class ClaimsToBind {
   }
 }
 
-/** Kubernetes promises since 1.35 that versions of one kind can be compared as numbers. */
+/** Since Kubernetes 1.35, the resourceVersions of one resource can be compared as numbers. */
 function isNewer(one: Claim, other: Claim): boolean {
   return BigInt(one.metadata.resourceVersion) > BigInt(other.metadata.resourceVersion);
 }

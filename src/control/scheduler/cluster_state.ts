@@ -9,13 +9,13 @@ import { type NodeView, nodeView, withoutPods, withPod } from "./node_view.ts";
  */
 export class ClusterState {
   readonly #views = new Map<string, NodeView>();
-  /** By uid, and what was counted of it. */
+  /** By pod UID: the version of the pod that was counted, and its node. */
   readonly #placed = new Map<string, { readonly pod: ObservedPod; readonly nodeName: string }>();
-  /** The nodes' names in order, and the views in that order; undefined: to be made anew. */
+  /** Caches of the sorted node names and their views. Undefined means that the cache must be rebuilt. */
   #names: readonly string[] | undefined;
   #inOrder: readonly NodeView[] | undefined;
 
-  /** Those that are not being deleted, by name. */
+  /** The nodes that are not being deleted, sorted by name. */
   get views(): readonly NodeView[] {
     this.#names ??= [...this.#views.keys()].sort();
     this.#inOrder ??= this.#names.flatMap((name) => {
@@ -38,7 +38,7 @@ export class ClusterState {
     this.#inOrder = undefined;
   }
 
-  /** The pod takes room on the node, in place of what was known of it before. */
+  /** Counts the pod against the node, replacing any earlier version of the pod. */
   place(pod: ObservedPod, nodeName: string): void {
     this.remove(pod.metadata.uid);
     this.#placed.set(pod.metadata.uid, { pod, nodeName });

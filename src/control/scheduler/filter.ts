@@ -4,11 +4,13 @@ import type { FilterFailure, NodeCheck, SchedulerPlugin } from "./plugin.ts";
 
 /** Why a pod is currently unschedulable. */
 export interface Unschedulable {
-  /** Kubernetes' words: "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable." */
+  /** Kubernetes' message: "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable." */
   readonly message: string;
-  /** The rules that refused a node, by name: only what concerns them can help. Empty: there is no node at all. */
+  /**
+   * The names of the plugins that rejected a node. Only changes relevant to them can help. Empty if there are no nodes.
+   */
   readonly by: ReadonlySet<string>;
-  /** By node's name; empty where a rule refused all nodes whatever they are like. */
+  /** By node name. Empty if a plugin rejected the pod before looking at any node. */
   readonly filterFailures: ReadonlyMap<string, FilterFailure>;
 }
 
@@ -16,10 +18,10 @@ export type FilterResult =
   | { readonly fitting: readonly NodeView[]; readonly refusal?: undefined }
   | { readonly fitting?: undefined; readonly refusal: Unschedulable };
 
-/** Pods that nodes are kept free for, by node's name: others were ended to make room for them. */
+/** Nominated pods, by the name of the node on which victims were preempted for them. */
 export type Nominated = ReadonlyMap<string, readonly ObservedPod[]>;
 
-/** Every node that the pod may run on, or why there is none. */
+/** Returns the feasible nodes, or the reason why there are none. */
 export function fittingNodes(
   pod: ObservedPod,
   nodes: readonly NodeView[],
@@ -33,7 +35,7 @@ export function fittingNodes(
     const message = `${unavailablePrefix(nodes)}: ${rules.refusal}. not found`;
     return { refusal: { ...none, message, by: new Set([rules.name]) } };
   }
-  // A pod must fit beside those that are to come, and without them too, for they may not come.
+  // The pod must fit both with and without the nominated pods, because they may never be bound there.
   const later = nodes.map((view) => (nominated.get(view.node.metadata.name) ?? []).reduce(withPod, view));
   const laterRules = nominated.size > 0 ? prepareRules(pod, later, plugins) : undefined;
   const fitting: NodeView[] = [];
@@ -83,7 +85,7 @@ function filterFailureOf(
   return undefined;
 }
 
-/** Why the pod would not fit on one of the nodes as they are given; undefined: it would. */
+/** Runs the filters on one node. Returns undefined if the pod fits. */
 export function filterFailureOn(
   pod: ObservedPod,
   view: NodeView,

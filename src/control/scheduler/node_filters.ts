@@ -37,7 +37,10 @@ export function toleratesTaints({ spec }: ObservedPod, node: ObservedNode): bool
   );
 }
 
-/** Nodes that the pod names, where it may run on named ones only, as a DaemonSet's pod does. */
+/**
+ * The nodes that the pod's affinity restricts it to by name, as for a DaemonSet pod. Undefined if it has no such
+ * restriction.
+ */
 function namedNodes({ spec }: ObservedPod): ReadonlySet<string> | undefined {
   const terms = spec.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms ?? [];
   const names = new Set<string>();
@@ -56,7 +59,7 @@ function namesOf({ matchFields = [] }: DeepReadonly<NodeSelectorTerm>): readonly
   return first?.filter((name) => others.every((names) => names.includes(name)));
 }
 
-/** Asked before all others: of nodes that the pod does not name nothing else is said. */
+/** Runs before all other filters, so that this is the only reason reported for nodes that the pod does not name. */
 const nodeNames: SchedulerPlugin = {
   name: "NodeAffinity",
   prepare(pod) {
@@ -131,7 +134,9 @@ function insufficient(pod: ObservedPod, view: NodeView): FilterFailure | undefin
   return reasons.length > 0 ? { reasons, resolvable } : undefined;
 }
 
-/** Rules about a node and what it has to give, in Kubernetes' order: the first that is broken is named. */
+/**
+ * The filters on a node's properties and resources, in Kubernetes' order. The first one that fails provides the reason.
+ */
 export const nodeFilters: readonly SchedulerPlugin[] = [
   nodeNames,
   aboutNode(
@@ -139,7 +144,7 @@ export const nodeFilters: readonly SchedulerPlugin[] = [
     "node(s) were unschedulable",
     ({ spec }, node) => !node.spec.unschedulable || tolerates(spec.tolerations ?? [], unschedulableTaint),
   ),
-  // Not which taint: who made the pod need not be allowed to read nodes.
+  // The message does not name the taint, because the pod's creator may not be allowed to read nodes.
   aboutNode("TaintToleration", "node(s) had untolerated taint(s)", toleratesTaints),
   aboutNode("NodeAffinity", "node(s) didn't match Pod's node affinity/selector", (pod, node) =>
     matchesNodeSelection(pod.spec, node),

@@ -9,17 +9,17 @@ export interface EquivalentPods {
   readonly count: number;
 }
 
-/** A node with what runs on it, or is about to. Never changed: with one pod more or less it is another view. */
+/** A node with its bound and assumed pods. Immutable: adding or removing a pod creates a new view. */
 export interface NodeView {
   readonly node: Observed<Node>;
   readonly pods: readonly ObservedPod[];
-  /** The pods again, by what makes them alike, which is the same text on every node. */
+  /** The same pods, grouped by equivalence key. The keys are comparable across nodes. */
   readonly alike: ReadonlyMap<string, EquivalentPods>;
-  /** How many of the pods say beside whom they want to be, or not. */
+  /** The number of pods that have pod affinity or anti-affinity. */
   readonly choosy: number;
   readonly allocatable: Amounts;
   readonly requested: Amounts;
-  /** Processor and memory that the pods are taken to need, also those that ask for nothing. */
+  /** The CPU and memory requests used for scoring, with defaults for pods that request nothing. */
   readonly load: Amounts;
 }
 
@@ -43,7 +43,7 @@ export function withoutPods(view: NodeView, gone: (pod: ObservedPod) => boolean)
   );
 }
 
-/** `times` is 1 for pods that came, -1 for those that went. */
+/** `times` is 1 if the pods in `difference` were added, and -1 if they were removed. */
 function changedView(
   view: NodeView,
   pods: readonly ObservedPod[],
@@ -71,7 +71,7 @@ function isChoosy({ spec }: ObservedPod): boolean {
 }
 
 const likenesses = new WeakMap<ObservedPod, string>();
-/** One text for all that are alike: to compare a text with itself takes no time. Forgotten now and then, which costs no more than that. */
+/** Interns the equivalence keys, because identical string instances compare quickly. Clearing it affects only speed. */
 let texts = new Map<string, string>();
 const mostTexts = 10_000;
 

@@ -4,14 +4,14 @@ import { type NodeView, withPod } from "./node_view.ts";
 
 /** Nodes that are reserved for pods while their preemption victims terminate. */
 export class Nominations {
-  /** By the pod's uid. */
+  /** By pod UID. */
   readonly #kept = new Map<string, { readonly pod: ObservedPod; readonly nodeName: string }>();
 
   set(pod: ObservedPod, nodeName: string): void {
     this.#kept.set(pod.metadata.uid, { pod, nodeName });
   }
 
-  /** The pod that a node was kept for. */
+  /** Removes a nomination. Returns the pod if it had one. */
   remove(uid: string): ObservedPod | undefined {
     const pod = this.#kept.get(uid)?.pod;
     this.#kept.delete(uid);
@@ -22,7 +22,7 @@ export class Nominations {
     return this.#kept.get(metadata.uid)?.nodeName;
   }
 
-  /** Those that `pod` must leave room for: other ones that are as important. */
+  /** The other nominated pods of equal or higher priority, for which `pod` must leave resources free. */
   besides(pod: ObservedPod): Nominated {
     const nominated = new Map<string, ObservedPod[]>();
     for (const kept of this.#kept.values()) {
@@ -32,14 +32,14 @@ export class Nominations {
     return nominated;
   }
 
-  /** The nodes as they will be for `pod`. */
+  /** The nodes with those nominated pods added. */
   applied(views: readonly NodeView[], pod: ObservedPod): readonly NodeView[] {
     const nominated = this.besides(pod);
     if (nominated.size === 0) return views;
     return views.map((view) => (nominated.get(view.node.metadata.name) ?? []).reduce(withPod, view));
   }
 
-  /** Less important pods that the same node was kept for. */
+  /** The lower-priority pods that are nominated to the same node. */
   outrankedBy(pod: ObservedPod, nodeName: string): ObservedPod[] {
     return [...this.#kept.values()]
       .filter((kept) => kept.nodeName === nodeName && priorityOf(kept.pod) < priorityOf(pod))

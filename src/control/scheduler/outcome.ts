@@ -22,7 +22,7 @@ export function outcomes(context: ControlContext, signal: AbortSignal) {
   const log = context.log.with({ area: "scheduler" });
   const events = eventRecorder(context, schedulerName);
 
-  /** Resolves to whether the pod has the node; if not, what was reserved is free again. */
+  /** Resolves to whether the pod was bound. On failure, the reservations are released. */
   const bind = async (pod: ObservedPod, nodeName: string, reserved: readonly Reserved[]): Promise<boolean> => {
     const { namespace = "", name, uid } = pod.metadata;
     let step = "";
@@ -48,7 +48,7 @@ export function outcomes(context: ControlContext, signal: AbortSignal) {
     }
   };
 
-  /** Says on the pod why it waits, and which node is kept for it. */
+  /** Records on the pod why it is unschedulable, and its nominated node. */
   const refuse = async (pod: ObservedPod, message: string, nominatedNodeName: string | undefined): Promise<void> => {
     events.report(pod, "Warning", "FailedScheduling", message);
     const before = podCondition(pod, "PodScheduled");
@@ -65,7 +65,7 @@ export function outcomes(context: ControlContext, signal: AbortSignal) {
     await say(pod, { conditions: [condition], nominatedNodeName: nominatedNodeName ?? null });
   };
 
-  /** The node that was kept for the pod goes to a more important one. */
+  /** Clears the pod's nomination, because a higher-priority pod was nominated to the node. */
   const withdraw = (pod: ObservedPod): Promise<void> => say(pod, { nominatedNodeName: null });
 
   const say = async (pod: ObservedPod, status: object): Promise<void> => {
@@ -81,7 +81,7 @@ export function outcomes(context: ControlContext, signal: AbortSignal) {
     }
   };
 
-  /** Resolves to whether all victims are on their way out. */
+  /** Resolves to whether all victims are now terminating. */
   const preempt = async (pod: ObservedPod, { nodeName, victims }: Preemption): Promise<boolean> => {
     const results = await Promise.allSettled(
       victims.map(async (victim) => {

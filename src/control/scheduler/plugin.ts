@@ -11,47 +11,55 @@ export interface FilterFailure {
   readonly resolvable: boolean;
 }
 
-/** Why the pod that a rule was prepared for cannot run on the node; undefined: it can, as far as this rule goes. */
+/** Returns why this plugin rejects the node for the pod that it was prepared for, or undefined if the node passes. */
 export type NodeCheck = (view: NodeView) => FilterFailure | undefined;
 
-/** What became of a node, or of a pod that takes room on one: it came (nothing before), changed, or went (nothing now). */
+/**
+ * A change of a node, or of a pod that occupies a node. `before` is undefined for an addition, and `now` for a removal.
+ */
 export type ClusterChange =
   | { readonly what: "node"; readonly before: Observed<Node> | undefined; readonly now: Observed<Node> | undefined }
   | { readonly what: "pod"; readonly before: ObservedPod | undefined; readonly now: ObservedPod | undefined };
 
 /**
- * One rule about where a pod may run, and what must be done before it may. What it may assume:
- * - One pod is looked at at a time. `prepare` is called first, then its check for some of the nodes, then `reserve` for the chosen one.
- * - `prepare` is also called with pods taken away in thought, to learn whether that would help: it changes nothing.
+ * A scheduling constraint, and any work that is needed before a pod is bound. A plugin may assume:
+ * - Pods are scheduled one at a time. `prepare` is called first, then its check for some of the nodes, then `reserve`
+ * for the chosen node.
+ * - Preemption also calls `prepare`, on simulated nodes with pods removed, so it must have no side effects.
  */
 export interface SchedulerPlugin {
-  /** Kubernetes' name of it: "VolumeBinding". */
+  /** The plugin's name in Kubernetes, such as "VolumeBinding". */
   readonly name: string;
   /**
-   * Looks at the pod and at all nodes once. undefined: the rule says nothing about this pod. `refusal`: no node will do whatever it is
-   * like; the words stand in the pod's condition after "0/3 nodes are available: ".
+   * Called once per attempt, like Kubernetes' PreFilter. Returns the check for each node, or undefined if the plugin
+   * does not apply to this pod. Returning a message rejects all nodes; it appears in the pod's condition after "0/3
+   * nodes are available: ".
    */
   prepare(pod: ObservedPod, nodes: readonly NodeView[]): NodeCheck | { readonly refusal: string } | undefined;
   /**
-   * Whether a pod that this rule refused may have a node now. Once too often costs an attempt, once too seldom leaves the pod waiting for
-   * five minutes. Without it every change of a node and every pod that goes may help. What else does, `retry` says.
+   * Whether the change may make a pod that this plugin rejected schedulable (a queueing hint). A false positive costs
+   * one attempt, but a false negative leaves the pod pending for five minutes. By default, every node change and every
+   * pod removal may help. For changes of other objects, call `PluginHost.retry`.
    */
   mayHelp?(pod: ObservedPod, change: ClusterChange): boolean;
-  /** The pod gets this node. Done at once, so that the next pod sees what this one takes. undefined: there is nothing to do. */
+  /**
+   * Reserves resources on the chosen node. It is synchronous, so that the next pod sees the reservation. Returns
+   * undefined if there is nothing to reserve.
+   */
   reserve?(pod: ObservedPod, nodeName: string): Reservation | undefined;
 }
 
 export interface Reservation {
   /**
-   * What must be true on the server before the pod is bound; other pods are scheduled meanwhile. When it rejects, the pod is tried again
-   * later, and the error's words are in its event.
+   * Makes the API changes that must precede binding, while other pods are being scheduled. If it rejects, the error is
+   * reported in an event and the pod is retried later.
    */
   preBind?(signal: AbortSignal): Promise<void>;
-  /** The pod does not get the node after all, or `preBind` failed. */
+  /** Called if `preBind` or the binding fails. */
   release(): void;
 }
 
-/** What a plugin is made with. Informers that it asks for are there, with their first list, before the first pod is looked at. */
+/** The dependencies of a plugin. Informers that the plugin requests are synced before the first pod is scheduled. */
 export interface PluginHost extends ControlContext {
   /** Retries the pods that this plugin rejected and that match `concerns`. `atOnce` skips their backoff. */
   retry(concerns?: (pod: ObservedPod) => boolean, options?: { readonly atOnce?: boolean }): void;

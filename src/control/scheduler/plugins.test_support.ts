@@ -15,7 +15,7 @@ export interface Chosen {
   readonly preemption?: Preemption;
 }
 
-/** What the scheduler would do with the pod, by the rules that need nothing but pods and nodes. */
+/** The scheduler's decision for the pod, using only the plugins that depend on pods and nodes alone. */
 export function chooseNode(
   pod: ObservedPod,
   nodes: readonly NodeView[],

@@ -24,7 +24,7 @@ const wantsBeside = ({ spec }: ObservedPod): readonly Term[] =>
 const wantsApart = ({ spec }: ObservedPod): readonly Term[] =>
   spec.affinity?.podAntiAffinity?.requiredDuringSchedulingIgnoredDuringExecution ?? [];
 
-/** Pods that must be in one domain with others, or must not; those that are there have a say too. */
+/** Enforces required pod affinity and anti-affinity, including the anti-affinity of existing pods. */
 export function podAffinity({ informers, retry }: PluginHost): SchedulerPlugin {
   const namespaces = informers.of(namespaceKind);
   const byNamespace = (pod: ObservedPod) =>
@@ -46,7 +46,7 @@ export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
       const beside = wantsBeside(pod);
       const apart = wantsApart(pod);
       const none: readonly Term[] = [];
-      // Who is wanted matches all terms at once.
+      // An existing pod satisfies the affinity only if it matches all terms.
       const found = domainsOf(beside.length > 0 ? nodes : nowhere, (other) =>
         beside.every((term) => means(term, pod, other)) ? beside : none,
       );
@@ -57,7 +57,7 @@ export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
         wantsApart(other).filter((term) => means(term, other, pod)),
       );
       if (beside.length === 0 && shunned.isEmpty && unwelcome.isEmpty) return undefined;
-      // The first of a group that wants to be together must be able to begin somewhere.
+      // The first pod of a group with affinity to itself has no match yet, and may go anywhere.
       const begins = found.isEmpty && beside.every((term) => means(term, pod, pod));
       return (view) => {
         if (beside.some(({ topologyKey }) => domainOf(view, topologyKey) === undefined)) return notBeside;
@@ -68,7 +68,7 @@ export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
     },
     mayHelp(pod, change) {
       const terms = [...wantsBeside(pod), ...wantsApart(pod)];
-      // Whom nobody wants beside them is helped by any node.
+      // Any new node may help a pod that was rejected because of existing pods' anti-affinity.
       if (change.what === "node")
         return change.before === undefined || terms.some(({ topologyKey }) => changesDomain(change, topologyKey));
       const { before, now } = change;
@@ -80,7 +80,7 @@ export function podAffinityRule(labelsOf: NamespaceLabels): SchedulerPlugin {
   };
 }
 
-/** How much a pod and those that are there wish to be together, or apart, by node; undefined where nobody wishes anything. */
+/** Scores nodes by the preferred affinity terms of the pod and of existing pods. Undefined if no term applies. */
 export function affinityScores(
   pod: ObservedPod,
   nodes: readonly NodeView[],
@@ -109,14 +109,14 @@ const hasChoosy = ({ choosy }: NodeView) => choosy > 0;
 interface Crowd {
   readonly one: ObservedPod;
   readonly places: NodeView[];
-  /** How many of them are on each of the places. */
+  /** The number of these pods on each of the nodes, in the same order. */
   readonly counts: number[];
 }
 
-/** By the nodes as they stand: the same ones are looked at several times for one pod. */
+/** Cached by node list, because one scheduling attempt scans the same list several times. */
 const crowds = new WeakMap<readonly NodeView[], ReadonlyMap<string, Crowd>>();
 
-/** Pods that are alike, and where they are. */
+/** Groups of equivalent pods, with the nodes that they are on. */
 function crowdsOn(nodes: readonly NodeView[]): ReadonlyMap<string, Crowd> {
   const known = crowds.get(nodes);
   if (known !== undefined) return known;
@@ -135,7 +135,7 @@ function crowdsOn(nodes: readonly NodeView[]): ReadonlyMap<string, Crowd> {
   return made;
 }
 
-/** Looks at each kind of pod once, wherever it is, and tells what was found of it on each node. */
+/** Evaluates each group of equivalent pods once, and reports the results for every node that has such pods. */
 function forAlike<T>(
   nodes: readonly NodeView[],
   look: (other: ObservedPod) => readonly T[],
@@ -147,7 +147,7 @@ function forAlike<T>(
 
 const nowhere: readonly NodeView[] = [];
 
-/** Where the pods are that terms are about. */
+/** Counts, per topology domain, the pods that the terms match. */
 function domainsOf(nodes: readonly NodeView[], termsAbout: (other: ObservedPod) => readonly Term[]): Domains {
   const domains = new Domains();
   forAlike(nodes, termsAbout, (view, term, count) => domains.add(view, term, count));
@@ -161,7 +161,10 @@ function preferencesOf({ spec }: ObservedPod): { readonly term: Term; readonly w
   return [...preferences(1), ...preferences(-1, apart?.preferredDuringSchedulingIgnoredDuringExecution ?? [])];
 }
 
-/** Whether `owner`'s term is about `other`: without namespaces or their selector, it is about the owner's namespace. */
+/**
+ * Returns a predicate for whether `owner`'s term matches `other`. Without `namespaces` or `namespaceSelector`, a term
+ * applies to the owner's namespace.
+ */
 function meaning(labelsOf: NamespaceLabels) {
   return ({ namespaces = [], namespaceSelector, labelSelector }: Term, owner: ObservedPod, other: ObservedPod) => {
     const { namespace = "", labels } = other.metadata;
@@ -171,7 +174,7 @@ function meaning(labelsOf: NamespaceLabels) {
   };
 }
 
-/** Sums by domain: a topology key with one of its values. */
+/** Sums by topology domain. A domain is a topology key and one of its values. */
 class Domains {
   readonly #sums = new Map<string, Map<string, number>>();
 
@@ -179,7 +182,7 @@ class Domains {
     return this.#sums.size === 0;
   }
 
-  /** Of the view's domain. A node without the key is in none. */
+  /** Adds to the node's domain. A node without the topology key has no domain. */
   add(view: NodeView, { topologyKey }: Term, amount: number): void {
     const domain = domainOf(view, topologyKey);
     if (domain === undefined) return;
@@ -192,7 +195,7 @@ class Domains {
     return this.#sums.get(topologyKey)?.get(domainOf(view, topologyKey) ?? "") ?? 0;
   }
 
-  /** Over all keys. */
+  /** The sum over all of the node's domains. */
   near(view: NodeView): number {
     let sum = 0;
     for (const topologyKey of this.#sums.keys()) sum += this.at(view, { topologyKey });

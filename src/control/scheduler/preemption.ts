@@ -16,13 +16,13 @@ export type PreemptionPlan =
   | Preemption
   | {
       readonly nodeName?: undefined;
-      /** Why ending others does not help, in Kubernetes' words. */
+      /** Why preemption does not help. The text matches Kubernetes. */
       readonly message: string;
-      /** Pods are ending already to make room for this one. */
+      /** True if victims are already terminating on the pod's nominated node. */
       readonly waits: boolean;
     };
 
-/** All that is said to people of a pod without a node. */
+/** The message for an unschedulable pod's condition and event. */
 export function unschedulableMessage(refusal: Unschedulable, plan: PreemptionPlan | undefined): string {
   if (plan === undefined || plan.nodeName !== undefined) return refusal.message;
   return `${refusal.message} no new claims to deallocate, preemption: ${plan.message}`;
@@ -32,18 +32,18 @@ interface Situation {
   readonly nodes: readonly NodeView[];
   readonly plugins: readonly SchedulerPlugin[];
   readonly budgets: readonly Observed<PodDisruptionBudget>[];
-  /** The node that was kept for the pod by an earlier plan. */
+  /** The node that an earlier preemption nominated for the pod. */
   readonly nominated: string | undefined;
 }
 
 interface Candidate extends Preemption {
-  /** Victims that a disruption budget would have kept. */
+  /** The number of victims whose preemption violates a PodDisruptionBudget. */
   readonly violations: number;
 }
 
 /**
- * Which pods of lower priority have to end so that a refused pod fits: on the node where the fewest budgets are broken, then where the
- * least important pods go, then the fewest.
+ * Chooses the lower-priority pods to preempt so that an unschedulable pod fits. Prefers the node with the fewest budget
+ * violations, then the one with the lowest-priority victims, then the one with the fewest victims.
  */
 export function planPreemption(pod: ObservedPod, refusal: Unschedulable, situation: Situation): PreemptionPlan {
   const { nodes, nominated } = situation;
@@ -83,7 +83,10 @@ function isMakingRoom(pod: ObservedPod): (other: ObservedPod) => boolean {
     podCondition(other, "DisruptionTarget")?.reason === "PreemptionByScheduler";
 }
 
-/** Takes all lesser pods away in thought, then puts back whom there is room for, the most important first. */
+/**
+ * Simulates removing all lower-priority pods, then adds back those that still fit. Pods that a budget protects are
+ * added first, then the others, each in order of priority.
+ */
 function candidateOn(
   view: NodeView,
   pod: ObservedPod,
@@ -119,12 +122,12 @@ function candidateOn(
 
 const startOf = ({ status }: ObservedPod) => status.startTime ?? "9999";
 
-/** Of equal priority who has run longer is more important. */
+/** Highest priority first. Among equal priorities, the pod that has run longer comes first. */
 function byImportance(a: ObservedPod, b: ObservedPod): number {
   return priorityOf(b) - priorityOf(a) || (startOf(a) < startOf(b) ? -1 : startOf(a) > startOf(b) ? 1 : 0);
 }
 
-/** Whose end a budget does not allow, when all of them end in this order. */
+/** Splits the pods by whether preempting them, in this order, would violate a budget. */
 function byBudget(pods: readonly ObservedPod[], budgets: Situation["budgets"]) {
   const left = new Map(budgets.map((budget) => [budget, budget.status.disruptionsAllowed]));
   const guarded: ObservedPod[] = [];
@@ -141,10 +144,10 @@ function byBudget(pods: readonly ObservedPod[], budgets: Situation["budgets"]) {
   return { guarded, others };
 }
 
-/** Whether `a` harms less than `b`; undecided, the one that came first stays. */
+/** Whether `a` is less disruptive than `b`. False on a tie, so that the earlier candidate wins. */
 function isLessHarm(a: Candidate, b: Candidate): boolean {
   const [highA, highB] = [a.victims[0], b.victims[0]];
-  // Every victim weighs something, also one below priority 0.
+  // The offset makes every victim's weight non-negative, even with a negative priority.
   const sum = ({ victims }: Candidate) => victims.reduce((total, pod) => total + priorityOf(pod) + 2 ** 31, 0);
   const youngest = ({ victims }: Candidate) => {
     const first = victims[0];

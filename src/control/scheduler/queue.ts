@@ -8,7 +8,7 @@ interface Entry {
   attempts: number;
   /** The earliest time of the next attempt. */
   notBeforeMs: number;
-  /** The rules that refused it last. */
+  /** The plugins that rejected the pod in its last attempt. */
   refusedBy: ReadonlySet<string>;
 }
 
@@ -19,18 +19,18 @@ interface Timed {
 
 const firstPauseMs = 1000;
 const longestPauseMs = 10_000;
-/** However quiet the cluster is, a pod without a node is tried again after this time. */
+/** An unschedulable pod is retried after this long even if nothing has changed. */
 const longestRestMs = 300_000;
 
 /**
- * Pods that wait for a node. What a consumer may assume:
- * - `next` gives the pod of the highest priority, of equals the one that was ready first.
- * - A pod for which there was no node (`refused`) rests until `wake` finds that something changed that concerns it, and then at least 1 s
- *   since its last attempt, doubled with each attempt up to 10 s; `atOnce` ends that pause too.
+ * The queue of pending pods.
+ * - `next` returns the pod with the highest priority. Pods of equal priority are returned in FIFO order.
+ * - An unschedulable pod is parked until `wake` reports a relevant change. It then waits out its back-off, which starts
+ * at 1 s and doubles with each attempt up to 10 s. `atOnce` skips the back-off.
  */
 export class SchedulingQueue {
   readonly #clock: Clock;
-  /** By priority, in the order in which they became ready. */
+  /** By priority, each in FIFO order. */
   readonly #active = new Map<number, Map<string, Entry>>();
   readonly #resting = new Map<string, Timed>();
   readonly #pausing = new Map<string, Timed>();
@@ -60,7 +60,7 @@ export class SchedulingQueue {
     if (this.#taken?.key === key) this.#taken = undefined;
   }
 
-  /** undefined: the queue was closed. */
+  /** Resolves to undefined when the queue is closed. */
   next(): Promise<string | undefined> {
     this.#taken = undefined;
     if (this.#closed) return Promise.resolve(undefined);
@@ -71,7 +71,7 @@ export class SchedulingQueue {
     });
   }
 
-  /** There is no node now for the pod that `next` gave last. Say so before anything else can change. */
+  /** Parks the pod that `next` last returned. Call this synchronously, so that no cluster change is missed. */
   refused(key: string, refusedBy: ReadonlySet<string>): void {
     const entry = this.#taken;
     if (entry?.key !== key || this.#closed) return;
@@ -83,13 +83,13 @@ export class SchedulingQueue {
     this.#resting.set(key, { entry, timer });
   }
 
-  /** The pod itself changed: what it asks for may fit now. */
+  /** Requeues a pod because the pod itself changed, and may fit now. */
   changed(key: string): void {
     const resting = this.#resting.get(key);
     if (resting !== undefined) this.#wake(resting.entry, false);
   }
 
-  /** Something changed: who is concerned is tried again. */
+  /** Requeues the unschedulable pods that a change may have made schedulable. */
   wake(concerns: (key: string, refusedBy: ReadonlySet<string>) => boolean, atOnce = false): void {
     const waiting = [...this.#resting.values(), ...(atOnce ? this.#pausing.values() : [])];
     for (const { entry } of waiting) if (concerns(entry.key, entry.refusedBy)) this.#wake(entry, atOnce);

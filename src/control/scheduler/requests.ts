@@ -18,8 +18,8 @@ export function amountsOf(quantities: Readonly<Record<string, string>> | undefin
 const known = new WeakMap<ObservedPod, Amounts>();
 
 /**
- * What a pod needs of a node: the sum of its containers and sidecars, or what its most demanding init container needs beside
- * the sidecars started before it, whichever is more; and its overhead.
+ * A pod's effective requests: the larger of the sum of its containers and sidecars, and of any init container plus the
+ * sidecars that start before it. The pod overhead is added.
  */
 export function podRequests(pod: ObservedPod): Amounts {
   const before = known.get(pod);
@@ -43,7 +43,7 @@ export function podRequests(pod: ObservedPod): Amounts {
   }
   add(total, sidecars);
   atLeast(total, peak);
-  // Said for the pod as a whole, it stands above what its containers say.
+  // Pod-level requests override those of the containers.
   for (const [name, amount] of amountsOf(resources?.requests)) total.set(name, amount);
   add(total, amountsOf(overhead));
   known.set(pod, total);
@@ -51,8 +51,8 @@ export function podRequests(pod: ObservedPod): Amounts {
 }
 
 /**
- * What a container takes of the node. While a resize waits it keeps what it has, as the pod's status tells: alone where the node can never
- * give more, and what it waits for beside that where other pods must leave room first.
+ * Returns a function that gives a container's effective requests. If a resize is Infeasible, the allocated resources in
+ * the pod's status count. If it is Deferred, the larger of the allocated and the desired resources counts.
  */
 function needsOf(pod: ObservedPod): (container: DeepReadonly<Container>) => Amounts {
   const pending = podCondition(pod, "PodResizePending")?.reason;
@@ -68,12 +68,12 @@ function needsOf(pod: ObservedPod): (container: DeepReadonly<Container>) => Amou
   };
 }
 
-/** A limit without a request is the request, as the API's defaults have it. */
+/** A missing request defaults to the limit, as in the API's defaulting. */
 function requestsOf({ resources }: Pick<DeepReadonly<Container>, "resources">): Amounts {
   return amountsOf({ ...resources?.limits, ...resources?.requests });
 }
 
-/** What a pod that asks for nothing is taken to need, so that such pods spread too. */
+/** The requests that scoring assumes for a pod without any, so that such pods are spread too. */
 const usual: Amounts = new Map([
   ["cpu", 100],
   ["memory", 200 * 1024 * 1024],
@@ -81,7 +81,7 @@ const usual: Amounts = new Map([
 
 const loads = new WeakMap<ObservedPod, Amounts>();
 
-/** Processor and memory only. */
+/** The CPU and memory requests used for scoring. */
 export function podLoad(pod: ObservedPod): Amounts {
   let load = loads.get(pod);
   if (load === undefined) {

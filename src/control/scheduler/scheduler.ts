@@ -33,7 +33,7 @@ export interface SchedulerOptions {
   readonly log: Log;
 }
 
-/** Runs the scheduler on informers of its own until `signal` is aborted; resolves when it has ended. */
+/** Runs the scheduler on dedicated informers until `signal` is aborted, and resolves when it has stopped. */
 export async function startScheduler(options: SchedulerOptions, signal: AbortSignal): Promise<void> {
   const informers = new Informers(options);
   const running = runScheduler({ ...options, informers }, signal);
@@ -43,8 +43,8 @@ export async function startScheduler(options: SchedulerOptions, signal: AbortSig
 }
 
 /**
- * Finds a node for each pod that has none, one pod at a time; ends with `signal`. The rules are in plugins.ts, wishes in score.ts, who makes
- * room for whom in preemption.ts. A pod that was refused is tried again when something changes that the rules say may help it.
+ * Schedules pending pods one at a time until `signal` is aborted. The filters are in plugins.ts, scoring in score.ts,
+ * and preemption in preemption.ts. An unschedulable pod is retried after a change that the plugins consider relevant.
  */
 export async function runScheduler(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { informers, clock } = context;
@@ -56,7 +56,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
   const queue = new SchedulingQueue(clock);
   const nominations = new Nominations();
   const carryOut = outcomes(context, signal);
-  /** Pods that were given a node, which the cache does not show yet, by uid. */
+  /** The UIDs of pods that were assigned a node, but whose binding is not in the cache yet. */
   const assumed = new Set<string>();
 
   const make = (makePlugin: PluginFactory): SchedulerPlugin => {
@@ -144,7 +144,7 @@ export async function runScheduler(context: ControlContext, signal: AbortSignal)
       return reservation ? [{ by: plugin.name, reservation }] : [];
     });
     if (await carryOut.bind(pod, nodeName, reserved)) return;
-    // The informer will say so if it has a node after all.
+    // If the binding succeeded despite the error, the informer reports it.
     if (!assumed.delete(uid)) return;
     state.remove(uid);
     changed({ what: "pod", before: pod, now: undefined });
@@ -213,12 +213,12 @@ function mayHelp(plugin: SchedulerPlugin, pod: ObservedPod, change: ClusterChang
   return change.what === "node" || change.now === undefined;
 }
 
-/** What a waiting pod may be given another node for. */
+/** The fields of a pending pod that affect where it can be scheduled. */
 function asked({ metadata, spec }: ObservedPod) {
   return [metadata.labels, spec];
 }
 
-/** What others may wait for of a pod that is there: its room, its labels, its end. */
+/** The fields of a bound pod that can affect whether other pods are schedulable. */
 function taken(pod: ObservedPod) {
   const { labels, generation, deletionTimestamp } = pod.metadata;
   return [labels, generation, deletionTimestamp, podCondition(pod, "PodResizePending")?.reason];

@@ -42,7 +42,10 @@ export function bestNode(
   return best;
 }
 
-/** How much of processor and memory would still be free, and how alike in both, so that neither is left over without the other: 0 to 200. */
+/**
+ * Scores 0 to 200 by the CPU and memory that would remain free, and by how balanced the two are (Kubernetes'
+ * LeastAllocated and BalancedAllocation).
+ */
 function roomAfter(pod: ObservedPod, { allocatable, load }: NodeView): number {
   const used = (name: string) => {
     const all = allocatable.get(name) ?? 0;
@@ -52,11 +55,17 @@ function roomAfter(pod: ObservedPod, { allocatable, load }: NodeView): number {
   return (2 - cpu - memory) * 50 + (1 - Math.abs(cpu - memory) / 2) * 100;
 }
 
-/** Below the first size an image is there in no time, wherever it is; above the second, times the containers, nothing more is gained. */
+/**
+ * Images below the first size pull quickly anywhere and score nothing. The score is capped at the second size per
+ * container.
+ */
 const smallImage = 23 * 1024 * 1024;
 const largeImage = 1000 * 1024 * 1024;
 
-/** By the size of the pod's images that a node has. What many nodes have counts more, so that one node does not draw all pods. */
+/**
+ * Scores by the size of the pod's images that each node already has. Each size is weighted by the fraction of nodes
+ * that have the image, so that a single node does not attract all pods.
+ */
 function imagesThere({ spec }: ObservedPod, fitting: readonly NodeView[], all: readonly NodeView[]): number[] {
   const containers = [...spec.containers, ...(spec.initContainers ?? [])];
   const names = containers.map(({ image = "" }) => plainImage(image));
@@ -83,13 +92,13 @@ function imagesOf(node: Observed<Node>): ReadonlyMap<string, number> {
   return known;
 }
 
-/** "docker.io/library/nginx" and "nginx:latest" are one image. */
+/** Normalizes an image name, so that "docker.io/library/nginx" equals "nginx:latest". */
 function plainImage(name: string): string {
   const plain = name.replace(/^docker\.io\/(library\/)?/, "");
   return /[:@][^/]*$/.test(plain) ? plain : `${plain}:latest`;
 }
 
-/** Pods of the same owner on the node. */
+/** The number of pods on the node that have the same controller. */
 function siblings(pod: ObservedPod, view: NodeView): number {
   const owner = controllerOf(pod)?.uid;
   return owner === undefined ? 0 : view.pods.filter((each) => controllerOf(each)?.uid === owner).length;
@@ -107,18 +116,18 @@ function preferredAffinity(pod: ObservedPod, view: NodeView): number {
   return terms.reduce((sum, { preference, weight }) => sum + (matchesNodeTerm(preference, view.node) ? weight : 0), 0);
 }
 
-/** 0 to 100, the largest is 100. */
+/** Scales the values so that the largest becomes 100. */
 function normalized(values: readonly number[]): number[] {
   const largest = Math.max(...values, 0);
   return values.map((value) => (largest === 0 ? 0 : (value * 100) / largest));
 }
 
-/** 0 to 100, the largest is 0. */
+/** Scales the values so that the largest becomes 0, and 0 becomes 100. */
 function inverted(values: readonly number[]): number[] {
   return normalized(values).map((value) => 100 - value);
 }
 
-/** The smallest becomes 0, the largest 100. */
+/** Scales the values so that the smallest becomes 0, and the largest 100. */
 function stretched(values: readonly number[]): number[] {
   const least = Math.min(...values);
   return normalized(values.map((value) => value - least));

@@ -7,7 +7,7 @@ type Labels = Readonly<Record<string, string>> | undefined;
 /** Caches parsed selectors, because every selector is tested against every pod for each new pod. */
 const known = new WeakMap<DeepReadonly<LabelSelector>, LabelRequirements>();
 
-/** As `matchesSelector`, for a selector of an observed object. */
+/** Like `matchesSelector`, but cached. The selector must be immutable, as in an informer's objects. */
 export function selects(selector: DeepReadonly<LabelSelector> | undefined, labels: Labels): boolean {
   if (selector === undefined) return false;
   let requirements = known.get(selector);

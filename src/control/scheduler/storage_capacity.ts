@@ -12,14 +12,14 @@ import type { NodeView } from "./node_view.ts";
 export class StorageCapacity {
   readonly #informers: Informers;
 
-  /** `changed`: there may be room now. */
+  /** `changed` is called when more capacity may be available. */
   constructor(informers: Informers, changed: () => void) {
     this.#informers = informers;
     informers.of(csiDriverKind).on({ add: changed, update: changed });
     informers.of(csiStorageCapacityKind).on({ add: changed, update: changed });
   }
 
-  /** Whether the driver can make the claim's volume for the node, as far as it says so. */
+  /** Whether the driver has the capacity for the claim on this node. True if the driver does not report capacity. */
   suffices(claim: Claim, { metadata, provisioner }: DeepReadonly<StorageClass>, { node }: NodeView): boolean {
     if (this.#informers.of(csiDriverKind).byKey(provisioner)?.spec.storageCapacity !== true) return true;
     return this.#informers

@@ -45,13 +45,13 @@ export const topologySpread: SchedulerPlugin = {
   },
 };
 
-/** How many pods more than elsewhere a node's domains have, where even spreading is only wished for; 0 is best. */
+/** Scores nodes for ScheduleAnyway constraints, by the number of matching pods in their domains. Lower is better. */
 export function spreadSkew(pod: ObservedPod, nodes: readonly NodeView[]): ((view: NodeView) => number) | undefined {
   const constraints = constraintsOf(pod, "ScheduleAnyway");
   if (constraints.length === 0) return undefined;
   const rules = constraints.map((constraint) => {
     const counts = countDomains(pod, constraint, constraints, nodes);
-    // Where there are many domains, one pod more in one of them says more.
+    // As in Kubernetes, each pod weighs more if there are many domains.
     return { ...constraint, counts, weight: Math.log(counts.size + 2) };
   });
   return (view) =>
@@ -69,12 +69,12 @@ export function domainOf({ node }: Pick<NodeView, "node">, topologyKey: string):
   return node.metadata.labels?.[topologyKey];
 }
 
-/** The node came, went, or is in another domain now. */
+/** Whether the node was added, was removed, or moved to another domain. */
 export function changesDomain({ before, now }: Extract<ClusterChange, { what: "node" }>, topologyKey: string): boolean {
   return before?.metadata.labels?.[topologyKey] !== now?.metadata.labels?.[topologyKey];
 }
 
-/** Matching pods in each domain that the pod could be in. */
+/** Counts the matching pods in each domain that is eligible for the pod. */
 function countDomains(
   pod: ObservedPod,
   constraint: Constraint,
@@ -103,7 +103,7 @@ function countDomains(
   return counts;
 }
 
-/** Pods that are ending do not count: their place is free soon. */
+/** Terminating pods do not count, because they will be gone soon. */
 function isCounted({ labelSelector, matchLabelKeys = [] }: Constraint, pod: ObservedPod, other: ObservedPod): boolean {
   const { labels, namespace, deletionTimestamp } = other.metadata;
   return (

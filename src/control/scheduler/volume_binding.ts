@@ -27,8 +27,8 @@ interface Plan {
 const filterFailure = (reason: string): FilterFailure => ({ reasons: [reason], resolvable: false });
 
 /**
- * A pod runs where its volumes can be reached. Claims of classes that wait for their first consumer get theirs now: a free volume that the
- * node reaches, or a new one that is made for it; the pod is bound only when all of its claims are.
+ * Restricts a pod to nodes that can access its volumes. Each WaitForFirstConsumer claim is matched to an available
+ * volume, or provisioned for the chosen node. The pod is bound only after all of its claims are.
  */
 export function volumeBinding(host: PluginHost): SchedulerPlugin {
   const { client, informers, clock } = host;
@@ -37,7 +37,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   const classes = informers.of(storageClassKind);
   const awaited = new ClaimsToBind({ claims, clock });
   const capacity = new StorageCapacity(informers, () => host.retry(usesClaims));
-  /** Volumes that pods on their way to a node have chosen, by name: the caches do not show it yet. */
+  /** Volumes reserved for assumed pods, which the caches do not show yet. Maps the volume name to the pod UID. */
   const chosen = new Map<string, string>();
   let plans: { readonly uid: string; readonly on: (nodeName: string) => Plan | undefined } | undefined;
 
@@ -57,13 +57,14 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
       if (isRelocating(old) && !isRelocating(volume)) host.retry(usesClaims);
       const recordOf = ({ metadata }: StoredVolume) => metadata.annotations?.[replicaAnnotation];
       if (volume.status.phase === old.status.phase && recordOf(volume) === recordOf(old)) return;
-      // A pod was rejected at each step of a takeover. The backoff from those attempts would prolong the outage.
+      // The pod was rejected at each step of a volume failover. The back-off from those attempts would prolong the
+      // outage.
       host.retry(usesClaims, { atOnce: isReplicaUsable(volume) && !isReplicaUsable(old) });
     },
   });
   classes.on({ add: () => host.retry(usesClaims), update: () => host.retry(usesClaims) });
 
-  /** The smallest claims choose first, so that they do not take what only a larger one needs. */
+  /** The smallest claims are matched first, so that they take the smallest volumes that fit. */
   const planFor = (unbound: readonly Claim[], view: NodeView): Plan | FilterFailure => {
     const taken = new Set(chosen.keys());
     const bind: { claim: Claim; volume: StoredVolume }[] = [];
@@ -146,7 +147,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
         await Promise.all(plan.bind.map(({ claim, volume }) => promise(volume, claim)));
         const all = [...plan.bind.map(({ claim }) => claim), ...provisioned];
         await awaited.bound(all, signal);
-        // Somebody else may have chosen a volume, or made one elsewhere.
+        // A claim may have been bound to another volume, or provisioned on another node.
         await Promise.all(all.map((claim) => checkReach(claim, nodeName)));
         release();
       },
@@ -161,7 +162,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
       throw new Error(`binding volumes: pv "${volume.metadata.name}" node affinity doesn't match node "${nodeName}"`);
   };
 
-  /** The controller that binds does the rest. */
+  /** Pre-binds the volume to the claim. The volume binder completes the binding. */
   const promise = async (volume: StoredVolume, claim: Claim) => {
     const { namespace = "", name, uid, resourceVersion } = claim.metadata;
     if (volume.spec.claimRef?.uid === uid) return;
@@ -173,7 +174,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
     await client.update(persistentVolumeKind, copy);
   };
 
-  /** Whoever provisions makes the volume for this node. */
+  /** Sets the selected-node annotation, which tells the provisioner where to create the volume. */
   const selectNode = async (claim: Claim, nodeName: string): Promise<Claim> => {
     if (claim.metadata.annotations?.[volumeAnnotations.selectedNode] === nodeName) return claim;
     const copy = editable(claim);
@@ -184,7 +185,7 @@ export function volumeBinding(host: PluginHost): SchedulerPlugin {
   return { name: "VolumeBinding", prepare, reserve };
 }
 
-/** A replicated volume has no node affinity: its record names the node. */
+/** A replicated volume has no node affinity. Its replica record names the node instead. */
 function whyReplicaIsUnusable(volume: StoredVolume, node: Observed<Node>): string | undefined {
   return isReplicated(volume) ? whyNotMountable(replicaRecordOf(volume), node.metadata.name) : undefined;
 }
@@ -204,7 +205,7 @@ function isBound(claim: Claim): boolean {
   return Boolean(claim.spec.volumeName) && has(claim, volumeAnnotations.bindCompleted);
 }
 
-/** Why no node will do, whatever it is like. */
+/** Why the claim makes the pod unschedulable on every node, or undefined. */
 function refusalOf(claim: Claim | undefined, name: string, pod: ObservedPod, isEphemeral: boolean): string | undefined {
   if (claim === undefined)
     return isEphemeral

@@ -27,7 +27,9 @@ export function volumeLimits({ informers, retry }: PluginHost): SchedulerPlugin 
   drivers.on({ update: () => retry(usesClaims), delete: () => retry(usesClaims) });
   attachments.on({ delete: () => retry(usesClaims) });
 
-  /** Drivers by volume, each volume once however many pods share it. One that is still to be made counts too. */
+  /**
+   * Maps each of the pod's volumes to its driver. A shared volume counts once, and an unprovisioned volume counts too.
+   */
   const volumesOf = (pod: ObservedPod, into = new Map<string, string>()) => {
     const { namespace } = pod.metadata;
     for (const name of claimsOf(pod)) {

@@ -24,14 +24,15 @@ import { addressesOf } from "./port_owners.ts";
 export interface AddressLeasesView {
   /** The addresses assigned to Services, each with the nodes that may announce it; undefined means any node. */
   readonly addresses: ReadonlyMap<string, ReadonlySet<string> | undefined>;
-  /** Nodes that are heard of, sorted by name, and the networks that they are on; undefined: they have not said yet. */
+  /** The live nodes, sorted by name. `networks` is undefined until a node has reported its networks. */
   readonly nodes: readonly { readonly name: string; readonly networks: readonly string[] | undefined }[];
   readonly present: readonly AddressLease[];
 }
 
 /**
- * Who holds each address: whoever does, for as long as it may; else its stand-by; else the node with the fewest. None where nobody is there. An address
- * whose Services have pods on no node at all stays where it is: callers are refused, not left without an answer.
+ * Chooses the node that announces each address: the current holder while it is eligible, then the standby, then the
+ * node with the fewest addresses. Without live nodes, no lease is returned. If an address's Services have no pods on
+ * any node, the address is still announced, so that connections are refused instead of timing out.
  */
 export function planAddressLeases({ addresses, nodes, present }: AddressLeasesView): AddressLease[] {
   const before = new Map(present.map((post) => [post.address, post]));
@@ -40,7 +41,7 @@ export function planAddressLeases({ addresses, nodes, present }: AddressLeasesVi
   for (const address of [...addresses.keys()].sort()) {
     const wanted = addresses.get(address);
     const onNetwork = nodes.filter(({ networks }) => networks?.some((network) => isWithin(address, network)) ?? true);
-    // Of an address that is on none of them routers know where it is.
+    // An address outside every node's networks is assumed to be routed, so any node can hold it.
     const reached = (onNetwork.length > 0 ? onNetwork : nodes).map(({ name }) => name);
     const near = reached.filter((node) => wanted?.has(node) ?? true);
     const able = near.length > 0 ? near : reached;
@@ -63,13 +64,16 @@ function isWithin(address: string, cidr: string): boolean {
 }
 
 const askForServersEveryMs = 500;
-/** A server that restarts is back sooner, and its stand-by does not wait for us. */
+/**
+ * How long a node may be unreachable before it loses its addresses. A server restart takes less time than this, and the
+ * standby takes over without waiting for this controller.
+ */
 const lostMs = 2000;
 
-/** Keeps the Leases that say which node answers for which address of the pool. */
+/** Maintains the Leases that record which node announces each pool address. */
 export async function runAddressLeases(
   context: ControlContext & {
-    /** Absent: what there was of one is tidied away. */
+    /** If undefined, the Leases of an earlier pool are deleted. */
     readonly pool: AddressPool | undefined;
     /** See node_lifecycle.ts. */
     readonly isServerReachable?: ((nodeName: string) => boolean | undefined) | undefined;
@@ -90,7 +94,7 @@ export async function runAddressLeases(
     const nowMs = clock.monotonicMs();
     const isReady = status.conditions?.some((one) => one.type === "Ready" && one.status === "True") === true;
     if (isServerReachable(name) ?? isReady) heardMs.set(name, nowMs);
-    // Who has just begun to lead has not heard from everybody yet.
+    // A new leader has not heard from every node yet, so each node starts with a full grace period.
     else if (!heardMs.has(name)) heardMs.set(name, nowMs);
     return nowMs - (heardMs.get(name) ?? 0) < lostMs;
   };
@@ -147,7 +151,7 @@ export async function runAddressLeases(
   await Promise.all([leases.run(signal), runController(controller, signal)]);
 }
 
-/** The cache is behind: its event will call again. */
+/** Ignores errors caused by a stale cache. The pending watch event triggers another reconcile. */
 async function unlessOutrun(written: Promise<unknown>): Promise<void> {
   try {
     await written;

@@ -19,7 +19,7 @@ const ports = [
   { name: "dns-tcp", port: 53, protocol: "TCP" },
 ];
 
-/** As kubeadm and k3s have it, for those who look it up; but no pods are behind it. */
+/** The kube-dns Service as kubeadm and k3s define it, for clients that look it up. It has no selector. */
 function dnsService(address: string): Service {
   const labels = {
     "k8s-app": "kube-dns",
@@ -32,7 +32,7 @@ function dnsService(address: string): Service {
   };
 }
 
-/** Each ready node answers at the first address of its pods' network. */
+/** Each ready node serves DNS on the first address of its pod CIDR. */
 export function dnsEndpoints(service: ObservedService, nodes: readonly Observed<Node>[]): Endpoints {
   const addresses: EndpointAddress[] = [];
   for (const { metadata, spec, status } of nodes)
@@ -51,8 +51,9 @@ export function dnsEndpoints(service: ObservedService, nodes: readonly Observed<
 }
 
 /**
- * Keeps the Service kube-system/kube-dns for the DNS server that every node is, and its endpoints. A Service that selects pods is somebody else's DNS
- * server: its endpoints are left to the other controllers. So is one that has the address under another name.
+ * Maintains the Service kube-system/kube-dns and its Endpoints, which point to the DNS server built into every node. If
+ * that Service has a selector, or another Service has the DNS address, the user runs a separate DNS server and this
+ * controller does nothing.
  */
 export function runClusterDnsController(
   context: ControlContext & { readonly clusterDns: string },
@@ -110,7 +111,7 @@ export function runClusterDnsController(
   return runController({ ...context, name: "cluster-dns", queue, synced, reconcile }, signal);
 }
 
-/** The cache is behind: its event will call again. */
+/** Ignores AlreadyExists, which means that the cache is stale. The pending watch event triggers another reconcile. */
 function unlessThere(created: Promise<unknown>): Promise<unknown> {
   return created.catch((error: unknown) => {
     if (!isAlreadyExists(error)) throw error;

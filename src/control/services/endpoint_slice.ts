@@ -50,7 +50,7 @@ export function runEndpointSliceController(context: ControlContext, signal: Abor
     const { namespace, name } = splitKey(key);
     const service = services.get(namespace, name);
     if (service === undefined) {
-      // Its slices are garbage then: the collector takes them.
+      // The garbage collector deletes the Service's slices.
       pending.forget(key);
       return;
     }
@@ -71,7 +71,7 @@ export function runEndpointSliceController(context: ControlContext, signal: Abor
   return runController({ ...context, name: "endpointslice-controller", queue, synced, workers: 5, reconcile }, signal);
 }
 
-/** First what takes endpoints out or in of slices that are there: a pod that ends must be gone at once. */
+/** Updates existing slices first, because a terminating pod must stop receiving traffic immediately. */
 export async function writeSlices(
   client: Client,
   pending: Expectations<EndpointSlice>,
@@ -93,7 +93,7 @@ export async function writeSlices(
 
 const ownServiceKeys = serviceKeysOf(managedBy);
 
-/** The key of a slice's Service, where `manager` keeps the slice. */
+/** Returns an index function that maps a slice managed by `manager` to the key of its Service. */
 export function serviceKeysOf(manager: string): (slice: Observed<EndpointSlice>) => string[] {
   return ({ metadata: { namespace, labels = {} } }) => {
     const service = labels[serviceNameLabel];

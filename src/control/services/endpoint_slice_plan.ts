@@ -21,7 +21,7 @@ export interface EndpointSliceView {
   readonly service: ObservedService;
   /** The pods that match the Service's selector. */
   readonly pods: readonly ObservedPod[];
-  /** Of this Service and managed by this controller. */
+  /** The Service's slices that this controller manages. */
   readonly slices: readonly Observed<EndpointSlice>[];
   node(name: string): Observed<Node> | undefined;
 }
@@ -32,19 +32,21 @@ export interface EndpointSlicePlan {
   readonly remove: readonly Observed<EndpointSlice>[];
 }
 
-/** Endpoints that can stand in one slice. */
+/** Endpoints that can share a slice. */
 export interface EndpointGroup {
   readonly family: "IPv4" | "IPv6";
   readonly ports: EndpointPort[];
   readonly endpoints: Map<string, Endpoint>;
 }
 
-/** Each pod stands in one slice for each address family; pods with other port numbers stand in other slices. */
+/** Each pod appears in one slice per address family. Pods with different port numbers are in different slices. */
 export function planEndpointSlices(view: EndpointSliceView): EndpointSlicePlan {
   return arrangeEndpoints(groupsOf(view), view.slices, (group, endpoints) => sliceOf(view.service, group, endpoints));
 }
 
-/** Endpoints stay in the slice they are in, new ones fill what has room, and a slice that is left empty goes. */
+/**
+ * Existing endpoints stay in their slice, new endpoints fill slices with free capacity, and emptied slices are deleted.
+ */
 export function arrangeEndpoints(
   groups: readonly EndpointGroup[],
   slices: readonly Observed<EndpointSlice>[],
@@ -98,7 +100,10 @@ export function arrangeEndpoints(
   return { create, update, remove: [...left] };
 }
 
-/** Endpoints by family and ports; a family without any has one empty group, for which an empty slice stands. */
+/**
+ * Groups endpoints by family and ports. A family without endpoints gets an empty group, which becomes a placeholder
+ * slice.
+ */
 function groupsOf({ service, pods, node }: EndpointSliceView): EndpointGroup[] {
   const groups: EndpointGroup[] = [];
   const isServing = (pod: ObservedPod) => isPodReady(pod) && pod.metadata.deletionTimestamp === undefined;
@@ -151,7 +156,7 @@ function endpointOf(
   const hostname = hostnameIn(service, pod);
   const { nodeName } = pod.spec;
   const zone = nodeName ? node(nodeName)?.metadata.labels?.[zoneLabel] : undefined;
-  // A pod that is being deleted gets no new connections, even while it still answers its probe.
+  // A terminating pod gets no new connections, even if its readiness probe still passes.
   const ready = service.spec.publishNotReadyAddresses === true || (serving && !terminating);
   const hints = ready ? hintsOf(service, nodeName, zone) : {};
   return {
@@ -165,7 +170,7 @@ function endpointOf(
   };
 }
 
-/** Who is to use the endpoint, as trafficDistribution has it: its own node or zone, where proxies find one there. */
+/** The topology hints for `trafficDistribution`: the endpoint's zone, and its node for PreferSameNode. */
 function hintsOf(
   { spec }: ObservedService,
   nodeName: string | undefined,

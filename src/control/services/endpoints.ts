@@ -97,7 +97,7 @@ function addressOf(service: ObservedService, pod: ObservedPod): EndpointAddress 
   };
 }
 
-/** Keeps the Endpoints of Services with a selector, for clients that do not read EndpointSlices. */
+/** Maintains the Endpoints of Services with a selector, for clients that do not read EndpointSlices. */
 export function runEndpointsController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const services = informers.of(serviceKind);
@@ -124,7 +124,7 @@ export function runEndpointsController(context: ControlContext, signal: AbortSig
       try {
         await client.create(endpointsKind, wanted);
       } catch (error) {
-        // The cache is behind: its event will call again.
+        // The cache is stale. The pending watch event triggers another reconcile.
         if (!isAlreadyExists(error)) throw error;
       }
       return;

@@ -25,21 +25,21 @@ import { planPorts, type ServicePlan } from "./port_plan.ts";
 export interface LoadBalancerOptions {
   /** Without a pool, Services get the nodes' addresses. */
   readonly pool?: AddressPool | undefined;
-  /** TCP, where every server listens itself. */
+  /** The TCP ports on which every server listens. */
   readonly serverPorts: readonly number[];
   /** "HOST:PORT" of every server and witness. */
   readonly peerAddresses?: () => readonly string[];
-  /** Another controller assigns the addresses. The holders of ports are recorded all the same. */
+  /** True if another controller assigns the addresses. Port ownership is still recorded. */
   readonly isDisabled?: boolean;
 }
 
 interface LoadBalancerContext extends ControlContext {
   readonly loadBalancer: LoadBalancerOptions;
-  /** Absent: nodes serve no Ingresses. */
+  /** Absent if nodes do not serve Ingresses. */
   readonly httpPorts?: HttpPorts | undefined;
 }
 
-/** In a Service's status for as long as its address is not as it should be. */
+/** A Service has this condition, set to False, while it has no address or not the requested one. */
 const conditionType = "AddressAssigned";
 
 const ownConditions = [conditionType, heldPortsCondition, portConflictCondition];
@@ -53,7 +53,7 @@ function conflictMessage({ conflicts }: ServicePlan): string | undefined {
   return `Not forwarded: ${conflicts.slice(0, maxReportedConflicts).join("; ")}. Choose another port or address`;
 }
 
-/** The status that the Service is to have, or undefined if it has it. */
+/** The desired status of the Service, or undefined if the status is up to date. */
 function wantedStatus(plan: ServicePlan, nowMs: number): ServiceStatus | undefined {
   const { service, addresses, problem, held } = plan;
   const { status, metadata } = service;
@@ -126,7 +126,7 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
     let isStale = false;
     for (const plan of plans) {
       const status = wantedStatus(plan, clock.now());
-      // The record of the API's Service says that all others have been written.
+      // Write the record of default/kubernetes last, because it signals that all other records exist.
       if (status === undefined || (isApiService(plan.service) && (isStale || !failures.isEmpty))) continue;
       await failures.attempt(async () => {
         try {
@@ -134,7 +134,7 @@ export function runLoadBalancerController(context: LoadBalancerContext, signal: 
           report(plan);
         } catch (error) {
           if (!isConflict(error)) throw error;
-          // The cache is behind, and its event starts another pass.
+          // The cache is stale. The pending watch event triggers another reconcile.
           isStale = true;
         }
       });

@@ -13,25 +13,25 @@ import type { AddressPool } from "./load_balancer_pool.ts";
 import { addressesOf, describeHolder, olderFirst, PortOwners, portsOf } from "./port_owners.ts";
 import type { ObservedService } from "./service_pods.ts";
 
-/** Who asks for us by name; a Service without a class is ours too. */
+/** The class that selects this controller. Services without a class are handled too. */
 export const loadBalancerClass = "wherry.io/load-balancer";
 const excluded = "node.kubernetes.io/exclude-from-external-load-balancers";
-/** As MetalLB has them, newer names first. */
+/** MetalLB's annotations, newer names first. */
 const addressAnnotations = ["metallb.io/loadBalancerIPs", "metallb.universe.tf/loadBalancerIPs"];
 const sharingAnnotations = ["metallb.io/allow-shared-ip", "metallb.universe.tf/allow-shared-ip"];
 
 export interface LoadBalancerView {
   readonly services: readonly ObservedService[];
   readonly nodes: readonly Observed<Node>[];
-  /** Those that are reached at their node's address. */
+  /** Pods that use the host network or a host port. */
   readonly hostPods: readonly ObservedPod[];
   /** The nodes where the Service has a ready endpoint. */
   nodesWithEndpoints(service: ObservedService): ReadonlySet<string>;
-  /** Absent: Services have the nodes' own addresses. */
+  /** If absent, Services get the nodes' addresses. */
   readonly pool?: AddressPool | undefined;
-  /** TCP, where every server listens itself. */
+  /** The TCP ports on which every server listens. */
   readonly serverPorts: readonly number[];
-  /** TCP, where the nodes serve Ingresses and Gateways: no further Service takes them away. */
+  /** The TCP ports on which nodes serve Ingresses and Gateways. A Service cannot newly claim them. */
   readonly httpPorts?: readonly number[];
 }
 
@@ -39,7 +39,7 @@ export interface Verdict {
   readonly service: ObservedService;
   /** Sorted. */
   readonly addresses: readonly string[];
-  /** Why it has none, or not the one that it asks for. */
+  /** Why the Service has no address, or not the requested one. */
   readonly problem?: { readonly reason: string; readonly message: string } | undefined;
 }
 
@@ -48,7 +48,10 @@ export function isOurs({ spec }: ObservedService): boolean {
   return type === "LoadBalancer" && (other === undefined || other === loadBalancerClass);
 }
 
-/** One for each Service that is ours and stays. Without a pool, the ports that it grants are added to `owners`. */
+/**
+ * Returns a result for each Service that this controller handles, except terminating ones. Without a pool, the granted
+ * ports are added to `owners`.
+ */
 export function planAddresses(
   view: LoadBalancerView,
   owners = new PortOwners({ ...view, usesNodes: (service) => view.pool === undefined && isOurs(service) }),
@@ -66,7 +69,7 @@ export function planAddresses(
 function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerView, owners: PortOwners): Verdict[] {
   const usable = view.nodes.filter(({ metadata }) => metadata.labels?.[excluded] === undefined);
   const ready = usable.filter(isReady);
-  // A cluster that is just waking up tells nobody that his shop has no address.
+  // If no node is ready, as during a cluster restart, use all nodes so that Services do not lose their addresses.
   const nodes = ready.length > 0 ? ready : usable;
   const decide = (service: ObservedService, ports: readonly string[]): Verdict => {
     const held = addressesOf(service);
@@ -93,7 +96,7 @@ function planNodeAddresses(ours: readonly ObservedService[], view: LoadBalancerV
       if (pod !== undefined || (isHeld && added.length === 0)) return pod === undefined;
       const report = hostReportOf(node);
       const port = (isHeld ? added : ports).find((one) => report?.ports.includes(one));
-      // One of the Service's own pods may be that program.
+      // The process that uses the port may be one of the Service's own host-network pods.
       const isTaken = port !== undefined && !pods.some((one) => one.spec.hostNetwork && selects(service, one));
       if (isTaken) conflicts.push(`a process on ${name} (${port})`);
       return report !== undefined && !isTaken;
@@ -135,7 +138,10 @@ function nodeAddress({ status }: Observed<Node>): string | undefined {
   return of("ExternalIP") ?? of("InternalIP");
 }
 
-/** Its host port leads to the pod. One of the Service's own pods, as those of an ingress controller, answers the same either way. */
+/**
+ * Whether one of the pod's host ports conflicts with `ports`. The Service's own pods, such as those of an ingress
+ * controller, do not conflict, because traffic reaches them either way.
+ */
 export function inTheWay(pod: ObservedPod, service: ObservedService, ports: readonly string[]): boolean {
   if (isPodTerminal(pod)) return false;
   return !selects(service, pod) && hostPortsOf(pod).some((port) => ports.includes(port));
@@ -146,7 +152,7 @@ export function selects({ metadata, spec: { selector = {} } }: ObservedService, 
   return isNear && matchesMap(selector, pod.metadata.labels);
 }
 
-/** Whether callers of its node's address may reach it. */
+/** Whether the pod can be reached at its node's address. */
 export function usesHostAddress(pod: ObservedPod): boolean {
   return pod.spec.hostNetwork === true || hostPortsOf(pod).length > 0;
 }
@@ -158,7 +164,10 @@ export function hostPortsOf({ spec }: ObservedPod): string[] {
   );
 }
 
-/** What `--load-balancer-pool` has to give. A wish that cannot be met takes nothing away: the Service keeps what it has. */
+/**
+ * Assigns addresses from `--load-balancer-pool`. If a requested address is unavailable, the Service keeps its current
+ * one.
+ */
 function planPool(
   ours: readonly ObservedService[],
   view: LoadBalancerView,
@@ -171,7 +180,7 @@ function planPool(
     ),
   );
   const given = new Map<string, ObservedService[]>();
-  /** Why the Service cannot have it; undefined: it can. */
+  /** Why the Service cannot have the address, or undefined if it can. */
   const obstacle = (service: ObservedService, address: string): string | undefined => {
     if (!pool.has(address))
       return `${address} is not in the pool ${pool}: request an address from the pool, or add this one to --load-balancer-pool`;
@@ -209,7 +218,7 @@ function planPool(
     give(service, requested);
     return { service, addresses: [requested] };
   };
-  // First what each may keep, so that no wish and no newcomer takes it.
+  // Reserve the current addresses first, so that neither an explicit request nor a new Service takes them.
   const held = new Map<ObservedService, string>();
   for (const service of ours) {
     const kept = addressesOf(service).find((address) => obstacle(service, address) === undefined);
@@ -228,12 +237,12 @@ function planPool(
   });
 }
 
-/** "": it has none. */
+/** The value of the first of these annotations that is set, or "". */
 function annotationOf({ metadata }: ObservedService, names: readonly string[]): string {
   return names.map((name) => metadata.annotations?.[name]?.trim()).find((value) => value) ?? "";
 }
 
-/** The address that the Service asks for: of several, for both families, the first of IPv4. */
+/** The address that the Service requests. From a dual-stack list, the first IPv4 address is used. */
 function requestedAddressOf(service: ObservedService): string | undefined {
   const listed = annotationOf(service, addressAnnotations)
     .split(",")
@@ -243,7 +252,10 @@ function requestedAddressOf(service: ObservedService): string | undefined {
 
 const sharingKeyOf = (service: ObservedService) => annotationOf(service, sharingAnnotations);
 
-/** As MetalLB has it: both say the same word, on ports apart; and a node that has pods of one has pods of the other. */
+/**
+ * MetalLB's rules: the Services have the same sharing key and no port in common. If either uses externalTrafficPolicy
+ * Local, they must also have the same selector.
+ */
 function mayShare(one: ObservedService, other: ObservedService): boolean {
   const key = sharingKeyOf(one);
   if (key === "" || key !== sharingKeyOf(other)) return false;

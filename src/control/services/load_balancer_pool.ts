@@ -9,7 +9,7 @@ interface AddressRange {
 const text = (value: bigint) => formatIp({ family: "IPv4", value });
 const numberOf = (address: string) => (ipFamily(address) === "IPv4" ? parseIp(address)?.value : undefined);
 
-/** "192.0.2.100-192.0.2.120", "192.0.2.128/28" or one address; undefined: it is none of them. */
+/** Parses "192.0.2.100-192.0.2.120", "192.0.2.128/28" or a single address. Returns undefined for anything else. */
 function parseRange(part: string): AddressRange | undefined {
   if (cidrFamily(part) === "IPv4") {
     const network = parseCidr(part);
@@ -30,14 +30,14 @@ export class AddressPool {
     this.#text = parts.join(",");
   }
 
-  /** Undefined: a part is no range, network or address of IPv4. */
+  /** Returns undefined if a part is not an IPv4 range, CIDR or address. */
   static parse(parts: readonly string[]): AddressPool | undefined {
     const ranges = parts.map((part) => parseRange(part.trim()));
     const whole = ranges.filter((range) => range !== undefined);
     return whole.length === ranges.length ? new AddressPool(whole, parts) : undefined;
   }
 
-  /** As it was given. */
+  /** The pool as the user wrote it. */
   toString(): string {
     return this.#text;
   }
@@ -47,7 +47,7 @@ export class AddressPool {
     return value !== undefined && this.#ranges.some(({ first, last }) => value >= first && value <= last);
   }
 
-  /** Whether an address of the network is in it. */
+  /** Whether the pool overlaps the CIDR. */
   meets(cidr: string): boolean {
     const network = parseRange(cidr);
     return (
@@ -56,8 +56,8 @@ export class AddressPool {
   }
 
   /**
-   * The first one that `isFree`. Not those that end in 0 or 255, which are a network's own or its broadcast address in most places: who wants
-   * one asks for it.
+   * The first free address. Addresses that end in .0 or .255 are skipped, because they are usually network or broadcast
+   * addresses. A Service can still request one explicitly.
    */
   find(isFree: (address: string) => boolean): string | undefined {
     for (const { first, last } of this.#ranges)

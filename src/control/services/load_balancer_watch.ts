@@ -12,11 +12,11 @@ export interface LoadBalancerWatch {
   readonly synced: readonly Promise<unknown>[];
   /** Has a single key. One worker plans all Services together, because they compete for addresses and ports. */
   readonly queue: WorkQueue;
-  /** Puts it there, as each change of the above does. */
+  /** Enqueues that key. Every change of a Service, node or EndpointSlice calls this. */
   look(): void;
 }
 
-/** What decides which address a Service has, and which node answers for it. */
+/** Watches the objects that determine each Service's address and the node that announces it. */
 export function watchLoadBalancers({ informers, clock }: ControlContext): LoadBalancerWatch {
   const [services, nodes] = [informers.of(serviceKind), informers.of(nodeKind)];
   const endpointNodes = followEndpointNodes(informers);

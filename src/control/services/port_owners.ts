@@ -39,7 +39,7 @@ export function olderFirst({ metadata: a }: ObservedService, { metadata: b }: Ob
   return `${a.namespace}/${a.name}` < `${b.namespace}/${b.name}` ? -1 : 1;
 }
 
-/** Names an object in a message for `reader`. Of another namespace, it reveals only the namespace. */
+/** Names an object in a message for `reader`. If the object is in another namespace, only the namespace is revealed. */
 export function describeHolder(
   kind: "Service" | "pod",
   { namespace, name }: { readonly namespace?: string | undefined; readonly name: string },
@@ -89,7 +89,7 @@ export class PortOwners {
     return this.#serverPorts.has(port);
   }
 
-  /** Describes who else holds the port, for a message to `service`. Undefined if the Service may have it. */
+  /** Describes the port's other holder, for a message to `service`. Undefined if the Service may have the port. */
   holderOf(service: ObservedService, address: string | undefined, port: string): string | undefined {
     if (this.isNodeAddress(address) && this.isServerPort(port)) return "the Wherry server";
     const overlaps = (other: string | undefined) =>
@@ -120,7 +120,7 @@ export class PortOwners {
     this.#held.get(service)?.delete(frontendName(address, port));
   }
 
-  /** The Service's record. */
+  /** The entries of the Service's PortsHeld condition. */
   heldBy(service: ObservedService): ReadonlySet<string> {
     return this.#held.get(service) ?? new Set();
   }

@@ -24,7 +24,7 @@ export interface PortPlanView extends LoadBalancerView {
 }
 
 export interface ServicePlan extends Verdict {
-  /** The entries of its record. */
+  /** The entries of the Service's PortsHeld condition. */
   readonly held: ReadonlySet<string>;
   /** Why a node port or a port of an external IP is not forwarded. */
   readonly conflicts: readonly string[];
@@ -125,7 +125,7 @@ class ExternalIps {
     );
   }
 
-  /** What even a record does not override. */
+  /** Describes what the port is reserved for. A reservation applies even if the Service is the recorded holder. */
   #reservation(service: ObservedService, address: string, port: string): string | undefined {
     if (addressesOf(service).includes(address) && this.#owners.holds(service, address, port)) return undefined;
     // On every address, because witnesses, joining nodes and the floating API address are not in a Node.

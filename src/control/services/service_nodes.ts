@@ -7,11 +7,13 @@ export interface EndpointNodes {
   readonly synced: Promise<unknown>;
   /** The nodes on which the Service has a ready endpoint. */
   of(service: ObservedService): ReadonlySet<string>;
-  /** Calls back whenever an answer of `of` may be another one. */
+  /** Calls the listener whenever a result of `of` may have changed. */
   changed(listener: () => void): void;
 }
 
-/** For externalTrafficPolicy Local: what comes from outside goes where a pod is. */
+/**
+ * Tracks which nodes have ready endpoints. With externalTrafficPolicy Local, external traffic goes only to those nodes.
+ */
 export function followEndpointNodes(informers: Informers): EndpointNodes {
   const slices = informers.of(endpointSliceKind);
   const byService = "nodesOfService";

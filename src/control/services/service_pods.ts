@@ -30,14 +30,14 @@ function labelKeys(namespace: string | undefined, labels: Readonly<Record<string
 const podKeys = ({ metadata }: ObservedPod) => labelKeys(metadata.namespace, metadata.labels);
 const serviceKeys = ({ metadata, spec }: ObservedService) => labelKeys(metadata.namespace, spec.selector).slice(0, 1);
 
-/** In the order of their names, and none if the Service has no selector. Call `queueServicesOfPods` first. */
+/** The Service's pods, sorted by name; none if it has no selector. Call `queueServicesOfPods` first. */
 export function podsOf(service: ObservedService, pods: Informer<Pod>): ObservedPod[] {
   return serviceKeys(service)
     .flatMap((key) => pods.byIndex(byLabel, key))
     .filter((pod) => matchesMap(service.spec.selector, pod.metadata.labels));
 }
 
-/** Queues every Service whose endpoints a change of a pod may touch. */
+/** Enqueues every Service whose endpoints may be affected when a pod changes. */
 export function queueServicesOfPods(pods: Informer<Pod>, services: Informer<Service>, queue: WorkQueue): void {
   pods.addIndex(byLabel, podKeys);
   services.addIndex(byLabel, serviceKeys);
@@ -56,7 +56,7 @@ export function queueServicesOfPods(pods: Informer<Pod>, services: Informer<Serv
   });
 }
 
-/** The number of a Service's port in a pod; undefined where a named one is not there. */
+/** Resolves a Service port to the pod's port number. Returns undefined if the pod has no port of that name. */
 export function targetPort(pod: ObservedPod, port: DeepReadonly<ServicePort>): number | undefined {
   const target = port.targetPort;
   if (target === undefined || target === 0 || target === "") return port.port;
@@ -75,7 +75,7 @@ export function hostnameIn(service: ObservedService, pod: ObservedPod): string |
   return pod.spec.hostname && pod.spec.subdomain === service.metadata.name ? pod.spec.hostname : undefined;
 }
 
-/** Equal for equal ports. */
+/** A map key that is the same for identical port lists. */
 export function portsKey(
   ports: readonly {
     readonly name?: string | undefined;

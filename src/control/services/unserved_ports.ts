@@ -19,7 +19,7 @@ export function unservedPorts({ spec }: Observed<Service>): string | undefined {
   return `${subject} not forwarded: Wherry supports only TCP and UDP. Connect to the pods directly, using the DNS names of a headless Service (clusterIP: None)`;
 }
 
-/** Says so, in an event and in the status, where a Service asks for a protocol that the proxy does not carry. */
+/** Reports Service ports whose protocol the proxy does not support, in an event and a condition. */
 export function runUnservedPorts(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const services = informers.of(serviceKind);
@@ -50,7 +50,7 @@ export function runUnservedPorts(context: ControlContext, signal: AbortSignal): 
     copy.status.conditions = told ? [...others, told] : others;
     if (copy.status.conditions.length === 0) delete copy.status.conditions;
     if (message !== undefined) events.report(service, "Warning", reason, message);
-    // The cache is behind: its event calls again.
+    // On a conflict the cache is stale, and the pending watch event triggers another reconcile.
     await client.updateStatus(serviceKind, copy).catch((error: unknown) => {
       if (!isConflict(error) && !isNotFound(error)) throw error;
     });

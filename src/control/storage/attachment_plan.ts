@@ -9,7 +9,7 @@ import { isPodTerminal, type ObservedPod } from "../pod_state.ts";
 
 export type Attachment = Observed<VolumeAttachment>;
 
-/** A volume that pods of the node want. */
+/** A volume that pods on the node need. */
 export interface WantedVolume {
   readonly volume: Observed<PersistentVolume>;
   readonly driver: string;
@@ -19,28 +19,28 @@ export interface WantedVolume {
 
 export interface AttachmentsOfNode {
   readonly nodeName: string;
-  /** Undefined: there is none of that name any more. */
+  /** Undefined if the Node was deleted. */
   readonly node: Observed<Node> | undefined;
   readonly wanted: readonly WantedVolume[];
-  /** To this node. */
+  /** The attachments to this node. */
   readonly attachments: readonly Attachment[];
-  /** Of a volume, to other nodes. */
+  /** The volume's attachments to other nodes. */
   elsewhere(volume: string): readonly Attachment[];
-  /** Milliseconds since nobody wants the attachment any more. */
+  /** Milliseconds since the attachment was last needed. */
   unwantedForMs(attachment: Attachment): number;
 }
 
 export interface AttachmentPlan {
   readonly attach: readonly WantedVolume[];
-  /** Wanted, but another node has what only one may have. */
+  /** Volumes that are needed here, but are exclusively attached to another node. */
   readonly taken: readonly { readonly wanted: WantedVolume; readonly by: readonly Attachment[] }[];
   readonly detach: readonly Attachment[];
-  /** What the node may use from now on; in the Node's status before anything is detached. */
+  /** The new `status.volumesAttached` of the Node. It must be written before anything is detached. */
   readonly attached: readonly string[];
   readonly againMs: number | undefined;
 }
 
-/** After so long a node that does not answer is believed not to use its volumes any more. */
+/** After this long, a volume is force-detached from a node that is not ready. */
 export const forceAfterMs = 360_000;
 const outOfService = "node.kubernetes.io/out-of-service";
 
@@ -48,7 +48,7 @@ export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
   const { nodeName, node, wanted, attachments } = observed;
   const byName = new Map(attachments.map((attachment) => [attachment.metadata.name, attachment]));
   const wantedNames = new Set<string>();
-  /** How the Node knows what is attached to it. Its PersistentVolume may be gone by now. */
+  /** Maps an attachment's name to the volume's name in the Node status. The PersistentVolume may no longer exist. */
   const names = new Map<string, string>();
   const inUse = new Set<string>();
   for (const { name } of node?.status.volumesAttached ?? []) names.set(attachmentOf(name, nodeName) ?? "", name);
@@ -74,7 +74,7 @@ export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
   const attached: string[] = [];
   let againMs: number | undefined;
   for (const attachment of attachments) {
-    // Its driver is at it.
+    // The driver is already detaching the volume.
     if (attachment.metadata.deletionTimestamp !== undefined) continue;
     const name = names.get(attachment.metadata.name);
     if (!wantedNames.has(attachment.metadata.name)) {
@@ -91,7 +91,7 @@ export function planAttachments(observed: AttachmentsOfNode): AttachmentPlan {
   return { attach, taken, detach, attached: attached.sort(), againMs };
 }
 
-/** Whether one node at a time may have the volume. */
+/** Whether the volume can be attached to only one node at a time. */
 function isExclusive({ spec }: DeepReadonly<PersistentVolume>): boolean {
   const modes = spec?.accessModes ?? [];
   return modes.length > 0 && !modes.some((mode) => mode === "ReadWriteMany" || mode === "ReadOnlyMany");

@@ -21,13 +21,16 @@ const byNode = "node";
 const byVolume = "volume";
 /** Matches the attachments that this controller creates. Other clients may create their own. */
 const ourName = /^csi-[0-9a-f]{64}$/;
-/** So long a driver's side-car may take before the pods say that nobody attaches their volume. */
+/** How long the external-attacher may take before a timeout is reported on the pods. */
 const attachLimitMs = 120_000;
 
 /**
- * Has volumes attached to the nodes whose pods want them, and detached when no pod can use them any more: a VolumeAttachment is the wish, which the
- * driver's side-car (external-attacher) carries out. The decisions are in attachment_plan.ts. A volume leaves the Node's status before it is detached, and that
- * write is refused when the Node has changed: so a kubelet that begins to use it is heard (node/csi/attachments.ts).
+ * The attach/detach controller. Creates a VolumeAttachment when a pod on a node needs a volume, and deletes it when no
+ * pod can use the volume any more. The driver's external-attacher sidecar does the work. The decisions are in
+ * attachment_plan.ts.
+ *
+ * A volume is removed from the Node's status before it is detached. That write conflicts if the Node has changed, so a
+ * kubelet that has just started to use the volume is never missed (node/csi/attachments.ts).
  */
 export function runAttachments(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
@@ -38,9 +41,9 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
   const nodes = informers.of(nodeKind);
   const attachments = informers.of(volumeAttachmentKind);
   const events = eventRecorder(context, "attachdetach-controller");
-  /** Keys are names of nodes. */
+  /** The keys are node names. */
   const queue = new WorkQueue(clock);
-  /** By attachment's name, monotonic. */
+  /** By attachment name: the monotonic time since which it has not been needed. */
   const unwantedSince = new Map<string, number>();
   pods.addIndex(byNode, ({ spec }) => (spec.nodeName ? [spec.nodeName] : []));
   pods.addIndex(byClaim, claimKeysOf);
@@ -55,7 +58,7 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
   };
   const lookAtAttachment = ({ spec }: Attachment) => {
     queue.add(spec.nodeName);
-    // Another node may wait for the volume.
+    // Another node may be waiting for the volume.
     const claim = volumes.byKey(spec.source.persistentVolumeName ?? "")?.spec.claimRef;
     if (claim !== undefined) lookAtClaim(`${claim.namespace}/${claim.name}`);
   };
@@ -114,7 +117,7 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
     let node = nodes.byKey(nodeName);
     let plan = planFor(node);
     if (plan.detach.length > 0 && node !== undefined) {
-      // The cache may be older than what the kubelet has begun: the API itself is asked.
+      // Read the Node from the API, because the kubelet may have started to use a volume since it was cached.
       node = await client.get(nodeKind, { name: nodeName });
       plan = planFor(node);
     }
@@ -165,7 +168,7 @@ export function runAttachments(context: ControlContext, signal: AbortSignal): Pr
     return { requeueAfterMs: againMs };
   };
 
-  /** Whose pods have the volume, as far as the reader may know. */
+  /** The Multi-Attach error message. It names only pods in the claim's namespace. */
   const takenText = ({ volume, pods: own }: WantedVolume, by: readonly Attachment[]) => {
     const claim = volume.spec.claimRef;
     const nodesOfOthers = new Set(by.map(({ spec }) => spec.nodeName));

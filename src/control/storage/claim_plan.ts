@@ -12,10 +12,12 @@ export interface ClaimEvent {
 }
 
 export type ClaimPlan =
-  /** Both sides are to name each other, and to say that they are bound. Where they do already, nothing is left to do. */
+  /**
+   * Make the claim and the volume refer to each other, and mark both as Bound. Steps that are already done are skipped.
+   */
   | { readonly action: "bind"; readonly volume: StoredVolume }
   | { readonly action: "setClass"; readonly className: string }
-  /** Whoever provisions for the class is to make a volume: the claim names him. */
+  /** Annotate the claim with its class's provisioner, which then creates a volume. */
   | { readonly action: "provision"; readonly provisioner: string; readonly notice: ClaimEvent }
   | { readonly action: "wait"; readonly notice: ClaimEvent | undefined }
   | { readonly action: "lose"; readonly notice: ClaimEvent };
@@ -48,7 +50,7 @@ function planBound(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan {
   return { action: "bind", volume };
 }
 
-/** A person has chosen the volume. */
+/** Plans a claim whose `spec.volumeName` was set by the user. */
 function planNamed(claim: Claim, volumes: readonly StoredVolume[]): ClaimPlan {
   const volume = volumes.find(({ metadata }) => metadata.name === claim.spec.volumeName);
   if (volume === undefined) return { action: "wait", notice: undefined };
@@ -74,7 +76,7 @@ function planUnbound(claim: Claim, { volumes, classes, waitingPods }: ClaimConte
   const volume = bestVolume(claim, volumes, { onlyPromised: isDelayed });
   if (volume !== undefined) return { action: "bind", volume };
   if (className === "") {
-    // "" is a choice too: no class.
+    // An explicit "" means no class, so the default class does not apply.
     const fallback = claim.spec.storageClassName === undefined ? defaultClass(classes) : undefined;
     if (fallback !== undefined) return { action: "setClass", className: fallback.metadata.name };
     const message = "no persistent volumes available for this claim and no storage class is set";
@@ -99,7 +101,7 @@ function awaitedPod(pods: readonly string[]): ClaimEvent {
   );
 }
 
-/** The newest of several, as for new claims. */
+/** If there are several default classes, the newest wins, as in admission. */
 function defaultClass(classes: readonly Observed<StorageClass>[]): Observed<StorageClass> | undefined {
   const [first] = classes
     .filter(isDefaultClass)

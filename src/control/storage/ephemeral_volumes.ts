@@ -22,7 +22,7 @@ export function runEphemeralVolumes(context: ControlContext, signal: AbortSignal
     if (isWanted && pod.spec.volumes?.some(({ ephemeral }) => ephemeral !== undefined)) queue.add(keyOf(pod));
   };
   pods.on({ add: look });
-  // Another claim of that name may have been in the way, or somebody deleted it too early.
+  // Retry when a claim is deleted: it may have had a conflicting name, or the pod may still need it.
   claims.on({
     delete: (claim) => {
       for (const pod of pods.byIndex(byClaim, keyOf(claim))) look(pod);

@@ -32,7 +32,7 @@ export function runExpansionController(context: ControlContext, signal: AbortSig
   return runController({ ...context, name: "volume-expansion", queue, synced: [claims.synced], reconcile }, signal);
 }
 
-/** Local volumes grow at once, by their node. */
+/** Whether the claim is waiting for an external resizer. Local and replicated volumes are expanded by their node. */
 function wantsMore(claim: Claim): boolean {
   const { metadata, status } = claim;
   const provisioner = metadata.annotations?.[volumeAnnotations.provisioner];

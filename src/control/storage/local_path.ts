@@ -24,12 +24,15 @@ import { type Claim, classOf, type StoredVolume } from "./volume_match.ts";
  */
 const classMade = "wherry.io/local-path-class";
 const system = { name: "kube-system" };
-/** No claim or volume has this name: it stands for the class. */
+/** The queue key for creating the StorageClass. No claim or volume can have this name. */
 const theClass = "";
 
 /**
- * What local volumes need besides their nodes: the default class; a node for claims whose class does not wait for a pod; another one when
- * the chosen node went away before it made the volume; and an end for volumes whose node was removed from the cluster.
+ * The cluster-wide part of local volumes:
+ * - Creates the default StorageClass.
+ * - Selects a node for claims with immediate binding.
+ * - Clears the selection if that node fails before it has provisioned the volume.
+ * - Lets volumes be deleted whose node was removed from the cluster.
  */
 export function runLocalPathController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
@@ -84,7 +87,8 @@ export function runLocalPathController(context: ControlContext, signal: AbortSig
     const selected = claim.metadata.annotations?.[volumeAnnotations.selectedNode];
     if (selected !== undefined) {
       const node = nodes.get(undefined, selected);
-      // Whichever node makes the volume first has it: that is decided by the volume's name.
+      // This is safe even if the node is still provisioning: the volume's name is fixed, so only one node can create
+      // it.
       if (node === undefined || !isReady(node)) await setNode(claim, undefined);
       return;
     }
@@ -134,7 +138,7 @@ function isReady({ metadata, status }: Observed<Node>): boolean {
   return metadata.deletionTimestamp === undefined && isThere === true;
 }
 
-/** Of those that take pods the one with the fewest local volumes; of equals the first by name. */
+/** The ready, schedulable node with the fewest local volumes. Ties are broken by name. */
 function emptiestNode(nodes: readonly Observed<Node>[], volumes: readonly StoredVolume[]): string | undefined {
   const places = volumes.map((volume) => locationOf(volume)?.nodeName);
   const [best] = nodes

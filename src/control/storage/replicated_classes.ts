@@ -7,10 +7,13 @@ import { storageClassKind } from "../../kinds/storage/storage_class.ts";
 import type { ControlContext } from "../context.ts";
 import { type Claim, classOf } from "./volume_match.ts";
 
-/** Manifests may define their own class of the same name after the claim, and a class cannot be changed later. */
+/**
+ * The delay before creating a class. A manifest may define a class of the same name after the claim, and classes are
+ * immutable.
+ */
 const graceMs = 3000;
 
-/** Creates a built-in class of replicated volumes when a claim needs it. Other clusters never see these classes. */
+/** Creates a built-in StorageClass for replicated volumes on demand, when a claim first names it. */
 export function runReplicatedClassController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const claims = context.informers.of(persistentVolumeClaimKind);
   const classes = context.informers.of(storageClassKind);
@@ -22,7 +25,7 @@ export function runReplicatedClassController(context: ControlContext, signal: Ab
   const reconcile = async (name: string) => {
     const storageClass = builtInReplicatedClass(name);
     if (storageClass === undefined || classes.get(undefined, name) !== undefined) return;
-    // A claim that is bound to another provisioner's volume does not ask for ours.
+    // A claim that is already bound, for example to another provisioner's volume, does not need the class.
     if (!claims.list().some((claim) => classOf(claim) === name && claim.status.phase !== "Bound")) return;
     await context.client.create(storageClassKind, storageClass).catch((error: unknown) => {
       if (!isAlreadyExists(error)) throw error;

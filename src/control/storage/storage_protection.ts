@@ -23,7 +23,7 @@ export function runStorageProtectionController(context: ControlContext, signal: 
   const pods = informers.of(podKind);
   pods.addIndex(byClaim, claimKeysOf);
   const queue = new WorkQueue(clock);
-  // A key of a claim has a namespace, one of a volume has none.
+  // Claim keys contain a namespace, and volume keys do not.
   const enqueue = (object: Pick<Observed<PersistentVolumeClaim>, "metadata">) => {
     if (object.metadata.deletionTimestamp !== undefined) queue.add(keyOf(object));
   };
@@ -60,7 +60,7 @@ export function runStorageProtectionController(context: ControlContext, signal: 
   return runController({ ...context, name: "storage-protection-controller", queue, synced, reconcile }, signal);
 }
 
-/** undefined where it is not among them. */
+/** Removes a finalizer from the list. Returns undefined if it is not in the list. */
 function without(finalizers: readonly string[] | undefined, finalizer: string): string[] | undefined {
   return finalizers?.includes(finalizer) ? finalizers.filter((each) => each !== finalizer) : undefined;
 }

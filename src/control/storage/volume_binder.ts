@@ -21,9 +21,12 @@ const repeatMs = 600_000;
 const byClaimRef = "claimRef";
 
 /**
- * Binds claims to PersistentVolumes, and keeps the phases of both. The decisions are in claim_plan.ts and volume_plan.ts. Binding takes four
- * writes: the volume names the claim, its phase, the claim names the volume, its phase. The first one decides: it is refused when somebody
- * else has taken the volume meanwhile, and whatever is cut off after it is completed by the next look.
+ * Binds claims to PersistentVolumes, and maintains the phases of both. The decisions are in claim_plan.ts and
+ * volume_plan.ts.
+ *
+ * Binding takes four writes: the volume's claimRef, the volume's phase, the claim's volumeName and the claim's phase.
+ * The first write is decisive, because it conflicts if the volume was taken in the meantime. If the later writes are
+ * interrupted, the next reconcile completes them.
  */
 export function runVolumeBinder(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
@@ -32,7 +35,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
   const classes = informers.of(storageClassKind);
   const pods = informers.of(podKind);
   const events = eventRecorder(context, "persistentvolume-controller");
-  // A key of a claim has a namespace, one of a volume has none.
+  // Claim keys contain a namespace, and volume keys do not.
   const queue = new WorkQueue(clock);
   const told = new Map<string, { readonly text: string; readonly atMs: number }>();
   pods.addIndex(byClaim, claimKeysOf);
@@ -99,14 +102,14 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
             ...rest,
             phase,
             accessModes: volume.spec.accessModes,
-            // Afterwards it is what the file system holds, which may be behind a volume that has grown.
+            // Copy the capacity only when binding. Later it is the file system's size, which lags during an expansion.
             capacity: claim.status.phase === phase && capacity !== undefined ? capacity : volume.spec.capacity,
           };
     if (same(status, claim.status)) return;
     await client.updateStatus(persistentVolumeClaimKind, editable({ ...claim, status }));
   };
 
-  /** Each step is left out where it is true already. */
+  /** Idempotent: steps that are already done are skipped. */
   const bind = async (claim: Claim, volume: StoredVolume) => {
     const { namespace = "", name, uid } = claim.metadata;
     let bound = volume;
@@ -168,7 +171,7 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
         await setClaimStatus(claim, "Pending");
         return { requeueAfterMs: repeatMs };
       case "lose": {
-        // Caches of different kinds do not keep step: the API itself is asked before anybody is frightened.
+        // The volume cache may lag behind the claim cache, so check with the API before reporting data loss.
         const { volumeName } = claim.spec;
         const current = volumeName ? await find(client.get(persistentVolumeKind, { name: volumeName })) : undefined;
         if (current !== undefined && (current.spec.claimRef === undefined || isFor(current, claim))) {
@@ -188,12 +191,12 @@ export function runVolumeBinder(context: ControlContext, signal: AbortSignal): P
     const isNamed = (claim: Claim | undefined) =>
       claim !== undefined && (!claimRef?.uid || claim.metadata.uid === claimRef.uid) ? claim : undefined;
     let claim = claimRef && isNamed(claims.get(name.namespace, name.name));
-    // What follows from a claim that is gone may be the end of its data: the API itself is asked.
+    // Confirm with the API that the claim is gone, because releasing the volume may delete its data.
     if (claimRef?.uid && claim === undefined) claim = isNamed(await find(client.get(persistentVolumeClaimKind, name)));
     const plan = planVolume(volume, claim);
     switch (plan.action) {
       case "phase":
-        // What went wrong is left to be seen.
+        // Keep the Failed phase, so that the error stays visible.
         if (plan.phase === "Released" && volume.status.phase === "Failed") return;
         await setVolumePhase(volume, plan.phase);
         return;

@@ -1,4 +1,4 @@
-/** Notes each volume's group on the volume, so that the group is known after its workload is gone. */
+/** Records each volume's group in an annotation, so that the group is known after its workload is gone. */
 import { runController } from "../../client/controller.ts";
 import { WorkQueue } from "../../client/workqueue.ts";
 import { groupsOf, takeInventory } from "../../inventory/inventory.ts";
@@ -11,7 +11,9 @@ import { isNotFound } from "../../kinds/meta/status_error.ts";
 import { usedWithAnnotation } from "../../kinds/storage/used_with.ts";
 import type { ControlContext } from "../context.ts";
 
-/** A pod that is starting or stopping may lack some of its volumes, so it says nothing about the group. */
+/**
+ * Whether the pod can be used to determine a group. A pod that is starting or stopping may lack some of its volumes.
+ */
 function isWitness(pod: Observed<Pod>): boolean {
   if (pod.status.phase !== "Running" || pod.metadata.deletionTimestamp !== undefined) return false;
   const { claims, service } = workloadOfPod(pod);

@@ -12,7 +12,7 @@ export function has({ metadata }: Pick<Claim, "metadata">, annotation: string): 
   return metadata.annotations?.[annotation] !== undefined;
 }
 
-/** "" where no class is wanted. */
+/** The storage class name, or "" for none. */
 export function classOf({ metadata, spec }: Claim | StoredVolume): string {
   return metadata.annotations?.[storageClassAnnotation] ?? spec.storageClassName ?? "";
 }
@@ -20,7 +20,7 @@ export function classOf({ metadata, spec }: Claim | StoredVolume): string {
 export const requestOf = ({ spec }: Claim) => parseQuantity(spec.resources?.requests?.storage ?? "0");
 export const capacityOf = ({ spec }: StoredVolume) => parseQuantity(spec.capacity?.storage ?? "0");
 
-/** Whether the volume is promised to the claim, or bound to it. */
+/** Whether the volume is bound or pre-bound to the claim. */
 export function isFor({ spec: { claimRef } }: StoredVolume, { metadata }: Claim): boolean {
   if (claimRef === undefined || claimRef.name !== metadata.name || claimRef.namespace !== metadata.namespace)
     return false;
@@ -34,7 +34,7 @@ export function sameMode({ spec: claim }: Claim, { spec: volume }: StoredVolume)
 const offers = ({ spec: volume }: StoredVolume, { spec: claim }: Claim) =>
   (claim.accessModes ?? []).every((mode) => volume.accessModes?.includes(mode));
 
-/** Why the volume that a claim names cannot be its own; undefined: it can. */
+/** Why the volume that a claim names cannot satisfy it, or undefined if it can. */
 export function mismatch(volume: StoredVolume, claim: Claim): string | undefined {
   if (compareQuantities(requestOf(claim), capacityOf(volume)) > 0) return "requested PV is too small";
   if (classOf(volume) !== classOf(claim)) return "storageClassName does not match";
@@ -45,17 +45,20 @@ export function mismatch(volume: StoredVolume, claim: Claim): string | undefined
 }
 
 export interface Search {
-  /** Only a volume that is promised to the claim: another is chosen with the pod's node in view. */
+  /**
+   * Considers only a volume that is pre-bound to the claim. Used with WaitForFirstConsumer, where the scheduler
+   * chooses.
+   */
   readonly onlyPromised?: boolean;
-  /** Where the volume must be usable. */
+  /** Whether the volume is accessible from the node. */
   readonly reaches?: (volume: StoredVolume) => boolean;
-  /** Volumes that are given away in thought. */
+  /** The names of volumes that are tentatively assigned to other claims. */
   readonly taken?: ReadonlySet<string>;
 }
 
 /**
- * The volume that is promised to the claim, else the smallest free one that fits; of those that offer no more access modes than are asked for
- * first.
+ * The volume that is pre-bound to the claim, or else the best available match: fewest access modes first, then smallest
+ * capacity.
  */
 export function bestVolume(
   claim: Claim,

@@ -7,34 +7,36 @@ import { type Claim, has, type StoredVolume, sameMode } from "./volume_match.ts"
 
 export type VolumePlan =
   | { readonly action: "phase"; readonly phase: "Available" | "Bound" | "Released" }
-  /** The claim must be looked at: it binds, or finds another volume. */
+  /** Enqueue the claim, which binds to this volume or finds another. */
   | { readonly action: "lookAtClaim" }
-  /** They want different modes: both are told. */
+  /** The volume modes differ. Report this on both objects. */
   | { readonly action: "mismatch" }
-  /** Its claim has another volume: it is free again. */
+  /** The claim is bound to another volume, so this one becomes available again. */
   | { readonly action: "unbind" }
-  /** Its claim is gone, and nobody here can delete what it holds. */
+  /** The claim is gone, and the reclaim policy cannot be applied. */
   | { readonly action: "fail"; readonly reason: string; readonly message: string };
 
-/** `claim`: the one that the volume names, with the same uid; undefined when the API has it no more. */
+/**
+ * `claim` is the claim that the volume refers to, with a matching UID. It is undefined if that claim does not exist.
+ */
 export function planVolume(volume: StoredVolume, claim: Claim | undefined): VolumePlan {
   const { claimRef, persistentVolumeReclaimPolicy } = volume.spec;
   if (claimRef === undefined) return { action: "phase", phase: "Available" };
   if (!claimRef.uid) {
-    // It is promised to a claim that may not be there yet.
+    // The volume is pre-bound to a claim that may not exist yet.
     if (claim === undefined || sameMode(claim, volume)) return { action: "phase", phase: "Available" };
     return { action: "mismatch" };
   }
   if (claim === undefined) return planReleased(volume);
   if (!claim.spec.volumeName) return { action: sameMode(claim, volume) ? "lookAtClaim" : "mismatch" };
   if (claim.spec.volumeName === volume.metadata.name) return { action: "phase", phase: "Bound" };
-  // Made for a claim that has found another one meanwhile.
+  // The volume was provisioned for a claim that has since been bound to another volume.
   if (has(volume, volumeAnnotations.provisionedBy) && persistentVolumeReclaimPolicy === "Delete")
     return planReleased(volume);
   return { action: "unbind" };
 }
 
-/** What it holds is deleted by whoever made it; this controller only says that the volume is released. */
+/** The provisioner deletes the data. This controller only marks the volume as Released or Failed. */
 function planReleased(volume: StoredVolume): VolumePlan {
   const { persistentVolumeReclaimPolicy: policy, hostPath } = volume.spec;
   const provisioner = volume.metadata.annotations?.[volumeAnnotations.provisionedBy] ?? "kubernetes.io/";

@@ -11,13 +11,13 @@ export class BackOff {
     this.#maxMs = maxMs;
   }
 
-  /** How long still to wait before the next time; 0: go on. Times are of a monotonic clock. */
+  /** The remaining delay before the next attempt, or 0. `nowMs` is monotonic time. */
   waitMs(key: string, nowMs: number): number {
     const last = this.#last.get(key);
     return last === undefined ? 0 : Math.max(0, last.atMs + last.pauseMs - nowMs);
   }
 
-  /** It happens now. */
+  /** Records an attempt, and increases the delay. */
   note(key: string, nowMs: number): void {
     for (const [each, { atMs }] of this.#last) if (nowMs - atMs > 2 * this.#maxMs) this.#last.delete(each);
     const before = this.#last.get(key);

@@ -14,11 +14,11 @@ import { sameTemplate, templateHash } from "./deployment/template_hash.ts";
  */
 export type Revision = Observed<ControllerRevision>;
 
-/** On pods: which revision they were made of. */
+/** The pod label that identifies the revision the pod was created from. */
 export const revisionHashLabel = "controller-revision-hash";
 
 export function templateOf(revision: Revision): DeepReadonly<PodTemplateSpec> {
-  // Sound: its controller wrote it so; of anybody else's data no field is taken for granted.
+  // Sound: the controller writes this shape, and every field is optional in case another client wrote the data.
   const data = revision.data as DeepReadonly<{ spec?: { template?: PodTemplateSpec & { $patch?: string } } }> | null;
   const { $patch: _replace, ...template } = data?.spec?.template ?? {};
   return template;
@@ -26,14 +26,14 @@ export function templateOf(revision: Revision): DeepReadonly<PodTemplateSpec> {
 
 export type RevisionStep =
   | { readonly action: "keep"; readonly revision: Revision }
-  /** The template is one of the past again: its revision becomes the newest. */
+  /** A rollback: the template matches an older revision, which becomes the newest. */
   | { readonly action: "renumber"; readonly revision: Revision; readonly number: bigint }
   | { readonly action: "create"; readonly number: bigint };
 
 export const byNumber = (a: Revision, b: Revision): number =>
   Number(BigInt(a.revision) - BigInt(b.revision)) || (a.metadata.name < b.metadata.name ? -1 : 1);
 
-/** How the history gets a newest revision that says `template`. */
+/** Returns the step that makes `template` the newest revision. */
 export function planRevision(template: DeepReadonly<PodTemplateSpec>, revisions: readonly Revision[]): RevisionStep {
   const ordered = [...revisions].sort(byNumber);
   const newest = ordered.at(-1);
@@ -43,7 +43,7 @@ export function planRevision(template: DeepReadonly<PodTemplateSpec>, revisions:
   return present === newest ? { action: "keep", revision: present } : { action: "renumber", revision: present, number };
 }
 
-/** The oldest of `revisions` that are too many for the limit; a revision that is `live` stays. */
+/** The oldest revisions that exceed the limit. A revision for which `live` is true is never returned. */
 export function excessRevisions(
   revisions: readonly Revision[],
   limit: number | undefined,
@@ -60,13 +60,13 @@ export function excessRevisions(
 export interface RevisionOwner {
   readonly set: AnyObserved;
   readonly template: DeepReadonly<PodTemplateSpec>;
-  /** The label that a revision carries its hash in. */
+  /** The label that holds a revision's hash. */
   readonly hashLabel: string;
-  /** Names that were taken so far. */
+  /** The number of name collisions so far. */
   readonly collisionCount: number;
 }
 
-/** Carries a step out. `collisionCount` is to be kept in the set's status. */
+/** Executes a step. The caller must store the returned `collisionCount` in the set's status. */
 export async function applyRevisionStep(
   client: Client,
   owner: RevisionOwner,
@@ -87,7 +87,7 @@ export async function applyRevisionStep(
     }
     const { namespace } = owner.set.metadata;
     const existing = await client.get(controllerRevisionKind, { namespace, name: wanted.metadata.name });
-    // Ours, and the cache is behind.
+    // This controller created the revision earlier, and the cache is stale.
     if (controllerOf(existing)?.uid === owner.set.metadata.uid && sameTemplate(templateOf(existing), owner.template))
       return { revision: existing, collisionCount };
     collisionCount++;
@@ -96,7 +96,7 @@ export async function applyRevisionStep(
 
 function newRevision({ set, template, hashLabel, collisionCount }: RevisionOwner, number: bigint) {
   const hash = templateHash(template, collisionCount || undefined);
-  // Sound: what is stored is JSON.
+  // Sound: a stored template is JSON.
   const patch = { ...editable(template), $patch: "replace" } as unknown as Json;
   const { namespace, name, annotations } = set.metadata;
   return {

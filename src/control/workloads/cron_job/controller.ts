@@ -62,7 +62,7 @@ export function runCronJobController(context: ControlContext, signal: AbortSigna
     return { requeueAfterMs: plan.requeueAfterMs };
   };
 
-  /** Active ones that the cache does not show (yet). */
+  /** Fetches the active Jobs that are missing from the cache. */
   const notCached = async ({ status }: Observed<CronJob>, cached: readonly Observed<Job>[]) => {
     const found: Observed<Job>[] = [];
     for (const { namespace, name = "", uid } of status.active ?? []) {
@@ -90,7 +90,7 @@ export function runCronJobController(context: ControlContext, signal: AbortSigna
     events.report(cronJob, "Normal", "SuccessfulDelete", `Deleted job ${metadata.name}`);
   };
 
-  /** undefined: somebody else's Job has the name. */
+  /** Creates the Job. Returns undefined if a Job that this CronJob does not own has the name. */
   const start = async (cronJob: Observed<CronJob>, job: Job): Promise<Observed<Job> | undefined> => {
     try {
       const created = await client.create(jobKind, job);
@@ -98,7 +98,7 @@ export function runCronJobController(context: ControlContext, signal: AbortSigna
       return created;
     } catch (error) {
       if (isAlreadyExists(error)) {
-        // Started before, and the status was not written then.
+        // An earlier reconcile may have created the Job and then failed to write the status.
         const { namespace, name = "" } = job.metadata ?? {};
         const existing = await client.get(jobKind, { namespace, name });
         if (controllerOf(existing)?.uid === cronJob.metadata.uid) return existing;

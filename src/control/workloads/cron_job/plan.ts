@@ -10,16 +10,16 @@ import { lastTime, nextTime, zonedTime } from "./schedule_times.ts";
 
 /** A Job is started this long after its scheduled time, to allow for clock skew between servers. */
 const lateMs = 100;
-/** The wall clock may jump, and timers do not notice. */
+/** The wall clock is checked at least this often, because timers do not notice when it jumps. */
 const longestWaitMs = 60_000;
 
 export interface CronJobView {
-  /** Read after the Jobs, so that one that ran and is gone again is known from the status. */
+  /** Read after the Jobs, so that the status covers any Job that ran and was deleted. */
   readonly cronJob: Observed<CronJob>;
-  /** Managed by it. */
+  /** The Jobs that the CronJob controls. */
   readonly jobs: readonly Observed<Job>[];
   readonly nowMs: number;
-  /** For schedules that name none. */
+  /** The default for CronJobs that specify no time zone. */
   readonly timeZone: string;
 }
 
@@ -30,11 +30,11 @@ export interface CronEvent {
 }
 
 export interface CronJobPlan {
-  /** Ended Jobs beyond the history limits, and running ones that the next one replaces. */
+  /** Finished Jobs beyond the history limits, and running Jobs that the new Job replaces. */
   readonly remove: readonly Observed<Job>[];
-  /** After these are gone. */
+  /** The Job to create after the Jobs in `remove` are deleted. */
   readonly start?: { readonly job: Job; readonly atMs: number };
-  /** Without the Job to start. */
+  /** The status, not yet including the Job in `start`. */
   readonly status: CronJobStatus;
   readonly events: readonly CronEvent[];
   readonly requeueAfterMs?: number;
@@ -102,7 +102,7 @@ export function planCronJob(view: CronJobView): CronJobPlan {
   return { ...rest(untilNextMs), remove: [...expired, ...replaced], start: { job, atMs: due.atMs } };
 }
 
-/** What is to be caught up with: everything since the last run, or as far back as the deadline for starting reaches. */
+/** The earliest time from which missed runs count: the last run, limited by `startingDeadlineSeconds`. */
 function missedSinceMs({ metadata, spec, status }: Observed<CronJob>, nowMs: number): number {
   const sinceMs = timeMs(status.lastScheduleTime) ?? timeMs(metadata.creationTimestamp) ?? nowMs;
   const { startingDeadlineSeconds } = spec;
@@ -111,7 +111,7 @@ function missedSinceMs({ metadata, spec, status }: Observed<CronJob>, nowMs: num
     : Math.max(sinceMs, nowMs - Number(startingDeadlineSeconds) * 1000);
 }
 
-/** The status with what has become of the Jobs. */
+/** Updates the active list and `lastSuccessfulTime` from the current state of the Jobs. */
 function followJobs(
   { status: before }: Observed<CronJob>,
   jobs: readonly Observed<Job>[],
@@ -142,7 +142,7 @@ function followJobs(
   };
 }
 
-/** The status once the Job exists. It may have ended already, when the status could not be written before. */
+/** Adds a started Job to the status. The Job may already have finished, if an earlier status update failed. */
 export function withStarted(status: CronJobStatus, job: Observed<Job>, atMs: number): CronJobStatus {
   const { namespace, name, uid, resourceVersion } = job.metadata;
   const { apiVersion, kind } = job;
@@ -154,7 +154,7 @@ export function withStarted(status: CronJobStatus, job: Observed<Job>, atMs: num
   };
 }
 
-/** The oldest of those that ended, apart for good and bad ends. */
+/** The oldest finished Jobs that exceed the history limits. Successful and failed Jobs have separate limits. */
 function beyondHistory({ spec }: Observed<CronJob>, jobs: readonly Observed<Job>[]): Observed<Job>[] {
   const startMs = ({ status, metadata }: Observed<Job>) => timeMs(status.startTime ?? metadata.creationTimestamp) ?? 0;
   const excess = (end: string, limit: number | undefined) => {
@@ -166,7 +166,7 @@ function beyondHistory({ spec }: Observed<CronJob>, jobs: readonly Observed<Job>
   return [...excess("Complete", spec.successfulJobsHistoryLimit), ...excess("Failed", spec.failedJobsHistoryLimit)];
 }
 
-/** Named after its minute, so that two who start it at once start one. */
+/** The Job is named after its scheduled minute, so that two leaders cannot both create it. */
 function jobAt(cronJob: Observed<CronJob>, atMs: number): Job {
   const { metadata = {}, spec } = editable(cronJob.spec.jobTemplate);
   const { namespace, name } = cronJob.metadata;

@@ -13,7 +13,7 @@ export function nextTime(times: Schedule["times"], afterMs: number, timeZone: st
   const offsetAt = offsetsOf(timeZone);
   const wallMs = afterMs + offsetAt(afterMs);
   const lastYear = new Date(wallMs).getUTCFullYear() + 5;
-  // Put back at midnight, the clocks show the day before again.
+  // Start a day early, because a daylight saving change at midnight can move the clock back into the previous day.
   for (let midnight = Math.floor(wallMs / dayMs) * dayMs - dayMs; ; midnight += dayMs) {
     const date = new Date(midnight);
     if (date.getUTCFullYear() > lastYear) return undefined;
@@ -22,7 +22,7 @@ export function nextTime(times: Schedule["times"], afterMs: number, timeZone: st
   }
 }
 
-/** The last time of the schedule that is after `afterMs` and not after `untilMs`, and whether there are more than 100 of them. */
+/** The latest scheduled time in (`afterMs`, `untilMs`], and whether that interval has more than 100 scheduled times. */
 export function lastTime(
   times: Schedule["times"],
   afterMs: number,
@@ -45,7 +45,7 @@ export function lastTime(
   return last === undefined ? undefined : { atMs: last, many: false };
 }
 
-/** Looks back over ever longer times until one is found, then forward from there. */
+/** Finds the latest scheduled time by doubling the search window backwards, then scanning forwards. */
 function latestBefore(times: CalendarSchedule, untilMs: number, timeZone: string): number | undefined {
   for (let backMs = minuteMs; backMs < 6 * 366 * dayMs; backMs *= 2) {
     let last: number | undefined;
@@ -65,7 +65,10 @@ function isDue({ days, months, weekdays, anyDay }: CalendarSchedule, date: Date)
   return anyDay ? day && weekday : day || weekday;
 }
 
-/** `midnight`: of the wall clock, as if it showed UTC. */
+/**
+ * The first scheduled time on a day that is after `afterMs`. `midnight` is the local midnight, expressed as if it were
+ * UTC.
+ */
 function firstOn(
   { hours, minutes }: CalendarSchedule,
   midnight: number,
@@ -73,7 +76,7 @@ function firstOn(
   offsetAt: (epochMs: number) => number,
 ): number | undefined {
   const found: number[] = [];
-  // Where it is put forward or back on that day, the clock has two offsets.
+  // A day with a daylight saving change has two UTC offsets.
   for (const offset of new Set([offsetAt(midnight - dayMs), offsetAt(midnight + 2 * dayMs)])) {
     const first = minutesOf(hours, minutes).find((minute) => {
       const atMs = midnight + minute * minuteMs - offset;
@@ -88,7 +91,7 @@ function minutesOf(hours: ReadonlySet<number>, minutes: ReadonlySet<number>): nu
   return [...hours].flatMap((hour) => [...minutes].map((minute) => hour * 60 + minute)).sort((a, b) => a - b);
 }
 
-/** How far the zone's clocks are ahead of UTC. Milliseconds. */
+/** Returns a function that gives the zone's UTC offset at a given time, in milliseconds. */
 function offsetsOf(timeZone: string): (epochMs: number) => number {
   if (timeZone === "UTC") return () => 0;
   const format = new Intl.DateTimeFormat("en", { timeZone, timeZoneName: "longOffset" });

@@ -59,7 +59,7 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
       control.forget(key);
       return;
     }
-    // A pod that was just made and is not in the cache yet would be taken for missing.
+    // A newly created pod that is not in the cache yet would be mistaken for a missing one.
     const settled = await control.isSettled(key);
     const { selector, template } = set.spec;
     const members = claim(set, selector, podsFor(set));
@@ -89,7 +89,10 @@ export function runDaemonSetController(context: ControlContext, signal: AbortSig
     return { requeueAfterMs: waits.length > 0 ? Math.min(...waits) : undefined };
   };
 
-  /** The status is written whatever became of the rest. Gives the time until the next pod that ended may be replaced. */
+  /**
+   * Executes the plan, and writes the status even if a step fails. Returns the remaining back-off before the next
+   * terminated pod may be replaced.
+   */
   const carryOut = async (set: ObservedDaemonSet, plan: DaemonSetPlan, hash: string) => {
     let waitMs: number | undefined;
     try {

@@ -16,7 +16,7 @@ import { revisionHashLabel } from "../revisions.ts";
 
 export type ObservedDaemonSet = Observed<DaemonSet>;
 
-/** Counts the versions of the template; see the kind. */
+/** The annotation that counts the versions of the template. The API server maintains it. */
 export const templateGeneration = "deprecated.daemonset.template.generation";
 
 const staysThrough: readonly (readonly [condition: string, effect: string])[] = [
@@ -28,14 +28,14 @@ const staysThrough: readonly (readonly [condition: string, effect: string])[] = 
   ["unschedulable", "NoSchedule"],
 ];
 
-/** The template's tolerations, and those of what befalls nodes, which a DaemonSet's pods sit out. */
+/** The template's tolerations, plus the automatic ones that let DaemonSet pods tolerate node conditions. */
 function tolerationsOf({ spec }: ObservedDaemonSet): DeepReadonly<Toleration>[] {
   const template = spec.template.spec;
   const automatic = [
     ...staysThrough,
     ...(template?.hostNetwork ? [["network-unavailable", "NoSchedule"] as const] : []),
   ].map(([condition, effect]) => ({ key: `node.kubernetes.io/${condition}`, operator: "Exists", effect }));
-  // One of the template that says the same for a limited time gives way.
+  // An automatic toleration replaces an equivalent one in the template, which may have a time limit.
   const means = (a: DeepReadonly<Toleration>, b: DeepReadonly<Toleration>) =>
     a.key === b.key && a.operator === b.operator && a.effect === b.effect && !a.value;
   const own = (template?.tolerations ?? []).map((each) => automatic.find((other) => means(each, other)) ?? each);
@@ -43,9 +43,9 @@ function tolerationsOf({ spec }: ObservedDaemonSet): DeepReadonly<Toleration>[] 
 }
 
 export interface Suitability {
-  /** A pod belongs there. */
+  /** Whether a pod should be scheduled on the node. */
   readonly shouldRun: boolean;
-  /** One that is there may stay. */
+  /** Whether an existing pod may keep running on the node. */
   readonly mayStay: boolean;
 }
 
@@ -62,7 +62,7 @@ export function suitabilityOf(set: ObservedDaemonSet, node: Observed<Node>): Sui
   };
 }
 
-/** The node that the pod runs on, or was made for. */
+/** The node that the pod is bound to, or that its node affinity pins it to. */
 export function targetNode({ spec }: ObservedPod): string | undefined {
   if (spec.nodeName) return spec.nodeName;
   const required = spec.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;
@@ -76,7 +76,7 @@ export function targetNode({ spec }: ObservedPod): string | undefined {
 export function daemonPod(set: ObservedDaemonSet, hash: string, nodeName: string): Pod {
   const { metadata, spec } = podFromTemplate(set, set.spec.template);
   const generation = set.metadata.annotations?.[templateGeneration];
-  // The set's own terms held for this node already.
+  // The template's own terms can be replaced, because this node is already known to satisfy them.
   const terms = [{ matchFields: [{ key: "metadata.name", operator: "In", values: [nodeName] }] }];
   const nodeAffinity = {
     ...spec?.affinity?.nodeAffinity,

@@ -12,31 +12,31 @@ export interface DaemonSetView {
   readonly nodes: readonly Observed<Node>[];
   /** The pods that the DaemonSet controls. */
   readonly pods: readonly ObservedPod[];
-  /** Of the present template. */
+  /** The hash of the current template. */
   readonly hash: string;
   readonly collisionCount: number;
-  /** Deletion was asked for, though the cache may not show it yet. */
+  /** Whether the pod's deletion was requested, even if the cache does not show it yet. */
   isLeaving(pod: ObservedPod): boolean;
   readonly nowMs: number;
 }
 
 export interface DaemonSetPlan {
-  /** Names of the nodes that get a pod. */
+  /** The names of the nodes that need a pod. */
   readonly create: readonly string[];
   readonly remove: readonly ObservedPod[];
-  /** They ended by themselves; how soon they are replaced depends on how often that happened there. */
+  /** Pods that terminated on their own. They are replaced with a per-node back-off. */
   readonly replace: readonly { readonly pod: ObservedPod; readonly nodeName: string }[];
   readonly status: DaemonSetStatus;
   readonly requeueAfterMs?: number;
 }
 
-/** What is on one node, oldest first. */
+/** A node and its daemon pods, oldest first. */
 interface NodeState {
   readonly name: string;
   readonly shouldRun: boolean;
   readonly mayStay: boolean;
   readonly pods: readonly ObservedPod[];
-  /** Neither ended nor leaving. */
+  /** The pods that are neither terminated nor being deleted. */
   readonly live: readonly ObservedPod[];
 }
 
@@ -82,7 +82,7 @@ function nodeStatesOf({ set, nodes, pods, isLeaving }: DaemonSetView): NodeState
   });
 }
 
-/** Those that have a node before those that wait for one, then by age. */
+/** Sorts scheduled pods before unscheduled ones, then oldest first. */
 function byAge(a: ObservedPod, b: ObservedPod): number {
   const [first, second] = [a.metadata, b.metadata];
   if (!a.spec.nodeName !== !b.spec.nodeName) return a.spec.nodeName ? -1 : 1;
@@ -91,7 +91,9 @@ function byAge(a: ObservedPod, b: ObservedPod): number {
   return first.name < second.name ? -1 : 1;
 }
 
-/** Percentages are of the nodes that shall run the pod; not both 0, or nothing could ever move. */
+/**
+ * Percentages refer to the number of eligible nodes. The limits are never both 0, because a rollout could not progress.
+ */
 function boundsOf(set: ObservedDaemonSet, desired: number): { maxSurge: number; maxUnavailable: number } {
   const { maxSurge = 0, maxUnavailable = 1 } = set.spec.updateStrategy?.rollingUpdate ?? {};
   const surge = scaled(maxSurge, desired, Math.ceil);
@@ -99,7 +101,10 @@ function boundsOf(set: ObservedDaemonSet, desired: number): { maxSurge: number; 
   return { maxSurge: surge, maxUnavailable: surge === 0 ? Math.max(1, unavailable) : unavailable };
 }
 
-/** One pod where one belongs, none elsewhere. With surge a new one may stand beside an old one until it is available. */
+/**
+ * Ensures one pod on an eligible node and none on other nodes. With surge, a new pod runs alongside the old one until
+ * the new pod is available.
+ */
 function planNode(view: DaemonSetView, nodeState: NodeState, surges: boolean, steps: Steps): void {
   const { name, shouldRun, mayStay, pods, live } = nodeState;
   if (!mayStay) {
@@ -107,7 +112,7 @@ function planNode(view: DaemonSetView, nodeState: NodeState, surges: boolean, st
     return;
   }
   for (const pod of pods) if (isPodTerminal(pod) && !view.isLeaving(pod)) steps.replace.push({ pod, nodeName: name });
-  // Without surge the next one waits until the one before is gone.
+  // Without surge, the replacement is created only after the previous pod is gone.
   if (shouldRun && (surges ? live : pods).length === 0) steps.create.push(name);
   if (!surges) {
     steps.remove.push(...live.slice(1));
@@ -120,7 +125,7 @@ function planNode(view: DaemonSetView, nodeState: NodeState, surges: boolean, st
     steps.remove.push(old);
 }
 
-/** Nobody ever binds or removes a pod that was made for a node which is gone. */
+/** Unscheduled pods whose target node no longer exists. Nothing else would bind or delete them. */
 function madeForNoNode({ nodes, pods, isLeaving }: DaemonSetView): ObservedPod[] {
   const names = new Set(nodes.map(({ metadata }) => metadata.name));
   return pods.filter((pod) => !pod.spec.nodeName && !isLeaving(pod) && !names.has(targetNode(pod) ?? ""));
@@ -138,7 +143,10 @@ function isAvailable({ set, nowMs }: DaemonSetView, pod: ObservedPod): boolean {
   return untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, nowMs) === 0;
 }
 
-/** Old pods go, as many as may be unavailable; those that are unavailable anyway go at once. Their nodes get new ones when they are gone. */
+/**
+ * Deletes old pods up to `maxUnavailable`. Pods that are already unavailable are deleted immediately. A later reconcile
+ * creates the replacements.
+ */
 function updateInPlace(
   view: DaemonSetView,
   nodeStates: readonly NodeState[],
@@ -159,7 +167,10 @@ function updateInPlace(
   }
 }
 
-/** New pods come beside old ones, as many as the surge allows; beside one that is unavailable anyway at once. */
+/**
+ * Creates new pods alongside old ones, up to `maxSurge`. An old pod that is unavailable gets its replacement
+ * immediately.
+ */
 function updateWithSurge(view: DaemonSetView, nodeStates: readonly NodeState[], maxSurge: number, steps: Steps): void {
   const surging = nodeStates.filter(
     ({ live }) =>

@@ -33,7 +33,7 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
     owned: replicaSets,
     mayAdopt: () => true,
   });
-  // Recreate waits for the last old pod to be gone.
+  // The Recreate strategy waits until the last old pod is gone.
   pods.on({
     delete: (pod) => {
       const owner = controllerOf(pod);
@@ -111,7 +111,7 @@ export function runDeploymentController(context: ControlContext, signal: AbortSi
       if (isAlreadyExists(error)) {
         const existing = await client.get(replicaSetKind, { namespace, name });
         const ours = controllerOf(existing)?.uid === deployment.metadata.uid;
-        // The cache is behind: its event will call again.
+        // The cache is stale. The pending watch event triggers another reconcile.
         if (ours && sameTemplate(existing.spec.template ?? {}, template)) return;
         await writeStatus(deployment, {
           ...editable(deployment.status),

@@ -43,14 +43,14 @@ const ownAnnotations: ReadonlySet<string> = new Set([
 
 export interface DeploymentView {
   readonly deployment: Observed<Deployment>;
-  /** Managed by it and matching its selector. */
+  /** The ReplicaSets that the Deployment controls and that match its selector. */
   readonly replicaSets: readonly Observed<ReplicaSet>[];
-  /** Of these ReplicaSets. */
+  /** The pods of those ReplicaSets. */
   readonly pods: readonly ObservedPod[];
   readonly nowMs: number;
 }
 
-/** What to do, in this order; each step is safe when the ones before it failed. */
+/** The actions to take, in this order. Each step is safe even if the earlier ones failed. */
 export interface DeploymentPlan {
   readonly create?: ReplicaSet;
   readonly updates: readonly {
@@ -59,13 +59,13 @@ export interface DeploymentPlan {
     readonly to: number;
   }[];
   readonly remove: readonly Observed<ReplicaSet>[];
-  /** For the Deployment's own annotation. */
+  /** The new value of the Deployment's revision annotation. */
   readonly revision?: string;
   readonly status: DeploymentStatus;
   readonly requeueAfterMs?: number;
 }
 
-/** One step towards what the Deployment wants; called again when its effect is seen. */
+/** Plans one step towards the Deployment's desired state. It is called again when the step's effect is observed. */
 export function planDeployment({ deployment, replicaSets, pods, nowMs }: DeploymentView): DeploymentPlan {
   const drafts: Draft[] = replicaSets
     .map((observed) => ({ observed, replicas: observed.spec.replicas ?? 1 }))
@@ -130,7 +130,10 @@ function noteProgress(status: DeploymentStatus, reason: string, message: string,
   setCondition(status, { type: "Progressing", status: "True", reason, message }, nowMs);
 }
 
-/** A pause stops the clock of the progress deadline, and its end starts it again. */
+/**
+ * Updates the Progressing condition on pause and resume. The progress deadline does not run while paused, and restarts
+ * on resume.
+ */
 function judgePause(deployment: Observed<Deployment>, status: DeploymentStatus, nowMs: number): void {
   if (!hasProgressDeadline(deployment)) return;
   const present = getCondition(status, "Progressing");
@@ -148,7 +151,7 @@ function anyOldPodRuns(old: readonly Draft[], newDraft: Draft | undefined, pods:
   return pods.some((pod) => controllerOf(pod)?.uid !== newUid && !isPodTerminal(pod));
 }
 
-/** Revisions have 64 bits in Kubernetes, and a ReplicaSet that is adopted may bring any. */
+/** Revisions are 64-bit integers in Kubernetes, and an adopted ReplicaSet may have any value. */
 function revisionNumber({ observed }: Draft): bigint {
   const text = observed.metadata.annotations?.[revisionAnnotation] ?? "";
   return /^\d{1,19}$/.test(text) ? BigInt(text) : 0n;
@@ -160,7 +163,7 @@ function highestRevision(drafts: readonly Draft[]): bigint {
   return highest;
 }
 
-/** One more than the highest of the others; a ReplicaSet that is rolled back to gets a new number. */
+/** The new ReplicaSet's revision, which is higher than all others. A rollback therefore renumbers its target. */
 function revisionOf(newDraft: Draft, old: readonly Draft[]): string {
   const next = highestRevision(old) + 1n;
   const present = revisionNumber(newDraft);
@@ -181,7 +184,7 @@ function takenOver(deployment: Observed<Deployment>): Record<string, string> {
   );
 }
 
-/** The change of one ReplicaSet, if there is any: size, annotations, minReadySeconds. */
+/** The update of a ReplicaSet's replicas, annotations and minReadySeconds, if one is needed. */
 function updateOf(
   deployment: Observed<Deployment>,
   draft: Draft,
@@ -237,7 +240,9 @@ function newReplicaSet(deployment: Observed<Deployment>, replicas: number, old: 
   };
 }
 
-/** Old ReplicaSets that revisionHistoryLimit no longer covers, the lowest revisions first; never one with pods. */
+/**
+ * The old ReplicaSets that exceed revisionHistoryLimit, lowest revision first. Those that still have pods are skipped.
+ */
 function beyondHistory(deployment: Observed<Deployment>, old: readonly Draft[]): Observed<ReplicaSet>[] {
   const limit = deployment.spec.revisionHistoryLimit;
   const alive = old.filter(({ observed }) => observed.metadata.deletionTimestamp === undefined);

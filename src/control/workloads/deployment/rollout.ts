@@ -10,7 +10,7 @@ import type { Observed } from "../../../kinds/kind.ts";
 export const desiredReplicasAnnotation = "deployment.kubernetes.io/desired-replicas";
 export const maxReplicasAnnotation = "deployment.kubernetes.io/max-replicas";
 
-/** A ReplicaSet with the size that it is about to get. */
+/** A ReplicaSet and its planned replica count. */
 export interface Draft {
   readonly observed: Observed<ReplicaSet>;
   replicas: number;
@@ -26,7 +26,7 @@ export function isRollingUpdate(deployment: Observed<Deployment>): boolean {
   return deployment.spec.strategy?.type !== "Recreate";
 }
 
-/** Absolute or "25%" of `total`. */
+/** Resolves an absolute number, or a percentage of `total` such as "25%". */
 export function scaled(value: number | string | undefined, total: number, round: (x: number) => number): number {
   if (value === undefined) return round(total * 0.25);
   if (typeof value === "number") return value;
@@ -34,7 +34,7 @@ export function scaled(value: number | string | undefined, total: number, round:
   return Number.isNaN(percent) ? 0 : round((total * percent) / 100);
 }
 
-/** Pods above the wanted number, and pods that may be missing; not both 0, or nothing could ever move. */
+/** Resolves maxSurge and maxUnavailable. They are never both 0, because a rolling update could not progress. */
 export function fenceposts(deployment: Observed<Deployment>): {
   readonly maxSurge: number;
   readonly maxUnavailable: number;
@@ -50,8 +50,8 @@ export function fenceposts(deployment: Observed<Deployment>): {
 
 export const totalReplicas = (drafts: Drafts) => drafts.reduce((sum, draft) => sum + draft.replicas, 0);
 /**
- * Never more than the size that was asked for: a ReplicaSet that was told to shrink and has not done so yet will lose pods that
- * its status still counts. (Kubernetes counts them, and may so fall below its bound.)
+ * The available replicas, capped at the desired count, because a ReplicaSet that is scaling down will lose pods that
+ * its status still counts. Kubernetes does not cap them, and can therefore exceed maxUnavailable.
  */
 export const availableOf = (draft: Draft) => Math.min(draft.observed.status.availableReplicas ?? 0, draft.replicas);
 export const totalAvailable = (drafts: Drafts) => drafts.reduce((sum, draft) => sum + availableOf(draft), 0);
@@ -64,7 +64,7 @@ export function byCreation(a: Draft, b: Draft): number {
   return first.name < second.name ? -1 : 1;
 }
 
-/** How large the new ReplicaSet may be now, if it is `present` large and all together are `total`. */
+/** The size that the new ReplicaSet may have now, given its current size and the total size of all ReplicaSets. */
 export function newReplicaSetSize(deployment: Observed<Deployment>, present: number, total: number): number {
   const wanted = wantedReplicas(deployment);
   if (!isRollingUpdate(deployment)) return wanted;
@@ -73,7 +73,7 @@ export function newReplicaSetSize(deployment: Observed<Deployment>, present: num
   return present + Math.min(maxTotal - total, wanted - present);
 }
 
-/** True when the new ReplicaSet's size was changed. */
+/** Scales the new ReplicaSet towards the desired size. Returns true if its size changed. */
 export function growNew(deployment: Observed<Deployment>, newDraft: Draft, drafts: Drafts): boolean {
   const wanted = wantedReplicas(deployment);
   const before = newDraft.replicas;
@@ -82,8 +82,8 @@ export function growNew(deployment: Observed<Deployment>, newDraft: Draft, draft
 }
 
 /**
- * Shrinks old ReplicaSets: first what is not available anyway, then available pods as far as at least
- * (replicas - maxUnavailable) stay. True when something was changed.
+ * Scales down old ReplicaSets: first their unavailable replicas, then available ones as long as at least (replicas -
+ * maxUnavailable) remain. Returns true if a size changed.
  */
 export function shrinkOld(deployment: Observed<Deployment>, newDraft: Draft | undefined, old: Drafts): boolean {
   if (totalReplicas(old) === 0) return false;
@@ -116,7 +116,7 @@ export function shrinkOld(deployment: Observed<Deployment>, newDraft: Draft | un
   return cleaned + removed > 0;
 }
 
-/** Every size follows a change of the wanted number, in proportion; used when `kubectl scale` meets a running rollout. */
+/** Distributes a change of `spec.replicas` proportionally over the ReplicaSets, as when you scale during a rollout. */
 export function scaleInProportion(deployment: Observed<Deployment>, newDraft: Draft | undefined, old: Drafts): void {
   const wanted = wantedReplicas(deployment);
   const all = newDraft === undefined ? old : [...old, newDraft];
@@ -133,7 +133,7 @@ export function scaleInProportion(deployment: Observed<Deployment>, newDraft: Dr
   if (!isRollingUpdate(deployment)) return;
   const allowed = wanted > 0 ? wanted + fenceposts(deployment).maxSurge : 0;
   const toAdd = allowed - totalReplicas(active);
-  // The largest first; of equals the newer when growing, the older when shrinking.
+  // Largest first. Ties go to the newer ReplicaSet when scaling up, and to the older one when scaling down.
   const ordered = [...active].sort(
     (a, b) => b.replicas - a.replicas || (toAdd > 0 ? -byCreation(a, b) : byCreation(a, b)),
   );
@@ -163,7 +163,7 @@ function proportion(
   return toAdd > 0 ? Math.min(fraction, toAdd - added) : Math.max(fraction, toAdd - added);
 }
 
-/** The new ReplicaSet has reached the size it was last told, and all of it is available. */
+/** Whether the new ReplicaSet has the Deployment's desired size, and all of its pods are available. */
 function isSaturated(deployment: Observed<Deployment>, draft: Draft): boolean {
   const desired = Number(draft.observed.metadata.annotations?.[desiredReplicasAnnotation] ?? Number.NaN);
   const wanted = wantedReplicas(deployment);

@@ -12,7 +12,9 @@ export function hasProgressDeadline(deployment: Observed<Deployment>): boolean {
   return progressDeadlineSeconds !== undefined && progressDeadlineSeconds !== noDeadline;
 }
 
-/** What the sizes of the ReplicaSets say, with the conditions of before and Available brought up to date. */
+/**
+ * Computes the replica counts from the ReplicaSets and updates the Available condition. Other conditions are copied.
+ */
 export function countStatus(
   deployment: Observed<Deployment>,
   drafts: Drafts,
@@ -56,9 +58,9 @@ export function countStatus(
   return status;
 }
 
-/** Kubernetes leaves counts that are zero out of a status. */
+/** Drops the counts that are zero, because Kubernetes omits them from a status. */
 export function nonZero<Counts extends Readonly<Record<string, number>>>(counts: Counts): Partial<Counts> {
-  // Sound: some of the entries of `counts`.
+  // Sound: the result is a subset of the entries of `counts`.
   return Object.fromEntries(Object.entries(counts).filter(([, count]) => count !== 0)) as Partial<Counts>;
 }
 
@@ -69,12 +71,12 @@ export function getCondition(
   return status.conditions?.find((condition) => condition.type === type);
 }
 
-/** Nothing changes where status and reason are the same; the time of transition only where the status differs. */
+/** Does nothing if the status and reason are unchanged. `lastTransitionTime` changes only when the status does. */
 export function setCondition(
   status: DeploymentStatus,
   condition: { readonly type: string; readonly status: string; readonly reason: string; readonly message: string },
   nowMs: number,
-  /** Also where status and reason are the same: there was progress now. */
+  /** Updates the condition even if the status and reason are unchanged, to record progress. */
   refresh = false,
 ): void {
   const before = getCondition(status, condition.type);
@@ -89,7 +91,7 @@ export function removeCondition(status: DeploymentStatus, type: string): void {
   status.conditions = (status.conditions ?? []).filter((condition) => condition.type !== type);
 }
 
-/** Everything is new, there, and available. */
+/** Whether all replicas are updated and available, and no old ones remain. */
 export function isComplete(deployment: Observed<Deployment>, status: DeploymentStatus): boolean {
   const wanted = wantedReplicas(deployment);
   return (
@@ -111,7 +113,7 @@ function hasProgressed(before: Observed<Deployment>["status"], status: Deploymen
   );
 }
 
-/** When lack of progress since the last progress becomes a failure. Milliseconds since the epoch. */
+/** The time at which the progress deadline expires, in milliseconds since the epoch. */
 function deadlineMs(deployment: Observed<Deployment>, status: DeploymentStatus): number | undefined {
   const progressing = getCondition(status, "Progressing");
   if (!hasProgressDeadline(deployment) || progressing === undefined) return undefined;
@@ -155,7 +157,7 @@ export function updateProgress(
   }
 }
 
-/** When the deployment must be looked at again though nothing happens: its deadline. Milliseconds from now. */
+/** Milliseconds until the Deployment must be reconciled to check its progress deadline. */
 export function untilDeadlineMs(
   deployment: Observed<Deployment>,
   status: DeploymentStatus,

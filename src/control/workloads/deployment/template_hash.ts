@@ -19,14 +19,14 @@ export function templateHash(template: DeepReadonly<PodTemplateSpec>, collisionC
 }
 
 /**
- * Whether two templates mean the same, whatever their hash labels; absent and empty are the same, so that a manifest which gains or loses
- * `tty: false` restarts nothing, nor does a template that was stored with it.
+ * Whether two templates are equivalent, ignoring their hash labels. Absent fields equal zero values, so adding or
+ * removing `tty: false` in a manifest or a stored template does not restart pods.
  */
 export function sameTemplate(a: DeepReadonly<PodTemplateSpec>, b: DeepReadonly<PodTemplateSpec>): boolean {
   return textOf(a) === textOf(b);
 }
 
-/** Templates are read again and again and never change. */
+/** Caches the canonical text, because template objects are immutable and are compared often. */
 const texts = new WeakMap<object, string>();
 function textOf(template: DeepReadonly<PodTemplateSpec>): string {
   const known = texts.get(template);
@@ -43,7 +43,7 @@ function withoutHash(template: DeepReadonly<PodTemplateSpec>): DeepReadonly<PodT
   return { ...template, metadata: { ...template.metadata, labels } };
 }
 
-/** JSON with sorted keys; what is absent, null or an empty list or object within an object is left out. */
+/** JSON with sorted keys. Null values, empty lists and empty metadata are omitted. */
 function canonical(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonical).join(",")}]`;
   if (typeof value !== "object" || value === null) return stringifyJson(value) ?? "null";
@@ -54,7 +54,7 @@ function canonical(value: unknown): string {
     const inner = record[key];
     if (inner === undefined || inner === null) continue;
     const text = canonical(inner);
-    // An emptyDir: {} says something, though it is empty: only maps and lists that repeat nothing are dropped.
+    // Other empty objects are kept because they can be meaningful, such as `emptyDir: {}`.
     if (text === "[]" || (text === "{}" && (key === "labels" || key === "annotations" || key === "metadata"))) continue;
     parts.push(`${JSON.stringify(key)}:${text}`);
   }

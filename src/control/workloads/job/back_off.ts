@@ -15,8 +15,8 @@ export interface PodFailure {
 }
 
 /**
- * The last failures since the last success. `before`: what this returned last time, since pods that failed may be gone. What
- * a new leader does not remember it reads from the pods that are left.
+ * The most recent failures since the last success. `before` is the previous result, which is needed because failed pods
+ * may have been deleted. A new leader starts from the pods that still exist.
  */
 export function failuresInARow(
   job: Observed<Job>,
@@ -28,7 +28,7 @@ export function failuresInARow(
   const failures = new Map(before.map((failure) => [failure.uid, failure]));
   for (const pod of pods) {
     const { uid, deletionTimestamp } = pod.metadata;
-    // One that the Job itself did away with, when it was suspended or made smaller, is no longer tracked.
+    // A pod that the Job deleted itself, on suspension or scale-down, has no tracking finalizer and is not a failure.
     const ownDoing = deletionTimestamp !== undefined && !isTracked(pod);
     if (!failures.has(uid) && hasFailed(job, pod) && !ownDoing) failures.set(uid, { uid, atMs: finishedAtMs(pod) });
   }
@@ -38,7 +38,10 @@ export function failuresInARow(
     .slice(-mattering);
 }
 
-/** How long to wait after so many failures in a row, the last of them at `lastMs`: 10 s, 20 s, 40 s ... up to ten minutes. */
+/**
+ * The remaining back-off after consecutive failures, the last of them at `lastMs`. The delay is 10 s, 20 s, 40 s ... up
+ * to ten minutes.
+ */
 export function untilRetryMs(failures: number, lastMs: number, nowMs: number): number {
   if (failures === 0) return 0;
   return Math.max(0, lastMs + backoffDelayMs(Math.min(failures - 1, mattering), firstPauseMs, longestPauseMs) - nowMs);

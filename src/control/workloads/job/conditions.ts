@@ -14,12 +14,12 @@ export function trueCondition(job: Observed<Job>, type: string): DeepReadonly<Jo
   return job.status.conditions?.find((condition) => condition.type === type && condition.status === "True");
 }
 
-/** Complete or Failed: nothing will change any more. */
+/** Whether the Job has the terminal condition Complete or Failed. */
 export function isFinished(job: Observed<Job>): boolean {
   return trueCondition(job, "Complete") !== undefined || trueCondition(job, "Failed") !== undefined;
 }
 
-/** The verdict that the status has already. */
+/** The outcome that is already recorded in the status, if any. */
 export function recordedVerdict(job: Observed<Job>): Verdict | undefined {
   for (const [type, succeeded] of [["SuccessCriteriaMet", true] as const, ["FailureTarget", false] as const]) {
     const condition = trueCondition(job, type);

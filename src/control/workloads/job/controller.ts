@@ -24,7 +24,7 @@ import { track, untrack } from "./tracking.ts";
 /** Pod changes within this many milliseconds are reconciled together. */
 const batchMs = 50;
 
-/** Runs pods until enough of them have succeeded. plan.ts decides what to do, record.ts keeps count. */
+/** Runs pods until enough of them have succeeded. plan.ts decides what to do, and record.ts computes the status. */
 export function runJobController(context: ControlContext, signal: AbortSignal): Promise<void> {
   const { client, informers, clock } = context;
   const jobs = informers.of(jobKind);
@@ -34,7 +34,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   const queue = new WorkQueue(clock);
   const pending = new Expectations(pods);
   const control = new PodControl(context, events, pending);
-  /** Pods that are tracked no longer, though the cache still says so. */
+  /** The UIDs of pods whose tracking finalizer was removed, although the cache still shows it. */
   const untracked = new Set<string>();
   const failures = new Map<string, readonly PodFailure[]>();
 
@@ -64,7 +64,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
     const isSettled = await control.isSettled(key);
     const claims = claim(cached, cached.spec.selector, podsFor(cached));
     if (await enforceClaims(client, jobKind, cached, podKind, claims, trackingFinalizer)) return;
-    // The status must be newer than the pods: an index whose pod is counted and gone would be run again by an older one.
+    // Read the Job after the pods. With an older status, an index whose pod was counted and deleted would run again.
     const job = await client.get(jobKind, { namespace, name });
     if (job.metadata.uid !== cached.metadata.uid || isFinished(job) || !isOurs(job)) return;
     const before = claims.owned.map(asItIs);
@@ -90,7 +90,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
     return { requeueAfterMs: plan.requeueAfterMs };
   };
 
-  /** A pod out of the cache, with what was done to it since. */
+  /** Applies this controller's pending deletions and finalizer removals to a cached pod. */
   const asItIs = (pod: ObservedPod): ObservedPod => {
     const { uid, deletionTimestamp, finalizers = [] } = pod.metadata;
     const isDeleted = deletionTimestamp === undefined && pending.isBeingDeleted(uid);
@@ -133,7 +133,7 @@ export function runJobController(context: ControlContext, signal: AbortSignal): 
   return runController({ ...context, name: "job-controller", queue, synced, workers: 5, reconcile }, signal);
 }
 
-/** Whether no controller of somebody else looks after the Job. */
+/** Whether this controller manages the Job, according to `spec.managedBy`. */
 export function isOurs({ spec }: Observed<Job>): boolean {
   return spec.managedBy === undefined || spec.managedBy === "kubernetes.io/job-controller";
 }

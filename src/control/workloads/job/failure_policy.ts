@@ -3,14 +3,14 @@ import type { DeepReadonly } from "../../../kinds/schema.ts";
 import type { ObservedPod } from "../../pod_state.ts";
 
 export interface FailureVerdict {
-  /** Whether it counts towards the limits of the Job and of its index. */
+  /** Whether the failure counts towards `backoffLimit` and `backoffLimitPerIndex`. */
   readonly counts: boolean;
   readonly failsIndex: boolean;
-  /** Why the whole Job has failed with it. */
+  /** If set, the failure fails the whole Job with this message. */
   readonly failsJob?: string;
 }
 
-/** What the first rule that fits says of a failed pod. */
+/** Applies the first rule that matches the failed pod. */
 export function matchFailurePolicy(
   policy: DeepReadonly<PodFailurePolicy> | undefined,
   pod: ObservedPod,

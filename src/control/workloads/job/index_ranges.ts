@@ -1,7 +1,7 @@
 /** Job indexes in the format of the status, "1,3-5,7": sorted ranges that neither overlap nor touch. */
 export type IndexRanges = readonly (readonly [first: number, last: number])[];
 
-/** What is no range is left out, and so is what lies beyond the completions. */
+/** Parses the status format. Malformed parts and indexes of `completions` or higher are ignored. */
 export function readIndexes(text: string | undefined, completions: number): IndexRanges {
   const ranges: [number, number][] = [];
   for (const part of (text ?? "").split(",")) {
@@ -12,7 +12,7 @@ export function readIndexes(text: string | undefined, completions: number): Inde
   return joined(ranges);
 }
 
-/** Two neighbours stand by themselves, as in "3,4"; from three on they are a range. */
+/** Two consecutive indexes are written as "3,4". Three or more are written as a range. */
 export function writeIndexes(ranges: IndexRanges): string {
   return ranges
     .map(([first, last]) => (first === last ? String(first) : `${first}${last === first + 1 ? "," : "-"}${last}`))

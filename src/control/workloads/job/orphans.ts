@@ -49,7 +49,7 @@ export function runJobOrphans(context: ControlContext, signal: AbortSignal): Pro
     const pod = pods.byKey(key);
     if (pod === undefined || !isTracked(pod) || !mayBeOrphan(pod)) return;
     const owner = controllerOf(pod);
-    // The cache of Jobs may be older than the pod.
+    // Read the Job from the API, because the Job cache may be older than the pod.
     const job = owner && (await existing(pod.metadata.namespace, owner.name));
     if (job !== undefined && job.metadata.uid === owner?.uid && !(isOurs(job) && isFinished(job))) return;
     await untrack(client, pod);

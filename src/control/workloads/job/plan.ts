@@ -21,27 +21,29 @@ import { jobVerdict, untilDeadlineMs } from "./verdict.ts";
 export interface JobView {
   /** Read after the pods, so its counts include every pod whose finalizer has been removed. */
   readonly job: Observed<Job>;
-  /** Managed by it, with all that was done to them. */
+  /** The pods that the Job controls, with the controller's pending writes applied. */
   readonly pods: readonly ObservedPod[];
-  /** Whether these are all, those that were just created among them. */
+  /** Whether `pods` is complete, including recently created pods. */
   readonly isSettled: boolean;
   /** What failuresInARow returned last time. */
   readonly failures: readonly PodFailure[];
   readonly nowMs: number;
 }
 
-/** What to do now; afterwards record.ts says what it comes to. */
+/** The actions to take now. record.ts computes the resulting status. */
 export interface JobPlan {
-  /** Reached just now. Pods are ended once the status has it: who takes over in between must not take them for failures. */
+  /**
+   * A newly decided outcome. Pods are deleted only after it is stored in the status, so that a new leader does not
+   * count them as failures.
+   */
   readonly verdict?: Verdict;
   readonly create: readonly Pod[];
-  /** To be deleted because the Job has its verdict. */
+  /** Pods to delete because the Job's outcome is decided. */
   readonly end: readonly ObservedPod[];
-  /** To be deleted without counting, because the Job is suspended, or became smaller: they are no longer tracked then. */
+  /** Pods to untrack and delete without counting them, because the Job was suspended or scaled down. */
   readonly dismiss: readonly ObservedPod[];
-  /** They run, and nothing keeps count of them: a dismissal that was not carried out. */
+  /** Active pods that need the tracking finalizer again, because they were untracked but then not deleted. */
   readonly track: readonly ObservedPod[];
-  /** Milliseconds. */
   readonly requeueAfterMs?: number;
 }
 
@@ -92,14 +94,14 @@ export function isTerminating(pod: ObservedPod): boolean {
   return pod.metadata.deletionTimestamp !== undefined && !isPodTerminal(pod);
 }
 
-/** How many may run at once. Without a number of completions nobody is started after the first success. */
+/** How many pods should be active. If `completions` is not set, no pod is started after the first success. */
 function wantedPods({ spec }: Observed<Job>, { succeeded, active }: JobTally): number {
   const parallelism = spec.parallelism ?? 1;
   if (spec.completions === undefined) return succeeded > 0 ? active.length : parallelism;
   return Math.min(parallelism, spec.completions - succeeded);
 }
 
-/** Who has to go: first those without an index of their own, then those that are worth least. */
+/** The pods to delete: first those with an invalid or duplicate index, then the excess in deletion order. */
 function surplus(job: Observed<Job>, active: readonly ObservedPod[], wanted: number): readonly ObservedPod[] {
   const ranked = [...active].sort((a, b) => deletionOrder(a, b, new Map()));
   const misplaced = new Set<ObservedPod>();

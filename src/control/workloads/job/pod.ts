@@ -12,7 +12,7 @@ export const trackingFinalizer = "batch.kubernetes.io/job-tracking";
 const indexKey = "batch.kubernetes.io/job-completion-index";
 const failuresKey = "batch.kubernetes.io/job-index-failure-count";
 const ignoredFailuresKey = "batch.kubernetes.io/job-index-ignored-failure-count";
-/** The API server adds five letters to what a name is generated from. */
+/** A generated name has at most 63 characters, including a random suffix of five. */
 const longestPrefix = 63 - 5;
 
 export function isIndexed({ spec }: Observed<Job>): boolean {
@@ -23,24 +23,27 @@ export function isTracked({ metadata }: ObservedPod): boolean {
   return metadata.finalizers?.includes(trackingFinalizer) === true;
 }
 
-/** undefined: none that the Job could have. */
+/** The pod's completion index, or undefined if it is missing or out of range. */
 export function completionIndex({ spec }: Observed<Job>, { metadata }: ObservedPod): number | undefined {
   const text = metadata.annotations?.[indexKey] ?? "";
   return /^\d{1,10}$/.test(text) && Number(text) < (spec.completions ?? 0) ? Number(text) : undefined;
 }
 
-/** Whether a pod that is on its way out is replaced only when it has ended. */
+/** Whether a terminating pod is replaced only after it has fully terminated. */
 export function replacesOnlyFailed({ spec }: Observed<Job>): boolean {
   return spec.podReplacementPolicy === "Failed" || spec.podFailurePolicy !== undefined;
 }
 
-/** A pod that is being deleted has failed too, since some never get to say so; unless the Job waits for it. */
+/**
+ * A terminating pod also counts as failed, because some never reach the Failed phase. This does not apply if the Job
+ * waits for pods to terminate.
+ */
 export function hasFailed(job: Observed<Job>, { metadata, status }: ObservedPod): boolean {
   if (status.phase === "Failed") return true;
   return metadata.deletionTimestamp !== undefined && status.phase !== "Succeeded" && !replacesOnlyFailed(job);
 }
 
-/** When it ended, as far as anything tells. Milliseconds. */
+/** The best estimate of when the pod finished, in milliseconds since the epoch. */
 export function finishedAtMs(pod: ObservedPod): number {
   const { metadata, status } = pod;
   const ends = (status.containerStatuses ?? []).map(({ state }) => timeMs(state?.terminated?.finishedAt));
@@ -63,7 +66,10 @@ export function earlierFailures(pod: ObservedPod): { readonly counted: number; r
   return { counted: count(failuresKey), ignored: count(ignoredFailuresKey) };
 }
 
-/** `index`: of an indexed Job. `replaced`: the failed pod whose place it takes, where each index has its own limit. */
+/**
+ * Builds a Job's pod. `index` is set for an Indexed Job. With `backoffLimitPerIndex`, `replaced` is the failed pod that
+ * the new pod replaces.
+ */
 export function jobPod(job: Observed<Job>, index?: number, replaced?: ObservedPod): Pod {
   const pod = podFromTemplate(job, job.spec.template);
   const metadata = { ...pod.metadata, finalizers: withTracking(pod.metadata?.finalizers) };

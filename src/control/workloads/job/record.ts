@@ -16,22 +16,22 @@ const notedAtOnce = 500;
 
 export interface JobOutcome {
   readonly job: Observed<Job>;
-  /** As they are after the plan was carried out. */
+  /** The pods after the plan was executed. */
   readonly pods: readonly ObservedPod[];
-  /** How many were created besides. */
+  /** The number of pods that were just created. They are not in `pods`. */
   readonly created: number;
-  /** Reached just now. */
+  /** A newly decided outcome. */
   readonly verdict?: Verdict | undefined;
-  /** Whether these are all pods but those that were created just now. */
+  /** Whether `pods` is complete, apart from the pods that were just created. */
   readonly isSettled: boolean;
   readonly nowMs: number;
 }
 
 export interface JobRecord {
   readonly status: JobStatus;
-  /** Their finalizer may go, once the status is stored. */
+  /** Pods whose finalizer may be removed after the status is stored. */
   readonly release: readonly ObservedPod[];
-  /** To be told once the status is stored. */
+  /** Events to report after the status is stored. */
   readonly events: readonly {
     readonly type: "Normal" | "Warning";
     readonly reason: string;
@@ -40,11 +40,12 @@ export interface JobRecord {
 }
 
 /**
- * Each pod counts exactly once, whatever happens between two steps:
- * 1. A pod that ended is noted in the status: by its index where it succeeded for one, else by its uid.
- * 2. Only then its finalizer is taken off; until then nothing can make it vanish.
- * 3. A noted pod without the finalizer moves from the list of uids into the count.
- * The Job ends when nobody is noted and nobody runs any more.
+ * Computes the next status. Each pod is counted exactly once, even if the controller crashes between these steps:
+ * 1. A terminated pod is recorded in the status: by index if it completed one, otherwise by UID.
+ * 2. Only then is its finalizer removed. Until that point, the pod cannot disappear.
+ * 3. Once the finalizer is gone, the UID moves from `uncountedTerminatedPods` into the count.
+ *
+ * The Job finishes when no pod is uncounted, active or terminating.
  */
 export function recordJob({ job, pods, created, verdict, isSettled, nowMs }: JobOutcome): JobRecord {
   const { spec, status: before, metadata } = job;
@@ -76,7 +77,7 @@ export function recordJob({ job, pods, created, verdict, isSettled, nowMs }: Job
     if (isIndexed(job) && index === undefined) continue;
     if (phase === "Succeeded") {
       if (!isIndexed(job)) uncounted.succeeded.push(uid);
-      // Those that a Job ends count as failures, unless it has succeeded without them.
+      // Pods that the Job deletes after its outcome is decided count as failures, unless the Job has succeeded.
     } else if (standing?.succeeded === true ? phase === "Failed" : isOver) {
       if (matchFailurePolicy(spec.podFailurePolicy, pod).counts) uncounted.failed.push(uid);
     }
@@ -104,7 +105,7 @@ export function recordJob({ job, pods, created, verdict, isSettled, nowMs }: Job
       : { reason: "JobResumed", message: "Job resumed" };
     if (setCondition(conditions, "Suspended", suspended ? "True" : "False", change, nowMs)) {
       events.push({ type: "Normal", reason: suspended ? "Suspended" : "Resumed", message: change.message });
-      // Its deadline counts the time that it may work.
+      // Reset the start time, because `activeDeadlineSeconds` does not include the time spent suspended.
       if (!suspended) startTime = rfc3339(nowMs);
     }
   }
@@ -139,7 +140,7 @@ function farewell({ succeeded, reason, message }: Verdict, tooMany: boolean): Jo
   ];
 }
 
-/** Whether it changed anything. What was never true is not noted as false. */
+/** Returns whether the conditions changed. A condition that does not exist yet is not added as False. */
 function setCondition(
   conditions: JobCondition[],
   type: string,

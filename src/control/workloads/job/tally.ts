@@ -10,15 +10,15 @@ import { completionIndex, earlierFailures, finishedAtMs, hasFailed, isIndexed, i
 export interface JobTally {
   readonly active: readonly ObservedPod[];
   readonly succeeded: number;
-  /** Without those that the failure policy ignores. */
+  /** Excludes failures that the pod failure policy ignores. */
   readonly failed: number;
-  /** Of an indexed Job; else empty. */
+  /** Empty unless the Job is Indexed. */
   readonly completedIndexes: IndexRanges;
-  /** Where each index has its own limit. */
+  /** Undefined unless `backoffLimitPerIndex` is set. */
   readonly failedIndexes: IndexRanges | undefined;
   /**
-   * The last failed pod of each index that still has to succeed and has no new pod yet. It stays tracked until then: the new
-   * one takes over from it how often the index has failed.
+   * The last failed pod of each index that must be retried and has no replacement yet. The pod keeps its finalizer
+   * until it is replaced, because the replacement inherits its failure count.
    */
   readonly toReplace: ReadonlyMap<number, ObservedPod>;
 }
@@ -53,7 +53,8 @@ export function tallyJob(job: Observed<Job>, pods: readonly ObservedPod[]): JobT
           readIndexes(status.failedIndexes, completions),
           newlyFailed
             .filter((pod) => {
-              // A Job that has its verdict ends the others itself.
+              // Once the outcome is decided, the Job deletes the remaining pods itself. That does not fail their
+              // indexes.
               if (isDecided && pod.metadata.deletionTimestamp !== undefined) return false;
               const { counts, failsIndex } = matchFailurePolicy(spec.podFailurePolicy, pod);
               return failsIndex || (counts && earlierFailures(pod).counted >= limit);

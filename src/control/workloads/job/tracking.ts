@@ -8,7 +8,7 @@ export async function track(client: Client, pod: ObservedPod): Promise<void> {
   await setFinalizers(client, pod, withTracking(pod.metadata.finalizers));
 }
 
-/** The Job has counted the pod, or need not; 409 when it has changed meanwhile. */
+/** Removes the tracking finalizer. Rejects with 409 if the pod has changed. */
 export async function untrack(client: Client, pod: ObservedPod): Promise<void> {
   await setFinalizers(
     client,

@@ -21,7 +21,7 @@ export function runTtlAfterFinished(context: ControlContext, signal: AbortSignal
     const cached = jobs.byKey(key);
     const waitMs = cached && untilExpiredMs(cached, clock.now());
     if (waitMs === undefined || waitMs > 0) return { requeueAfterMs: waitMs };
-    // Somebody may have given it more time just now.
+    // Read the Job from the API, because its TTL may just have been extended.
     const job = await client.get(jobKind, splitKey(key));
     const leftMs = untilExpiredMs(job, clock.now());
     if (leftMs === undefined || leftMs > 0) return { requeueAfterMs: leftMs };
@@ -35,7 +35,7 @@ export function runTtlAfterFinished(context: ControlContext, signal: AbortSignal
   return runController({ ...context, name: "ttl-after-finished", queue, synced: [jobs.synced], reconcile }, signal);
 }
 
-/** Milliseconds; undefined: it stays, runs still, or is being deleted already. */
+/** Milliseconds until the TTL expires. Undefined if the Job has no TTL, has not finished, or is being deleted. */
 export function untilExpiredMs(job: Observed<Job>, nowMs: number): number | undefined {
   const { ttlSecondsAfterFinished } = job.spec;
   const end = trueCondition(job, "Complete") ?? trueCondition(job, "Failed");

@@ -38,7 +38,7 @@ export function jobVerdict(
 
   const rule = matchingSuccessRule(job, tally);
   if (rule >= 0) return { succeeded: true, reason: "SuccessPolicy", message: `Matched rules at index ${rule}` };
-  // Without a number of completions one success tells that the work is done, and the others are left to finish theirs.
+  // If `completions` is not set, one success means that the work is done, but the other pods are allowed to finish.
   const isDone =
     spec.completions === undefined
       ? tally.succeeded > 0 && tally.active.length === 0
@@ -48,7 +48,10 @@ export function jobVerdict(
     : undefined;
 }
 
-/** undefined: it has none, or the clock stands still. Negative: it is over. Milliseconds. */
+/**
+ * Milliseconds until `activeDeadlineSeconds` expires; negative if it has expired. Undefined if the Job has no deadline
+ * or is suspended.
+ */
 export function untilDeadlineMs({ spec, status }: Observed<Job>, nowMs: number): number | undefined {
   if (spec.activeDeadlineSeconds === undefined || spec.suspend === true) return undefined;
   return (timeMs(status.startTime) ?? nowMs) + Number(spec.activeDeadlineSeconds) * 1000 - nowMs;
@@ -68,7 +71,7 @@ function restartsTooOften(job: Observed<Job>, pods: readonly ObservedPod[]): boo
   return restarts > 0 && restarts >= backoffLimit(job);
 }
 
-/** -1: none. */
+/** The index of the first success policy rule that is met, or -1. */
 function matchingSuccessRule({ spec }: Observed<Job>, { completedIndexes, succeeded }: JobTally): number {
   if (succeeded === 0) return -1;
   return (spec.successPolicy?.rules ?? []).findIndex(({ succeededIndexes, succeededCount }) => {

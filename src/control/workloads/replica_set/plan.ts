@@ -19,9 +19,9 @@ export const burstReplicas = 500;
 
 export interface ReplicaSetView {
   readonly replicaSet: Observed<ReplicaSet>;
-  /** Managed by it; without those whose deletion was asked for already. */
+  /** The pods that the ReplicaSet controls, except those with a pending delete request. */
   readonly pods: readonly ObservedPod[];
-  /** Pods on each node that belong to the same owner (a Deployment's other ReplicaSets too). */
+  /** The number of pods per node, including those of the owning Deployment's other ReplicaSets. */
   relatedOnNode(): ReadonlyMap<string, number>;
   /** The slot of each pod that has image volumes, by the pod's UID. Slots sort by their age. */
   slots?(): ReadonlyMap<string, string>;
@@ -32,7 +32,7 @@ export interface ReplicaSetPlan {
   readonly remove: readonly ObservedPod[];
 }
 
-/** A Compose service that has completed keeps its place, so that it runs only once. It counts as available. */
+/** The completed pod of a Compose service still counts as an available replica, so that it runs only once. */
 const isDone = (pod: ObservedPod) => pod.metadata.deletionTimestamp === undefined && hasCompleted(pod);
 const isReplica = (pod: ObservedPod) => isPodActive(pod) || isDone(pod);
 
@@ -57,7 +57,7 @@ export function planReplicaSet(view: ReplicaSetView): ReplicaSetPlan {
 
 const phaseRank: Readonly<Record<string, number>> = { Pending: 0, Unknown: 1, Running: 2 };
 
-/** Negative when `a` should go before `b`: what is worth least goes first. The criteria and their order are Kubernetes'. */
+/** Negative if `a` should be deleted before `b`. The criteria and their order match Kubernetes. */
 export function deletionOrder(a: ObservedPod, b: ObservedPod, relatedOnNode: ReadonlyMap<string, number>): number {
   const by = (value: (pod: ObservedPod) => number) => value(a) - value(b);
   const crowd = (pod: ObservedPod) => relatedOnNode.get(pod.spec.nodeName ?? "") ?? 0;
@@ -81,7 +81,7 @@ function deletionCost(pod: ObservedPod): number {
 
 const readySinceMs = (pod: ObservedPod) => timeMs(podCondition(pod, "Ready")?.lastTransitionTime) ?? 0;
 
-/** Of the container that restarted most. */
+/** The highest restart count among the pod's containers. */
 const restarts = (pod: ObservedPod) =>
   Math.max(0, ...(pod.status.containerStatuses ?? []).map(({ restartCount }) => restartCount));
 
@@ -90,7 +90,7 @@ export interface Failure {
   readonly message: string;
 }
 
-/** What the pods say. `failure`: what kept the last attempt from working. */
+/** Computes the status from the pods. `failure` is the error of the last attempt to create or delete pods. */
 export function replicaSetStatus(
   replicaSet: Observed<ReplicaSet>,
   pods: readonly ObservedPod[],
@@ -103,8 +103,8 @@ export function replicaSetStatus(
   const others = editable(replicaSet.status.conditions ?? []).filter(({ type }) => type !== "ReplicaFailure");
   const before = replicaSet.status.conditions?.find(({ type }) => type === "ReplicaFailure");
   const conditions = [...others];
-  // The first message stays: it names the pod that could not be made, which has another name each time, and a status that is
-  // always new would have us try again without a pause.
+  // Keep the first message. Each attempt's message names a different pod, and a status that changed every time would
+  // trigger immediate retries.
   if (failure !== undefined)
     conditions.push(
       before?.reason === failure.reason
@@ -126,7 +126,7 @@ export function replicaSetStatus(
   };
 }
 
-/** When the next ready pod becomes available. Milliseconds from now. */
+/** Milliseconds until the next ready pod becomes available. */
 export function untilNextAvailableMs(
   replicaSet: Observed<ReplicaSet>,
   pods: readonly ObservedPod[],

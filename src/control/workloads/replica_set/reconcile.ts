@@ -22,16 +22,16 @@ import { rejectionDelayMs } from "./rejections.ts";
 /** A kind that maintains a number of identical pods. */
 export interface ReplicaKind<T extends KubeObject> {
   readonly kind: Kind<T>;
-  /** Who reports events. */
+  /** The component name used in events. */
   readonly component: string;
-  /** The object as a ReplicaSet; its apiVersion, kind and metadata stay its own. */
+  /** Presents the object as a ReplicaSet, without changing its apiVersion, kind and metadata. */
   view(object: Observed<T>): Observed<ReplicaSet>;
-  /** What the kind has of a ReplicaSet's status. */
+  /** Drops the ReplicaSet status fields that this kind does not have. */
   status(status: ReplicaSetStatus): ReplicaSetStatus;
   withStatus(object: Observed<T>, status: ReplicaSetStatus): T;
 }
 
-/** Keeps as many pods as each object of the kind wants. The decisions are in plan.ts. */
+/** Maintains the desired number of pods for each object of the kind. The decisions are in plan.ts. */
 export function reconcileReplicas<T extends KubeObject>(
   of: ReplicaKind<T>,
   context: ControlContext,
@@ -97,7 +97,7 @@ export function reconcileReplicas<T extends KubeObject>(
     const status = of.status(replicaSetStatus(replicaSet, claims.owned, failure, clock.now()));
     if (!same(status, replicaSet.status)) await client.updateStatus(of.kind, of.withStatus(object, status));
     if (cause !== undefined) throw cause;
-    // The cache is behind the pods that were just created: their events call again, or else the clock.
+    // The cache does not show the new pods yet. Their watch events trigger another reconcile, and this is a fallback.
     if (!settled) return { requeueAfterMs: 1000 };
     const availableMs = untilNextAvailableMs(replicaSet, claims.owned, clock.now());
     return { requeueAfterMs: delayMs > 0 ? Math.min(delayMs, availableMs ?? delayMs) : availableMs };
@@ -120,7 +120,7 @@ export function reconcileReplicas<T extends KubeObject>(
   return runController({ ...context, name: of.component, queue, synced, workers: 5, reconcile }, signal);
 }
 
-/** The failure that stands in the status, kept while nothing new was tried. */
+/** The failure recorded in the status. It is preserved until the next attempt. */
 function failureOf(replicaSet: Observed<ReplicaSet>): Failure | undefined {
   const before = replicaSet.status.conditions?.find(({ type }) => type === "ReplicaFailure");
   if (before === undefined) return undefined;

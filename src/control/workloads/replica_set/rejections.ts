@@ -7,7 +7,10 @@ import type { ObservedPod } from "../../pod_state.ts";
 const [firstDelayMs, maxDelayMs] = [2000, 5 * 60_000];
 const windowMs = 60 * 60_000;
 
-/** The pod of a Compose service also fails by itself if none of its containers is to be restarted. */
+/**
+ * The pod of a Compose service also counts if it failed without a reason, which happens if none of its containers
+ * restarts.
+ */
 function isRejected(pod: ObservedPod): boolean {
   const { phase, reason, message = "" } = pod.status;
   if (phase !== "Failed") return false;

@@ -43,8 +43,9 @@ const isPod = (owner: DeepReadonly<OwnerReference>, podName: string) =>
   owner.kind === "Pod" && owner.apiVersion === "v1" && owner.name === podName;
 
 /**
- * The owners that the retention policy gives a claim: with them it is deleted. `isCondemned`: its pod goes for good. undefined: it
- * has them already, or somebody else manages it.
+ * The owner references that the retention policy requires on a claim, so that it is garbage-collected with its owner.
+ * `isCondemned` means that the pod is being removed by a scale-down. Returns undefined if the references are correct,
+ * or if another controller owns the claim.
  */
 export function claimOwners(
   set: ObservedSet,
@@ -61,7 +62,9 @@ export function claimOwners(
   return same(wanted, before) ? undefined : wanted;
 }
 
-/** The claim belongs to an earlier pod of this name, and is about to be deleted after it: a new pod waits for that. */
+/**
+ * Whether the claim is owned by an earlier pod of this name and is about to be garbage-collected. A new pod must wait.
+ */
 export function isLeftOver(claim: Observed<PersistentVolumeClaim>, podName: string): boolean {
   return claim.metadata.ownerReferences?.some((owner) => isPod(owner, podName)) ?? false;
 }

@@ -59,7 +59,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     const tookPods = await enforceClaims(client, statefulSetKind, set, podKind, members);
     const tookHistory = await enforceClaims(client, statefulSetKind, set, controllerRevisionKind, history);
     if (tookPods || tookHistory) return;
-    // A pod that was just made and is not in the cache yet would be taken for missing; one that is leaving, for well.
+    // Wait until the cache shows the newly created pods, which would otherwise be mistaken for missing ones.
     if (!pending.isSettled(key)) return { requeueAfterMs: 1000 };
     const { template } = set.spec;
     const { revision: update, collisionCount } = await applyRevisionStep(
@@ -87,7 +87,10 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     return { requeueAfterMs: waits ? 1000 : plan.requeueAfterMs };
   };
 
-  /** The status is written whatever became of the rest. True: something has to go before a pod can be made. */
+  /**
+   * Executes the plan, and writes the status even if a step fails. Returns true if a pod is waiting for an old claim to
+   * be deleted.
+   */
   const carryOut = async (key: string, set: ObservedSet, plan: StatefulSetPlan): Promise<boolean> => {
     let waits = false;
     try {
@@ -117,7 +120,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
     else events.report(set, "Warning", `Failed${word}`, `${about} failed error: ${describeError(error)}`);
   };
 
-  /** False: what is left of an earlier pod of this number is still to go. */
+  /** Returns false if a claim of an earlier pod with this ordinal must be deleted first. */
   const createPod = async (key: string, set: ObservedSet, ordinal: number, revision: Revision): Promise<boolean> => {
     const wanted = statefulSetPod(set, ordinal, revision);
     const name = wanted.metadata?.name ?? "";
@@ -128,7 +131,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
       await createClaims(set, ordinal, name);
       pending.created(key, await client.create(podKind, wanted));
     } catch (error) {
-      // The cache is behind: the pod's event calls again.
+      // The cache is stale, so this is not reported as a failure. The pod's watch event triggers another reconcile.
       if (isAlreadyExists(error)) throw error;
       say(set, "create", name, error);
       throw error;
@@ -193,7 +196,7 @@ export function runStatefulSetController(context: ControlContext, signal: AbortS
   return runController({ ...context, name: "statefulset-controller", queue, synced, workers: 5, reconcile }, signal);
 }
 
-/** Waits for all of it, then throws the first error. */
+/** Waits for all promises, then throws the first error. */
 async function allSettled(work: readonly Promise<unknown>[]): Promise<void> {
   const failed = (await Promise.allSettled(work)).find((result) => result.status === "rejected");
   if (failed !== undefined) throw failed.reason;

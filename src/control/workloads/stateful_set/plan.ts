@@ -14,21 +14,21 @@ import { missingIdentity, ordinalOf } from "./pod.ts";
 
 export interface StatefulSetView {
   readonly set: ObservedSet;
-  /** Its members. */
+  /** The pods that the StatefulSet controls. */
   readonly pods: readonly ObservedPod[];
-  /** Pods below the partition have this one. */
+  /** The revision of the pods below the partition. */
   readonly current: Revision;
-  /** Of the present template. */
+  /** The revision of the latest template. */
   readonly update: Revision;
   readonly collisionCount: number;
-  /** Deletion was asked for, though the cache may not show it yet. */
+  /** Whether the pod's deletion was requested, even if the cache does not show it yet. */
   isLeaving(pod: ObservedPod): boolean;
   readonly nowMs: number;
 }
 
-/** What to do, in this order. */
+/** The actions to take, in this order. */
 export interface StatefulSetPlan {
-  /** Pods whose claims are looked after: missing ones are made, owners follow the retention policy. */
+  /** Pods whose claims must be reconciled: missing claims are created, and owners are set from the retention policy. */
   readonly claims: readonly { readonly pod: ObservedPod; readonly condemned: boolean }[];
   readonly relabel: readonly { readonly pod: ObservedPod; readonly labels: Record<string, string> }[];
   readonly create: readonly { readonly ordinal: number; readonly revision: Revision }[];
@@ -70,7 +70,7 @@ interface Replica {
   readonly pod: ObservedPod | undefined;
 }
 
-/** The numbers that there shall be, each with its pod; and the pods of other numbers, the highest first. */
+/** Returns the desired ordinals with their pods, and the pods outside that range (condemned), highest ordinal first. */
 function places({ set, pods }: StatefulSetView): { replicas: Replica[]; condemned: ObservedPod[] } {
   const start = set.spec.ordinals?.start ?? 0;
   const count = set.spec.replicas ?? 1;
@@ -88,13 +88,15 @@ function isRunningAndReady(pod: ObservedPod): boolean {
   return pod.status.phase === "Running" && isPodReady(pod);
 }
 
-/** It counts: there, to stay, and ready for long enough. */
+/** Whether the pod exists, is not being deleted, and has been ready for `minReadySeconds`. */
 function isAvailable({ set, isLeaving, nowMs }: StatefulSetView, pod: ObservedPod | undefined): pod is ObservedPod {
   if (pod === undefined || isLeaving(pod) || !isRunningAndReady(pod)) return false;
   return untilAvailableMs(pod, set.spec.minReadySeconds ?? 0, nowMs) === 0;
 }
 
-/** Makes what is missing and replaces what has ended. In order: one after the other, each when those before it are available. */
+/**
+ * Creates missing pods and deletes terminated ones. If `ordered`, stops and returns false at the first unavailable pod.
+ */
 function keepReplicas(view: StatefulSetView, replicas: readonly Replica[], ordered: boolean, steps: Steps): boolean {
   for (const { ordinal, pod } of replicas) {
     if (pod === undefined) steps.create.push({ ordinal, revision: revisionFor(view, ordinal) });
@@ -107,7 +109,10 @@ function keepReplicas(view: StatefulSetView, replicas: readonly Replica[], order
   return true;
 }
 
-/** Scales down from the highest number. In order: one after the other, and not while another one is unwell. */
+/**
+ * Scales down from the highest ordinal. If `ordered`, deletes one pod at a time, and an unavailable pod only if all
+ * lower ordinals are available.
+ */
 function removeCondemned(
   view: StatefulSetView,
   replicas: readonly Replica[],
@@ -128,8 +133,9 @@ function removeCondemned(
 }
 
 /**
- * Replaces pods of other revisions from the highest number down to the partition, never more at a time than may be unavailable. A pod that is
- * unavailable anyway costs nothing, so that a version that does not work can be left; one that works waits until the others do.
+ * Replaces outdated pods from the highest ordinal down to the partition, at most `maxUnavailable` at a time. A pod that
+ * is already unavailable does not use up that budget, so a broken revision can be replaced. An available pod waits
+ * until the budget allows its deletion.
  */
 function updateReplicas(view: StatefulSetView, replicas: readonly Replica[], steps: Steps): void {
   const { partition = 0, maxUnavailable = 1 } = view.set.spec.updateStrategy?.rollingUpdate ?? {};
@@ -149,7 +155,7 @@ function updateReplicas(view: StatefulSetView, replicas: readonly Replica[], ste
   }
 }
 
-/** Which version a new pod of this number gets. */
+/** The revision for a new pod with this ordinal. */
 function revisionFor({ set, current, update }: StatefulSetView, ordinal: number): Revision {
   const { type, rollingUpdate } = set.spec.updateStrategy ?? {};
   if (type === "OnDelete") return update;

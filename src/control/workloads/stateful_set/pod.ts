@@ -9,7 +9,7 @@ import { claimName, type ObservedSet } from "./claims.ts";
 const podNameLabel = "statefulset.kubernetes.io/pod-name";
 const podIndexLabel = "apps.kubernetes.io/pod-index";
 
-/** The number behind the set's name; undefined: the pod is no member, whatever its labels. */
+/** The ordinal in the pod's name. Undefined if the pod is not a member of the set, regardless of its labels. */
 export function ordinalOf(set: ObservedSet, { metadata }: ObservedPod): number | undefined {
   const [, parent, digits] = /^(.*)-(\d+)$/.exec(metadata.name) ?? [];
   if (parent !== set.metadata.name || digits === undefined) return undefined;
@@ -21,7 +21,7 @@ function identityLabels(name: string, ordinal: number): Record<string, string> {
   return { [podNameLabel]: name, [podIndexLabel]: String(ordinal) };
 }
 
-/** The labels of its identity that the pod lacks, as when it was adopted; undefined: none. */
+/** The identity labels that the pod lacks, for example after adoption. Undefined if it has them. */
 export function missingIdentity(set: ObservedSet, pod: ObservedPod): Record<string, string> | undefined {
   const ordinal = ordinalOf(set, pod);
   if (ordinal === undefined || pod.metadata.labels?.[podNameLabel] === pod.metadata.name) return undefined;
