@@ -10,13 +10,13 @@ export interface Timer {
  * whole cluster in virtual time.
  */
 export interface Clock {
-  /** Wall clock, milliseconds since the epoch. May jump; only for what people read. */
+  /** Wall clock, in milliseconds since the epoch. It may jump, so use it only for timestamps. */
   now(): number;
   /** Never goes backwards; milliseconds from an arbitrary origin. For durations and time-outs. */
   monotonicMs(): number;
   /** Calls `callback` once, not before `delayMs` milliseconds from now. */
   schedule(delayMs: number, callback: () => void): Timer;
-  /** The machine's, "Europe/Berlin". Absent: UTC. */
+  /** The host's time zone, such as "Europe/Berlin". Defaults to UTC. */
   readonly timeZone?: string;
 }
 
@@ -35,12 +35,12 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
 }
 
 /**
- * For what looks again and again: the time to the next multiple of `everyMs`. So all such loops of a process wake it together, and waking costs more than
- * most looks do.
+ * The time until the next multiple of `everyMs`. Polling loops use it to wake the process at the same moments, because
+ * a wake-up costs more than most polls do.
  */
 export function untilNextTickMs(clock: Clock, everyMs: number): number {
   const leftMs = everyMs - (clock.monotonicMs() % everyMs);
-  // A timer that came a moment early was this beat's.
+  // If the timer fired slightly early, count it as this tick and wait for the next one.
   return leftMs < everyMs / 100 ? leftMs + everyMs : leftMs;
 }
 

@@ -1,8 +1,9 @@
 /** An external diff tool as an effect, for the CLI. */
 export interface DiffTool {
   /**
-   * Writes two directories of files, runs `command` (a line for the shell, to which both directories' paths are added) with our standard output, and
-   * removes them again. Resolves to its exit code: diff's is 0 for no differences, 1 for some.
+   * Writes the files to two temporary directories, runs the shell command `command` with both paths appended, and
+   * removes the directories. The command inherits standard output. Resolves to its exit code: diff returns 0 if there
+   * are no differences, and 1 if there are.
    */
   compare(command: string, live: FileTexts, merged: FileTexts): Promise<number>;
 }

@@ -28,7 +28,7 @@ export interface DiskFile {
   read(offset: number, length: number): Promise<Uint8Array>;
   /** Writes all of `bytes` at `offset`. */
   write(offset: number, bytes: Uint8Array): Promise<void>;
-  /** fdatasync. After it has failed once, nothing written before may be trusted, and it must not be retried. */
+  /** fdatasync. After a failure, earlier writes may be lost, and the call must not be retried. */
   sync(): Promise<void>;
   truncate(length: number): Promise<void>;
   /** Reserves space (and size) up to `length` bytes, so that later writes change no metadata. ENOSPC if it cannot. */

@@ -1,15 +1,15 @@
 /** A text editor as an effect, for the command line. */
 export interface Editor {
   /**
-   * Opens `text` by `command` (a line for the shell, to which the file's path is added) on the terminal, and waits until the person is done.
-   * Rejects when the editor fails.
+   * Writes `text` to a temporary file, runs the shell command `command` with the file's path appended, and waits for
+   * the editor to exit. Rejects if the editor fails.
    */
   edit(command: string, text: string): Promise<EditedText>;
 }
 
 export interface EditedText {
   readonly text: string;
-  /** The file stays there, readable by its owner alone, until remove(). */
+  /** The file exists until remove() is called. Only its owner can read it. */
   readonly path: string;
   remove(): Promise<void>;
 }

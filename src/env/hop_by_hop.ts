@@ -1,7 +1,7 @@
 /** Hop-by-hop handling that all HTTP proxies share. Pure. */
 import type { RawConnection } from "./http.ts";
 
-/** Of one connection only (RFC 9110, 7.6.1). */
+/** Headers that apply to a single connection and must not be forwarded (RFC 9110, 7.6.1). */
 const hopByHop = [
   "connection",
   "keep-alive",
@@ -23,14 +23,14 @@ export function withoutHopByHop(headers: Headers): void {
   for (const name of [...hopByHop, ...named]) if (/^[\w-]+$/.test(name)) headers.delete(name);
 }
 
-/** Copies both ways until both directions have ended, or one has broken. */
+/** Copies data in both directions until both have ended or one fails. */
 export async function splice(client: RawConnection, server: RawConnection): Promise<void> {
   const copy = async (from: RawConnection, to: RawConnection) => {
     try {
       for await (const bytes of from.input) await to.write(bytes);
       to.end();
     } catch {
-      // Nothing more can be carried: the other end is cut, not left waiting.
+      // Close both sides, so that neither waits for data that will never arrive.
       from.close();
       to.close();
     }

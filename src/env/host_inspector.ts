@@ -1,21 +1,21 @@
 /** Diagnostic information about the host, as an effect. */
 export interface HostInspector {
   inspect(where: {
-    /** Of the node, whether or not it runs. */
+    /** The node's data directory. The node does not have to be running. */
     readonly dataDir: string;
     /** "unix:///var/run/docker.sock" */
     readonly dockerHost: string;
   }): Promise<HostDiagnostics>;
-  /** Runs a line of shell with our own streams; resolves to its exit code. */
+  /** Runs a shell command with this process's standard streams, and resolves to its exit code. */
   run(line: string): Promise<number>;
 }
 
-/** undefined: it cannot be told on this machine, or not by this user. */
+/** A field is undefined if it cannot be determined on this host or with this user's permissions. */
 export interface HostDiagnostics {
   readonly hostName: string;
   readonly disks: readonly DiskDiagnostics[];
   readonly memory: MemoryDiagnostics | undefined;
-  /** Whether something keeps the clock right. */
+  /** Whether the clock is synchronised with NTP. */
   readonly clockSynchronised: boolean | undefined;
   readonly docker: DockerDiagnostics | { readonly problem: string };
   /** The text of /etc/docker/daemon.json; "" when there is none. */
@@ -23,16 +23,16 @@ export interface HostDiagnostics {
   /** Whether Docker's systemd unit sets GOGC. Absent without systemd. */
   readonly dockerSetsGogc?: boolean | undefined;
   readonly inotify: { readonly used: number; readonly limit: number } | undefined;
-  /** Systemd units that are there but do not start with the machine, and those that do; undefined: no systemd. */
+  /** Whether each systemd unit starts at boot. Undefined without systemd. */
   readonly units: Readonly<Record<"wherry" | "docker", "enabled" | "disabled" | "absent">> | undefined;
   readonly listening: readonly Listener[];
-  /** Networks that the machine reaches, "10.0.0.0/8"; without the default route and Wherry's own. */
+  /** The CIDRs in the host's routing table, except for the default route and Wherry's own routes. */
   readonly routes: readonly string[];
-  /** Programs that Wherry needs and that are not there. */
+  /** Required commands that are not installed. */
   readonly missingPrograms: readonly string[];
   /** Only Git sources need git. */
   readonly hasGit?: boolean;
-  /** The one that is active. */
+  /** The active firewall. */
   readonly firewall: "firewalld" | "ufw" | undefined;
 }
 
@@ -40,7 +40,7 @@ export interface DiskDiagnostics {
   readonly path: string;
   readonly sizeBytes: number;
   readonly availableBytes: number;
-  /** 0: it has no such limit. */
+  /** 0 if the file system has no inode limit. */
   readonly inodes: number;
   readonly freeInodes: number;
 }
@@ -65,7 +65,7 @@ export interface DockerDiagnostics {
 export interface Listener {
   readonly protocol: "TCP" | "UDP";
   readonly port: number;
-  /** "nginx"; undefined: another user's. */
+  /** The process name, such as "nginx". Undefined if the process belongs to another user. */
   readonly program: string | undefined;
   /** The process has the same name as this one, so it is Wherry even if the executable was renamed. */
   readonly isWherry?: boolean;

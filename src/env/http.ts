@@ -5,20 +5,20 @@ export interface Peer {
   readonly address: string;
   /** The client's address as a proxy reported it. It is not verified, so use it only for logs. */
   readonly forwardedFor?: string;
-  /** Subject of a client certificate that OUR authority signed; absent otherwise. Never an unverified one. */
+  /** The subject of the client certificate. Set only if the certificate was verified against the client CA. */
   readonly certificate?: {
     readonly commonName: string;
     readonly organizations: readonly string[];
-    /** Of the whole certificate, in hexadecimal: which one it is, for who looks into it later. */
+    /** The certificate's fingerprint in hexadecimal, for auditing. */
     readonly sha256?: string;
   };
 }
 
-/** One accepted WebSocket: binary frames both ways, unless its WebSocketAccept says text. */
+/** An accepted WebSocket. Frames are binary unless `WebSocketAccept.sendsText` is set. */
 export interface WebSocketConnection {
-  /** The subprotocol that was agreed on, "" when none. */
+  /** The negotiated subprotocol, or "" if there is none. */
   readonly protocol: string;
-  /** Resolves when the frame is handed to the kernel or the connection is gone: await it, and slow readers bound us. */
+  /** Resolves when the frame is passed to the kernel or the connection closes. Await it for backpressure. */
   send(frame: Uint8Array): Promise<void>;
   /** The peer's frames, in order; ends when the connection does. */
   readonly messages: AsyncIterable<Uint8Array>;
@@ -26,63 +26,64 @@ export interface WebSocketConnection {
 }
 
 export interface WebSocketAccept {
-  /** The subprotocol to agree on; must be one that the client offered. */
+  /** The subprotocol to select. It must be one that the client offered. */
   readonly protocol: string;
-  /** Frames are sent as text; what is sent must be UTF-8 then. */
+  /** Sends text frames, which must be valid UTF-8. */
   readonly sendsText?: boolean;
-  /** Called once the handshake is done. The connection is closed with 1011 when it rejects. */
+  /** Called after the handshake. If it rejects, the connection is closed with code 1011. */
   serve(connection: WebSocketConnection): Promise<void>;
 }
 
-/** A connection that has left HTTP, or never was one: bytes both ways. */
+/** A bidirectional byte stream: a plain socket, or an HTTP connection after an upgrade. */
 export interface RawConnection {
   readonly input: AsyncIterable<Uint8Array>;
-  /** Resolves when it is handed to the kernel or the connection is gone. */
+  /** Resolves when the bytes are passed to the kernel or the connection closes. */
   write(bytes: Uint8Array): Promise<void>;
   /** Half-close. */
   end(): void;
   close(): void;
 }
 
-/** Leaves HTTP for a protocol that is no WebSocket, or for one that somebody behind us has agreed to. */
+/** Accepts an upgrade to a protocol other than WebSocket, or an upgrade that a proxied backend has accepted. */
 export interface ProtocolSwitch {
-  /** Of the answer with status 101; Upgrade and Connection belong to them. */
+  /** The headers of the 101 response, including Upgrade and Connection. */
   readonly switchTo: Headers;
-  /** Called once the answer is written. The connection is cut when it is over. */
+  /** Called after the response is written. The connection is closed when the returned promise settles. */
   serveRaw(connection: RawConnection): Promise<void>;
 }
 
-/** No header's value can hold it. */
+/** A character that is not valid in a header value. */
 const between = "\u001f";
 
 /**
- * Several values of one header, for a request's Headers: those would join them by commas, which a value may contain too (a group such as
- * "cn=ops,o=example"). Clients send them as several headers, and servers hand on several `Impersonate-` headers in this form.
+ * Joins the values of a repeated header for storage in Headers. Headers itself would join them with commas, which a
+ * value may contain (a group such as "cn=ops,o=example"). Clients send the result as separate headers, and servers pass
+ * repeated `Impersonate-` headers to the handler in this form.
  */
 export function joinHeaderValues(values: readonly string[]): string {
   return values.join(between);
 }
 
-/** None when the header is absent. */
+/** Returns an empty list if the header is absent. */
 export function splitHeaderValues(header: string | null): readonly string[] {
   return header === null ? [] : header.split(between);
 }
 
-/** For servers, with a name in small letters. */
+/** For servers: adds a received header. `name` must be in lower case. */
 export function addHeader(headers: Headers, name: string, value: string): void {
   const before = name.startsWith("impersonate-") ? headers.get(name) : null;
   if (before === null) headers.append(name, value);
   else headers.set(name, joinHeaderValues([before, value]));
 }
 
-/** For clients: what node:http sends as one header or as several. */
+/** For clients: converts a value for node:http, which sends an array as repeated headers. */
 export function toNodeHeader(value: string): string | string[] {
   return value.includes(between) ? value.split(between) : value;
 }
 
 export interface HttpHandler {
   fetch(request: Request, peer: Peer): Promise<Response>;
-  /** A request to leave HTTP; answer with a Response to refuse it. */
+  /** Handles an upgrade request. Return a Response to reject it. */
   upgrade(request: Request, peer: Peer): Promise<WebSocketAccept | ProtocolSwitch | Response>;
 }
 
@@ -100,24 +101,24 @@ export function receivedBody(request: Request): Uint8Array | undefined {
   return receivedBodies.get(request);
 }
 
-/** Calls `callback` once the server has written the whole response, or its client is gone. One callback a response. */
+/** Calls `callback` when the response is fully written or the client disconnects. Replaces an earlier callback. */
 export function whenWritten(response: Response, callback: () => void): void {
   written.set(response, callback);
 }
 
-/** For servers: nothing more of it will be written. */
+/** For servers: reports that the response is fully written or abandoned. */
 export function notifyWritten(response: Response): void {
   written.get(response)?.();
   written.delete(response);
   cuts.delete(response);
 }
 
-/** For servers, where they begin to write it: how its client is cut off. */
+/** For servers: registers the function that `abortResponse` calls. Call this before writing the response. */
 export function setResponseAborter(response: Response, cut: () => void): void {
   cuts.set(response, cut);
 }
 
-/** The rest of the response will not be waited for: its client takes nothing. Over HTTP/2 its other requests go on. */
+/** Aborts a response whose client has stopped reading. Over HTTP/2, the client's other requests are not affected. */
 export function abortResponse(response: Response): void {
   cuts.get(response)?.();
 }
@@ -126,9 +127,9 @@ export interface ListenOptions {
   readonly address: string;
   /** With the address "0.0.0.0": also listen on every IPv6 address, if the host has IPv6. */
   readonly dualStack?: boolean;
-  /** 0 picks a free one. */
+  /** 0 picks a free port. */
   readonly port: number;
-  /** PEM. Absent: plain HTTP (only for sockets that never leave the machine). */
+  /** PEM. Without it the server uses plain HTTP, which is only for listeners that are local to the host. */
   readonly tls?: { readonly certificatePem: string; readonly privateKeyPem: string; readonly clientCaPem: string };
 }
 
@@ -136,7 +137,7 @@ export interface Listening {
   readonly port: number;
   /** Replaces the certificate for new connections, without closing the old ones. */
   renew(tls: { readonly certificatePem: string; readonly privateKeyPem: string }): void;
-  /** Stops accepting, ends what runs within `graceMs` milliseconds, then cuts it. */
+  /** Stops accepting connections, waits up to `graceMs` for requests in flight, then closes all connections. */
   close(graceMs: number): Promise<void>;
 }
 
@@ -146,10 +147,10 @@ export interface HttpServer {
   ipv6Addresses?(): readonly string[];
 }
 
-/** How a client trusts a server and proves itself; all PEM. */
+/** How a client verifies the server and authenticates itself. Certificates and keys are PEM. */
 export interface ClientTls {
   readonly caPem?: string;
-  /** Whom the certificate must name, where it is not the URL's host. */
+  /** The name to verify the certificate against. Defaults to the URL's host. */
   readonly serverName?: string;
   readonly insecureSkipVerify?: boolean;
   readonly certificatePem?: string;
@@ -176,7 +177,7 @@ export interface OutboundLimits {
   readonly bodyIdleMs: number;
   /** For the whole call, with its retries and redirects. */
   readonly totalMs: number;
-  /** Of the response body. */
+  /** The maximum size of the response body. */
   readonly maxBytes: number;
   /** Including the first attempt. */
   readonly attempts: number;
@@ -197,16 +198,19 @@ export interface HttpClient {
   fetch(url: string, init?: ClientInit): Promise<Response>;
 }
 
-/** A request that is passed on as it came: no redirect is followed, nothing is decompressed, no header is added but Host. */
+/**
+ * A request that is forwarded unchanged: redirects are not followed, nothing is decompressed, and only the Host header
+ * is added.
+ */
 export interface RelayedRequest {
   readonly url: string;
   readonly method: string;
-  /** With Upgrade and Connection among them, the answer may be a switch. */
+  /** If they include Upgrade and Connection, the server may switch protocols. */
   readonly headers: Headers;
-  /** Sent once a value: Headers would join them by commas. */
+  /** Headers that are sent once per value. Headers would join the values with commas. */
   readonly repeated?: Readonly<Record<string, readonly string[]>>;
   readonly body: ReadableStream<Uint8Array> | null;
-  /** `serverName`: whom the certificate must name, when that is not the URL's host. */
+  /** `serverName` is the name to verify the certificate against. It defaults to the URL's host. */
   readonly tls?: ClientTls & { readonly serverName?: string };
   readonly signal: AbortSignal;
 }
@@ -215,19 +219,19 @@ export interface RelayedResponse {
   readonly status: number;
   readonly headers: Headers;
   readonly body: ReadableStream<Uint8Array> | null;
-  /** After status 101: the connection as the server's protocol has it now. Whoever takes it closes it. */
+  /** Set after status 101: the upgraded connection. The caller must close it. */
   readonly switched?: RawConnection;
 }
 
-/** What a proxy sends requests by. */
+/** The HTTP client of reverse proxies. */
 export interface HttpRelay {
-  /** Rejects with a text that says why: "dial tcp 10.42.0.7:80: connect: connection refused". */
+  /** Rejects with a Go-style message: "dial tcp 10.42.0.7:80: connect: connection refused". */
   send(request: RelayedRequest): Promise<RelayedResponse>;
 }
 
-/** The client's side of a WebSocket: exec, attach and port-forward of the command line. */
+/** The WebSocket client for the CLI's exec, attach and port-forward. */
 export interface WebSocketClient {
-  /** Rejects with WebSocketRejected when the server answers the handshake with an ordinary response. */
+  /** Rejects with WebSocketRejected if the server responds to the handshake without upgrading. */
   connect(url: string, options: WebSocketConnectOptions): Promise<WebSocketClientConnection>;
 }
 
@@ -254,7 +258,7 @@ export class WebSocketRejected extends Error {
   }
 }
 
-/** A body's chunks as they come; who stops reading lets the connection go. */
+/** Yields a body's chunks as they arrive. If the caller stops early, the body is cancelled. */
 export async function* bodyChunks(body: ReadableStream<Uint8Array> | null): AsyncGenerator<Uint8Array> {
   if (body === null) return;
   const reader = body.getReader();
@@ -273,7 +277,7 @@ export class ResponseTooLarge extends Error {
   override readonly name = "ResponseTooLarge";
 }
 
-/** The whole of a body as text. Rejects with ResponseTooLarge as soon as it is longer than `maxBytes`, however short it was when it was compressed. */
+/** Reads a body as text. Rejects with ResponseTooLarge as soon as its decompressed size exceeds `maxBytes`. */
 export async function readBodyText(body: ReadableStream<Uint8Array> | null, maxBytes: number): Promise<string> {
   const decoder = new TextDecoder();
   let [text, bytes] = ["", 0];

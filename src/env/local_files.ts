@@ -5,9 +5,12 @@ import type { TarHeader } from "../lib/tar.ts";
  * contents instead of holding them in memory.
  */
 export interface LocalFiles {
-  /** What is there; a symlink is what it leads to. */
+  /** Follows symbolic links. Returns undefined if the path does not exist. */
   kindOf(path: string): Promise<"file" | "directory" | undefined>;
-  /** The file, or the directory and all below it, each directory before what is in it. Links are not followed; other things are left out. */
+  /**
+   * Yields a file, or a directory tree with each directory before its contents. Symbolic links are not followed, and
+   * special files are skipped.
+   */
   walk(path: string): AsyncIterable<LocalEntry>;
   /** Replaces the file. */
   write(path: string, content: AsyncIterable<Uint8Array>, mode: number): Promise<void>;
@@ -15,11 +18,11 @@ export interface LocalFiles {
   link(path: string, target: string): Promise<void>;
   /** Does nothing unless the path is a symbolic link. */
   removeLink(path: string): Promise<void>;
-  /** And its parents; no error when it is there. */
+  /** Like `mkdir -p`. */
   makeDirectory(path: string): Promise<void>;
 }
 
 export interface LocalEntry extends TarHeader {
-  /** `path` is as seen from where the walk began: "" is that itself. */
+  /** Reads the file's content. The entry's `path` is relative to the root of the walk, and "" is the root itself. */
   read(): AsyncIterable<Uint8Array>;
 }

@@ -7,15 +7,15 @@ export interface Log {
   info(message: string, fields?: LogFields): void;
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;
-  /** A log whose every record carries `fields` too; by custom `{ area: "store" }`. */
+  /** Returns a log that adds `fields` to every record, by convention `{ area: "store" }`. */
   with(fields: LogFields): Log;
 }
 
-/** An error's message with its causes, for a log field or a person. */
+/** An error's message followed by its causes, for a log field or for display. */
 export function describeError(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   if (error.cause === undefined) return error.message;
   const cause = describeError(error.cause);
-  // Many a message ends with its cause's own.
+  // Many messages already end with their cause's message.
   return error.message.endsWith(cause) ? error.message : `${error.message}: ${cause}`;
 }

@@ -5,17 +5,17 @@ export interface Mail {
   readonly to: readonly string[];
   readonly subject: string;
   readonly text: string;
-  /** Without TLS nothing is sent. */
+  /** Fail instead of sending without TLS. */
   readonly mustEncrypt: boolean;
   readonly user?: string;
   readonly password?: string;
-  /** The authority of the server's certificate; absent: the system's. */
+  /** The CA that signed the server's certificate. Defaults to the system's CAs. */
   readonly caPem?: string;
-  /** For the whole delivery. */
+  /** The timeout for the whole delivery. */
   readonly limitMs: number;
 }
 
 export interface Mailer {
-  /** Resolves when the server has taken it for everybody. Rejects with a text that says why not. */
+  /** Resolves when the server has accepted the mail for every recipient. Otherwise rejects with the reason. */
   send(mail: Mail): Promise<void>;
 }

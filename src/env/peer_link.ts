@@ -6,94 +6,96 @@ import type { KeyPair } from "./pki.ts";
 export const notAdmitted = "not admitted";
 /** The reason sent to a peer if another process with its key is connected. */
 export const alreadyConnected = "another process with this key is connected";
-/** Longest frame; a snapshot travels in chunks far below it. */
+/** The maximum frame size. Snapshots are sent in much smaller chunks. */
 export const maxFrameBytes = 8 << 20;
-/** What may wait for one peer; `send` refuses what would go beyond. */
+/** The limit of each peer's send queue. `send` drops a frame that would exceed it. */
 export const maxQueuedBytes = 16 << 20;
 
-/** Where to look for a peer; who proves to hold the key is the peer, wherever it answers or calls from. */
+/** A peer to dial. A peer is identified by its key, whichever address it uses. */
 export interface PeerTarget {
   /** SHA-256 of the subject public key info, base64. */
   readonly publicKey: string;
-  /** "192.0.2.7:2380", "[2001:db8::7]:2380"; tried in turn. Empty: it can only call us. */
+  /** Tried in order, such as "192.0.2.7:2380" or "[2001:db8::7]:2380". If empty, the peer must dial this member. */
   readonly addresses: readonly string[];
-  /** What the log calls it; else its key. */
+  /** The peer's name in logs. Defaults to its key. */
   readonly name?: string;
 }
 
 export interface PeerLinkOptions {
-  /** Absent: only dials (behind NAT). Port 0 picks a free one. */
+  /** Undefined for a member that only dials, such as one behind NAT. Port 0 picks a free port. */
   readonly listen: { readonly address: string; readonly port: number } | undefined;
-  /** The own key and its self-signed certificate: Pki.createPeerIdentity. */
+  /** This member's key and self-signed certificate, from Pki.createPeerIdentity. */
   readonly identity: KeyPair;
   /**
-   * Spoken in the hello, before anything else: a peer of another cluster is refused, with a line in the log. Undefined: knows none
-   * yet (it joins), and talks to any.
+   * Sent in the hello message. A peer of another cluster is rejected and logged. A member that is still joining returns
+   * undefined, and accepts peers of any cluster.
    */
   readonly clusterId: () => bigint | undefined;
-  /** Spoken in the hello and shown by the other side's status(): "0.1.0". */
+  /** The version, such as "0.1.0". It is sent in the hello message and appears in the peer's status(). */
   readonly build?: string;
 }
 
 /**
- * Called by the link, never from inside a call of PeerNetwork, and not any more once `close` has been called. Must not throw.
- * For each peer: connected, then frames, then disconnected, and so on.
+ * Callbacks from the link. They are never called synchronously from a PeerNetwork method or after `close`, and must not
+ * throw. For each peer the order is `connected`, any number of `received`, then `disconnected`, repeatedly.
  */
 export interface PeerHandler {
-  /** May whoever holds this key talk to us? Asked at each handshake and again after setPeers. */
+  /** Whether the peer with this key may connect. Called at each handshake and again after setPeers. */
   admits(publicKey: string): boolean;
-  /** A frame came, in the order in which the peer sent it. It may be kept. */
+  /** Frames arrive in the order in which the peer sent them. The handler may retain `frame`. */
   received(from: string, frame: Uint8Array): void;
   connected?(publicKey: string): void;
-  /** What was on its way in either direction may be lost. */
+  /** Frames that were in flight in either direction may be lost. */
   disconnected?(publicKey: string): void;
 }
 
 /**
- * Frames between the members of a cluster. Each member has a key pair of its own and is known by its public key alone: no
- * authority, no name, no date is asked for, so neither a new address nor a wrong clock locks anybody out.
+ * Sends frames between cluster members. A member is identified only by its public key. No CA, name or validity date is
+ * checked, so neither a new address nor a wrong clock locks a member out.
  */
 export interface PeerLink {
-  /** Rejects when the port is taken or the identity cannot be read. */
+  /** Rejects if the port is in use or the identity cannot be parsed. */
   open(options: PeerLinkOptions, handler: PeerHandler): Promise<PeerNetwork>;
 }
 
 /**
- * At most one connection to each peer is in use, whoever dialled it. Every frame that `send` took arrives once, and in order, for
- * as long as the connection lives; when it ends, the last ones may be lost, none is ever doubled, and none arrives late: what
- * comes over a new connection was sent after all that came over the old one. A connection that is silent for 3 seconds is ended,
- * a lost one is dialled again within about a second. A slow peer holds up nobody else.
+ * At most one connection to each peer is in use, whichever side dialled it. While the connection is open, every frame
+ * that `send` accepted arrives once and in order. When it closes, the last frames may be lost, but no frame is
+ * duplicated or arrives after a frame of a newer connection.
+ *
+ * A connection that is silent for 3 seconds is closed, and a lost connection is redialled within about a second. A slow
+ * peer does not delay other peers.
  */
 export interface PeerNetwork {
-  /** Where it listens; 0 when it only dials. */
+  /** The listening port, or 0 if this member only dials. */
   readonly port: number;
-  /** Dials those; a connection whose key is no longer admitted is cut. The own key is passed over. */
+  /** Dials these peers, ignoring this member's own key. Closes connections whose key is no longer admitted. */
   setPeers(peers: readonly PeerTarget[]): void;
   /**
-   * Queues a copy of the frame. False: not connected, or more than maxQueuedBytes would wait, and the frame is dropped.
-   * Throws RangeError above maxFrameBytes.
+   * Queues a copy of the frame. Drops it and returns false if the peer is not connected or its queue would exceed
+   * maxQueuedBytes. Throws RangeError if the frame exceeds maxFrameBytes.
    */
   send(to: string, frame: Uint8Array): boolean;
-  /** What waits for a peer before the kernel takes it; 0 when it is not connected. */
+  /** The bytes queued for a peer that the kernel has not accepted yet. 0 if the peer is not connected. */
   queuedBytes(to: string): number;
-  /** The peers that were set, and others that have called, sorted by key. */
+  /** The peers from setPeers and any others that have connected, sorted by key. */
   status(): readonly PeerStatus[];
-  /** Ends the connections once what is queued is handed over, or after a second. */
+  /** Closes the connections once their queues are flushed, or after a second. */
   close(): Promise<void>;
 }
 
 export interface PeerStatus {
   readonly publicKey: string;
   readonly connected: boolean;
-  /** It was reached last time, and did not admit us. */
+  /** The last dial reached the peer, but it did not admit this member. */
   readonly refuses: boolean;
   /** Set if it has just rejected us because another process with our key is connected to it. */
   readonly hasOurKey?: true;
   /** Where a second process with its key was last rejected, and how long ago. */
   readonly clone?: { readonly address: string; readonly agoMs: number };
-  /** Of the other end: where we reached it, or where it called from. */
+  /** The peer's address: the one that was dialled, or the source of its connection. */
   readonly address: string | undefined;
   readonly build: string | undefined;
-  /** Newest measurement; undefined before the first. */
+  /** The latest measurement. Undefined before the first. */
   readonly roundTripMs: number | undefined;
 }

@@ -20,7 +20,7 @@ const numbered = (number: number, length = 8) => {
 const numberOf = (frame: Uint8Array | undefined) =>
   frame === undefined ? undefined : new DataView(frame.buffer, frame.byteOffset).getUint32(0);
 
-/** One process with its peers, and what its handler was told. */
+/** A cluster member that records the events and frames that its handler receives. */
 class Process {
   readonly identity: PeerIdentity;
   readonly admitted = new Set<string>();

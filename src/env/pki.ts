@@ -16,7 +16,7 @@ export interface CertificateRequest {
   readonly validDays: number;
 }
 
-/** What a certificate says, read back. Times in milliseconds since the epoch. */
+/** The fields of a parsed certificate. Times are in milliseconds since the epoch. */
 export interface CertificateInfo {
   readonly commonName: string;
   readonly organizations: readonly string[];
@@ -24,22 +24,22 @@ export interface CertificateInfo {
   readonly ipAddresses: readonly string[];
   readonly notBefore: number;
   readonly notAfter: number;
-  /** SHA-256 of the subject public key info, base64: what peers are pinned by. */
+  /** SHA-256 of the subject public key info, in base64. Peers are pinned by this hash. */
   readonly publicKeySha256: string;
 }
 
 export interface PeerIdentity extends KeyPair {
-  /** As in CertificateFacts. */
+  /** As in CertificateInfo. */
   readonly publicKeySha256: string;
 }
 
-/** What a certificate signing request (PKCS#10, RFC 2986) asks for. */
+/** The subject and alternative names of a certificate signing request (PKCS#10, RFC 2986). */
 export interface RequestedNames {
   readonly commonName: string;
   readonly organizations: readonly string[];
   readonly dnsNames: readonly string[];
   readonly ipAddresses: readonly string[];
-  /** E-mail addresses, URIs and whatever else stands among the names. */
+  /** E-mail addresses, URIs and all other types of subject alternative name. */
   readonly otherNames: readonly string[];
 }
 
@@ -51,35 +51,35 @@ export interface StubRequest {
 
 export interface SigningOptions {
   readonly usages: readonly ("server" | "client")[];
-  /** For keys of RSA, besides signatures. */
+  /** Adds the keyEncipherment key usage, for RSA keys. */
   readonly keyEncipherment: boolean;
   readonly validSeconds: number;
 }
 
-/** Certificates as an effect: asynchronous, and never on a simulated path. ECDSA P-256. */
+/** Certificate operations. Keys are ECDSA P-256. The simulator has its own implementation. */
 export interface Pki {
-  /** Valid since long ago: a clock that is ahead now makes none that is not valid yet when it is set. */
+  /** notBefore is far in the past, so the CA stays valid if a clock that is ahead is corrected later. */
   createCa(commonName: string, validDays: number): Promise<KeyPair>;
   issue(authority: KeyPair, request: CertificateRequest): Promise<KeyPair>;
   /** A new private key, PEM. */
   createKey(): Promise<string>;
   /** The subject public key info of a private key, PEM. */
   publicKeyOf(privateKeyPem: string): Promise<string>;
-  /** A certificate for a key that stays with its owner. Rejects if the key cannot be read. PEM. */
+  /** Issues a PEM certificate for an existing public key. Rejects if the key cannot be parsed. */
   issueForKey(authority: KeyPair, publicKeyPem: string, request: CertificateRequest): Promise<string>;
-  /** What a member proves itself by to its peers: self-signed, valid from 1970 to 9999, so that no clock matters. */
+  /** Creates a member's peer certificate. It is self-signed and valid from 1970 to 9999, so clocks do not matter. */
   createPeerIdentity(commonName: string): Promise<PeerIdentity>;
   inspect(certificatePem: string): Promise<CertificateInfo>;
-  /** A new key, and a request for a certificate of these names by which another authority can be asked. Both PEM. */
+  /** Creates a key and a certificate signing request for these names, for an external CA. Both are PEM. */
   createRequest(dnsNames: readonly string[]): Promise<{ readonly requestPem: string; readonly privateKeyPem: string }>;
   /** For a PodCertificateRequest. `keyType` is that of a `podCertificate` projection, such as "ED25519". */
   createStubRequest(keyType: string): Promise<StubRequest>;
-  /** Rejects when the request cannot be read, or is not signed by the key that it is for. */
+  /** Rejects if the request cannot be parsed or its signature is invalid. */
   readRequest(requestPem: string): Promise<RequestedNames>;
-  /** A certificate for the subject, the names and the key of a request that was read before. PEM. */
+  /** Issues a PEM certificate with the subject, names and key of a request that `readRequest` has verified. */
   certify(authority: KeyPair, requestPem: string, certification: SigningOptions): Promise<string>;
-  /** Whether that authority has signed the certificate. Also false when one of them cannot be read. */
+  /** Whether the CA signed the certificate. False if either cannot be parsed. */
   isIssuedBy(certificatePem: string, caPem: string): Promise<boolean>;
-  /** Whether the key is the certificate's. Also false when one of them cannot be read. */
+  /** Whether the private key belongs to the certificate. False if either cannot be parsed. */
   matches(pair: KeyPair): Promise<boolean>;
 }

@@ -1,6 +1,6 @@
 /** Randomness as an effect. In the simulator it is derived from the seed. */
 export interface Random {
-  /** `length` random bytes, fit for keys and tokens in the real environment. */
+  /** `length` random bytes. They are cryptographically secure in the real environment. */
   bytes(length: number): Uint8Array;
   /** Uniform in [0, 1). For jitter, never for secrets. */
   fraction(): number;

@@ -1,17 +1,19 @@
 /** Standard streams as an effect, for the command line. */
 export interface Terminal {
-  /** Resolves when the text is handed over: await it, and a slow reader bounds us. Rejects with BrokenPipe. */
+  /** Resolves when the text is flushed. Await it for backpressure. Rejects with BrokenPipe. */
   write(text: string | Uint8Array): Promise<void>;
   writeError(text: string | Uint8Array): Promise<void>;
   readonly outputIsTerminal: boolean;
   readonly inputIsTerminal: boolean;
-  /** Standard input, in pieces as they come; read at most once. */
+  /** Yields standard input as it arrives. It can be read only once. */
   input(): AsyncIterable<Uint8Array>;
-  /** Undefined where output is no terminal. */
+  /** Undefined if the output is not a terminal. */
   size(): TerminalSize | undefined;
-  /** Returns a function that ends the watching. */
+  /** Returns a function that unsubscribes. */
   onResize(callback: () => void): () => void;
-  /** Raw: each key at once, no echo, Ctrl-C is a byte. No effect where input is no terminal. */
+  /**
+   * In raw mode, keys are delivered at once without echo, and Ctrl-C is a byte. Ignored if the input is not a terminal.
+   */
   setRaw(raw: boolean): void;
 }
 
@@ -20,7 +22,7 @@ export interface TerminalSize {
   readonly rows: number;
 }
 
-/** Whoever read our output has gone (`wherry get pods | head -1`): end quietly. */
+/** The reader closed the output, as in `wherry get pods | head -1`. The command should exit quietly. */
 export class BrokenPipe extends Error {
   override readonly name = "BrokenPipe";
 }

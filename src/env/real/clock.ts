@@ -1,6 +1,6 @@
 import type { Clock, Timer } from "../clock.ts";
 
-/** Longest delay that setTimeout keeps; a longer one would fire at once. */
+/** The longest delay that setTimeout supports. A longer one would fire at once. */
 const longestDelayMs = 2 ** 31 - 1;
 
 let hostTimeZone: string | undefined;
@@ -12,7 +12,7 @@ export const realClock: Clock = {
     const handle = setTimeout(callback, Math.min(Math.max(0, delayMs), longestDelayMs));
     return { cancel: () => clearTimeout(handle) };
   },
-  // Asked late: it loads tables that a command and the proxy have no use for.
+  // Computed on first use, because Intl loads tables that CLI commands and the proxy do not need.
   get timeZone() {
     hostTimeZone ??= new Intl.DateTimeFormat().resolvedOptions().timeZone;
     return hostTimeZone;

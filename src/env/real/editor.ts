@@ -6,7 +6,7 @@ import type { Editor } from "../editor.ts";
 
 export const realEditor: Editor = {
   async edit(command, text) {
-    // Its directory is for its owner alone: the text may be a Secret.
+    // Only the owner can read the directory, because the text may be a Secret.
     const directory = await mkdtemp(join(tmpdir(), "wherry-edit-"));
     const path = join(directory, "object.yaml");
     const remove = () => rm(directory, { recursive: true, force: true });

@@ -7,11 +7,11 @@ export interface LogOptions {
   readonly level: LogLevel;
   readonly format: "text" | "json";
   readonly clock: Clock;
-  /** One record, without its line end. */
+  /** Writes one record. `line` has no trailing newline. */
   write(line: string): void;
 }
 
-/** Writes records of at least `level`, one a line: for people (text) or for machines (json). */
+/** Writes one line of text or JSON for each record of at least `level`. */
 export function createLog(options: LogOptions, context: LogFields = {}): Log {
   const record = (level: LogLevel, message: string, fields: LogFields = {}): void => {
     if (order[level] < order[options.level]) return;

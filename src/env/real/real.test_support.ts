@@ -16,7 +16,7 @@ export async function until(condition: () => boolean, what: string, limitMs = 15
   }
 }
 
-/** Time that runs `factor` times as fast: 3 s are over in 3/factor s. */
+/** A clock that runs `factor` times as fast as real time. */
 export function fastClock(factor: number): Clock {
   return {
     now: () => realClock.now(),
@@ -25,7 +25,7 @@ export function fastClock(factor: number): Clock {
   };
 }
 
-/** Of 127.0.0.1. */
+/** Returns an unused TCP port on 127.0.0.1. */
 export function freePort(): Promise<number> {
   return new Promise((resolve, reject) => {
     const server = createServer();

@@ -13,7 +13,7 @@ function write(stream: NodeJS.WriteStream, text: string | Uint8Array): Promise<v
 
 /** Standard streams of this process. */
 export function realTerminal(): Terminal {
-  // Without a listener the failure of a write, which write() reports, would end the process.
+  // write() reports failures. Without a listener, the same error would also crash the process.
   const ignore = () => undefined;
   process.stdout.on("error", ignore);
   process.stderr.on("error", ignore);
@@ -28,7 +28,7 @@ export function realTerminal(): Terminal {
     },
     size() {
       const { isTTY, columns, rows } = process.stdout;
-      // A serial line says 0 by 0.
+      // A serial line reports 0 by 0.
       return isTTY === true && columns > 0 && rows > 0 ? { columns, rows } : undefined;
     },
     onResize(callback) {

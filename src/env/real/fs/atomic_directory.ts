@@ -19,16 +19,17 @@ export interface DirectoryFile {
   readonly path: string;
   readonly content: Uint8Array;
   readonly mode: number;
-  /** Whoever runs this if not given. */
+  /** The owner's UID. Defaults to this process's user. */
   readonly owner?: number;
 }
 
-/** The link that programs watch, as Kubernetes' kubelet names it. */
+/** The symbolic link that applications watch for changes. The name is the same as in Kubernetes. */
 const current = "..data";
 
 /**
- * Makes `directory` hold these files and no others, all at once: who reads sees the old ones or the new ones. They lie in a directory of their
- * own, the link `..data` leads there, and each name leads through it. Nothing is touched when all of it is there already.
+ * Atomically replaces the contents of `directory` with `files`, like the kubelet's AtomicWriter. The files are written
+ * to a new subdirectory, the link `..data` is switched to it, and each top-level name is a link through `..data`.
+ * Nothing is changed if the files are already up to date.
  */
 export async function writeDirectory(
   directory: string,
@@ -39,13 +40,13 @@ export async function writeDirectory(
   const link = join(directory, current);
   let shown = await readlink(link).catch(() => undefined);
   if (shown === undefined || !(await holds(join(directory, shown), wanted))) {
-    // Named by the time, as Kubernetes' kubelet does: "..2026_11_23_22_05_00.x4f9Qz".
+    // Named with a timestamp, as in Kubernetes: "..2026_11_23_22_05_00.x4f9Qz".
     const stamp = new Date(Date.now()).toISOString().slice(0, 19).replace(/[-T:]/g, "_");
     const made = await mkdtemp(join(directory, `..${stamp}.`));
     try {
       await fill(made, wanted.values(), group);
     } catch (error) {
-      // On a full disk each try would leave one more.
+      // Otherwise each attempt on a full disk would leave a directory behind.
       await rm(made, { recursive: true, force: true });
       throw error;
     }
@@ -56,7 +57,7 @@ export async function writeDirectory(
     await rename(next, link);
   }
 
-  // Also where the files were there: a crash may have come before their names.
+  // Runs even if the files were up to date, because a crash may have happened before the links were created.
   const names = new Set([...wanted.keys()].map((path) => path.split("/")[0] ?? path));
   for (const name of names) {
     const place = join(directory, name);
@@ -106,7 +107,7 @@ async function holds(directory: string, wanted: ReadonlyMap<string, DirectoryFil
     }
     return true;
   } catch {
-    // Whatever stands there is not what is wanted.
+    // If the directory cannot be read, it is rewritten.
     return false;
   }
 }

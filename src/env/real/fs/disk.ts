@@ -7,7 +7,10 @@ import { type Disk, DiskError, type DiskFile } from "../../disk.ts";
  * through the thread pool. Operations that wait for the device (fdatasync, large writes) always run off the event loop.
  */
 const smallWriteBytes = 64 * 1024;
-/** The kernel keeps a file in pieces as large as its first writes, and counts a whole piece as written whenever a byte of it is. */
+/**
+ * Kept small, because the page cache uses folios as large as a file's first writes, and counts a whole folio as dirty
+ * when one byte of it changes.
+ */
 const zeros = new Uint8Array(32 * 1024);
 
 function fail(action: string, path: string, error: unknown): DiskError {
@@ -15,7 +18,7 @@ function fail(action: string, path: string, error: unknown): DiskError {
   return new DiskError(action, path, code, error);
 }
 
-/** One call of node:fs as a promise whose rejection is a DiskError. */
+/** Wraps a node:fs call in a promise that rejects with a DiskError. */
 function call<T>(
   action: string,
   path: string,
@@ -70,7 +73,7 @@ class RealFile implements DiskFile {
   }
 
   async sync(): Promise<void> {
-    // Linux marks the pages clean when fsync fails: a second call would report success for what is lost.
+    // Linux marks the pages clean when fsync fails, so a second call would report success for lost data.
     if (this.#syncFailed) throw new DiskError("sync", this.#path, "EIO", new Error("an earlier sync has failed"));
     try {
       await call<void>("sync", this.#path, (done) => fs.fdatasync(this.#fd, done));
@@ -84,7 +87,7 @@ class RealFile implements DiskFile {
     await call<void>("truncate", this.#path, (done) => fs.ftruncate(this.#fd, length, done));
   }
 
-  /** node:fs has no fallocate, and blocks that are only reserved change metadata when first written: so zeros. */
+  /** Writes zeros, because node:fs has no fallocate, and the first write to a reserved block changes metadata. */
   async allocate(length: number): Promise<void> {
     const before = await this.size();
     try {
@@ -117,7 +120,7 @@ async function openFile(path: string, flags: number, mode: number): Promise<Real
   return new RealFile(path, fd);
 }
 
-/** The machine's disk, through node:fs (Bun and Deno). */
+/** The host's disk, through node:fs (Bun and Deno). */
 export const realDisk: Disk = {
   open: (path, options) => {
     const { O_RDONLY, O_NONBLOCK, O_RDWR, O_CREAT, O_EXCL } = fs.constants;

@@ -10,7 +10,7 @@ interface FileSystemStats {
   readonly freeInodes: number;
 }
 
-/** A file system that hangs (a server that is away) holds one thread, not one more with each question. */
+/** One statfs call per path at a time, so that a hung network file system blocks only one thread. */
 const asked = new Map<string, Promise<FileSystemStats | undefined>>();
 const statfsTimeoutMs = 1000;
 
@@ -41,7 +41,7 @@ function inTime<T>(answer: Promise<T>): Promise<T | undefined> {
   return Promise.race([answer, late]).finally(() => clearTimeout(timer));
 }
 
-/** `du` in a process of its own, with the lowest priority: a directory may have a million files. */
+/** Runs `du` with the lowest priority, because a directory may contain a million files. */
 function taken(paths: readonly string[]): Promise<ReadonlyMap<string, number>> {
   if (paths.length === 0) return Promise.resolve(new Map());
   return new Promise((resolve) => {
@@ -51,7 +51,7 @@ function taken(paths: readonly string[]): Promise<ReadonlyMap<string, number>> {
       text += chunk.toString();
     });
     child.on("error", () => resolve(new Map()));
-    // Files that went away meanwhile make it end with 1; what it found counts.
+    // du exits with 1 if files were deleted while it ran. Its output is still usable.
     child.on("close", () => {
       const lines = [...text.matchAll(/^(\d+)\t(.*)$/gm)];
       resolve(new Map(lines.map(([, kibibytes, path = ""]) => [path, Number(kibibytes) * 1024])));

@@ -7,8 +7,9 @@ const groupOfFile = 0o660;
 const groupOfDirectory = setGroupId | 0o770;
 
 /**
- * Gives `path` and all below to the group, to read and write; with `lazily` nothing is done when `path` itself is so already. What is right is left
- * alone, links are not followed. For volumes that were just mounted, before programs have them.
+ * Applies an fsGroup: gives `group` ownership of `path` and its contents, with read and write access. With `lazily`
+ * (OnRootMismatch), nothing is done if `path` itself already matches. Symbolic links are not followed. Call this on a
+ * newly mounted volume, before containers use it.
  */
 export async function applyFsGroup(path: string, group: number, lazily: boolean): Promise<void> {
   const { gid, mode } = await lstat(path);
@@ -16,7 +17,7 @@ export async function applyFsGroup(path: string, group: number, lazily: boolean)
   await give(path, group);
 }
 
-/** The directory itself comes last: who is interrupted begins again, also lazily. */
+/** A directory is changed after its contents, so that an interrupted run is repeated even with `lazily`. */
 async function give(path: string, group: number): Promise<void> {
   const { gid, mode, ...found } = await lstat(path);
   const isDirectory = (mode & 0o170000) === 0o040000;
@@ -24,6 +25,6 @@ async function give(path: string, group: number): Promise<void> {
   if (gid !== group) await lchown(path, found.uid, group);
   const isLink = (mode & 0o170000) === 0o120000;
   const wanted = (mode & 0o7777) | (isDirectory ? groupOfDirectory : groupOfFile);
-  // A change of owner may have taken bits away.
+  // chown may have cleared the setuid and setgid bits.
   if (!isLink && (gid !== group || wanted !== (mode & 0o7777))) await chmod(path, wanted);
 }

@@ -6,8 +6,8 @@ const directories = ["/dev/shm", "/run", tmpdir()];
 let made = 0;
 
 /**
- * Calls `start` with `text` as an open file that has no name any more, for a child's standard input. A pipe of this runtime is a socket, and a program
- * that opens /dev/stdin by its name cannot open that: nft 0.9.8 of Debian 11 does so.
+ * Calls `start` with the descriptor of an unlinked file that contains `text`, for a child's standard input. This
+ * runtime's pipes are sockets, which a child cannot open as /dev/stdin. nft 0.9.8 (Debian 11) reads its input that way.
  */
 export function withInputFile<T>(text: string, start: (input: number) => T): T {
   const input = openInput(text);

@@ -9,7 +9,7 @@ export interface MountPoint {
   readonly options: readonly string[];
 }
 
-/** Tables of mounts write a space as \040. */
+/** Mount tables escape a space as \040. */
 const plainPath = (field: string) =>
   field.replace(/\\([0-7]{3})/g, (_, octal) => String.fromCharCode(Number.parseInt(octal, 8)));
 
@@ -83,24 +83,24 @@ export async function mount(args: readonly string[], target: string): Promise<vo
   await runCommand("mount", [...args, target]);
 }
 
-/** Whether the mount that `path` lies in is shared. */
+/** Whether the mount that contains `path` is shared. */
 export function isSharedMount(path: string): Promise<boolean> {
   return isOfPeers(path, /^shared:/);
 }
 
-/** Whether it hears of mounts, be it from those whom it tells of its own or not. */
+/** Whether the mount that contains `path` is shared or a slave, and so receives mount events. */
 export function isSharedOrSlaveMount(path: string): Promise<boolean> {
   return isOfPeers(path, /^(shared|master):/);
 }
 
-/** By the fields that proc_pid_mountinfo(5) describes. */
+/** Whether an optional field in proc_pid_mountinfo(5) matches, for the mount that contains the path. */
 async function isOfPeers(given: string, peers: RegExp): Promise<boolean> {
   const path = await canonical(given);
   let [longest, isFound] = ["", false];
   for (const line of (await readFile("/proc/self/mountinfo", "utf8")).split("\n")) {
     const fields = line.split(" ");
     const point = plainPath(fields[4] ?? "");
-    // The last one of a place lies above the others.
+    // Of several mounts at one path, the last is the visible one.
     const holds = path === point || point === "/" || path.startsWith(`${point}/`);
     if (point === "" || !holds || point.length < longest.length) continue;
     longest = point;
@@ -109,7 +109,7 @@ async function isOfPeers(given: string, peers: RegExp): Promise<boolean> {
   return isFound;
 }
 
-/** Runs a program of the machine. Rejects with what it says when it fails; `program` is not a shell's line. */
+/** Runs a command without a shell. If it fails, rejects with its standard error. */
 export function runCommand(program: string, args: readonly string[]): Promise<void> {
   return new Promise((resolve, reject) => {
     const child = spawn(program, args, { stdio: ["ignore", "ignore", "pipe"] });

@@ -42,7 +42,7 @@ test("links that lead out are refused, wherever they stand", async () => {
   await symlink("loop", join(volume, "loop"));
   for (const path of ["etc", "etc/passwd", "up", "up/secret", "..", "data/../../host", "loop"])
     expect(openBeneath(volume, path, directories)).rejects.toThrow("leaves the volume");
-  // And nothing is made behind them.
+  // No directory is created outside the volume either.
   expect(openBeneath(volume, "up/new", directories)).rejects.toThrow("leaves the volume");
   expect(stat(join(root, "host", "new"))).rejects.toThrow();
 });

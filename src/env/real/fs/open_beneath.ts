@@ -7,21 +7,21 @@ import { abi } from "../linux_abi.ts";
 
 /** Opens the path without its content, and does not follow a symbolic link. */
 const pathOnlyFlags = abi.O_PATH | abi.O_NOFOLLOW;
-/** As the kernel allows in one path. */
+/** The kernel's limit on symbolic links in one path. */
 const mostLinks = 40;
 
 const pathOfDescriptor = ({ fd }: FileHandle) => `/proc/self/fd/${fd}`;
 
-/** For directories that are missing on the way. */
+/** The mode and group of directories that have to be created. */
 export interface NewDirectoryOptions {
   readonly mode: number;
   readonly group?: number | undefined;
 }
 
 /**
- * Opens `path` below `base`; missing directories are created if `directories` is given.
- * Each step starts at the directory that the last one has opened, so that
- * nobody can put a link in its place after it was looked at. Links that stay below `base` are followed; rejects for one that leads out.
+ * Opens `path` below `base`, and creates missing directories if `directories` is given. Each component is opened
+ * relative to its parent's descriptor, so another process cannot swap in a symbolic link after the check. Links that
+ * stay below `base` are followed. Rejects if a link leads outside.
  */
 export async function openBeneath(base: string, path: string, directories?: NewDirectoryOptions): Promise<FileHandle> {
   const opened: FileHandle[] = [await open(base, pathOnlyFlags)];
@@ -46,7 +46,7 @@ export async function openBeneath(base: string, path: string, directories?: NewD
       }
       await found.close();
       const target = await readlink(place);
-      // It is meant as the container sees it, which is not known here.
+      // An absolute target is relative to the container's root, which is not known here.
       if (target.startsWith("/") || ++links > mostLinks) throw leaves();
       parts.unshift(...target.split("/"));
     }
@@ -66,10 +66,10 @@ async function openOrMake(place: string, { mode, group }: NewDirectoryOptions): 
   }
   await mkdir(place, { mode: 0o700 });
   const made = await open(place, pathOnlyFlags);
-  // What stands at the place may be another's by now: only the directory that is open here gets the rights.
+  // Another process may have replaced the new directory, so change permissions only through the descriptor.
   if (!(await made.stat()).isDirectory()) return made;
   if (group !== undefined) await chown(pathOfDescriptor(made), -1, group);
-  // The umask may have taken bits away.
+  // The umask may have cleared some bits.
   await chmod(pathOfDescriptor(made), mode);
   return made;
 }

@@ -27,14 +27,14 @@ test("mounts in a shared directory are handed on, once it was asked for and not 
   const top = mkdtempSync(join(tmpdir(), "wherry-pod-files-"));
   const directory = join(top, "kubelet");
   mkdirSync(join(directory, "pods"), { recursive: true });
-  // A machine whose root is private.
+  // Simulates a host whose root mount is private.
   expect(spawnSync("mount", ["--bind", top, top]).status).toBe(0);
   expect(spawnSync("mount", ["--make-private", top]).status).toBe(0);
   try {
     await realPodFiles.shareMounts(directory);
     await realPodFiles.shareMounts(directory);
     await realPodFiles.shareMounts(join(directory, "pods"));
-    // As at every later start.
+    // The source is missing, as on every start after the first.
     await realPodFiles.moveDirectory(join(top, "none"), join(directory, "pods"));
     expect(mountsAt(directory)).toHaveLength(1);
     expect(mountsAt(directory)[0]).toContain(" shared:");

@@ -27,14 +27,14 @@ function isMissing(error: unknown): boolean {
   return error instanceof Error && "code" in error && (error.code === "ENOENT" || error.code === "ENOTDIR");
 }
 
-/** mount(8) looks for the programs of file systems there. */
+/** mount(8) looks for its helpers, such as mount.nfs, in these directories. */
 async function isInstalled(program: string): Promise<boolean> {
   for (const directory of ["/sbin", "/usr/sbin", "/bin", "/usr/bin", "/usr/local/sbin"])
     if ((await stat(join(directory, program)).catch(() => undefined)) !== undefined) return true;
   return false;
 }
 
-/** Makes the directory; those above get mode 0755 where they are new. */
+/** Creates the directory and any missing parents with mode 0755. */
 async function makeDirectory(path: string): Promise<void> {
   await mkdir(path, { recursive: true, mode: 0o755 });
 }
@@ -44,7 +44,7 @@ export const realPodFiles = {
     const temporary = join(dirname(path), `.new.${process.pid}.${path.slice(path.lastIndexOf("/") + 1)}`);
     const write = async () => {
       await writeFile(temporary, content, { mode });
-      // The umask may have taken bits away.
+      // The umask may have cleared some bits.
       await chmod(temporary, mode);
       if (group !== undefined) await chown(temporary, -1, group);
       await rename(temporary, path);
@@ -151,7 +151,7 @@ export const realPodFiles = {
     const options = [`mode=${(mode & 0o7777).toString(8)}`, `gid=${gid}`];
     if (sizeBytes !== undefined) options.push(`size=${sizeBytes}`);
     const attempt = (of: readonly string[]) => mount(["-t", "tmpfs", "-o", of.join(","), "tmpfs"], path);
-    // What is kept in memory should not come to lie on the disk by way of swap; kernels before 6.4 do not know that.
+    // noswap keeps the contents off the disk. Kernels before 6.4 do not support it.
     await attempt([...options, "noswap"]).catch(() => attempt(options));
   },
 
@@ -193,7 +193,8 @@ export const realPodFiles = {
   async unmount(path: string): Promise<void> {
     await unmountAll(path);
     const left = await lstat(path).catch(() => undefined);
-    // The kernel refuses a directory while something is mounted there, and when it is not empty. On a file a device was mounted.
+    // rmdir fails if the directory is still a mount point or is not empty. An empty file was the mount point of a
+    // device.
     if (left?.isDirectory()) await rmdir(path);
     else if (left?.isFile() && left.size === 0) await unlink(path);
   },
@@ -209,7 +210,7 @@ export const realPodFiles = {
         await makeDirectory(dirname(target));
         await writeFile(target, "");
       }
-      // Not by its name, which may mean something else by now.
+      // Mount the descriptor, because the path may refer to something else by now.
       await mount(["--no-canonicalize", "--bind", `/proc/${process.pid}/fd/${place.fd}`], target);
     } finally {
       await place.close();
@@ -224,7 +225,7 @@ export const realPodFiles = {
 
   async shareMounts(path: string): Promise<void> {
     if (await isSharedMount(path)) return;
-    // What is mounted below would be hidden, and could not be unmounted any more.
+    // The bind mount would hide existing mounts below it, and they could no longer be unmounted.
     if ((await mountsBelow(path)).length > 0)
       throw new Error(`Cannot enable shared mount propagation on ${path}: something is already mounted below it`);
     await mount(["--bind", path], path);
@@ -232,7 +233,7 @@ export const realPodFiles = {
   },
 
   async moveDirectory(from: string, to: string): Promise<void> {
-    // Asked first: between two mounts the kernel refuses also what is not there.
+    // Check first, because a rename across mounts fails with EXDEV even if the source is missing.
     if ((await this.kindOf(from)) !== undefined) await rename(from, to);
   },
 

@@ -21,12 +21,12 @@ export const realVolumeDirectories = {
     const first = await mkdir(above, { recursive: true, mode: 0o700 });
     try {
       await mkdir(path);
-      // The umask may have taken bits away.
+      // The umask may have cleared some bits.
       await chmod(path, 0o777);
     } catch (error) {
       if (codeOf(error) !== "EEXIST") throw error;
     }
-    // From the new directory up to the first one that was there before.
+    // Sync each parent, up to the first one that already existed.
     const top = first === undefined ? above : dirname(first);
     for (let directory = above; directory.length >= top.length; directory = dirname(directory)) {
       await syncDirectory(directory);
@@ -37,7 +37,7 @@ export const realVolumeDirectories = {
   async remove(path: string): Promise<void> {
     const [mounted] = await mountsBelow(path);
     if (mounted !== undefined) throw new Error(`Cannot remove ${path}: something is mounted at ${mounted}`);
-    // In a process of its own: a large directory would keep this one's threads from the store's writes.
+    // Use a child process, because removing a large tree would occupy the threads that the store's writes need.
     await runCommand("rm", ["-rf", "--one-file-system", "--", path]);
     await syncDirectory(dirname(path)).catch((error: unknown) => {
       if (codeOf(error) !== "ENOENT") throw error;
@@ -78,7 +78,7 @@ export const realVolumeDirectories = {
     const point = found.at(-1);
     if (point === undefined || !point.options.some((option) => option === "prjquota" || option === "pquota"))
       return false;
-    // No two directories of a file system have the same.
+    // The inode number serves as the project ID, because it is unique within the file system.
     const { ino } = await stat(path, { bigint: true });
     const project = String(BigInt.asUintN(32, ino));
     await runCommand("chattr", ["+P", "-p", project, path]);

@@ -18,11 +18,11 @@ export const realCommandRunner: CommandRunner = {
       child.on("error", (cause) => reject(new Error(`Cannot run ${program}: is it installed here?`, { cause })));
       child.on("close", (code) => resolve({ code: code ?? 1, errors: errors.trim() }));
     });
-    // Whoever waits for the end is told; a program that ends before it has read all says why itself.
+    // Avoids an unhandled rejection. A broken input pipe is ignored too, because the command reports why it exited.
     ended.catch(() => undefined);
     if (input !== undefined && child.stdin !== null)
       pipeline(Readable.from(input, { objectMode: false }), child.stdin).catch(() => child.stdin?.destroy());
-    // Without a process its output only breaks off, which names no cause.
+    // If the spawn failed, make the output reject with the cause instead of just closing.
     return { output: child.pid === undefined ? failing(ended) : (child.stdout ?? Readable.from([])), ended };
   },
 };

@@ -8,13 +8,16 @@ async function textOf(...paths: string[]): Promise<string> {
     try {
       return (await readFile(path, "utf8")).trim();
     } catch {
-      // Not on this machine: the next one.
+      // The file is missing on this host, so try the next path.
     }
   }
   return "";
 }
 
-/** The resolver's file whose servers are reachable from elsewhere: systemd-resolved keeps its stub's upstreams apart. */
+/**
+ * Returns a resolv.conf without loopback servers, which pods cannot reach. systemd-resolved lists the upstream servers
+ * of its stub in a separate file.
+ */
 async function resolvConf(): Promise<string> {
   const text = await textOf("/etc/resolv.conf");
   const servers = [...text.matchAll(/^nameserver\s+(\S+)/gm)].map((match) => match[1] ?? "");

@@ -2,23 +2,32 @@ import { type Clock, untilNextTickMs } from "../../clock.ts";
 
 /** Reports this process's resource use, and releases memory that it no longer needs. */
 export interface ProcessMemory {
-  /** Processor time since the start, of all threads. */
+  /** The CPU time of all threads since the process started. */
   processorMs(): number;
-  /** Of the collected heap. */
+  /** The size of the JavaScript heap. */
   heapBytes(): number;
-  /** Forgets garbage and compiled code; what runs again is compiled again. The event loop stands still meanwhile. */
+  /** Collects garbage and discards compiled code, which is recompiled on demand. Blocks the event loop. */
   shrink(): void;
 }
 
 const checkEveryMs = 5000;
-/** A process that uses less CPU time between two checks is at rest. An idle node uses 20, or 130 on an overloaded host. */
+/**
+ * A process that uses less CPU time between two checks is idle. An idle node uses 20 ms, or 130 ms on an overloaded
+ * host.
+ */
 const restMs = 250;
-/** How many checks a process must be at rest. A load that comes and goes keeps its compiled code; hardly any of a start's runs again. */
+/**
+ * The number of consecutive idle checks before memory is released. It is higher after work, so that an intermittent
+ * load keeps its compiled code. Startup code rarely runs again.
+ */
 const restAfterStart = 1;
 const restAfterWork = 12;
-/** So much work leaves enough behind. */
+/** The CPU time after which there is enough garbage to be worth releasing. */
 const workMs = 500;
-/** The pause grows with the heap: 30 to 60 ms with 30 MB after a start, less later. A larger heap is left to the collector. */
+/**
+ * The pause grows with the heap: 30 to 60 ms for 30 MB after startup, and less later. A larger heap is left to the
+ * garbage collector.
+ */
 const largestHeap = 192 * 2 ** 20;
 /**
  * Heavy work also leaves live data that expires later: the watch cache within three minutes, and the store's history
@@ -29,9 +38,9 @@ const repeats = 5;
 const restBetweenRepeats = 30;
 
 /**
- * A start and a burst of work leave compiled code that is not needed again, and garbage that nobody collects while nothing is
- * allocated: 10 to 25 MB. It is given back when the process has been at rest, for seconds after its start, later for a minute; once for
- * each time that it has worked. A load that comes then begins at a quarter of its speed and is at full speed after a second.
+ * Startup and bursts of work leave 10 to 25 MB of unused compiled code and garbage, which is not collected while
+ * nothing is allocated. This releases it once the process has been idle: for a few seconds after startup, and for a
+ * minute after later work. The next load then starts at a quarter of its speed and reaches full speed in a second.
  */
 export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): void {
   if (memory === undefined) return;
@@ -60,7 +69,7 @@ export function releaseMemoryWhenIdle(clock: Clock, memory = processMemory): voi
   clock.schedule(checkEveryMs, check);
 }
 
-/** Only Bun has what it takes. */
+/** Only Bun can shrink its heap on request. */
 const processMemory: ProcessMemory | undefined =
   typeof Bun === "undefined"
     ? undefined

@@ -71,7 +71,7 @@ function inspectDocker(host: string): Promise<HostDiagnostics["docker"]> {
       response.on("error", fail);
       response.on("end", () => {
         try {
-          // Sound enough: each field is turned into what it should be.
+          // The cast is safe, because each field is converted below.
           const info = JSON.parse(body) as Readonly<Record<string, unknown>>;
           const facts: DockerDiagnostics = {
             version: String(info.ServerVersion ?? ""),
@@ -106,7 +106,7 @@ async function containerdRoots(dockerRoot: string): Promise<string[]> {
 async function inspectDisk(paths: readonly string[]): Promise<DiskDiagnostics[]> {
   const found: DiskDiagnostics[] = [];
   for (const wanted of paths) {
-    // Before the installation the directory is not there yet: the disk is that of what will hold it.
+    // Before installation the directory does not exist, so use its nearest existing parent.
     let path = wanted;
     while (path !== "/" && !existsSync(path)) path = path.slice(0, path.lastIndexOf("/")) || "/";
     const figures = await realDiskStats.fileSystem(path);

@@ -19,7 +19,7 @@ const script = join(import.meta.dirname, "../../../../packaging/install.sh");
 let directory = "";
 let root = "";
 
-/** What an archive holds, with a program that finds nothing wrong with the machine, or what it is told to find. */
+/** Builds a release archive with a fake executable whose `doctor` command exits with $FOUND, or 0. */
 beforeAll(() => {
   directory = mkdtempSync(join(tmpdir(), "wherry-install-"));
   root = join(directory, "root");
@@ -58,7 +58,7 @@ test("install.sh says what it will change, asks, and puts all of an archive in i
   expect(install(["--root", root, archive])).toMatchObject({ status: 2, err: expect.stringContaining("use --yes") });
   expect(existsSync(root)).toBe(false);
 
-  // Of somebody else's, in the same directory.
+  // Another package's file in the same directory.
   mkdirSync(join(root, "usr/local/share/man/man1"), { recursive: true });
   writeFileSync(join(root, "usr/local/share/man/man1/other.1"), "");
   expect(install(["--yes", "--root", root, archive]).status).toBe(0);

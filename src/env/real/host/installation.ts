@@ -13,7 +13,10 @@ const hostSettings = [
   "/etc/systemd/system/containerd.service.d/wherry-memory.conf",
 ];
 
-/** Files of the installation that are there; none when Wherry came in another way. `root`: the directory that stands for "/". */
+/**
+ * The installed files that still exist. Empty unless Wherry was installed by install.sh or the Debian package. `root`
+ * is prefixed to every path.
+ */
 export async function installedFiles(root = "/"): Promise<string[]> {
   const listed = (await readFile(join(root, record), "utf8").catch(() => "")).split("\n").filter((path) => path !== "");
   return listed.length === 0 && !isPackaged(root)
@@ -37,12 +40,12 @@ export async function stopService(unit: string): Promise<void> {
 /** Longer than systemd's default for stopping a service. */
 const stopTimeoutMs = 120_000;
 
-/** Removes the files, and the directories that were made for them alone. A program that runs goes on: only its name is gone. */
+/** Removes the installed files and the directories that held only them. A running executable keeps running. */
 export async function removeInstallation(root = "/"): Promise<void> {
   const files = await installedFiles(root);
   for (const path of [...files, record]) {
     await rm(join(root, path), { force: true });
-    // Directories of the machine are not empty, or are wanted though they are: only those below share may go.
+    // Remove only empty directories below /usr/local/share. The system needs the others even if they are empty.
     for (let directory = dirname(path); directory.startsWith("/usr/local/share/"); directory = dirname(directory))
       if (
         !(await rmdir(join(root, directory)).then(

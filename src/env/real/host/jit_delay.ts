@@ -2,12 +2,12 @@ import type { Clock } from "../../clock.ts";
 
 /** Startup, including pods, takes a fraction of a second, or longer on a slow host. */
 const startMs = 3000;
-/** So many times as often as usual must code run before it is compiled: hardly anything of a start does. */
+/** Multiplies the JIT's execution-count thresholds. Very little startup code runs that often. */
 const jitThresholdFactor = 20;
 
 /**
- * What runs at a start runs a few times: compiling it takes longer than it saves, and memory. So the compiler waits, for the first
- * seconds of a process that stays. Only Bun can be told.
+ * Delays JIT compilation for the first seconds of a long-running process. Startup code runs only a few times, so
+ * compiling it costs more time and memory than it saves. Only Bun supports this.
  */
 export function delayJitDuringStartup(clock: Clock): void {
   if (typeof Bun === "undefined") return;

@@ -1,7 +1,7 @@
 /** Reads /proc and /sys. Implements the interface in node/metrics/kernel_files.ts. */
 import { closeSync, openSync, readdirSync, readSync } from "node:fs";
 
-/** Shared by all reads: they end before another begins. */
+/** Shared by all reads, which is safe because they are synchronous. */
 const buffer = Buffer.alloc(64 * 1024);
 
 export const realKernelFiles = {
@@ -14,7 +14,7 @@ export const realKernelFiles = {
     }
     try {
       let length = 0;
-      // A table of the kernel's comes in pages.
+      // /proc returns a large file one page at a time.
       while (length < buffer.length) {
         const count = readSync(file, buffer, length, buffer.length - length, null);
         if (count === 0) break;
@@ -22,7 +22,7 @@ export const realKernelFiles = {
       }
       return buffer.toString("latin1", 0, length);
     } catch {
-      // The process or the cgroup ended meanwhile.
+      // The process exited or the cgroup was removed during the read.
       return undefined;
     } finally {
       closeSync(file);

@@ -8,18 +8,21 @@ export interface ToolResult {
   readonly stderr: string;
 }
 
-/** A tool that hangs (a lock, a namespace that is being torn down) must not hold its pod, or the node's network, for ever. */
+/**
+ * A tool can hang on a lock or a namespace that is being torn down. It must not block a pod or the node's network
+ * indefinitely.
+ */
 const limitMs = 30_000;
 const longestShown = 2000;
 
-/** After `su`, and under cron, the PATH lacks the sbin directories. What tools print is read by programs. */
+/** After `su`, and under cron, the PATH lacks the sbin directories. LC_ALL=C keeps the output parseable. */
 export const toolEnvironment = () => ({
   ...process.env,
   PATH: `${process.env.PATH ?? "/usr/bin:/bin"}:/usr/local/sbin:/usr/sbin:/sbin`,
   LC_ALL: "C",
 });
 
-/** Runs a tool of the machine's network. Rejects only when it cannot be started. */
+/** Runs a host tool such as ip or nft. Rejects only if the tool cannot be started. */
 export function run(command: string, args: readonly string[], input = "", timeout = limitMs): Promise<ToolResult> {
   return new Promise((resolve, reject) => {
     const how = { env: toolEnvironment(), timeout, killSignal: "SIGKILL" } as const;
@@ -43,17 +46,17 @@ export function run(command: string, args: readonly string[], input = "", timeou
   });
 }
 
-/** Resolves with what it printed; rejects with its words when it fails. */
+/** Resolves to the tool's standard output. If the tool fails, rejects with its standard error. */
 export async function runOrThrow(command: string, args: readonly string[], input = ""): Promise<string> {
   const ran = await run(command, args, input);
   if (ran.code === 0) return ran.stdout;
   const shown = [command, ...args].join(" ");
-  // The rules of thousands of Services are no message; nft names the line that it refuses.
+  // Omit a long input, such as the rules of thousands of Services. nft quotes the line that it rejects.
   const of = input === "" || input.length > longestShown ? "" : ` with input:\n${input.trim()}\n`;
   throw new Error(
     `Command "${shown}"${of} failed with exit code ${ran.code}: ${ran.stderr.trim().slice(0, longestShown)}`,
   );
 }
 
-/** Lines for a tool that reads them from its input. */
+/** Joins commands into the standard input of a tool in batch mode. */
 export const batch = (lines: readonly string[]) => `${lines.join("\n")}\n`;

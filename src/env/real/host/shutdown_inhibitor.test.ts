@@ -8,7 +8,7 @@ import { logindSettings } from "./shutdown_inhibitor.ts";
 const directory = mkdtempSync(join(tmpdir(), "wherry-power-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-/** A machine whose logind is three scripts: they answer in its tools' words, and write down what they are asked. */
+/** Installs a shell script that fakes one of systemd's commands. */
 function tool(name: string, script: string): void {
   writeFileSync(join(directory, name), `#!/bin/sh\n${script}\n`);
   chmodSync(join(directory, name), 0o755);
@@ -43,7 +43,7 @@ esac`,
   const ran = spawnSync(process.execPath, [join(directory, "program.ts")], { encoding: "utf8", env });
   expect(ran.stdout, ran.stderr).toBe("heard 30\n");
   const held = () => readFileSync(join(directory, "held"), "utf8");
-  // The holder ends by itself, after who held it.
+  // The lock process exits shortly after its parent.
   for (let tries = 0; tries < 500 && !held().includes("released"); tries++) await Bun.sleep(10);
   expect(held()).toBe("--what=shutdown --mode=delay\nreleased\n");
   expect(readFileSync(settingsPath, "utf8")).toContain("InhibitDelayMaxSec=30");

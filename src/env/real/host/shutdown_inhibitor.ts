@@ -27,7 +27,7 @@ const retryMs = 10_000;
 export interface ShutdownInhibitorOptions {
   readonly clock: Clock;
   readonly log: Log;
-  /** There only where systemd is process 1. */
+  /** A path that exists only if systemd is the init system. */
   readonly bootedPath?: string;
   readonly settingsPath?: string;
 }
@@ -65,7 +65,7 @@ export function createShutdownInhibitor({
     return granted;
   }
 
-  /** Resolves when the machine begins to end; rejects when that cannot be heard. */
+  /** Resolves when the host begins to shut down. Rejects if the D-Bus signal cannot be monitored. */
   async function heard(signal: AbortSignal): Promise<void> {
     const monitor = spawn("busctl", ["monitor", "--match", signalRule], { stdio: ["ignore", "pipe", "ignore"] });
     const stop = () => monitor.kill();
@@ -98,7 +98,7 @@ export function createShutdownInhibitor({
       while (!signal.aborted) {
         const why = "Wherry needs time to terminate pods";
         const words = ["--what=shutdown", "--mode=delay", "--who=wherry", `--why=${why}`, "cat"];
-        // It holds the delay for as long as its input is open.
+        // The lock is held until `cat` exits, which it does when its input is closed.
         const lock = spawn("systemd-inhibit", words, { stdio: ["pipe", "ignore", "ignore"] });
         lock.on("error", () => undefined);
         lock.stdin.on("error", () => undefined);

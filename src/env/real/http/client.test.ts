@@ -39,7 +39,7 @@ test("commands use the proxy of the environment by Go's rules, servers only for 
   try {
     const ask = async (client: HttpClient, host: string, isOutside?: boolean) =>
       (await client.fetch(`http://${host}:${target.port}/`, { isOutside })).text();
-    // This machine too, by an address that is not one of the loopback's.
+    // Reaches this host, but is not a loopback address.
     const elsewhere = "0.0.0.0";
     expect(await ask(realHttpClient, elsewhere)).toBe("by the proxy");
     expect(await ask(realHttpClient, "127.0.0.1")).toBe("directly");
@@ -63,7 +63,7 @@ test("a server is trusted by its authority or by its own certificate, and by no 
   const address = server.address();
   const port = typeof address === "object" && address !== null ? address.port : 0;
   try {
-    // Several headers of one name go by undici, the rest by fetch.
+    // Requests with repeated headers use undici, and the others use fetch.
     for (const headers of [new Headers(), new Headers({ "impersonate-group": joinHeaderValues(["a", "b"]) })]) {
       const ask = (caPem: string, serverName = "hook.example") =>
         realHttpClient.fetch(`https://127.0.0.1:${port}/`, { headers, tls: { caPem, serverName } });

@@ -131,7 +131,7 @@ test("long answers are whole for clients that read slowly, though their buffers 
     );
   });
   const read = async (connection: number) => {
-    // Windows so large that the server's socket is what fills up.
+    // The windows are so large that the server's socket fills up first.
     const settings = { initialWindowSize: 2 ** 30 };
     const client = connect(`https://127.0.0.1:${port}`, { ca: authority.certificatePem, settings });
     await new Promise((resolve) => client.once("connect", resolve));
@@ -139,7 +139,7 @@ test("long answers are whole for clients that read slowly, though their buffers 
     const answers = [0, 1, 2].map(async (stream) => {
       const seed = connection * 3 + stream;
       const chunks: Buffer[] = [];
-      // The loop of events has other work between two chunks: what the kernel does not take waits in the server.
+      // Pause between chunks, so that the server has to queue data that the kernel does not accept.
       for await (const chunk of client.request({ ":path": `/${seed}` })) {
         chunks.push(chunk);
         if (chunks.length % 8 === 0) await new Promise((resolve) => setTimeout(resolve, connection));
@@ -165,7 +165,7 @@ test("a body that breaks off is cut off for its client too, and nobody else", as
   expect(await answerOf(client.request({ ":path": "/" }))).toBe("200 well");
 });
 
-/** What the server says to frames that no client of a library would send: resets by stream, and statuses. */
+/** Sends raw frames that a client library would not send. Returns each stream's reset or response. */
 async function sendFrames(port: number, ...frames: Uint8Array[]): Promise<string[]> {
   const socket = await new Promise<TLSSocket>((resolve) => {
     const options = { host: "127.0.0.1", port, ca: authority.certificatePem, ALPNProtocols: ["h2"] };
@@ -186,7 +186,7 @@ async function sendFrames(port: number, ...frames: Uint8Array[]): Promise<string
     ),
   );
   socket.write(Buffer.concat([preface, frame(frameType.settings, 0, 0, settingsPayload()), ...frames]));
-  // Behind everything: what it answers to them has been said by then.
+  // Wait for the first reaction, then ping: any further reactions arrive before the ping's ACK.
   await eventuallyAnswered(socket, said);
   socket.write(frame(frameType.ping, 0, 0, Buffer.alloc(8)));
   await heard;

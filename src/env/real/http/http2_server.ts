@@ -30,17 +30,17 @@ export interface Http2ServerOptions {
   readonly peer: Peer;
   readonly log: Log;
   readonly maxHeaderBytes: number;
-  /** A request has begun, or nothing more will be written for it. */
+  /** Called with 1 when a request starts, and with -1 when its response is finished or aborted. */
   readonly count: (change: 1 | -1) => void;
 }
 
-/** As Kubernetes: one connection may not hold more requests open, watches among them. */
+/** The limit on concurrent requests per connection, including watches, as in Kubernetes. */
 const maxStreams = 250;
-/** Of requests' bodies that nobody has read yet. */
+/** Flow-control windows, which limit the unread bytes of request bodies. */
 const streamWindowBytes = 256 << 10;
 const connectionWindowBytes = 1 << 20;
 const noBytes = new Uint8Array();
-/** What a frame brings beyond this is kept as it came; less costs more as an object than as bytes. */
+/** Chunks are merged up to this size, because a smaller chunk's object overhead exceeds its data. */
 const smallBytes = 256;
 
 /** Serves the requests of one connection until it ends. */
@@ -68,7 +68,7 @@ export class Http2Session implements Http2ConnectionOwner {
     bytes.feed(this.http2);
   }
 
-  /** New requests go elsewhere; the connection ends with the last of those that are under way. */
+  /** Sends GOAWAY. The connection closes when the requests in flight have completed. */
   leave(reason: string): void {
     this.http2.leave(reason);
   }
@@ -96,7 +96,7 @@ export class Http2Session implements Http2ConnectionOwner {
   }
 }
 
-/** One request and its answer. */
+/** One request and its response. */
 class Exchange implements StreamOwner {
   readonly #options: Http2ServerOptions;
   readonly #http2: Http2Connection;
@@ -105,7 +105,7 @@ class Exchange implements StreamOwner {
   readonly #headers: Headers;
   readonly #body: IncomingBody;
   readonly #gone = new AbortController();
-  /** The client has taken what it was sent, or is gone. */
+  /** Called when the stream becomes writable again or is closed. */
   #wake: (() => void) | undefined;
 
   constructor({ options, http2 }: Http2Session, stream: Http2Stream, head: RequestHead, headers: Headers) {
@@ -121,9 +121,9 @@ class Exchange implements StreamOwner {
     const { handler, peer, log, count } = this.#options;
     count(1);
     try {
-      // Nothing follows a request that ends with its headers; there is no other word of it.
+      // If the headers end the stream, no data callback follows, so end the body here.
       if (isEnd) this.data(noBytes, 0, 0, true);
-      // A small body comes along with its headers, as a rule: at the end of this turn it is there.
+      // A small body usually arrives in the same read as the headers. Wait one microtask for it.
       else await undefined;
       const response = await handleRequest(() => this.#request(), handler, peer);
       try {
@@ -177,7 +177,7 @@ class Exchange implements StreamOwner {
       });
   }
 
-  /** As fast as the client takes it. */
+  /** Streams the response body, with backpressure. */
   async #pass(body: ReadableStream<Uint8Array>): Promise<void> {
     const [http2, stream] = [this.#http2, this.#stream];
     const reader = body.getReader();
@@ -198,7 +198,7 @@ class Exchange implements StreamOwner {
     http2.finish(stream, "end");
   }
 
-  /** Trailers, which nobody reads. */
+  /** Trailers are ignored. */
   headers(_headers: HeaderList, isEnd: boolean): void {
     if (isEnd) this.data(noBytes, 0, 0, true);
   }
@@ -209,7 +209,7 @@ class Exchange implements StreamOwner {
     const said = this.#headers.get("content-length");
     if (said === null || Number(said) === this.#body.size) this.#body.end();
     else {
-      // RFC 9113, 8.1.1: of a request that others would cut differently nothing may be believed.
+      // RFC 9113, 8.1.1: the request is malformed, because an intermediary could frame it differently.
       this.#body.end(`The body has ${this.#body.size} bytes, but its Content-Length is ${said}`);
       this.#http2.reset(this.#stream, errorCode.protocolError);
       this.closed();
@@ -228,7 +228,7 @@ class Exchange implements StreamOwner {
   }
 }
 
-/** A request's body: what has come and was not read yet, which the windows bound. */
+/** Buffers the unread part of a request body. The flow-control windows limit its size. */
 class IncomingBody {
   size = 0;
   readonly #hasRead: (bytes: number) => void;
@@ -248,7 +248,7 @@ class IncomingBody {
     this.#wake?.();
   }
 
-  /** A client may send a byte in each frame, and the windows count no more than that. */
+  /** Merges small chunks, because a client may send one byte per frame and the windows count only the payload. */
   #keep(chunk: Uint8Array): void {
     const last = this.#chunks.length - 1;
     const before = this.#chunks[last];
@@ -256,7 +256,7 @@ class IncomingBody {
     else this.#chunks[last] = Buffer.concat([before, chunk]);
   }
 
-  /** Nothing follows, or `failure` says why it is not whole. The first call counts. */
+  /** Ends the body. `failure` says why it is incomplete. Later calls are ignored. */
   end(failure?: string): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -264,7 +264,7 @@ class IncomingBody {
     this.#wake?.();
   }
 
-  /** All of it, if it is there and in one piece. */
+  /** Returns the body if it is complete and in a single chunk. */
   takeWhole(): Uint8Array<ArrayBuffer> | undefined {
     if (!this.#isOver || this.#failure || this.#chunks.length > 1) return undefined;
     const [chunk = noBytes] = this.#chunks;
@@ -272,7 +272,7 @@ class IncomingBody {
     return new Uint8Array(chunk);
   }
 
-  /** Reads no further than its consumer does. */
+  /** Reads only on demand, so that the window reopens no faster than the consumer reads. */
   stream(): ReadableStream<Uint8Array> {
     return new ReadableStream<Uint8Array>(
       {
@@ -297,7 +297,7 @@ class IncomingBody {
   }
 }
 
-/** undefined: a name or value has characters that none may have. */
+/** Returns undefined if a name or value contains invalid characters. */
 function regularHeaders(list: HeaderList, from: number): Headers | undefined {
   const headers = new Headers();
   try {
@@ -310,7 +310,7 @@ function regularHeaders(list: HeaderList, from: number): Headers | undefined {
 
 let date = { seconds: 0, text: "" };
 
-/** Name, value, name, value. */
+/** Returns a flat list of alternating names and values. */
 function headersOf({ status, headers }: Response): string[] {
   const seconds = Math.floor(Date.now() / 1000);
   if (seconds !== date.seconds) date = { seconds, text: new Date(seconds * 1000).toUTCString() };

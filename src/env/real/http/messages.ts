@@ -2,14 +2,14 @@
 import type { HttpHandler, Peer } from "../../http.ts";
 
 /**
- * What is written at once: each connection has an encrypted copy of its own of what its peer has not taken yet, and a thousand peers that take
- * nothing must fit into memory.
+ * The size of one write. Each connection holds an encrypted copy of its unsent data, and the copies for a thousand
+ * stalled clients must fit in memory.
  */
 export const writeChunkBytes = 64 * 1024;
 
 /**
- * For one long answer: told of what was sent, it lets everybody else have a turn after each `pieceBytes`. A client that takes all at once would
- * keep them waiting until the last byte.
+ * Returns a function to call with the size of each chunk of a long response. It yields to the event loop after every
+ * `writeChunkBytes`, so that a fast client does not delay other requests until its response ends.
  */
 export function yieldBetweenChunks(): (sentBytes: number) => Promise<void> | undefined {
   let sent = 0;
@@ -21,23 +21,26 @@ export function yieldBetweenChunks(): (sentBytes: number) => Promise<void> | und
   };
 }
 
-/** Whether a response's body is small enough to leave together with its head. */
+/** Whether a response's body is small enough to be written together with its headers. */
 export function fitsInOneWrite({ headers }: Response): boolean {
   return Number(headers.get("content-length") ?? Number.POSITIVE_INFINITY) <= writeChunkBytes;
 }
 
-/** Without its query, which may hold a command with its passwords. */
+/** Omits the query, which may contain an exec command with passwords. */
 export function loggedPath(path = ""): string {
   return (path.split("?", 1)[0] ?? "").slice(0, 1000);
 }
 
-/** Only path and query matter further on; the host is what the client called us. Throws for a path that would change the host. */
+/**
+ * Builds the request URL. Handlers use only its path and query, and the host comes from the client. Throws if the path
+ * would change the host.
+ */
 export function urlOf(host: string | undefined, path: string): string {
   if (!path.startsWith("/")) throw new Error("the request path must begin with /");
   return `https://${host !== undefined && /^[\w.:[\]-]+$/.test(host) ? host : "localhost"}${path}`;
 }
 
-/** The handler's answer; 400 where no request can be made of what came: the Host is none, such as "a:99999". */
+/** Calls the handler. Responds with 400 if the Request cannot be constructed, as with the Host "a:99999". */
 export function handleRequest(toRequest: () => Request, handler: HttpHandler, peer: Peer): Promise<Response> {
   let request: Request;
   try {

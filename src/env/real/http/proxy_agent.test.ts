@@ -17,7 +17,7 @@ async function portOf(server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-/** The only one who knows where boat.invalid is: on this machine. */
+/** A proxy that resolves boat.invalid to this host. The name does not resolve without it. */
 function proxy(): Server {
   return createServer((client) => {
     client.once("data", (head) => {

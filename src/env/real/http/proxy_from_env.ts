@@ -8,7 +8,7 @@ export function proxyFor(url: string, environment: Readonly<Record<string, strin
   const { protocol, hostname, port } = new URL(url);
   const read = (name: string) => environment[name] || environment[name.toLowerCase()] || "";
   const isSecure = protocol === "https:";
-  // A web server hands a request's header "Proxy" to its CGI programs as HTTP_PROXY.
+  // Under CGI, a client can set HTTP_PROXY with a "Proxy" header (httpoxy), so the variable is ignored.
   const proxy = isSecure ? read("HTTPS_PROXY") : environment.REQUEST_METHOD ? "" : read("HTTP_PROXY");
   if (proxy === "") return undefined;
   const host = hostname.replace(/^\[(.*)\]$/, "$1").toLowerCase();
@@ -28,7 +28,10 @@ interface Destination {
   readonly port: string;
 }
 
-/** "*", "10.0.0.0/8", "192.0.2.7", "example.com" with all below it, ".example.com" for what is below it alone; also with a port. */
+/**
+ * Whether a NO_PROXY rule matches. A rule is "*", a CIDR, an IP address, "example.com" (the domain and its subdomains)
+ * or ".example.com" (only subdomains). An address or domain may have a port.
+ */
 function excludes(rule: string, { host, port }: Destination): boolean {
   if (rule === "" || rule === "*") return rule === "*";
   if (rule.includes("/")) return isWithin(host, rule);

@@ -21,7 +21,7 @@ export function rawConnection(socket: Duplex, head?: Uint8Array): RawConnection 
   };
 }
 
-/** What comes in, as fast as it is taken. A connection that was cut ends it. */
+/** Yields incoming data with backpressure. Ends without an error if the socket is destroyed. */
 async function* received(socket: Duplex, head?: Uint8Array): AsyncGenerator<Uint8Array> {
   if (head !== undefined && head.length > 0) yield head;
   try {

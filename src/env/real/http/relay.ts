@@ -13,10 +13,10 @@ import { toWebStream } from "./readable_stream.ts";
 /** The connect timeout. The response has no timeout. */
 const dialLimitMs = 10_000;
 
-/** On node:http, which takes a request as it is; fetch would follow, decompress and refuse to upgrade. */
+/** Uses node:http, because fetch would follow redirects, decompress bodies and reject upgrades. */
 export const realHttpRelay: HttpRelay = { send: (relayed) => send(relayed, false) };
 
-/** For commands: through the proxy that the environment names (proxy_from_env.ts). */
+/** For CLI commands. Uses the proxy from the environment (proxy_from_env.ts). */
 export const commandHttpRelay: HttpRelay = {
   async send(relayed) {
     const proxy = proxyFor(relayed.url, process.env);
@@ -24,7 +24,10 @@ export const commandHttpRelay: HttpRelay = {
   },
 };
 
-/** Without an agent it has a connection of its own: a kept one that its server has just closed would fail a request that cannot be repeated. */
+/**
+ * Without an agent, each request gets a new connection. A pooled connection that the server has just closed would fail
+ * a request that cannot be retried.
+ */
 function send(relayed: RelayedRequest, agent: Agent | false): Promise<RelayedResponse> {
   return new Promise((resolve, reject) => {
     const { url, signal, body } = relayed;
@@ -73,7 +76,7 @@ function optionsOf({ method, headers, repeated = {}, tls = {} }: RelayedRequest)
   };
 }
 
-/** As fast as the server takes it. */
+/** Streams the request body, with backpressure. */
 async function sendBody(body: ReadableStream<Uint8Array>, request: ClientRequest): Promise<void> {
   const closed = new Promise<void>((resolve) => request.once("close", resolve));
   for await (const chunk of bodyChunks(body)) {

@@ -239,7 +239,7 @@ test("answers of known length follow each other on one kept connection", async (
   socket.destroy();
 });
 
-/** Answers with up to 200 MiB, and counts what it was asked for. */
+/** A handler that streams up to 200 MiB, and counts how much the server has pulled. */
 function flood() {
   const made = { mebibytes: 0 };
   const handler: Partial<HttpHandler> = {
@@ -284,7 +284,7 @@ test("a slow reader holds the writer back, over HTTP/1.1", async () => {
 test("a slow reader holds the writer back, over HTTP/2", async () => {
   const { made, handler, stalled } = flood();
   const session = connectHttp2(await start(handler), { ca: authority.certificatePem });
-  // Nobody reads this stream: its flow-control window stays full.
+  // The stream is never read, so its flow-control window stays full.
   const stream = session.request({ ":path": "/" });
   await new Promise((resolve) => stream.once("response", resolve));
   stream.pause();
@@ -447,7 +447,7 @@ test("who connects and says nothing, or half of a request, is let go; who waits 
   release();
   expect(await slow).toStartWith("HTTP/1.1 200");
 
-  // HTTP/2 is told to go, and goes without an error; but not while a request waits for its answer.
+  // An idle HTTP/2 connection gets GOAWAY and closes without an error, but not while a request is in flight.
   const session = connectHttp2(`https://127.0.0.1:${port}`, { ca: authority.certificatePem });
   const errors: Error[] = [];
   session.on("error", (error) => errors.push(error));
@@ -517,7 +517,7 @@ test("who sends more than is read has to wait, over HTTP/1.1 too, and the connec
   socket.write(Buffer.alloc(size), () => {
     isTaken = true;
   });
-  // Another connection, on which much more is answered meanwhile than it takes to send that much.
+  // Other requests take much longer than the upload would need without backpressure.
   const tls = { caPem: authority.certificatePem };
   for (let turn = 0; turn < 100; turn++)
     await (await realHttpClient.fetch(`${url}/unread`, { method: "POST", body: "x".repeat(1 << 18), tls })).text();
@@ -546,14 +546,14 @@ test("a Host that makes no URL is a bad request", async () => {
 
 const protocols = ["h2", "http/1.1"] as const;
 
-/** A connection on which a GET was answered, and nothing of the answer taken yet but its beginning. */
+/** Sends a GET and returns the connection as soon as the response begins, without reading it. */
 async function answered(url: string, protocol: (typeof protocols)[number]): Promise<TLSSocket> {
   const options = { host: "127.0.0.1", port: Number(new URL(url).port), ca: authority.certificatePem };
   const socket = connectTls({ ...options, ALPNProtocols: [protocol] });
   await new Promise((resolve) => socket.once("secureConnect", resolve));
   if (protocol === "http/1.1") socket.write("GET / HTTP/1.1\r\nhost: x\r\n\r\n");
   else {
-    // Windows as wide as they can be: what holds the server back is the connection alone.
+    // Use the largest windows, so that only the socket limits the server.
     const windows = frame(frameType.settings, 0, 0, settingsPayload([setting.initialWindowSize, maxWindowBytes]));
     const more = frame(frameType.windowUpdate, 0, 0, uint32(maxWindowBytes - defaultWindowBytes));
     const request = encodeHeaders([
@@ -578,7 +578,7 @@ test.each(protocols)(
       });
     const url = await start({ fetch: async () => new Response(long()) });
     const reader = await answered(url, protocol);
-    // Client and server share this process: the client hears of the first piece when others have their turn.
+    // Client and server share this process, so the client sees the first chunk only when the server yields.
     expect(pieces).toBeLessThan(20);
     reader.destroy();
   },
@@ -590,7 +590,7 @@ test.each(protocols)("what many readers do not take is not kept for each of them
   const url = await start({ fetch: async () => new Response(body()) });
   const before = process.memoryUsage.rss();
   const readers = await Promise.all(Array.from({ length: 50 }, () => answered(url, protocol)));
-  // 50 times 16 MiB would be 800.
+  // 50 copies of 16 MiB would take 800 MiB.
   expect((process.memoryUsage.rss() - before) >> 20).toBeLessThan(400);
   for (const reader of readers) reader.destroy();
 });

@@ -25,8 +25,8 @@ import { acceptWebSocket } from "./websocket_server.ts";
 const keepAliveMs = 30_000;
 
 /**
- * HTTP/1.1 and HTTP/2 on one port by node:tls, which on Bun, Deno and Node alike gives client certificates, raw
- * upgrades and a certificate that is renewed without closing connections.
+ * Serves HTTP/1.1 and HTTP/2 on one port with node:tls. On Bun, Deno and Node alike, it supports client certificates,
+ * raw upgrades, and certificate renewal without closing connections.
  */
 export function realHttpServer(log: Log, silence = defaultTimeouts): HttpServer {
   return {
@@ -34,19 +34,19 @@ export function realHttpServer(log: Log, silence = defaultTimeouts): HttpServer 
   };
 }
 
-/** Milliseconds that a connection may be silent. */
+/** Timeouts for connections that have no request in flight. */
 interface ConnectionTimeouts {
-  /** Until its first request has come whole. */
+  /** From connecting until the first request's headers have arrived. */
   readonly firstRequestMs: number;
   /** Between two requests. */
   readonly idleMs: number;
-  /** Between two looks at all connections. */
+  /** The interval at which connections are checked. */
   readonly sweepMs: number;
 }
 
-/** As kube-apiserver has it. */
+/** The same timeouts as kube-apiserver. */
 const defaultTimeouts: ConnectionTimeouts = { firstRequestMs: 32_000, idleMs: 90_000, sweepMs: 5000 };
-/** Of a request's first line and headers together; Go's limit. */
+/** The limit for the request line and headers together, as in Go. */
 const maxHeaderBytes = 1 << 20;
 
 async function listen(
@@ -71,18 +71,18 @@ async function listen(
   const remember = (socket: Socket) => {
     connections.set(socket, { requests: 0, idleSince: performance.now(), wasUsed: false });
     socket.setKeepAlive(true, keepAliveMs);
-    // Without a listener, a reset by the peer would end the process.
+    // Without a listener, a connection reset would crash the process.
     socket.on("error", () => socket.destroy());
     socket.once("close", () => connections.delete(socket));
   };
 
-  // Also for HTTP/1.1 over TLS, where no option of node:http counts: who opens connections and says nothing must not keep them.
+  // Closes idle connections. node:http's own timeouts do not apply to the TLS sockets that are passed to it.
   const sweeping = setInterval(() => {
     const now = performance.now();
     for (const [socket, use] of connections) {
       const { requests, idleSince, wasUsed, session } = use;
       if (requests > 0 || now - idleSince <= (wasUsed ? silence.idleMs : silence.firstRequestMs)) continue;
-      // HTTP/2 says good-bye, so that a request that is on its way is sent again elsewhere.
+      // HTTP/2 sends GOAWAY, so that the client retries a request that is in transit.
       if (session) session.leave("idle for too long");
       else socket.destroy();
     }
@@ -91,7 +91,7 @@ async function listen(
 
   let active = 0;
   let idle: (() => void) | undefined;
-  /** A request has begun, or is over. */
+  /** Called with 1 when a request starts, and with -1 when it finishes. */
   const count = (socket: Socket, change: 1 | -1) => {
     const use = connections.get(socket);
     if (use) {
@@ -175,20 +175,20 @@ async function listen(
   };
 }
 
-/** What a connection is used for now. */
+/** The activity on one connection. */
 interface Use {
   requests: number;
-  /** Since the last request ended, or it was opened. */
+  /** When the last request ended, or the connection was opened. */
   idleSince: number;
   wasUsed: boolean;
-  /** Of HTTP/2. */
+  /** Set for HTTP/2 connections. */
   session?: Http2Session;
 }
 
 async function serve(handler: HttpHandler, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
   const gone = new AbortController();
   outgoing.once("close", () => {
-    // After the whole answer nobody listens any more.
+    // No abort is needed once the response is complete.
     if (!outgoing.writableFinished) gone.abort();
   });
   const body = new RequestBody(incoming);
@@ -233,7 +233,7 @@ function toRequest(incoming: IncomingMessage, signal: AbortSignal, body = new Re
   const headers = new Headers();
   for (const [name, value] of Object.entries(incoming.headers)) {
     if (value === undefined) continue;
-    // As they came: Node has joined them.
+    // Node has joined repeated headers with commas, so use the original values.
     const values = name.startsWith("impersonate-") ? incoming.headersDistinct[name] : undefined;
     for (const one of values ?? (Array.isArray(value) ? value : [value])) addHeader(headers, name, one);
   }
@@ -247,7 +247,7 @@ function toRequest(incoming: IncomingMessage, signal: AbortSignal, body = new Re
 /** A request's body as a stream that reads no further than its consumer does. */
 class RequestBody {
   readonly #incoming: IncomingMessage;
-  /** Its socket waits with it: the message alone would go on taking into memory whatever comes. */
+  /** A large body also pauses the socket, because a paused message alone keeps buffering incoming data. */
   readonly #isLong: boolean;
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
 
@@ -282,14 +282,17 @@ class RequestBody {
     );
   }
 
-  /** Who still reads is told that it is in vain: a client that sends byte by byte, or is gone, would keep it for ever. */
+  /**
+   * Call this after the response is sent. It fails any pending read of the body, which a slow or disconnected client
+   * could otherwise block indefinitely.
+   */
   answered(): void {
     if (this.#controller === undefined || this.#incoming.readableEnded) return;
     this.#drop();
     this.#controller.error(new Error("the response was sent before the request body had arrived"));
   }
 
-  /** What is left is thrown away, so that the connection can carry the answer and the next request. */
+  /** Discards the rest of the body, so that the connection can be used for the response and the next request. */
   #drop(): void {
     this.#incoming.removeAllListeners("data");
     this.#incoming.removeAllListeners("end");
@@ -307,7 +310,7 @@ class RequestBody {
   }
 }
 
-/** Writes headers at once, then the body as fast as the peer takes it. */
+/** Writes the headers at once, then streams the body with backpressure. */
 async function write(response: Response, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
   const headers: Record<string, string | string[]> = {};
   for (const [name, value] of response.headers) {
@@ -325,7 +328,7 @@ async function write(response: Response, incoming: IncomingMessage, outgoing: Se
     return;
   }
   if (fitsInOneWrite(response)) {
-    // The whole body is there: head and body leave together, in one record of TLS where they fit.
+    // Write a small body together with the headers, in one TLS record if they fit.
     await end(outgoing, new Uint8Array(await response.arrayBuffer()));
     return;
   }
@@ -353,13 +356,13 @@ async function write(response: Response, incoming: IncomingMessage, outgoing: Se
   }
 }
 
-/** Resolves when everything is handed to the kernel, or the peer is gone. */
+/** Resolves when everything is passed to the kernel or the connection closes. */
 function end(outgoing: ServerResponse, body?: Uint8Array): Promise<void> {
   if (outgoing.destroyed) return Promise.resolve();
   return new Promise((resolve) => {
     outgoing.once("finish", resolve);
     outgoing.once("close", resolve);
-    // Head and body are handed to the socket one after the other; corked they leave together.
+    // Cork the socket, so that the headers and the body are sent in one write.
     const { socket } = outgoing;
     socket?.cork();
     if (body) outgoing.end(body);
@@ -368,7 +371,7 @@ function end(outgoing: ServerResponse, body?: Uint8Array): Promise<void> {
   });
 }
 
-/** Resolves when the peer has taken what was written, or is gone. */
+/** Resolves when the write buffer drains or the connection closes. */
 function drained(outgoing: ServerResponse): Promise<void> {
   return new Promise((resolve) => {
     const done = () => {

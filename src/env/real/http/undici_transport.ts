@@ -1,4 +1,6 @@
-/** Sends one HTTP request with undici. Bun replaces the bare specifier "undici" with a stub that ignores TLS options. */
+/**
+ * Sends one HTTP request with undici. Bun replaces the bare specifier "undici" with a stub that ignores TLS options.
+ */
 import { unescape as percentDecode } from "node:querystring";
 import { Readable } from "node:stream";
 import { Agent, type Dispatcher, Pool, ProxyAgent } from "undici/index.js";

@@ -84,7 +84,7 @@ test.each(ways)(
     }
     http.close();
     expect(read).toBe(frames);
-    // What both kernels' buffers hold, and some: far from all.
+    // The server is ahead only by the kernel's socket buffers and a small queue.
     expect(ahead).toBeLessThan(frames / 2);
   },
   30_000,

@@ -8,12 +8,12 @@ import { proxyFor } from "./proxy_from_env.ts";
 /** The number of buffered bytes above which backpressure applies, for both sending and receiving. */
 const bufferedLimit = 1 << 20;
 
-/** A WebSocket client on the ws package, which takes PEM and headers on Bun and on Deno. */
+/** Uses the ws package, which accepts PEM certificates and custom headers on both Bun and Deno. */
 export const realWebSocketClient: WebSocketClient = {
   async connect(url, options) {
     const { protocols, headers = {}, tls = {} } = options;
     const sent = Object.entries(headers).map(([name, value]) => [name, toNodeHeader(value)] as const);
-    // Bun's would join several headers of one name, such as groups to speak for, into one that names somebody else.
+    // Bun's client would join repeated headers, which would turn two impersonated groups into a different one.
     const repeatsHeader = "Bun" in globalThis && sent.some(([, value]) => Array.isArray(value));
     if (repeatsHeader || tls.serverName !== undefined)
       return (await import("./websocket_upgrade.ts")).upgradedWebSocket(url, options);
@@ -25,7 +25,7 @@ export const realWebSocketClient: WebSocketClient = {
         ...(tls.privateKeyPem === undefined ? {} : { key: tls.privateKeyPem }),
         ...(tls.insecureSkipVerify === true ? { rejectUnauthorized: false } : {}),
       });
-      // Taken before "open": the first frames may come with the answer to the handshake.
+      // Attach the listeners before "open", because the first frames may arrive with the handshake response.
       const connection = connectionOf(socket);
       socket.once("open", () => resolve(connection));
       socket.once("error", reject);
@@ -40,7 +40,7 @@ export const realWebSocketClient: WebSocketClient = {
   },
 };
 
-/** For commands: through the proxy that the environment names (proxy_from_env.ts). */
+/** For CLI commands. Uses the proxy from the environment (proxy_from_env.ts). */
 export const commandWebSocketClient: WebSocketClient = {
   async connect(url, options) {
     if (proxyFor(url.replace(/^ws/, "http"), process.env) === undefined)
@@ -80,7 +80,7 @@ function connectionOf(socket: WebSocket): WebSocketClientConnection {
       new Promise((resolve) => {
         const done = () => resolve();
         if (socket.readyState !== WebSocket.OPEN) return done();
-        // The connection's end is told by `messages`; a failed send is no second story.
+        // A send error is ignored, because `messages` reports that the connection closed.
         socket.send(frame, done);
         if (socket.bufferedAmount < bufferedLimit) done();
       }),
@@ -99,7 +99,7 @@ function connectionOf(socket: WebSocket): WebSocketClientConnection {
       }
     })(),
     close(code, reason) {
-      // The peer's farewell comes after what it has sent before.
+      // Keep reading, because the peer's close frame is queued behind its data.
       closing = true;
       socket.resume();
       socket.close(code, reason);

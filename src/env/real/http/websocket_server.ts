@@ -25,8 +25,8 @@ export function acceptWebSocket(
   accept: WebSocketAccept,
 ): Promise<void> {
   agreed.set(request, accept.protocol);
-  // "SPDY/3.1+portforward.k8s.io" holds a slash, which ws refuses to parse: it never sees the list, and the
-  // agreed protocol is written by the listener above.
+  // ws cannot parse "SPDY/3.1+portforward.k8s.io" because of the slash. So the header is hidden from ws, and the
+  // "headers" listener above writes the negotiated subprotocol.
   delete request.headers["sec-websocket-protocol"];
   return new Promise((resolve, reject) => {
     socket.once("close", resolve);
@@ -94,7 +94,7 @@ function connectionOf(webSocket: WebSocket, { protocol, sendsText = false }: Web
         });
       }),
     close(code, reason) {
-      // A paused connection would never read the answering close frame.
+      // A paused connection would never read the peer's close frame.
       if (webSocket.isPaused) webSocket.resume();
       webSocket.close(code, reason);
     },

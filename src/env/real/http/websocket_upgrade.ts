@@ -13,7 +13,7 @@ import { realHttpRelay } from "./relay.ts";
 /** The GUID that a server appends to the client's key before hashing it (RFC 6455, section 1.3). */
 const keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 
-/** A WebSocket whose request may have several headers of one name, which Bun's own client would join into one. */
+/** A WebSocket client that can send repeated headers, which Bun's built-in client would join. */
 export async function upgradedWebSocket(
   url: string,
   { protocols, headers = {}, tls }: WebSocketConnectOptions,
@@ -52,7 +52,7 @@ export async function upgradedWebSocket(
   return connectionOver(switched, answer.headers.get("sec-websocket-protocol") ?? "");
 }
 
-/** Of what has come before the peer is held back. */
+/** The number of unread bytes above which reading pauses. */
 const waitingLimit = 1 << 20;
 
 function connectionOver(raw: RawConnection, protocol: string): WebSocketClientConnection {
@@ -62,17 +62,19 @@ function connectionOver(raw: RawConnection, protocol: string): WebSocketClientCo
   let hasEnded = false;
   let wakeReader: () => void = () => undefined;
   let readOn: () => void = () => undefined;
-  // The connection's end is told by `messages`; a failed send is no second story.
+  // A send error is ignored, because `messages` reports that the connection closed.
   const send = (opcode: number, payload: Uint8Array) =>
     raw.write(clientFrame(opcode, payload, randomBytes(4))).catch(() => undefined);
   const close = (payload: Uint8Array) => {
     if (!isClosing) void send(opcodes.close, payload);
     isClosing = true;
-    // The peer's farewell comes after what it has sent before.
+    // Keep reading, because the peer's close frame is queued behind its data.
     readOn();
   };
 
-  /** Keeps whole messages for whoever reads them. Resolves with the peer's farewell; without one the connection broke. */
+  /**
+   * Reassembles and queues messages. Resolves to the peer's close code and reason, or to 1006 if the connection broke.
+   */
   const listen = async () => {
     let parts: Uint8Array[] = [];
     for await (const { opcode, isLast, payload } of serverFrames(raw.input)) {

@@ -17,15 +17,15 @@ export interface Interface {
 }
 
 export interface ArpMessage {
-  /** Of the sender. */
+  /** The sender's MAC address. */
   readonly mac: string;
-  /** Of the sender; 0.0.0.0 when it only asks. */
+  /** The sender's IP address, which is 0.0.0.0 in a probe. */
   readonly address: string;
 }
 
 const macOctets = (mac: string) => mac.split(":").map((part) => Number.parseInt(part, 16));
 
-/** What stands after Ethernet's header. */
+/** Encodes an ARP packet without the Ethernet header. */
 export function encodeArp(operation: number, mac: string, sender: string, target: string): Uint8Array {
   const header = [0, 1, 8, 0, 6, 4, 0, operation];
   return Uint8Array.from([
@@ -42,7 +42,7 @@ export function encodeArp(operation: number, mac: string, sender: string, target
   ]);
 }
 
-/** Undefined: it is not of Ethernet and IPv4. */
+/** Returns undefined unless the packet is ARP for Ethernet and IPv4. */
 export function decodeArp(bytes: Uint8Array): ArpMessage | undefined {
   if (bytes.length < arpBytes || bytes[1] !== 1 || bytes[2] !== 8 || bytes[4] !== 6 || bytes[5] !== 4) return undefined;
   const mac = [...bytes.subarray(8, 14)].map((byte) => byte.toString(16).padStart(2, "0")).join(":");
@@ -60,7 +60,7 @@ export class ArpSocket {
     this.#fd = fd;
   }
 
-  /** Rejects without the right to send raw packets (CAP_NET_RAW). */
+  /** Rejects if the process lacks CAP_NET_RAW. */
   static async open(): Promise<ArpSocket> {
     const libc = await loadLibc();
     const inNetworkOrder = ((arpProtocol & 255) << 8) | (arpProtocol >> 8);
@@ -69,12 +69,15 @@ export class ArpSocket {
     return new ArpSocket(libc, fd);
   }
 
-  /** Tells all neighbours that `address` is here, in both ways that there are: some heed only one. */
+  /** Sends a gratuitous ARP as both a request and a reply, because some hosts accept only one form. */
   announce(at: Interface, address: string): void {
     for (const operation of [request, reply]) this.#send(at, encodeArp(operation, at.mac, address, address));
   }
 
-  /** Asks who has it, without a word on who asks: no neighbour learns anything by it. False when the interface is gone or down. */
+  /**
+   * Sends an ARP probe (sender IP 0.0.0.0), which does not change any neighbour's ARP cache. Returns false if the
+   * interface is missing or down.
+   */
   ask(at: Interface, address: string): boolean {
     return this.#send(at, encodeArp(request, at.mac, "0.0.0.0", address));
   }
@@ -91,7 +94,7 @@ export class ArpSocket {
     return this.#libc.sendto(this.#fd, message, message.length, 0, to, to.length) >= 0;
   }
 
-  /** All that has come since the last call. */
+  /** Returns the messages received since the last call. */
   read(): ArpMessage[] {
     const messages: ArpMessage[] = [];
     const room = Uint8Array.from([this.#from.length, 0, 0, 0]);

@@ -3,13 +3,14 @@ import { readFileSync, statSync } from "node:fs";
 import type { Clock } from "../../clock.ts";
 
 const resolverPath = "/etc/resolv.conf";
-/** Where systemd-resolved writes the servers that it asks itself. */
+/** The file in which systemd-resolved lists its upstream servers. */
 const resolvedPath = "/run/systemd/resolve/resolv.conf";
 const lookAgainMs = 1000;
 
 /**
- * Who asks gets the servers as they are now, as "192.0.2.53:53": the files are looked at when a second has passed, and read when they have changed. The
- * stub of systemd-resolved (127.0.0.53) is passed over for the servers behind it: it may ask us in turn.
+ * Returns a function that lists the current servers, such as "192.0.2.53:53". It checks the files for changes at most
+ * once a second. systemd-resolved's stub (127.0.0.53) is replaced by its upstream servers, because the stub may forward
+ * queries back to Wherry.
  */
 export function hostDnsServers(clock: Clock, paths = [resolverPath, resolvedPath]): () => readonly string[] {
   let servers: readonly string[] = [];
@@ -38,7 +39,7 @@ function serversIn(path: string): string[] {
   try {
     return [...readFileSync(path, "utf8").matchAll(/^\s*nameserver\s+(\S+)/gm)].map((match) => match[1] ?? "");
   } catch {
-    // Not on this machine.
+    // The file does not exist on this host.
     return [];
   }
 }

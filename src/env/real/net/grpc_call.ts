@@ -11,10 +11,13 @@ interface GrpcResponse {
 /** The status code for a response that is not gRPC. */
 const unknownCode = 2;
 const resourceExhausted = 8;
-/** Whoever answers is a program in a pod, which may say what it likes for as long as it may take. */
+/** The server runs in a pod and is not trusted to limit its response. */
 const longestAnswer = 64 * 1024;
 
-/** One unary call without TLS. Rejects when there is no connection, or `signal` is aborted before the answer is whole. */
+/**
+ * Makes one unary call without TLS. Rejects if the connection fails or `signal` is aborted before the response is
+ * complete.
+ */
 export function callGrpc(
   address: string,
   port: number,
@@ -36,7 +39,7 @@ export function callGrpc(
     const stop = () => fail(new Error("i/o timeout"));
     if (signal.aborted) return stop();
     signal.addEventListener("abort", stop, { once: true });
-    // A session that is destroyed may still tell of an error, which without a listener would end the process.
+    // A destroyed session may still emit an error, which would crash the process without a listener.
     session.on("error", fail);
 
     const stream = session.request({
@@ -84,7 +87,7 @@ export function callGrpc(
   });
 }
 
-/** A message stands behind a flag for its compression, which nobody has asked for, and its length. */
+/** Each message has a 5-byte prefix: a compression flag (compression is never requested) and the length. */
 function firstMessage(bytes: Buffer): Uint8Array {
   return bytes.length < 5 ? new Uint8Array() : new Uint8Array(bytes.subarray(5, 5 + bytes.readUInt32BE(1)));
 }

@@ -9,8 +9,8 @@ const freshMs = 60_000;
 let last: { readonly addresses: string; readonly atMs: number; readonly interfaces: Interfaces } | undefined;
 
 /**
- * For who asks every few seconds. The list costs milliseconds where a hundred pods have their links, so it is made anew only when the kernel's table of
- * IPv4 addresses and routes has changed, and once a minute.
+ * For callers that poll every few seconds. Listing takes milliseconds on a node with a hundred pods, so the list is
+ * refreshed only when the kernel's IPv4 addresses or routes change, and once a minute.
  */
 export function cachedInterfaces(): Interfaces {
   const [addresses, atMs] = [realKernelFiles.read("/proc/net/fib_trie"), performance.now()];

@@ -12,11 +12,11 @@ test("an accept goes where it is asked before what may close the hook forward", 
   expect(blockingForwardChain(saved("DROP"))).toBe("FORWARD");
   // Docker.
   expect(blockingForwardChain(saved("ACCEPT", "-j DOCKER-USER", "-o docker0 -j DOCKER"))).toBe("DOCKER-USER");
-  // firewalld in iptables, which has emptied the chain and refuses what is left at its end.
+  // firewalld's iptables backend, which flushes the chain and ends it with REJECT.
   expect(blockingForwardChain(saved("ACCEPT", "-i lo -j ACCEPT", "-j REJECT --reject-with icmp-host-prohibited"))).toBe(
     "FORWARD",
   );
-  // Our own change nothing.
+  // Wherry's own rules are ignored.
   expect(
     blockingForwardChain(saved("ACCEPT", '-i wherry0 -m comment --comment "wherry pods" -j ACCEPT')),
   ).toBeUndefined();

@@ -7,12 +7,12 @@ import { batch, run, runOrThrow } from "../host/run_tool.ts";
  */
 export type IptablesTool = "iptables" | "iptables-legacy" | "ip6tables" | "ip6tables-legacy";
 
-/** Whether the kernel filters by those older tables too. */
+/** Whether the kernel has an iptables-legacy filter table. */
 export async function hasLegacyTables(family: "ip" | "ip6" = "ip"): Promise<boolean> {
   return /^filter$/m.test(await readFile(`/proc/net/${family}_tables_names`, "utf8").catch(() => ""));
 }
 
-/** The kernel may have iptables' older tables besides, which have a tool of their own. */
+/** The tools for all filter tables in use, including the legacy ones. */
 export async function iptablesTools(): Promise<IptablesTool[]> {
   return (await hasLegacyTables()) ? ["iptables", "iptables-legacy"] : ["iptables"];
 }
@@ -21,7 +21,7 @@ export async function ip6tablesTools(): Promise<IptablesTool[]> {
   return (await hasLegacyTables("ip6")) ? ["ip6tables", "ip6tables-legacy"] : ["ip6tables"];
 }
 
-/** Undefined: there is no such tool. */
+/** Resolves to undefined if the tool is not installed. */
 export const savedRules = (tool: IptablesTool) =>
   run(`${tool}-save`, ["-t", "filter"]).then(
     ({ stdout }) => stdout,
@@ -34,8 +34,9 @@ export function changeRules(tool: IptablesTool, verb: "-I" | "-D", rules: readon
 }
 
 /**
- * Where an accept is asked before whatever may close the hook forward, from what `iptables-save -t filter` says; undefined where nothing does. Docker leaves
- * its user chain to others, and puts it first each time that it starts; firewalld takes all of Docker's chains out of the way when it starts later.
+ * The chain in which an ACCEPT rule precedes any rule that may block forwarding, or undefined if nothing blocks it.
+ * `saved` is the output of `iptables-save -t filter`. Docker reserves DOCKER-USER for other software and puts it first
+ * at each start. firewalld removes Docker's chains if it starts after Docker.
  */
 export function blockingForwardChain(saved: string): "DOCKER-USER" | "FORWARD" | undefined {
   const others = saved.split("\n").filter((line) => line.startsWith("-A FORWARD ") && !/--comment "?wherry/.test(line));

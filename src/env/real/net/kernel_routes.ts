@@ -22,7 +22,7 @@ export function kernelRoutes(table: string): ReadonlySet<string> {
 /** RTF_REJECT of the kernel's route.h. */
 const rejectFlag = 0x200;
 
-/** Addresses stand there as a little-endian processor has them in memory. */
+/** /proc/net/route prints addresses in host byte order, which is little-endian. */
 function dotted(hex: string): string {
   return [6, 4, 2, 0].map((at) => Number.parseInt(hex.slice(at, at + 2), 16)).join(".");
 }

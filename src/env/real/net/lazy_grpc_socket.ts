@@ -26,7 +26,8 @@ export async function listenLazily(path: string, methods: GrpcMethods, clock: Cl
     grpc ??= load();
     grpc.catch(warn).then(() => socket.destroyed || accept(socket));
   });
-  // A longer path is named through its open directory. Closing the server unlinks that name, so it stays open.
+  // A longer path is bound through its directory's descriptor. The directory stays open, because closing the server
+  // unlinks the socket by that name.
   const directory = Buffer.byteLength(path) > longestPathBytes ? await open(dirname(path), "r") : undefined;
   const close = async () => {
     server.close();

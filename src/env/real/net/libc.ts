@@ -1,6 +1,9 @@
-/** Bindings to the C library for packet sockets, raw sockets and extended attributes, which neither Bun nor Deno provides. */
+/**
+ * Bindings to the C library for packet sockets, raw sockets and extended attributes, which neither Bun nor Deno
+ * provides.
+ */
 
-/** As C declares them: numbers, and bytes where it wants a pointer. Below 0: it failed. */
+/** The C signatures, with byte arrays for pointers. A negative result means failure. */
 export interface Libc {
   socket(family: number, type: number, protocol: number): number;
   setsockopt(fd: number, level: number, name: number, value: Uint8Array, length: number): number;
@@ -12,7 +15,7 @@ export interface Libc {
   setxattr(path: Uint8Array, name: Uint8Array, value: Uint8Array, length: number, flags: number): number;
 }
 
-/** "p": bytes. "n": as wide as a pointer. "i": an int. */
+/** Parameter types: "p" is a pointer, "n" is a size_t and "i" is an int. */
 const signatures: Readonly<Record<keyof Libc, string>> = {
   socket: "iii",
   setsockopt: "iiipi",
@@ -31,7 +34,7 @@ interface DenoFfi {
 
 let loading: Promise<Libc> | undefined;
 
-/** Loaded when it is first asked for, and once. Rejects where there is none that we know. */
+/** Loads the library on first use. Rejects if none of `libcNames` can be loaded. */
 export function loadLibc(): Promise<Libc> {
   loading ??= load();
   return loading;
@@ -43,13 +46,13 @@ async function load(): Promise<Libc> {
   for (const path of libcNames)
     try {
       if ("Deno" in globalThis) {
-        // Sound: this is Deno, whose types this project does not load.
+        // The cast is needed because this project does not load Deno's types.
         const { Deno: deno } = globalThis as unknown as { readonly Deno: DenoFfi };
         const symbols = Object.entries(signatures).map(([name, signature]) => [
           name,
           { parameters: types(signature, { p: "buffer", n: "usize" }), result: "i32" },
         ]);
-        // Sound: the library's functions by their names, as asked for.
+        // The cast is safe, because `signatures` has an entry for each function of Libc.
         return deno.dlopen(path, Object.fromEntries(symbols)).symbols as Libc;
       }
       const { dlopen } = await import("bun:ffi");
@@ -57,7 +60,7 @@ async function load(): Promise<Libc> {
         name,
         { args: types(signature, { p: "ptr", n: "u64" }), returns: "i32" },
       ]);
-      // Sound for the same reason.
+      // The cast is safe for the same reason.
       return dlopen(path, Object.fromEntries(symbols)).symbols as unknown as Libc;
     } catch (error) {
       failures.push(error);

@@ -10,19 +10,19 @@ interface ListeningPort {
   readonly port: number;
 }
 
-/** From here on Linux gives out ports to clients: a UDP socket there waits for an answer, and serves nobody. */
+/** The start of Linux's ephemeral port range. A UDP socket in that range is a client, not a server. */
 const firstClientPort = 32_768;
 const [listening, unconnected] = ["0A", "07"];
 
 export async function readListeningPorts(): Promise<readonly ListeningPort[]> {
   const read = async (name: string, protocol: ListeningPort["protocol"]) =>
-    // A kernel without IPv6 has no tables of it.
+    // The IPv6 tables are missing if the kernel has no IPv6.
     parseSockets(await readFile(`/proc/self/net/${name}`, "latin1").catch(() => ""), protocol);
   const found = await Promise.all([read("tcp", "TCP"), read("tcp6", "TCP"), read("udp", "UDP"), read("udp6", "UDP")]);
   return found.flat();
 }
 
-/** `table`: of /proc/net/tcp, tcp6, udp or udp6. Only what is reached by IPv4. */
+/** Parses /proc/net/tcp, tcp6, udp or udp6. Returns only sockets that are reachable over IPv4. */
 export function parseSockets(table: string, protocol: ListeningPort["protocol"]): ListeningPort[] {
   const state = protocol === "TCP" ? listening : unconnected;
   return [...table.matchAll(/^ *\d+: ([0-9A-F]+):([0-9A-F]{4}) \S+ ([0-9A-F]{2}) /gm)].flatMap(
@@ -35,7 +35,7 @@ export function parseSockets(table: string, protocol: ListeningPort["protocol"])
   );
 }
 
-/** Each word of four bytes stands in the machine's order. A socket on every address of IPv6 takes IPv4 too, as a rule. */
+/** Each 32-bit word is in host byte order. A socket bound to "::" usually accepts IPv4 too. */
 function addressOf(hex: string): string | undefined {
   if (/^0+$/.test(hex)) return "0.0.0.0";
   const [, last] = /^(?:0{16}FFFF0000)?([0-9A-F]{8})$/.exec(hex) ?? [];

@@ -17,11 +17,11 @@ interface Held {
   readonly isShared: boolean;
 }
 
-/** How our addresses are known again: the kernel keeps a label with each, which begins with its interface's name. */
+/** Wherry recognises its addresses by their label, "INTERFACE:lb". */
 const label = "lb";
 const none: ReadonlySet<string> = new Set();
 
-/** The interface on whose network the address is; undefined: routers lead to it, and no neighbour asks. */
+/** The interface whose subnet contains the address. Undefined for a routed address, which needs no ARP. */
 export function interfaceFor(address: string, interfaces = networkInterfaces()): Interface | undefined {
   for (const [name, entries = []] of Object.entries(interfaces))
     for (const { family, address: own, netmask, mac, internal } of entries) {
@@ -32,7 +32,7 @@ export function interfaceFor(address: string, interfaces = networkInterfaces()):
   return undefined;
 }
 
-/** Of the machine's own interfaces, neither bridges of containers nor what carries one address only. Sorted. */
+/** The subnets of the host's interfaces, sorted. Container bridges and /32 addresses are skipped. */
 export function hostNetworks(interfaces = cachedInterfaces()): string[] {
   const networks = new Set<string>();
   for (const [name, entries = []] of Object.entries(interfaces))
@@ -56,8 +56,8 @@ export function hostAddresses(interfaces = cachedInterfaces()): string[] {
 }
 
 /**
- * On `lo`, whence the kernel answers for it on every interface, and where no network manager tidies; on the interface itself where the machine is told
- * to answer only for what is there.
+ * The device to assign an address to. On `lo`, the kernel replies to ARP on every interface, and network managers do
+ * not remove the address. If arp_ignore is set, the address must be on the interface itself.
  */
 export function deviceFor(at: Interface | undefined): string {
   if (at === undefined) return "lo";
@@ -88,14 +88,14 @@ export class LoadBalancerAddresses {
   async hold(addresses: readonly Held[]): Promise<void> {
     const present = this.#present();
     if (addresses.length === 0 && present.length === 0) return;
-    /** As `ip address` takes it. */
+    /** The arguments for `ip address`. */
     const addressArguments = ({ address }: Held) => `${address}/32 dev ${deviceFor(interfaceFor(address))}`;
     const places = addresses.map(addressArguments);
     const stale = present.filter((place) => !places.includes(place));
     const missing = places.filter((place) => !present.includes(place));
     const labelled = (place: string) => `address add ${place} label ${place.replace(/.* dev /, "")}:${label}`;
     const lines = [...stale.map((place) => `address del ${place}`), ...missing.map(labelled)];
-    // Before they are there: what dies in between must not leave them.
+    // Start the guard first, so that a crash in between cannot leave the addresses behind.
     this.#watchOver(addresses.filter(({ isShared }) => isShared).map(addressArguments));
     if (lines.length > 0) await runOrThrow("ip", ["-batch", "-"], batch(lines));
     await this.#listen();
@@ -117,9 +117,9 @@ export class LoadBalancerAddresses {
     }
   }
 
-  /** Ours, also those of an earlier life. */
+  /** The addresses with Wherry's label, including those that an earlier process added. */
   #present(): string[] {
-    // An address with a label stands under that, not under its interface.
+    // A labelled address is listed under its label, not under its interface.
     return Object.entries(networkInterfaces()).flatMap(([name, entries = []]) =>
       name.endsWith(`:${label}`)
         ? entries.map(({ address }) => `${address}/32 dev ${name.slice(0, -label.length - 1)}`)
@@ -128,8 +128,8 @@ export class LoadBalancerAddresses {
   }
 
   /**
-   * A shell that waits for the end of this process, however it comes, and then takes the addresses away: another machine will have them. It costs
-   * less than a megabyte.
+   * Starts a shell that removes the addresses when this process exits or is killed, because another host will take them
+   * over. The shell uses less than a megabyte.
    */
   #watchOver(places: readonly string[]): void {
     const before = this.#guard;

@@ -6,11 +6,11 @@
 import { abi } from "../linux_abi.ts";
 
 export interface Netlink {
-  /** Sends one message, or one batch; returns all that is answered at once. Throws when the kernel refuses to take it. */
+  /** Sends one message or batch, and returns the replies that are available at once. Throws if the send fails. */
   request(message: Uint8Array): NetlinkMessage[];
-  /** Asks for a list; returns all of it. */
+  /** Sends a dump request and returns all messages. */
   dump(message: Uint8Array): NetlinkMessage[];
-  /** The same as it comes. Nothing else may be asked meanwhile. */
+  /** Like `dump`, but yields messages as they arrive. Send no other request until it has finished. */
   pieces(message: Uint8Array): Generator<readonly NetlinkMessage[]>;
   close(): void;
 }
@@ -42,7 +42,7 @@ export async function openNetlink(): Promise<Netlink | undefined> {
     const kernel = new Uint8Array(abi["sizeof(struct sockaddr_nl)"]);
     kernel[0] = abi.AF_NETLINK;
     c.connect(socket, ptr(kernel), kernel.length);
-    // A kernel that does not finish a list must not hold this process for ever.
+    // A dump that never finishes must not block this process indefinitely.
     const twoSeconds = new BigInt64Array([2n, 0n]);
     c.setsockopt(socket, abi.SOL_SOCKET, abi.SO_RCVTIMEO, ptr(twoSeconds), abi["sizeof(struct timeval)"]);
     c.setsockopt(socket, abi.SOL_SOCKET, abi.SO_RCVBUFFORCE, ptr(new Int32Array([4 * 1024 * 1024])), 4);
@@ -52,7 +52,7 @@ export async function openNetlink(): Promise<Netlink | undefined> {
       return length > 0 ? messagesIn(buffer.slice(0, length)) : [];
     };
     const send = (message: Uint8Array) => {
-      // What an interrupted call left unread is nobody's answer.
+      // Discard replies that an interrupted call left unread.
       while (receive(abi.MSG_DONTWAIT).length > 0);
       const sent = Number(c.send(socket, ptr(message), message.length, 0));
       if (sent !== message.length) throw new Error(`Cannot send ${message.length} bytes to the kernel's packet filter`);
@@ -80,7 +80,7 @@ export async function openNetlink(): Promise<Netlink | undefined> {
       close: () => void c.close(socket),
     };
   } catch {
-    // No such library: another C library than glibc.
+    // The host's C library is not glibc.
     return undefined;
   }
 }
@@ -97,7 +97,7 @@ function messagesIn(bytes: Uint8Array): NetlinkMessage[] {
   return messages;
 }
 
-/** 0: it was done. Else errno, as the kernel's answer has it. */
+/** The errno in an NLMSG_ERROR message. 0 means success. */
 export function errorOf({ payload }: NetlinkMessage): number {
   return -new DataView(payload.buffer, payload.byteOffset, payload.byteLength).getInt32(0, true);
 }

@@ -3,7 +3,7 @@
  * use the CPU's byte order, little-endian. Pure.
  */
 
-/** One attribute: a number and bytes, or further attributes. */
+/** An attribute: its type, and either bytes or nested attributes. */
 export type Attribute = readonly [type: number, value: Uint8Array | readonly Attribute[]];
 
 export const requestFlag = 1;
@@ -35,7 +35,7 @@ export interface MessageHead {
   readonly flags: number;
   /** AF_INET is 2. */
   readonly family: number;
-  /** Of a batch: the subsystem that it is for. */
+  /** In a batch message, the subsystem that the batch is for. */
   readonly resource?: number;
 }
 
@@ -55,7 +55,7 @@ export function netlinkMessage(
   return bytes;
 }
 
-/** By their numbers. `at`: 4 behind the head of a message of the packet filter. */
+/** Returns the attributes by type. For a netfilter message, pass 4 as `at` to skip the nfgenmsg header. */
 export function attributesIn(bytes: Uint8Array, at = 0): Map<number, Uint8Array> {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const found = new Map<number, Uint8Array>();

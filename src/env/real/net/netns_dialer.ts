@@ -17,7 +17,7 @@ import { dialFailure } from "./pod_dialer.ts";
 const idleMs = 30_000;
 const loopbacks = ["127.0.0.1", "::1"] as const;
 
-/** How this same program is started as a door; the path of its socket comes behind. */
+/** The command that starts this executable as the helper. The socket path is appended. */
 export interface NetnsHelperCommand {
   readonly executable: string;
   readonly args: readonly string[];
@@ -25,14 +25,17 @@ export interface NetnsHelperCommand {
 
 export class NetnsDialer {
   readonly #command: NetnsHelperCommand;
-  /** Paths of their sockets, by namespace. */
+  /** The socket path of each namespace's helper. */
   readonly #helpers = new Map<string, Promise<string>>();
 
   constructor(command: NetnsHelperCommand) {
     this.#command = command;
   }
 
-  /** `pid`: a process of that network. Rejects with "dial tcp 127.0.0.1:PORT: connect: connection refused". */
+  /**
+   * Connects to `port` in the network namespace of `pid`. Rejects with a Go-style message, such as "dial tcp
+   * 127.0.0.1:PORT: connect: connection refused".
+   */
   async connect(pid: number, port: number, signal: AbortSignal): Promise<RawConnection> {
     const namespace = await readlink(`/proc/${pid}/ns/net`);
     const door = this.#helpers.get(namespace) ?? this.#open(namespace, pid);
@@ -81,7 +84,7 @@ export class NetnsDialer {
   }
 }
 
-/** What stands in the other network. Resolves when it was idle for long, or when whoever started it is gone. */
+/** Runs the helper inside the other namespace. Resolves after the idle timeout, or when the parent process exits. */
 export async function runNetnsHelper(path: string, clock: Clock): Promise<void> {
   const over = Promise.withResolvers<void>();
   let open = 0;

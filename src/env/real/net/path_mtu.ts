@@ -10,7 +10,7 @@ import { type Libc, loadLibc } from "./libc.ts";
 
 const [echoRequest, echoReply, unreachable, tooLarge] = [8, 0, 3, 4];
 const ipHeaderBytes = 20;
-/** What every link has to carry. */
+/** The packet size that every IPv4 host must accept. */
 const leastMtu = 576;
 const waitMs = 250;
 const tries = 2;
@@ -32,7 +32,10 @@ export function encodeEcho(id: number, sequence: number, bytes: number): Uint8Ar
   return message;
 }
 
-/** A reply to that echo, or a router's word that it was too large, with what the next link takes. Undefined: something else. */
+/**
+ * Parses the reply to this echo, or an ICMP Fragmentation Needed error with the next hop's MTU. Returns undefined for
+ * any other packet.
+ */
 export function parseEchoReply(
   packet: Uint8Array,
   id: number,
@@ -45,12 +48,12 @@ export function parseEchoReply(
     view.length >= echo + 8 && view.readUInt16BE(echo + 4) === id && view.readUInt16BE(echo + 6) === sequence;
   if (view[at] === echoReply) return isOurs(at) ? "arrived" : undefined;
   if (view[at] !== unreachable || view[at + 1] !== tooLarge) return undefined;
-  // It quotes what it dropped.
+  // The error quotes the dropped packet.
   const quoted = at + 8;
   return isOurs(quoted + ((view[quoted] ?? 0) & 15) * 4) ? { mtu: view.readUInt16BE(at + 6) } : undefined;
 }
 
-/** The largest packet that arrives, at most `linkMtu`; undefined: the machine answers none, or nothing can be sent. */
+/** The largest packet size that reaches the host, up to `linkMtu`. Undefined if no probe gets a reply. */
 export async function measurePathMtu(address: string, linkMtu: number): Promise<number | undefined> {
   const libc = await loadLibc();
   const fd = libc.socket(abi.AF_INET, abi.SOCK_RAW | abi.SOCK_CLOEXEC, abi.IPPROTO_ICMP);
@@ -63,9 +66,9 @@ export async function measurePathMtu(address: string, linkMtu: number): Promise<
     for (let next = linkMtu; bad - good > 1; ) {
       const answer = await arrives(next);
       if (answer === true) good = next;
-      // A router's word saves the search, and is tried.
+      // If a router reported an MTU, try it next instead of bisecting.
       else bad = typeof answer === "number" && answer > good && answer < next ? answer + 1 : next;
-      // Whoever answers nothing says nothing about the way.
+      // If the host ignores even the smallest probe, the path MTU cannot be measured.
       if (next === linkMtu && answer === false && (await arrives(leastMtu)) !== true) return undefined;
       next = typeof answer === "number" ? bad - 1 : Math.floor((good + bad) / 2);
     }
@@ -77,7 +80,7 @@ export async function measurePathMtu(address: string, linkMtu: number): Promise<
 
 let sequence = 0;
 
-/** True: it arrives. A number: a router says that no more than that does. */
+/** Returns whether a packet of this size arrives, or the MTU that a router reported. */
 async function probeSize(libc: Libc, fd: number, address: string, size: number): Promise<boolean | number> {
   const to = Uint8Array.from([abi.AF_INET, 0, 0, 0, ...ipv4Octets(address), 0, 0, 0, 0, 0, 0, 0, 0]);
   const id = process.pid & 0xffff;
@@ -86,7 +89,7 @@ async function probeSize(libc: Libc, fd: number, address: string, size: number):
     sequence = (sequence + 1) & 0xffff;
     const own = sequence;
     const message = encodeEcho(id, own, size - ipHeaderBytes);
-    // Larger than the link itself takes.
+    // The packet exceeds the local link's MTU.
     if (libc.sendto(fd, message, message.length, 0, to, to.length) < 0) return false;
     const endMs = performance.now() + waitMs;
     while (performance.now() < endMs) {

@@ -9,7 +9,7 @@ import type { Clock } from "../../clock.ts";
 import type { Log } from "../../log.ts";
 import { listenLazily } from "./lazy_grpc_socket.ts";
 
-/** A driver's answers are short. */
+/** A driver's responses are small. */
 const maxAnswerBytes = 16 << 20;
 /** Go's gRPC servers close a connection that pings more often than every five minutes. */
 const keepAliveMs = 600_000;
@@ -20,7 +20,7 @@ async function socketsBelow(directory: string): Promise<{ path: string; id: stri
     entries.map(async (entry) => {
       const path = join(directory, entry.name);
       if (entry.isDirectory()) return socketsBelow(path);
-      // A name that begins with a dot is one in the making.
+      // Names that begin with a dot are temporary.
       if (!entry.isSocket() || entry.name.startsWith(".")) return [];
       const known = await lstat(path).catch(() => undefined);
       return known === undefined ? [] : [{ path, id: `${known.ino} ${known.birthtimeMs}` }];
@@ -35,7 +35,7 @@ export function createPluginSockets({ clock, log }: { readonly clock: Clock; rea
     watch(directory: string, changed: () => void): () => void {
       try {
         const watcher = watch(directory, changed);
-        // The directory is looked through now and then in any case.
+        // A watch error is harmless, because the directory is also polled.
         watcher.on("error", (error) => log.debug("cannot watch a directory", { directory, error: error.message }));
         return () => watcher.close();
       } catch {

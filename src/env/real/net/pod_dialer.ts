@@ -3,7 +3,7 @@ import { connect } from "node:net";
 import type { RawConnection } from "../../http.ts";
 import { rawConnection } from "../http/raw_connection.ts";
 
-/** What Go says of an error's code. */
+/** Go's message for each error code. */
 const causes: Readonly<Record<string, string>> = {
   ECONNREFUSED: "connect: connection refused",
   EHOSTUNREACH: "connect: no route to host",
@@ -12,13 +12,16 @@ const causes: Readonly<Record<string, string>> = {
   ECONNRESET: "connect: connection reset by peer",
 };
 
-/** "connect: connection refused" and the like, as Kubernetes' clients know them. */
+/** Describes a connection error as Go does, such as "connect: connection refused". */
 export function dialFailure(error: Error): string {
   const code = "code" in error ? String(error.code) : "";
   return causes[code] ?? error.message;
 }
 
-/** The same of an error that says no more than its code: Bun's fetch asks whether "the computer" can "access the url". Others are as they were. */
+/**
+ * Replaces a connection error from Bun's fetch, whose message is generic, with one in Go's format. Other errors are
+ * returned unchanged.
+ */
 export function withDialFailure(error: unknown, url: string): unknown {
   const code = error instanceof Error && "code" in error ? String(error.code) : "";
   const cause = causes[code];
@@ -29,7 +32,7 @@ export function withDialFailure(error: unknown, url: string): unknown {
 }
 
 export const realDialer = {
-  /** Rejects with "dial tcp ADDRESS:PORT: connect: connection refused", as Kubernetes' clients know it. */
+  /** Rejects with a Go-style message, such as "dial tcp ADDRESS:PORT: connect: connection refused". */
   connect(address: string, port: number, signal: AbortSignal): Promise<RawConnection> {
     return new Promise((resolve, reject) => {
       const where = `dial tcp ${address}:${port}`;

@@ -17,7 +17,7 @@ export class RulesGeneration {
     this.#netlink = netlink;
   }
 
-  /** Since the last call, but for what was done in `own`. */
+  /** Whether the rules have changed since the last call. Changes made inside `own` do not count. */
   haveChanged(): boolean {
     this.#look();
     const answer = this.#hasChanged;

@@ -8,10 +8,10 @@ import { toolEnvironment } from "../host/run_tool.ts";
 export class RulesMonitor {
   #child: ChildProcess | undefined;
   #hasChanged = false;
-  /** A monitor that has just been started may have missed something. */
+  /** A newly started monitor may have missed a change, so this many calls report one. */
   #callsUntilSure = 0;
 
-  /** True when something may have changed since the last call; always where there is no monitor. */
+  /** Whether the rules may have changed since the last call. Always true while no monitor is running. */
   haveChanged(): boolean {
     if (this.#child === undefined) this.#start();
     const answer = this.#hasChanged || this.#callsUntilSure > 0;
@@ -36,10 +36,10 @@ export class RulesMonitor {
       this.#hasChanged = true;
     });
     child.on("error", ended).on("exit", ended);
-    // It keeps no process alive, and does not outlive this one.
+    // The monitor must neither keep this process alive nor outlive it.
     process.on("exit", kill);
     child.unref();
-    // Its pipe is a socket, which would.
+    // Its pipe is a socket, which would also keep this process alive.
     if ("unref" in child.stdout && typeof child.stdout.unref === "function") child.stdout.unref();
   }
 }

@@ -6,7 +6,7 @@ export const realTcpServer: TcpServer = {
   listen: (address, port, accept) =>
     new Promise((resolve, reject) => {
       const server = createServer({ allowHalfOpen: true }, (socket) => {
-        // Its end is told by what reads it.
+        // The reader of the connection sees the failure.
         socket.on("error", () => undefined);
         accept(rawConnection(socket));
       });

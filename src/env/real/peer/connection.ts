@@ -15,16 +15,16 @@ import {
 
 /** How often the network calls `tick` of each connection. */
 export const tickMs = 500;
-/** Ticks without a byte from the peer until we ask whether it is there, and until we give it up: 3 s. */
+/** Ticks without incoming data before a ping is sent (1 s), and before the connection is closed (3 s). */
 const askAfterTicks = 2;
 const deadAfterTicks = 6;
-/** A connection without a hello, or without a decision, is given up: 5 s. */
+/** A connection is closed if it gets no hello, or is not chosen, within 5 s. */
 const unusedLimitTicks = 10;
-/** How long the last bytes may take once the connection is over: 1 s. */
+/** The time allowed for flushing after the connection ends: 1 s. */
 const lingerTicks = 2;
 /** The round trip is measured this often: 10 s. */
 const measureEveryTicks = 20;
-/** What is handed to the socket at a time; the rest waits here, where it is counted. */
+/** The most bytes passed to the socket at a time. The rest is queued here, where it can be counted. */
 const windowBytes = 256 << 10;
 
 const nothing = new Uint8Array(0);
@@ -32,22 +32,22 @@ const nothing = new Uint8Array(0);
 export interface ConnectionOwner {
   readonly hello: Hello;
   monotonicMs(): number;
-  /** The peer's hello came, in a version that we speak. */
+  /** The peer's hello has arrived, with a supported protocol version. */
   greeted(connection: PeerConnection): void;
-  /** The peer, which decides, uses this connection. */
+  /** The peer is the side that chooses, and has chosen this connection. */
   chosen(connection: PeerConnection): void;
   received(connection: PeerConnection, frame: Uint8Array): void;
-  /** The ping of `probe` was answered. */
+  /** The pong for `probe` has arrived. */
   answered(connection: PeerConnection): void;
-  /** It is over, for whatever reason but our own `end`. */
+  /** The connection was lost. Not called if the owner called `end`. */
   gone(connection: PeerConnection, reason: string): void;
-  /** Nothing is left of it. */
+  /** The socket has closed. */
   closed(connection: PeerConnection): void;
 }
 
 type State = "greeting" | "waiting" | "up" | "over";
 
-/** One connection, after TLS has proved that the peer holds `publicKey`: hello, frames, signs of life. */
+/** A connection on which TLS has proved that the peer holds `publicKey`. Handles the hello, frames and heartbeats. */
 export class PeerConnection {
   readonly publicKey: string;
   readonly address: string;
@@ -57,12 +57,12 @@ export class PeerConnection {
   readonly #reader = new MessageReader();
   #state: State = "greeting";
   #hello: Hello | undefined;
-  /** Messages that the socket has not been given yet. */
+  /** Messages not yet passed to the socket. */
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
-  /** What the socket has and the kernel has not. */
+  /** Bytes passed to the socket that the kernel has not accepted yet. */
   #writingBytes = 0;
-  /** The window was full: what the kernel takes from it now, it takes because the peer has made room. */
+  /** True while the window is full. A write that completes then proves that the peer is reading. */
   #isBackedUp = false;
   #flushIsDue = false;
   #quietTicks = 0;
@@ -95,7 +95,7 @@ export class PeerConnection {
     return this.#state === "over";
   }
 
-  /** Of the peer; there once it has greeted. */
+  /** The peer's hello, once it has arrived. */
   get hello(): Hello | undefined {
     return this.#hello;
   }
@@ -114,19 +114,19 @@ export class PeerConnection {
     return true;
   }
 
-  /** From now on frames go over it; `tellPeer` on the side that decides. */
+  /** Starts sending frames on this connection. The side that chooses also sends `use` to the peer. */
   use(tellPeer: boolean): void {
     this.#state = "up";
     if (tellPeer) this.#say(message.use, nothing);
     this.#ping();
   }
 
-  /** Asks for a sign of life: `answered` tells. */
+  /** Sends a ping, and notifies the owner when the pong arrives. */
   probe(): void {
     this.#probe = this.#ping();
   }
 
-  /** Nothing is reported any more but `closed`; what was sent still goes out, if the peer takes it within a second. */
+  /** Closes gracefully: queued data gets one second to be sent. Only `closed` is reported afterwards. */
   end(reason: string): void {
     if (this.#state === "over") return;
     this.#say(message.bye, Buffer.from(reason));
@@ -136,20 +136,20 @@ export class PeerConnection {
     if (this.#waiting.length === 0) this.#socket.end();
   }
 
-  /** At once, with whatever was still to be sent. */
+  /** Closes at once, and discards queued data. */
   destroy(): void {
     this.#state = "over";
     this.#socket.destroy();
   }
 
-  /** Every tickMs. Ticks are counted, not milliseconds: a stall of our own process is no silence of the peer's. */
+  /** Called every tickMs. Timeouts count ticks, so that a stall of this process is not blamed on the peer. */
   tick(): void {
     this.#ticks++;
     if (this.#state === "over") {
       if (this.#ticks >= lingerTicks) this.#socket.destroy();
       return;
     }
-    // Also while it waits to be used: what has been silent for a while does not begin anew.
+    // Counted before the connection is in use too, so that choosing it does not restart its timeout.
     this.#quietTicks++;
     if (this.#state !== "up") {
       if (this.#ticks >= unusedLimitTicks) this.#abandon(this.#hello === undefined ? "no hello" : "no decision");
@@ -173,7 +173,7 @@ export class PeerConnection {
     this.#waitingBytes += bytes.length;
     if (this.#flushIsDue) return;
     this.#flushIsDue = true;
-    // What is sent in one turn goes out in one write, and one TLS record.
+    // Messages of one event-loop tick are sent in one write and one TLS record.
     queueMicrotask(() => {
       this.#flushIsDue = false;
       this.#flush();
@@ -192,7 +192,8 @@ export class PeerConnection {
       const [only] = messages;
       this.#socket.write(messages.length === 1 && only ? only : Buffer.concat(messages, bytes), () => {
         this.#writingBytes -= bytes;
-        // A sign of life, though the peer may see our ping late. Small frames are none: the kernel takes them in any case.
+        // While the queue is backed up, our ping is delayed, so a completed write counts as a heartbeat. Other writes
+        // do not count, because the kernel accepts them even if the peer is down.
         if (this.#isBackedUp) this.#quietTicks = 0;
         if (this.#waiting.length > 0) this.#flush();
         else if (this.#state === "over") this.#socket.end();
@@ -253,7 +254,7 @@ export class PeerConnection {
     this.#owner.answered(this);
   }
 
-  /** Ends it from our side, and reports it. */
+  /** Closes the connection from this side, and notifies the owner. */
   #abandon(reason: string): void {
     this.end(reason);
     this.#owner.gone(this, reason);

@@ -26,7 +26,7 @@ test("a peer that cannot be reached is told of once for each reason, though they
   dialer.succeeded();
   cut();
   expect(lines.length).toBe(4);
-  // At a further address nobody is: that says nothing about the one where the peer refuses.
+  // A failure at another address does not clear the rejection at the first.
   dialer.failed("192.0.2.1:2380", "not admitted", true);
   dialer.failed("other:2380", "getaddrinfo ENOTFOUND other", false);
   expect(dialer.hasFailedFor("not admitted")).toBe(true);

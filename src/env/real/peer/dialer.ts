@@ -9,25 +9,25 @@ import type { Random } from "../../random.ts";
 
 /** The TCP connect timeout. If a SYN is lost, the next attempt resends it sooner than the kernel would. */
 const connectLimitMs = 1000;
-/** Until TLS has. */
+/** The TLS handshake timeout. */
 const handshakeLimitMs = 5000;
 const firstWaitMs = 100;
 const longestWaitMs = 1000;
 
 export interface DialerOptions {
-  /** For the log. */
+  /** The peer's name in logs. */
   readonly peer: () => string;
   readonly identity: KeyPair;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** Whether a connection is missing. */
+  /** Whether a connection is still needed. */
   isWanted(): boolean;
-  /** TLS is done; who is there remains to be seen. The socket is the receiver's. */
+  /** The TLS handshake is complete. The callee must verify the peer's key, and owns the socket. */
   connected(socket: TLSSocket, address: string): void;
 }
 
-/** Looks for one peer at its addresses in turn, for as long as it is wanted; waits up to a second between attempts. */
+/** Dials one peer's addresses in rotation while a connection is needed, with up to a second between attempts. */
 export class Dialer {
   readonly #options: DialerOptions;
   #addresses: readonly string[];
@@ -35,9 +35,12 @@ export class Dialer {
   #failures = 0;
   #timer: Timer | undefined;
   #stopAttempt: (() => void) | undefined;
-  /** By address: why the last attempt there led to nothing. */
+  /** The reason for the last failure at each address. */
   readonly #lastFailures = new Map<string, string>();
-  /** Address and reason: told once until the peer is back, also where reasons take turns, as with a cable that is cut. */
+  /**
+   * The address and reason pairs already logged. Each is logged once until the peer reconnects, even if reasons
+   * alternate, as they do when a cable is unplugged.
+   */
   readonly #reported = new Set<string>();
 
   constructor(addresses: readonly string[], options: DialerOptions) {
@@ -51,12 +54,15 @@ export class Dialer {
       if (!addresses.includes(address)) this.#lastFailures.delete(address);
   }
 
-  /** Whether the last attempt at one of its addresses led to nothing for this reason; a peer may have addresses where nobody is. */
+  /**
+   * Whether the last attempt at any address failed for this reason. The peer's other addresses may simply be
+   * unreachable.
+   */
   hasFailedFor(reason: string): boolean {
     return [...this.#lastFailures.values()].includes(reason);
   }
 
-  /** The peer is missing. */
+  /** Schedules an attempt, unless one is pending. */
   seek(): void {
     if (this.#timer !== undefined || this.#stopAttempt !== undefined || this.#addresses.length === 0) return;
     const { random } = this.#options;
@@ -67,7 +73,9 @@ export class Dialer {
     });
   }
 
-  /** The last attempt has led to nothing; a refusal is for a person to look at, a peer that is away is not. */
+  /**
+   * Records a failed attempt and schedules the next. A rejection is logged as a warning, because it needs attention.
+   */
   failed(address: string, reason: string, isRefusal: boolean): void {
     this.#failures++;
     this.#lastFailures.set(address, reason);
@@ -107,7 +115,7 @@ export class Dialer {
       port: Number(address.slice(colon + 1)),
       cert: identity.certificatePem,
       key: identity.privateKeyPem,
-      // The peer is known by its key: whoever signed the certificate, and until when, says nothing. See peer_link.ts.
+      // A peer is identified by its key, so the issuer and validity dates are irrelevant. See peer_link.ts.
       rejectUnauthorized: false,
       minVersion: "TLSv1.3",
     });
@@ -128,7 +136,7 @@ export class Dialer {
     const closed = () => ended();
     const drop = () => {
       over();
-      // Without a listener, a late error would end the process.
+      // Without a listener, a late error would crash the process.
       socket.on("error", () => undefined);
       socket.destroy();
     };

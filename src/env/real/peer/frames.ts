@@ -7,29 +7,29 @@ import { maxFrameBytes } from "../../peer_link.ts";
 
 export const protocolVersion = 1;
 
-/** The types of version 1. */
+/** The message types of protocol version 1. */
 export const message = {
   hello: 0,
-  /** A frame of the user's. */
+  /** A frame passed to `send`. */
   data: 1,
-  /** Eight bytes that the pong repeats. */
+  /** Eight bytes that the pong echoes. */
   ping: 2,
   pong: 3,
-  /** From the side that decides: this is the connection that we use. */
+  /** Sent by the side that chooses, on the connection that it chose. */
   use: 4,
   /** Why the sender is about to close, as text. */
   bye: 5,
 } as const;
 
 const headerBytes = 5;
-/** What may come before we know who is speaking our language. */
+/** The size limit for the first message, before the peer is known to use this protocol. */
 const maxHelloBytes = 1024;
 const magic = 0x57_52_50_4c; // "WRPL"
 
 export interface Hello {
   readonly version: number;
   readonly clusterId: bigint | undefined;
-  /** 16 random bytes, base64: another one means that the peer's process has started anew. */
+  /** 16 random bytes in base64 that identify the peer's process. They change when it restarts. */
   readonly instance: string;
   readonly build: string;
 }
@@ -56,7 +56,10 @@ export function encodeHello(hello: Hello): Uint8Array {
   return bytes;
 }
 
-/** Only magic and version are fixed for ever: of another version nothing else is read. Undefined: it is no hello. */
+/**
+ * Only the magic number and the version are the same in all versions, so nothing else is read from another version's
+ * hello. Returns undefined if the payload is not a hello.
+ */
 export function decodeHello(payload: Uint8Array): Hello | undefined {
   const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
   if (bytes.length < 6 || bytes.readUInt32BE(0) !== magic) return undefined;
@@ -71,23 +74,23 @@ export function decodeHello(payload: Uint8Array): Hello | undefined {
   };
 }
 
-/** What came is not what a peer sends. */
+/** The received data violates the peer protocol. */
 export class ProtocolError extends Error {
   override readonly name = "ProtocolError";
 }
 
 /**
- * Cuts what comes in into messages. A payload may be kept, and holds no more than twice its size: it has a buffer of its own,
- * unless it makes up most of its chunk.
+ * Splits incoming data into messages. The caller may keep a payload, which retains at most twice its size: it is copied
+ * unless it fills most of its chunk.
  */
 export class MessageReader {
   readonly #header = Buffer.alloc(headerBytes);
   #headerLength = 0;
-  /** The message that has begun in an earlier chunk. */
+  /** An incomplete message that began in an earlier chunk. */
   #partial: { readonly type: number; readonly payload: Uint8Array; length: number } | undefined;
   #isGreeted = false;
 
-  /** Calls `take` for each message; it returns whether to go on. Throws ProtocolError. */
+  /** Calls `take` for each message until it returns false. Throws ProtocolError. */
   read(chunk: Uint8Array, take: (type: number, payload: Uint8Array) => boolean): void {
     let at = 0;
     while (at < chunk.length) {
@@ -110,7 +113,7 @@ export class MessageReader {
       this.#headerLength = 0;
       const { type, length } = this.#begin();
       if (chunk.length - at >= length) {
-        // Not a Buffer, whose slice() is no copy.
+        // Not a Buffer, because a Buffer's slice() does not copy.
         const view = new Uint8Array(chunk.buffer, chunk.byteOffset + at, length);
         const payload = 2 * length < chunk.buffer.byteLength ? view.slice() : view;
         at += length;
@@ -123,7 +126,7 @@ export class MessageReader {
     const length = this.#header.readUInt32BE(0) - 1;
     const type = this.#header[4] ?? 0;
     if (!this.#isGreeted) {
-      // A refusal may come in its place.
+      // A rejection (bye) may arrive instead of the hello.
       const isKnown = type === message.hello || type === message.bye;
       if (!isKnown || length < 0 || length > maxHelloBytes) throw new ProtocolError("the first message is not a hello");
       this.#isGreeted = true;

@@ -64,7 +64,7 @@ describe("the real link", () => {
     node.network.setPeers([{ publicKey: other.key, addresses: [address] }]);
   const connected = (...nodes: readonly Node[]) =>
     until(() => nodes.every(({ events }) => events.at(-1) === "connected"), "the connections");
-  /** A peer that is admitted, greets, and then does what the test does. */
+  /** Connects as an admitted peer and sends the hello. The test controls everything after that. */
   const greet = async (node: Node, identity: KeyPair) => {
     const raw = await rawPeer(node.network.port, identity);
     closers.push(() => raw.close());
@@ -72,7 +72,7 @@ describe("the real link", () => {
     raw.write(encodeMessage(message.hello, encodeHello(hello)));
     return raw;
   };
-  /** One whose connection is used. */
+  /** Like `greet`, but waits until the connection is chosen. */
   const greeted = async (node: Node, identity: KeyPair) => {
     const raw = await greet(node, identity);
     await until(() => raw.messages.some(({ type }) => type === message.use), "the decision");
@@ -225,10 +225,10 @@ describe("the real link", () => {
     const frame = new Uint8Array(64 << 10);
     const sent = () => {
       while (a.network.send(high.publicKeySha256, frame)) {
-        // until it is full
+        // Fill the queue.
       }
     };
-    // The kernel takes some of it first.
+    // The kernel's buffers fill first.
     await until(() => {
       sent();
       return a.network.queuedBytes(high.publicKeySha256) > maxQueuedBytes - 2 * frame.length;
@@ -252,7 +252,7 @@ describe("the real link", () => {
     await until(() => clock.monotonicMs() > idleMs, "10 s of idleness");
     const stalledMs = clock.monotonicMs() + 10_000;
     while (clock.monotonicMs() < stalledMs) {
-      // The event loop stands still.
+      // Block the event loop.
     }
     const settledMs = clock.monotonicMs() + 2000;
     await until(() => clock.monotonicMs() > settledMs, "two seconds");
@@ -268,7 +268,7 @@ describe("the real link", () => {
   test("a peer that falls silent while another connection of its waits is missed within three seconds all the same", async () => {
     const { clock, tick } = tickedClock();
     const a = await open(low, [high.publicKeySha256], clock);
-    // Neither answers a ping, ever.
+    // Neither connection responds to pings.
     const first = await greeted(a, high);
     const pings = () => first.messages.filter(({ type }) => type === message.ping).length;
     await until(() => pings() === 1, "the first ping");
@@ -284,7 +284,7 @@ describe("the real link", () => {
 
   test("silence is noticed also by one that writes just before it looks", async () => {
     const fast = fastClock(10);
-    // With each of its timers a frame goes out first, so that a write is always under way.
+    // Send a frame before each timer fires, so that a write is always in flight.
     const clock: Clock = {
       ...fast,
       schedule: (delayMs, callback) =>
@@ -311,7 +311,7 @@ describe("the real link", () => {
     let turns = 0;
     await until(() => {
       while (a.network.send(high.publicKeySha256, frame)) {
-        // Its queue is kept full.
+        // Keep the queue full.
       }
       if (turns++ % 20 === 0) slow.resume();
       else slow.pause();
@@ -328,7 +328,7 @@ describe("the real link", () => {
   ] as const) {
     test(`a process that starts anew behind a dead connection is taken at once, by ${role}`, async () => {
       const [mine, theirs] = reversed ? [high, low] : [low, high];
-      // Without ticks nobody notices a silence: what is taken is taken for what it is.
+      // Without ticks the old connection never times out, so only the new instance ID can replace it.
       const a = await open(mine, [theirs.publicKeySha256], tickedClock().clock);
       const b = await open(theirs, [mine.publicKeySha256]);
       const wire = await wireTo(a);

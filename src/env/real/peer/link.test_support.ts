@@ -29,7 +29,7 @@ export interface Node {
   readonly log: string[];
 }
 
-/** A link that admits whom it is told to, and keeps what it hears. */
+/** Opens a link that admits the given keys, and records its events, frames and log. */
 export async function openNode(
   identity: KeyPair & { publicKeySha256?: string },
   admitted: readonly string[],
@@ -51,7 +51,7 @@ export async function openNode(
   return { ...node, key, network };
 }
 
-/** Real time, but that connections look for signs of life only when told to: each `tick` stands for `tickMs`. */
+/** A real clock, except that the heartbeat timer fires only when the test calls `tick`. */
 export function tickedClock(): { readonly clock: Clock; readonly tick: () => void } {
   const due = new Set<() => void>();
   const schedule: Clock["schedule"] = (delayMs, callback) => {
@@ -65,14 +65,14 @@ export function tickedClock(): { readonly clock: Clock; readonly tick: () => voi
   return { clock: { ...realClock, schedule }, tick };
 }
 
-/** A client that speaks TLS, and beyond it what a test wants. */
+/** A TLS client that sends whatever bytes the test writes. */
 export interface RawPeer {
   readonly messages: { readonly type: number; readonly payload: Uint8Array }[];
   readonly isClosed: boolean;
   write(bytes: Uint8Array): void;
-  /** Reads no more. */
+  /** Stops reading. */
   pause(): void;
-  /** Reads on. */
+  /** Resumes reading. */
   resume(): void;
   close(): void;
 }
@@ -104,7 +104,7 @@ export function rawPeer(port: number, identity: KeyPair | undefined): Promise<Ra
   });
 }
 
-/** A wire that leads to a port, and can be cut: nothing goes through any more, and nobody is told. */
+/** A TCP proxy to a port. When it is cut, it drops all data without notifying either side. */
 export class Wire {
   readonly #server: Server;
   readonly #pairs = new Set<{ readonly near: Socket; readonly far: Socket }>();
@@ -140,7 +140,7 @@ export class Wire {
     return `127.0.0.1:${this.#port}`;
   }
 
-  /** For the connections that are there; new ones go through. */
+  /** Cuts the existing connections. New connections still work. */
   cut(): void {
     for (const pair of this.#pairs) {
       this.#pairs.delete(pair);
@@ -154,7 +154,7 @@ export class Wire {
 
   readonly #cut = new Set<Socket>();
 
-  /** The side that has dialled learns that its connection is gone; the other one does not. */
+  /** Closes the connection on the dialling side only, which leaves the other side half-open. */
   resetNear(): void {
     const nears = [...this.#pairs].map(({ near }) => near);
     this.cut();
@@ -171,7 +171,7 @@ export class Wire {
   }
 }
 
-/** OpenSSL, in Node, takes the public half of a key as it is written; Bun's TLS would notice. */
+/** Forging needs Node, whose OpenSSL does not check that a key's public half matches. Bun's TLS does. */
 export const canForge = spawnSync("node", ["--version"]).status === 0;
 
 const forger = `
@@ -195,8 +195,8 @@ const forger = `
   });`;
 
 /**
- * Shows the victim's certificate and signs with another key, as a client of `port` and as a server at `address`. Says "client: ..."
- * and "server: ..." when it was refused, "believed" when it was not.
+ * Presents the victim's certificate but signs with another key, as a client of `port` and as a server at `address`.
+ * Prints "client: ..." or "server: ..." when it is rejected, and "believed" if it is accepted.
  */
 export async function startForger(victim: KeyPair, port: number) {
   const forged = { cert: victim.certificatePem, key: forgedKey(victim.privateKeyPem), port };
@@ -213,12 +213,12 @@ export async function startForger(victim: KeyPair, port: number) {
   };
 }
 
-/** By TLS, because the signature was not that of the certificate's key. */
+/** Whether TLS rejected the forger because its signature did not match the certificate's key. */
 export function refused(side: "client" | "server", forger: { said(): string }): boolean {
   return new RegExp(`^${side}: .*decrypt error`, "m").test(forger.said());
 }
 
-/** A private key of nobody's, that names the public key of `privateKeyPem` as its own: RFC 5915, with the field `publicKey`. */
+/** A new private key whose `publicKey` field (RFC 5915) claims the public key of `privateKeyPem`. */
 function forgedKey(privateKeyPem: string): string {
   const victim = createPrivateKey(privateKeyPem).export({ format: "jwk" });
   const forger = generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({ format: "jwk" });

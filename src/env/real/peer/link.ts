@@ -27,9 +27,9 @@ import { encodeMessage, type Hello, message, protocolVersion } from "./frames.ts
 import { Pair } from "./pair.ts";
 
 const handshakeLimitMs = 5000;
-/** Strangers may open connections, but not hold more than these; the oldest goes. */
+/** The limit on unauthenticated connections. Beyond it, the oldest is closed. */
 const maxHandshakes = 64;
-/** How long `close` and a refusal wait for the last bytes to go out. */
+/** How long `close` and a rejection wait for the last bytes to be sent. */
 const lingerMs = 1000;
 /** A rejection as a clone counts for this long, which is more than the time between two attempts. */
 const rejectedForMs = 4000;
@@ -59,10 +59,10 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   readonly #dialers = new Map<string, Dialer>();
   readonly #pairs = new Map<string, Pair<Linked>>();
   readonly #linked = new Map<PeerConnection, Linked>();
-  /** What has not finished TLS yet, by the other end's address. */
+  /** Connections whose TLS handshake is in progress, by remote address. */
   readonly #handshakes = new Map<string, Socket>();
   readonly #rejections = new Map<string, string>();
-  /** By key, for the log. */
+  /** Peer names by key, for the log. */
   readonly #names = new Map<string, string>();
   /** By key: when that peer last rejected this process as a clone. */
   readonly #rejectedMs = new Map<string, number>();
@@ -197,7 +197,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     return !this.#isClosed && (this.#pairs.get(key)?.isAlone ?? true);
   }
 
-  /** Also of a peer that is let go. */
+  /** Also works for a peer that was removed. */
   #nameOf(key: string): string {
     return this.#names.get(key) ?? key;
   }
@@ -244,7 +244,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     const from = remoteAddress(socket);
     this.#handshakes.delete(from);
     const key = keyOf(socket);
-    // Our own key: an address of a peer's that leads back to us.
+    // This member's own key means that a peer's address routes back to this process.
     if (key !== undefined && key !== this.#publicKey && this.#handler.admits(key) && !this.#isClosed) {
       this.#meet(new PeerConnection(socket, key, from, false, this));
       return;
@@ -280,7 +280,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
     });
   }
 
-  // What a connection tells its owner.
+  // The ConnectionOwner interface.
 
   get hello(): Hello {
     return {
@@ -383,7 +383,7 @@ class RealPeerNetwork implements PeerNetwork, ConnectionOwner {
   }
 }
 
-/** A connection as its pair sees it. */
+/** Adapts a connection to the Candidate interface of Pair. */
 class Linked {
   readonly connection: PeerConnection;
 
@@ -405,7 +405,7 @@ class Linked {
   }
 }
 
-/** The hash of the key that the other end has proved to hold; undefined when it showed none. */
+/** The hash of the peer's public key, or undefined if it presented no certificate. */
 function keyOf(socket: TLSSocket): string | undefined {
   try {
     const { raw } = socket.getPeerCertificate();

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { Pair } from "./pair.ts";
 
-/** The pairs of both sides, and the actions that each requested: "use c1", "drop c2: reason", "probe c1". */
+/** Creates a Pair that records the actions it requests: "use c1", "drop c2: reason", "probe c1". */
 function pair(decides: boolean) {
   const said: string[] = [];
   const make = (name: string, instance = "i1", host = "h1") => ({

@@ -8,20 +8,20 @@ export interface Candidate {
   readonly instance: string;
   /** The other end's address, without the port. */
   readonly host: string;
-  /** Asks for a sign of life; the pair is told by `answered`. */
+  /** Sends a ping. The pair is notified when the pong arrives. */
   probe(): void;
 }
 
 export interface PairActions<C extends Candidate> {
-  /** From now on this one is in use. */
+  /** Starts using this connection. */
   use(connection: C): void;
-  /** This one is not needed, or no longer. */
+  /** Closes a connection that is not needed. */
   drop(connection: C, reason: string): void;
-  /** Its process has kept connecting while the process in use was alive. */
+  /** Reports a clone: a second process that keeps connecting while the process in use is alive. */
   cloned(connection: C): void;
 }
 
-/** Ticks that the connection in use has to prove that it lives when the peer comes with another one: 1 to 1.5 s. */
+/** When the peer opens a second connection, the one in use must respond within this many ticks: 1 to 1.5 s. */
 const probeLimitTicks = 3;
 
 /**
@@ -37,7 +37,10 @@ export class Pair<C extends Candidate> {
   readonly #waiting = new Set<C>();
   #inUse: C | undefined;
   #probeTicks = 0;
-  /** The last connection of another process than the one in use. Once is no proof: it may come late from a dead one. */
+  /**
+   * The last connection from a process other than the one in use. A single one does not prove a clone, because it may
+   * be a delayed connection from a process that has exited.
+   */
   #rival: { readonly connection: C; readonly isRepeated: boolean } | undefined;
 
   constructor(decides: boolean, actions: PairActions<C>) {
@@ -49,7 +52,7 @@ export class Pair<C extends Candidate> {
     return this.#inUse;
   }
 
-  /** Nothing is there, nor about to be. */
+  /** True if no connection is in use or waiting. */
   get isAlone(): boolean {
     return this.#inUse === undefined && this.#waiting.size === 0;
   }
@@ -69,17 +72,17 @@ export class Pair<C extends Candidate> {
     } else this.#use(connection);
   }
 
-  /** The peer, which decides, has chosen this one. */
+  /** The peer is the deciding side, and has chosen this connection. */
   chosen(connection: C): void {
     if (this.#waiting.delete(connection) && !this.#rejectRival(connection)) this.#use(connection);
   }
 
-  /** The connection in use lives. */
+  /** A connection responded to its probe. */
   answered(connection: C): void {
     if (connection !== this.#inUse) return;
     if (this.#rival?.isRepeated) this.#actions.cloned(this.#rival.connection);
     if (this.#rival !== undefined) this.#rival = { ...this.#rival, isRepeated: false };
-    // The peer may be about to choose one of those.
+    // Keep the waiting connections, because the peer may be about to choose one.
     if (!this.#decides) return;
     for (const other of this.#waiting)
       this.#actions.drop(
@@ -102,12 +105,12 @@ export class Pair<C extends Candidate> {
     if (this.#decides && next !== undefined) this.#use(next);
   }
 
-  /** All of them, the one in use first. */
+  /** All connections, the one in use first. */
   connections(): C[] {
     return [...(this.#inUse === undefined ? [] : [this.#inUse]), ...this.#waiting];
   }
 
-  /** Whether another process on another host is in use. On the same host, the peer has simply restarted. */
+  /** Whether the connection is from another process on another host. On the same host, the peer has just restarted. */
   #noteRival(connection: C): boolean {
     const inUse = this.#inUse;
     if (inUse === undefined || inUse.instance === connection.instance || inUse.host === connection.host) return false;

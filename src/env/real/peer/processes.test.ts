@@ -23,7 +23,7 @@ test.skipIf(!canCut)(
       encoding: "utf8",
     });
     expect(ran.stderr).toBe("");
-    // Within 15 s each, or the program says so; TCP by itself would take minutes.
+    // The scenario fails if a step takes more than 15 s. TCP alone would take minutes.
     const cuts = ran.stdout.split("\n", 4).map((line) => cut.parse(JSON.parse(line)).cut);
     expect(cuts).toEqual(["link down", "nothing comes in", "nothing goes out", "both ways"]);
   },
@@ -41,7 +41,7 @@ describe.skipIf(!existsSync(deno))("on Deno (needs Deno)", () => {
     for (const close of closers.splice(0)) await close();
   });
 
-  /** A peer on Deno that admits and seeks the one with our key. */
+  /** Starts a peer on Deno that admits and dials this process's key. */
   const start = async (addresses: readonly string[]) => {
     const words = ["run", "--allow-all", "--config", join(root, "deno.json"), join(testdata, "peer_process.ts")];
     const peer = spawn(deno, words, { stdio: ["pipe", "pipe", "inherit"] });

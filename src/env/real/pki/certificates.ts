@@ -8,22 +8,22 @@ const dayMs = 86_400_000;
 const skewMs = 5 * 60_000;
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 
-/** Before the first authority of ours was made. */
+/** A date before any Wherry CA was created. */
 const longAgo = new Date(Date.UTC(2025, 0, 1));
 
-/** RFC 5280, 4.1.2.5: 99991231235959Z stands for "no meaningful end". */
+/** RFC 5280, 4.1.2.5: 99991231235959Z means that there is no expiry date. */
 const always = { notBefore: new Date(0), notAfter: new Date("9999-12-31T23:59:59Z") };
 
 type Made = Record<"createPeerIdentity", (commonName: string) => Promise<KeyPair>> &
   Pick<Pki, "createCa" | "issue" | "issueForKey" | "createRequest" | "readRequest" | "certify">;
 
-/** Makes certificates by WebCrypto, on Bun, Deno and Node. Loaded only when one is to be made: see pki.ts. */
+/** Issues certificates with WebCrypto, on Bun, Deno and Node. Loaded on first use: see pki.ts. */
 export function certificateIssuer(clock: Clock, random: Random): Made {
   const validity = (days: number) => ({
     notBefore: new Date(clock.now() - skewMs),
     notAfter: new Date(clock.now() + days * dayMs),
   });
-  /** The names besides the subject. */
+  /** The subject alternative names. */
   const namesOf = ({ extensions }: x509.Pkcs10CertificateRequest) =>
     extensions.find((extension) => extension instanceof x509.SubjectAlternativeNameExtension)?.names.items ?? [];
   /** RFC 5280: positive, at most 20 octets. */
@@ -167,8 +167,8 @@ export function certificateIssuer(clock: Clock, random: Random): Made {
 const extendedUsage = { server: x509.ExtendedKeyUsage.serverAuth, client: x509.ExtendedKeyUsage.clientAuth };
 
 /**
- * Throws for a value that begins with "#": so the library writes what is no common text, and so it takes text for DER. What was read as
- * one organisation could be another one, system:masters, in the certificate.
+ * Throws if a value begins with "#". The library uses that prefix for unusual string types, and parses text with the
+ * prefix as DER. An approved organisation could then become another one, such as system:masters, in the certificate.
  */
 function subjectOf({ subjectName }: x509.Pkcs10CertificateRequest): x509.Name {
   const odd = subjectName

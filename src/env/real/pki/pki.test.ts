@@ -105,9 +105,9 @@ test("a signing request gets a certificate for its own key, subject and names, a
 });
 
 test.each([
-  // A VisibleString, which some read and others do not.
+  // A VisibleString, which only some parsers decode.
   ["1a0e", "system:masters"],
-  // A UTF8String that is itself the DER of one.
+  // A UTF8String whose text is the hex DER of another string.
   ["0c21", "#0c0e73797374656d3a6d617374657273"],
 ])("a request whose organisation would be another one in the certificate is refused (%s)", async (header, text) => {
   await import("reflect-metadata");

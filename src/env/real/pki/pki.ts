@@ -10,7 +10,7 @@ import { createStubRequest } from "./stub_request.ts";
  */
 export function realPki(clock: Clock, random: Random): Pki {
   const maker = async () => {
-    // @peculiar/x509 wants it to be there before; a bundler does not keep the order of two static imports.
+    // @peculiar/x509 needs this loaded first, and a bundler does not preserve the order of static imports.
     await import("reflect-metadata");
     return (await import("./certificates.ts")).certificateIssuer(clock, random);
   };

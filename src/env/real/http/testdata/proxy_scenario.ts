@@ -20,9 +20,9 @@ for (const url of [plain, secure]) {
   const socket = await commandWebSocketClient.connect(url.replace(/^http/, "ws"), { protocols: [], tls });
   for await (const message of socket.messages) answers.push(new TextDecoder().decode(message));
 }
-// What a server asks inside its cluster goes past the proxy, which knows no such address.
+// A server's requests inside the cluster bypass the proxy, which would reject this address.
 answers.push(await (await clusterHttpClient().fetch(plain.replace("boat.invalid", "0.0.0.0"))).text());
-// The tunnel is no reason to trust whoever is at its end.
+// The server's certificate is verified through a tunnel too.
 const headers = { "impersonate-group": joinHeaderValues(["a", "b"]) };
 const stranger = realHttpClient.fetch(secure, { headers, tls: { caPem, serverName: "other.invalid" } });
 answers.push(await stranger.then(String, () => "refused"));

@@ -1,4 +1,7 @@
-/** Run by load_balancer_addresses.test.ts in a network namespace: `unshare -n bun addresses_scenario.ts`. Prints "done" or throws. */
+/**
+ * Run by load_balancer_addresses.test.ts in a network namespace: `unshare -n bun addresses_scenario.ts`. Prints "done"
+ * or throws.
+ */
 import { strict as assert } from "node:assert";
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
 import { join } from "node:path";
@@ -8,7 +11,7 @@ const pidOf = (child: ChildProcess) => child.pid ?? assert.fail("no process");
 const address = "192.0.2.100";
 const children: ChildProcess[] = [];
 
-/** A machine on the switch `sw0`. */
+/** Creates a host in a new network namespace, attached to the bridge `sw0`. */
 function machine(name: string, own: string) {
   const child = spawn("unshare", ["-n", "sleep", "600"]);
   children.push(child);
@@ -25,7 +28,7 @@ function machine(name: string, own: string) {
   return { pid, inside, mac };
 }
 
-/** The product's part on a machine: a process that holds what it is told, a line each. Resolves with what it says. */
+/** Starts addresses_process.ts on a host, and returns a function that sends one command and reads the reply. */
 function holder(pid: number) {
   const script = join(import.meta.dirname, "addresses_process.ts");
   const child = spawn("nsenter", ["-t", String(pid), "-n", process.execPath, script], {
@@ -51,7 +54,7 @@ try {
     machine("port3", "192.0.2.13"),
   ];
   const [first, second] = [holder(a.pid), holder(b.pid)];
-  // A refusal is an answer: nobody listens there.
+  // "Connection refused" proves that a host has the address.
   const answers = () =>
     /refused/.test(caller.inside("timeout", "2", "bash", "-c", `echo > /dev/tcp/${address}/9`).stderr);
   const cached = () => /lladdr (\S+)/.exec(caller.inside("ip", "neigh", "show", address).stdout)?.[1];
@@ -65,18 +68,18 @@ try {
   await until("an answer", answers);
   assert.equal(cached(), a.mac);
   await until("it to be heard", async () => (await second.tell(`look ${address}`)) === address);
-  // The router's answer is one of somebody's; 192.0.2.13 stands for it.
+  // Other hosts reply to probes too. 192.0.2.13 plays the router.
   await until("a neighbour", async () => (await second.tell("look 192.0.2.13")) === "192.0.2.13");
   assert.equal(await second.tell("look 198.51.100.1"), "not asked: 198.51.100.1");
 
-  // Neighbours follow at once, though they hold the old way for good still.
+  // Neighbours update their ARP caches at once, although the old entry has not expired.
   assert.equal(await second.tell(`hold ${address}`), "held");
   assert.equal(await first.tell("hold"), "held");
   await until("the neighbour to follow", () => cached() === b.mac);
   assert.ok(answers());
   assert.deepEqual([heldBy(a), heldBy(b)], [false, true]);
 
-  // A process that dies gives up what others may have, and keeps what nobody else could.
+  // If the process dies, shared addresses are removed and exclusive ones stay.
   second.child.kill("SIGKILL");
   await until("the address to be given up", () => !heldBy(b));
   assert.equal(await first.tell(`keep ${address}`), "held");
@@ -87,7 +90,7 @@ try {
   assert.equal(await next.tell("hold"), "held");
   assert.ok(!heldBy(a));
 
-  // Where a machine answers only for what is on the interface, it stands there.
+  // With arp_ignore, the address is assigned to the interface instead of lo.
   a.inside("sysctl", "-q", "-w", "net.ipv4.conf.all.arp_ignore=1");
   assert.equal(await next.tell(`hold ${address}`), "held");
   caller.inside("ip", "neigh", "flush", "all");

@@ -22,7 +22,7 @@ const far = spawn("unshare", ["-n", process.execPath, join(import.meta.dirname, 
   stdio: ["pipe", "pipe", "inherit"],
 });
 const inFar = (...words: string[]) => run("nsenter", "-t", String(far.pid), "-n", ...words);
-// The namespace is there once the program has gone over to it.
+// Wait until unshare has created the namespace.
 const namespaceOf = (process: string) => readlinkSync(`/proc/${process}/ns/net`);
 await until(() => namespaceOf(String(far.pid)) !== namespaceOf("self"), "the namespace");
 run("ip", "link", "add", "near", "type", "veth", "peer", "name", "far", "netns", String(far.pid));

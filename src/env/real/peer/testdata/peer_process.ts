@@ -20,9 +20,9 @@ export type SideOrders = z.infer<typeof orders>;
 
 export interface Side {
   isConnected: boolean;
-  /** When that last changed, milliseconds since the epoch. */
+  /** When `isConnected` last changed, in milliseconds since the epoch. */
   changedMs: number;
-  /** The number of the frame that came last; each was above the one before. */
+  /** The number of the last frame received. */
   last: number;
   inOrder: boolean;
   readonly port: number;
