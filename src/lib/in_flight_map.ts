@@ -12,7 +12,7 @@ export class InFlightMap<Item> {
     return this.#items.length;
   }
 
-  /** None has this number yet. */
+  /** `number` must not be in the map yet. */
   add(number: number, item: Item): void {
     const place = this.#indexOf(number);
     this.#numbers.splice(place, 0, number);
@@ -36,12 +36,12 @@ export class InFlightMap<Item> {
     this.#items = [];
   }
 
-  /** As they are now, in the order of their numbers. */
+  /** Returns a copy of the items, sorted by number. */
   list(): readonly Item[] {
     return [...this.#items];
   }
 
-  /** Of the first one with this number or a higher one. */
+  /** The index of the first entry whose number is at least `number`. */
   #indexOf(number: number): number {
     let [low, high] = [0, this.#numbers.length];
     while (low < high) {

@@ -32,7 +32,7 @@ export function ipProblems(text: string): string[] {
   return ipFamily(text) === undefined ? ["must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)"] : [];
 }
 
-/** An address as a number, to compare and to print it in one way. */
+/** An address as a number, for comparison and canonical formatting. */
 export interface IpNumber {
   readonly family: IpFamily;
   readonly value: bigint;
@@ -60,7 +60,7 @@ function joined(parts: readonly number[], bits: bigint): bigint {
   return parts.reduce((value, part) => (value << bits) | BigInt(part), 0n);
 }
 
-/** IPv6 as RFC 5952 wants it: lower case, no leading zeros, the longest run of two or more zero groups as "::". */
+/** IPv6 follows RFC 5952: lower case, no leading zeros, and "::" for the longest run of two or more zero groups. */
 export function formatIp({ family, value }: IpNumber): string {
   const part = (index: number, bits: number) => Number((value >> BigInt(index * bits)) & ((1n << BigInt(bits)) - 1n));
   if (family === "IPv4") return [3, 2, 1, 0].map((index) => part(index, 8)).join(".");
@@ -74,7 +74,7 @@ export interface Network extends IpNumber {
   /** The first address. */
   readonly value: bigint;
   readonly length: number;
-  /** The address as it was written, which may lie inside of the network. */
+  /** The address as written, which may have host bits set. */
   readonly address: IpNumber;
 }
 
@@ -91,7 +91,7 @@ export function formatCidr(network: Network): string {
   return `${formatIp(network)}/${network.length}`;
 }
 
-/** Whether `inner` is a part of `outer`, and not all of it. */
+/** Whether `inner` is contained in `outer` and smaller than it. */
 export function isStrictSubnet(inner: Network, outer: Network): boolean {
   const host = BigInt((outer.family === "IPv4" ? 32 : 128) - outer.length);
   return inner.family === outer.family && inner.length > outer.length && inner.value >> host === outer.value >> host;
@@ -114,7 +114,7 @@ export function ambiguousCidrProblems(text: string): string[] {
   return network.value === network.address.value ? [] : ["must not have bits set beyond the prefix length"];
 }
 
-/** For fields as young as IPAddress: one address has one text. */
+/** Strict validation for newer API fields, such as IPAddress: the text must be canonical. */
 export function strictIpProblems(text: string): string[] {
   const ip = parseIp(text);
   if (ip === undefined) return ipProblems(text);
@@ -130,7 +130,7 @@ export function strictCidrProblems(text: string): string[] {
   return formatCidr(network) === text ? [] : [`must be in canonical form (${JSON.stringify(formatCidr(network))})`];
 }
 
-/** An address with the length of its network, as an interface has it: "10.9.8.7/24". */
+/** Validates an interface address with its prefix length, such as "10.9.8.7/24". */
 export function interfaceAddressProblems(text: string): string[] {
   const network = parseCidr(text);
   if (network === undefined) return ["must be a valid address in CIDR form, (e.g. 10.9.8.7/24 or 2001:db8::1/64)"];
@@ -138,7 +138,7 @@ export function interfaceAddressProblems(text: string): string[] {
   return right === text ? [] : [`must be in canonical form (${JSON.stringify(right)})`];
 }
 
-/** What is said of a network that is taken although it is not written as it should be. */
+/** The warnings for a CIDR that is accepted although it is not canonical. */
 export function cidrWarnings(text: string, path: string): string[] {
   const network = parseCidr(text);
   if (network === undefined) return [];

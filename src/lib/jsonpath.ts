@@ -28,18 +28,18 @@ type Operand =
   | { readonly type: "path"; readonly root: "@" | "$"; readonly steps: readonly Step[] }
   | { readonly type: "value"; readonly value: unknown };
 
-/** Outside of a filter "@" and "$" both are the value at hand (in a range the item), as kubectl has it. */
+/** Outside a filter, "@" and "$" both mean the current value (the item, inside a range), as in kubectl. */
 type Node =
   | { readonly type: "text"; readonly text: string }
   | { readonly type: "path"; readonly steps: readonly Step[] }
   | { readonly type: "range"; readonly steps: readonly Step[]; readonly body: readonly Node[] };
 
 export interface JsonPathOptions {
-  /** A missing key prints nothing (kubectl get); else it is an error. */
+  /** If true, a missing key prints nothing, as in kubectl get. Otherwise it is an error. */
   readonly allowMissingKeys?: boolean;
 }
 
-/** A template, compiled. Returns the text for one value. */
+/** Compiles a template into a function that renders it for a value. */
 export function jsonPath(
   template: string,
   { allowMissingKeys = true }: JsonPathOptions = {},
@@ -49,7 +49,7 @@ export function jsonPath(
   return (value) => render(nodes, value, value, allowMissingKeys);
 }
 
-/** All that a template's paths find, in their order; its text is left out (-o jsonpath-as-json). */
+/** Compiles a template into a function that lists its paths' matches, without its text (-o jsonpath-as-json). */
 export function jsonPathList(template: string): (value: unknown) => unknown[] {
   const nodes = new Parser(relaxed(template)).template(false);
   const list = (inside: readonly Node[], value: unknown, root: unknown): unknown[] =>
@@ -61,7 +61,7 @@ export function jsonPathList(template: string): (value: unknown) => unknown[] {
   return (value) => list(nodes, value, value);
 }
 
-/** A single path ("{.status.phase}" or ".status.phase" or "status.phase"), compiled, and what it finds. */
+/** Compiles one path ("{.status.phase}", ".status.phase" or "status.phase") into a function that lists matches. */
 export function jsonPathFinder(path: string): (value: unknown) => unknown[] {
   const nodes = new Parser(relaxed(path)).template(false);
   const found = nodes.find((node) => node.type === "path");
@@ -101,7 +101,7 @@ class Parser {
     return true;
   }
 
-  /** Up to the end, or inside a range up to {end}. */
+  /** Parses to the end of the text, or to {end} inside a range. */
   template(inRange: boolean): Node[] {
     const nodes: Node[] = [];
     while (this.#at < this.#text.length) {
@@ -130,7 +130,7 @@ class Parser {
         const [quote, start] = [this.#text[this.#at], this.#at];
         if (quote === '"' || quote === "'") nodes.push({ type: "text", text: this.#quoted() });
         else nodes.push({ type: "path", steps: this.#path().steps });
-        // A path may end at ")", which stands for nothing here.
+        // A path stops at characters such as ")", which are invalid here.
         if (this.#at === start) this.#fail("needs a path");
         this.#skipSpaces();
       }
@@ -282,7 +282,7 @@ function render(nodes: readonly Node[], value: unknown, root: unknown, allowMiss
   return text;
 }
 
-/** One list is gone through; several values are gone through themselves. */
+/** If the path matched one array, iterate over its items. Otherwise iterate over the matches. */
 function rangeItems(found: readonly unknown[]): readonly unknown[] {
   const [only] = found;
   return found.length === 1 && Array.isArray(only) ? only : found;
@@ -301,7 +301,7 @@ function childrenOf(value: unknown): unknown[] {
     .map((key) => value[key]);
 }
 
-/** "..*..*..*" finds each value again and again: a column of such a path must not hold up the server. */
+/** "..*..*..*" matches each value many times. A printer column with such a path must not block the server. */
 const mostFound = 1_000_000;
 
 function walk(steps: readonly Step[], values: readonly unknown[], root: unknown, allowMissing: boolean): unknown[] {

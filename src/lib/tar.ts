@@ -48,13 +48,13 @@ function headerBlock(
   return block;
 }
 
-/** What stands before an entry's content, owned by root. */
+/** The header blocks that precede an entry's content. The owner is root. */
 export function tarHeader(entry: TarHeader): Uint8Array {
   const path = entry.type === "directory" ? `${entry.path}/` : entry.path;
   const type = { file: "0", symlink: "2", directory: "5" }[entry.type];
   const mode = entry.type === "symlink" ? 0o777 : entry.mode;
   const long: Uint8Array[] = [];
-  /** An entry of its own says what does not fit into the next one's header. */
+  /** Adds a GNU long-name entry, for a path or link target that does not fit in the header. */
   const say = (kind: "L" | "K", text: string) => {
     const bytes = encoder.encode(`${text}\0`);
     long.push(
@@ -74,12 +74,12 @@ export function tarHeader(entry: TarHeader): Uint8Array {
   return joined([...long, headerBlock(type, name, { ...entry, mode, target: shownTarget })]);
 }
 
-/** What stands after so many bytes of content. */
+/** The padding that follows `size` bytes of content. */
 export function tarPadding(size: number): Uint8Array {
   return new Uint8Array((blockSize - (size % blockSize)) % blockSize);
 }
 
-/** What stands after the last entry. */
+/** The end-of-archive marker. */
 export const tarEnd = new Uint8Array(2 * blockSize);
 
 function joined(parts: readonly Uint8Array[]): Uint8Array {
@@ -93,25 +93,28 @@ function joined(parts: readonly Uint8Array[]): Uint8Array {
 }
 
 export interface ReadEntry extends TarHeader {
-  /** A file without content, which is another name of the earlier entry `target`. */
+  /** A hard link to the earlier entry `target`. It has no content. */
   readonly isHardLink?: true;
-  /** To be read, if at all, before the next entry is asked for. */
+  /** Can be read only until the next entry is requested. */
   readonly content: AsyncIterable<Uint8Array>;
 }
 
-/** An archive ends before its end: whoever makes it knows why. */
+/** The archive ends in the middle of an entry. The process that wrote it usually has the real error. */
 export class TruncatedArchive extends Error {
   override readonly name = "TruncatedArchive";
 }
 
-/** The entries of an archive as they come; other things than files, folders and symlinks are left out. Rejects with TruncatedArchive where it is cut off. */
+/**
+ * Yields entries as they arrive, skipping types other than files, directories and symlinks. Rejects with
+ * TruncatedArchive if the archive is incomplete.
+ */
 export async function* readTar(
   archive: AsyncIterable<Uint8Array>,
   { hardLinks = false } = {},
 ): AsyncGenerator<ReadEntry> {
   const chunks = archive[Symbol.asyncIterator]();
   let rest: Uint8Array = new Uint8Array();
-  /** The next bytes as they come, less what an earlier call has taken of them. */
+  /** Yields the next `part.left` bytes and counts them down, so that a later call continues from there. */
   async function* take(part: { left: number }): AsyncGenerator<Uint8Array> {
     while (part.left > 0) {
       if (rest.length === 0) {
@@ -140,7 +143,7 @@ export async function* readTar(
     }
     const block = await all(blockSize);
     if (block.every((byte) => byte === 0)) {
-      // What follows is filling; whoever writes wants to be rid of it.
+      // Drain the trailing padding, so that the writer does not block.
       for (let next = await chunks.next(); next.done !== true; ) next = await chunks.next();
       return;
     }
@@ -150,7 +153,7 @@ export async function* readTar(
       return decoder.decode(end < 0 ? bytes : bytes.subarray(0, end));
     };
     const number = (offset: number, length: number) => {
-      // GNU's form of what is too large for octal digits.
+      // GNU's base-256 encoding, for values too large for octal.
       if (((block[offset] ?? 0) & 0x80) !== 0)
         return block.subarray(offset + 1, offset + length).reduce((sum, byte) => sum * 256 + byte, 0);
       return Number.parseInt(text(offset, length).trim() || "0", 8);
@@ -190,7 +193,7 @@ export async function* readTar(
       };
     }
     [longPath, longTarget] = ["", ""];
-    // What nobody has read.
+    // Skip any content that the caller did not read.
     for await (const _ of take(body));
     await all(padding);
   }

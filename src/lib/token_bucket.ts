@@ -19,7 +19,7 @@ export class TokenBucket {
       this.#tokens--;
       return true;
     }
-    // The clock is read only here: a bucket that is never empty costs nothing.
+    // Read the clock only when the bucket is empty, which keeps the common case cheap.
     const now = this.#monotonicMs();
     const filled = ((now - this.#filledAt) / 1000) * this.#perSecond;
     this.#filledAt = now;

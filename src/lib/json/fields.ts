@@ -11,7 +11,7 @@ export type Fields = { [field: string]: unknown };
 
 /** A deep copy of JSON, leaving out undefined members. */
 export function copyJson<T>(value: T): T {
-  return copied(value) as T; // Same shape by construction; only undefined members, which mean absent, are gone.
+  return copied(value) as T; // The copy has the same shape, without undefined members.
 }
 
 function copied(value: unknown): unknown {
@@ -25,7 +25,7 @@ function copied(value: unknown): unknown {
   return copy;
 }
 
-/** Assignment that holds for every name: `__proto__` from a client is a field like any other. */
+/** Assigns a field, treating `__proto__` as an ordinary name. */
 export function setField(target: Fields, key: string, value: unknown): void {
   if (key === "__proto__")
     Object.defineProperty(target, key, { value, enumerable: true, writable: true, configurable: true });
@@ -39,7 +39,7 @@ export function equalJson(a: unknown, b: unknown): boolean {
     if (!Array.isArray(b) || a.length !== b.length) return false;
     return a.every((item, at) => equalJson(item, b[at]));
   }
-  // A fraction that happens to be a whole number beyond 2^53 comes back from its text as an integer.
+  // A whole float above 2^53 is parsed back as a bigint, so compare the texts.
   if (typeof a === "bigint" || typeof b === "bigint") return stringifyJson(a) === stringifyJson(b);
   if (!isRecord(a) || !isRecord(b)) return false;
   for (const key of Object.keys(a)) if (!equalJson(a[key], ownField(b, key))) return false;
@@ -47,7 +47,7 @@ export function equalJson(a: unknown, b: unknown): boolean {
   return true;
 }
 
-/** The same text for what `equalJson` takes for equal, and for nothing else: what is to be found again among many is found by it. */
+/** Returns the same text for two values exactly if `equalJson` considers them equal. Use it as a lookup key. */
 export function canonicalJson(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(canonicalJson).join(",")}]`;
   if (!isRecord(value)) return stringifyJson(value) ?? "undefined";
@@ -63,7 +63,10 @@ export function ownField(object: Readonly<Fields>, key: string): unknown {
   return Object.hasOwn(object, key) ? object[key] : undefined;
 }
 
-/** On JavaScriptCore a frozen list takes four times the memory of another one, and is read six times as slowly: there the types have to do. */
+/**
+ * Arrays are frozen only in tests. On JavaScriptCore a frozen array takes four times the memory and is six times slower
+ * to read, so production relies on readonly types.
+ */
 const freezesLists = process.env.NODE_ENV === "test";
 
 export function deepFreeze<T>(value: T): T {

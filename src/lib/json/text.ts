@@ -5,7 +5,7 @@
  * any value that may come from a client.
  */
 
-// What the language has since 2025, and the compiler's library does not say yet.
+// JSON source text access, a 2025 language feature that TypeScript's library does not declare yet.
 interface SourceText {
   rawJSON(text: string): unknown;
   parse(
@@ -15,9 +15,9 @@ interface SourceText {
 }
 const json: SourceText = JSON as typeof JSON & SourceText;
 
-/** Few texts have so many digits in a row, and only they take the slower way. */
+/** Only texts with this many consecutive digits need the slower parser. */
 const manyDigits = /\d{16}/;
-/** In the middle of a hash they are no number. Slower to look for, so it is asked second. */
+/** Excludes digits inside a hash. This pattern is slower, so it is tested second. */
 const longNumber = /(?:^|[\s:,[])-?\d{16}/;
 
 function mayHoldLongIntegers(text: string): boolean {
@@ -34,12 +34,12 @@ export function parseJson(text: string): unknown {
   );
 }
 
-/** As JSON.stringify, but for bigints. A value without them, which is nearly every one, costs nothing more. */
+/** Like JSON.stringify, but supports bigints. Values without bigints take the fast path. */
 export function stringifyJson(value: unknown, indent?: string): string {
   try {
     return JSON.stringify(value, null, indent);
   } catch {
-    // A circle fails here again.
+    // A circular structure throws here too.
     return JSON.stringify(
       value,
       (_, member: unknown) => (typeof member === "bigint" ? json.rawJSON(String(member)) : member),
@@ -48,13 +48,13 @@ export function stringifyJson(value: unknown, indent?: string): string {
   }
 }
 
-/** A number where that is exact, or where Go has no integer for it either. */
+/** Returns a number if that is exact, or if the value is outside int64, where Go also uses a float. */
 export function narrowInteger(integer: bigint): bigint | number {
   const number = Number(integer);
   return Number.isSafeInteger(number) || BigInt.asIntN(64, integer) !== integer ? number : integer;
 }
 
-/** Below, at or above 0, for two numbers, of whichever sort, or two texts; undefined: nothing orders them. */
+/** Compares two numbers (including bigints) or two strings. Returns undefined for any other pair. */
 export function compareScalars(a: unknown, b: unknown): number | undefined {
   const order = <T extends number | bigint | string>(left: T, right: T) => (left < right ? -1 : left > right ? 1 : 0);
   if (typeof a === "string" && typeof b === "string") return order(a, b);

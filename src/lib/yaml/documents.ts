@@ -34,14 +34,14 @@ export function pasteMistake(text: string): string | undefined {
   return fence(text) ?? lines.map((line, at) => oddSpace(line.trimStart(), at + 1)).find(Boolean);
 }
 
-/** What people copy from a page of documentation, with the marks around it. */
+/** Detects a Markdown code fence that was copied along with the YAML. */
 function fence(text: string): string | undefined {
   const before = /^\s*(```|~~~).*$/m.exec(text);
   if (before === null || text.slice(0, before.index).trim() !== "") return undefined;
   return `line 1 is a Markdown fence (${before[1]}), not YAML: remove it and the closing fence`;
 }
 
-/** A key whose colon is followed by a space that only looks like one: YAML takes all of it for a text. */
+/** Detects a key whose colon is followed by a no-break space. YAML would read the whole line as one string. */
 function oddSpace(source: string, line: number): string | undefined {
   const key = /^([\w./-]+):[\u00a0\u2007\u202f\u3000]/.exec(source)?.[1];
   return (

@@ -8,7 +8,7 @@ const long = "word ".repeat(40);
 
 describe("goYaml", () => {
   test.each([
-    // Plain where nothing else could be meant.
+    // Plain style if the string is unambiguous.
     ["a-", "a-"],
     ["a:b", "a:b"],
     ["a#b", "a#b"],
@@ -22,7 +22,7 @@ describe("goYaml", () => {
     ["yES", "yES"],
     ["1.2.3", "1.2.3"],
     ["http://x:80/y?z=1#f", "http://x:80/y?z=1#f"],
-    // Of another type without quotes: double ones.
+    // Double quotes if the string would be read as another type.
     ["", '""'],
     ["~", '"~"'],
     ["1", '"1"'],
@@ -40,7 +40,7 @@ describe("goYaml", () => {
     ["Off", '"Off"'],
     ["n", '"n"'],
     ["null", '"null"'],
-    // Of another meaning: single ones.
+    // Single quotes if the string contains YAML syntax.
     ["*.example.com", "'*.example.com'"],
     ["a: b", "'a: b'"],
     ["a:", "'a:'"],
@@ -50,20 +50,20 @@ describe("goYaml", () => {
     [" a", "' a'"],
     ["'a", "'''a'"],
     [`it's: "x"`, `'it''s: "x"'`],
-    // What no other style can hold.
+    // Double quotes for characters that need escaping.
     ["a\tb", '"a\\tb"'],
     ["a\rb", '"a\\rb"'],
     ["a \nb", '"a \\nb"'],
     ["a\n\tb\n", '"a\\n\\tb\\n"'],
     ["😀", '"\\U0001F600"'],
-    // Lines.
+    // Literal style for multi-line strings.
     ["a\nb", "|-\n  a\n  b"],
     ["a\nb\n", "|\n  a\n  b"],
     ["a\n\n", "|+\n  a\n"],
     ["\na", "|2-\n\n  a"],
     [" a\nb", "|2-\n   a\n  b"],
     ["\n", "|2+\n"],
-    // Long ones are folded where a space is alone.
+    // Long strings are folded at single spaces.
     [long.trim(), `${"word ".repeat(16).trim()}\n  ${"word ".repeat(16).trim()}\n  ${"word ".repeat(8).trim()}`],
     ["x".repeat(200), "x".repeat(200)],
   ])("%j", (value, expected) => {

@@ -25,7 +25,7 @@ type NodeContext = "document" | "value" | "item";
 
 class Writer {
   #text = "";
-  /** Of the next character, counted in code points. */
+  /** The column of the next character, in code points. */
   #column = 0;
   readonly #layout: Layout;
 
@@ -43,13 +43,13 @@ class Writer {
     this.#column = (lineStart > 0 ? 0 : this.#column) + [...text.slice(lineStart)].length;
   }
 
-  /** A new line, unless we are on one already. */
+  /** Starts an indented line. Adds a line break unless the current line is empty. */
   #line(indent: number): void {
     if (this.#column > 0) this.#put("\n");
     this.#put(" ".repeat(indent));
   }
 
-  /** What stands before it is written, but for a space: "key:", "-". `indent`: of the mapping or list that it is in. */
+  /** Writes a value after its "key:" or "-". `indent` is the indentation of the enclosing mapping or list. */
   node(value: unknown, indent: number, place: NodeContext): void {
     const space = place === "document" ? "" : " ";
     if (Array.isArray(value)) {
@@ -57,7 +57,7 @@ class Writer {
         this.#put(`${space}[]`);
         return;
       }
-      // Of a mapping's value the dashes stand under the key.
+      // A list that is a mapping's value is not indented further than its key.
       const inner = place === "item" ? indent + 2 : indent;
       value.forEach((item: unknown, at) => {
         if (at === 0 && place === "item") this.#put(" ");
@@ -154,7 +154,7 @@ class Writer {
 
 const breaks: ReadonlySet<string> = new Set(["\r", "\n", "\u0085", "\u2028", "\u2029"]);
 
-/** What a YAML reader could take for something else, and so forbids a style. */
+/** The scalar styles that can represent a string unambiguously. */
 interface Traits {
   readonly plain: boolean;
   readonly single: boolean;
@@ -182,7 +182,7 @@ function styleOf(text: string, traits: Traits, isKey: boolean): "plain" | "singl
   return traits.single ? "single" : "double";
 }
 
-/** go-yaml escapes what lies beyond the first plane too. */
+/** go-yaml also escapes characters outside the Basic Multilingual Plane. */
 function isPrintable(text: string): boolean {
   return /^[\n\u0020-\u007e\u00a0-\ud7ff\ue000-\ufefe\uff00-\ufffd]*$/u.test(text);
 }
@@ -213,13 +213,13 @@ function escaped(char: string): string {
   return `\\${letter}${code.toString(16).toUpperCase().padStart(digits, "0")}`;
 }
 
-/** Words that YAML 1.1 takes for true, false or nothing. */
+/** YAML 1.1's booleans and null. */
 const words = /^(?:y|yes|on|n|no|off|true|false|null)$/i;
 const sexagesimal = /^[-+]?\d[\d_]*(?::[0-5]?\d)+(?:\.[\d_]*)?$/;
 const time =
   /^\d{4}-(\d{1,2})-(\d{1,2})(?:[Tt]\d{1,2}:\d{1,2}:\d{1,2}(?:\.\d+)?(?:Z|[-+]\d\d:\d\d)| \d{1,2}:\d{1,2}:\d{1,2}(?:\.\d+)?)?$/;
 
-/** Without quotes a reader would take it for a number, a time, true, false or nothing. */
+/** Whether the unquoted text would be read as a number, a timestamp, a boolean or null. */
 function isOtherType(text: string): boolean {
   if (text === "" || text === "~") return true;
   if (words.test(text) && [text.toLowerCase(), text.toUpperCase()].includes(text)) return true;
@@ -229,7 +229,7 @@ function isOtherType(text: string): boolean {
   return parseYamlNumber(text) !== undefined || sexagesimal.test(text) || time.test(text);
 }
 
-/** Whole ones as they are, others as Go's %g. */
+/** Integers are written in full, and other numbers in Go's %g format. */
 function numberText(value: number): string {
   return Number.isInteger(value) && Math.abs(value) < 1e21 ? String(value) : formatGoFloat(value);
 }
@@ -237,7 +237,7 @@ function numberText(value: number): string {
 const isLetter = (char: string) => /^\p{L}$/u.test(char);
 const isDigit = (char: string | undefined) => char !== undefined && /^\d$/.test(char);
 
-/** Numbers within keys count as such: "disk9" comes before "disk10". Letters come after all others. */
+/** Natural sort order: "disk9" comes before "disk10". Letters sort after all other characters. */
 function naturalOrder(a: string, b: string): number {
   const [as, bs] = [[...a], [...b]];
   for (let at = 0; at < as.length && at < bs.length; at++) {
@@ -246,7 +246,7 @@ function naturalOrder(a: string, b: string): number {
     const [xIsLetter, yIsLetter] = [isLetter(x), isLetter(y)];
     if (xIsLetter && yIsLetter) return x < y ? -1 : 1;
     if (xIsLetter || yIsLetter) return yIsLetter ? -1 : 1;
-    // Within a number that has begun, a zero counts.
+    // A zero is significant if it follows a non-zero digit.
     let before = at - 1;
     while (isDigit(as[before]) && as[before] === "0") before--;
     const lead = (x === "0" || y === "0") && isDigit(as[before]) ? "1" : "";

@@ -12,7 +12,7 @@ export function kubernetesTags(tags: Tags): Tags {
 
 const replaced = new Set(["int", "float", "timestamp"].map((name) => `tag:yaml.org,2002:${name}`));
 
-/** `.inf` and `.nan`, which JSON does not have, are the library's. */
+/** The library's tag for `.inf` and `.nan` is kept. */
 function isInfinite(tag: object): boolean {
   return "test" in tag && tag.test instanceof RegExp && tag.test.test(".inf");
 }
@@ -26,7 +26,7 @@ function numberTag(name: "int" | "float"): ScalarTag {
   };
 }
 
-/** What go-yaml takes for a number when it stands without quotes; undefined: a text. Integers of 64 bits are exact. */
+/** Parses an unquoted scalar as go-yaml does, or returns undefined for a string. 64-bit integers are exact. */
 export function parseYamlNumber(text: string): number | bigint | undefined {
   const plain = text.startsWith(".") ? text : text.replaceAll("_", "");
   const [, sign = "", digits = ""] = /^([-+]?)(\d[\da-zA-Z]*)$/.exec(plain) ?? [];
@@ -40,7 +40,7 @@ export function parseYamlNumber(text: string): number | bigint | undefined {
   return Number.isFinite(value) ? value : undefined;
 }
 
-/** In one of Go's bases: 10, 0x1f, 0b11, 0o17, 017. */
+/** Parses Go's integer syntax: 10, 0x1f, 0b11, 0o17, 017. */
 function integerOf(digits: string): bigint | undefined {
   if (/^(?:0|[1-9]\d*|0[xX][\da-fA-F]+|0[bB][01]+|0[oO][0-7]+)$/.test(digits)) return BigInt(digits.toLowerCase());
   return /^0[0-7]+$/.test(digits) ? BigInt(`0o${digits.slice(1)}`) : undefined;
